@@ -6,6 +6,9 @@
     polling/        invalidates the tables that other programs have written
     slices/         narrows tables down to rows
 
-These hold the rules, and know no library. django/ and sqlalchemy/ only report what their library does, through the
-interface in libraries.py. Nothing here imports the node.
+These folders hold the rules, and know no database library. django/ and sqlalchemy/ only report what their library does,
+through the interface in libraries.py. Nothing here imports node.py.
+
+A *run* is one execution of a cached function. A *node* is this process's member of the fleet of workers. A *moment* is
+a reading of a node's logical clock (moments.py).
 """

@@ -1,11 +1,11 @@
-"""Asks a database driver about its connection: whether it is lost, and whether its transaction can still commit.
+"""Asks a database driver about its connection and its transaction, and evens out the differences between drivers.
 
 After some errors, PostgreSQL takes a COMMIT for a rollback, and MySQL and SQLite have rolled back already. The COMMIT
 then succeeds, although the writes are gone.
 
-psycopg and sqlite3 report the state of their transaction, and that costs no message. The drivers of MySQL report one
-too, but an error does not update it. So there a statement asks the server, directly after the error: any later query
-would begin a new transaction, and hide the loss. That statement changes no state of the connection.
+psycopg and sqlite3 report the state of their transaction without a round trip. The drivers of MySQL report a state too,
+but don't update it after an error. So with MySQL, a probing statement asks the server directly after the error, because
+any later query would begin a new transaction and hide the loss. The probe changes no state of the connection.
 """
 
 from __future__ import annotations
@@ -18,9 +18,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
 LIBPQ_IDLE, LIBPQ_ACTIVE, LIBPQ_FAILED, LIBPQ_BROKEN = 0, 1, 3, 4
-PG_TERMINATED = "57P"       # the class of errors with which a server process says that it ends
-CLOSED_BEFORE_S = 0.1       # a connection that fails so soon was closed before the statement was sent
-MYSQL_LOST = 2006, 2013, 2055       # the client's codes for a lost connection
+PG_TERMINATED = "57P"       # PostgreSQL's error codes with this prefix say that the server has ended the session
+# If a statement finds its connection lost within this time, the connection was closed before the statement was sent.
+CLOSED_BEFORE_S = 0.1
+MYSQL_LOST = 2006, 2013, 2055       # the error codes with which MySQL's drivers report a lost connection
 MARIADB_PROBE = "SELECT @@in_transaction"
 # MySQL has no variable that shows an open transaction, and some of its drivers hide the status flag. So this probe
 # assigns a setting its own value, which MySQL refuses inside a transaction.
@@ -35,8 +36,9 @@ REPLICA_PROBES = {"postgresql": "SELECT pg_catalog.pg_is_in_recovery()", "mysql"
 class LostConnection(BaseException):
     """Wraps the driver's error if one of peerage's own queries finds the connection lost.
 
-    It passes peerage's handlers, so that the application's statement raises that error, as it would have without
-    peerage. If the statement were sent on the closed connection, it would raise a different one."""
+    It is a BaseException, so that peerage's own `except Exception` lets it through. The adapter then raises the
+    driver's error from the application's statement. If that statement were sent on the closed connection, the
+    application would get a different error than it does without peerage."""
 
     def __init__(self, error: Exception) -> None:
         self.error = error
@@ -46,13 +48,13 @@ class Fate(enum.Enum):
     """Says what has become of a transaction's writes."""
 
     INTACT = enum.auto()
-    ABORTED = enum.auto()       # the earlier writes survive only after a rollback to a savepoint
+    ABORTED = enum.auto()       # the transaction has failed, and only a rollback to a savepoint can save its writes
     UNDONE = enum.auto()        # the writes are gone, and further statements begin a new transaction
     UNKNOWN = enum.auto()
 
 
 class Cursor(Protocol):
-    """Has what we use of a driver's cursor."""
+    """Declares the parts of a DB-API cursor that peerage uses."""
 
     @property
     def description(self) -> object: ...
@@ -79,7 +81,8 @@ class Fetched:
         return iter(self.fetchone, None)
 
     def fetchone(self) -> Any:
-        return next(self._rows, None) or self.cursor.fetchone()     # the cursor may have run another statement since
+        # When the fetched rows are used up, ask the real cursor, which may have run another statement since.
+        return next(self._rows, None) or self.cursor.fetchone()
 
     def fetchmany(self, size: int | None = None) -> list[Any]:
         return [row for _, row in zip(range(self.cursor.arraysize if size is None else size), self, strict=False)]
@@ -89,10 +92,11 @@ class Fetched:
 
 
 class Driver(NamedTuple):
-    database: str       # the kind of database, as Django and SQLAlchemy name it
+    database: str       # the database system as Django and SQLAlchemy name it, such as "postgresql"
     connection: Any
-    cursor: Callable[[], Cursor]    # makes a blocking cursor, also for an async driver
-    is_disconnect: Callable[[Exception], bool] | None = None        # the library's own test of an error
+    cursor: Callable[[], Cursor]    # returns a cursor with ordinary, blocking methods, even for an async driver
+    # SQLAlchemy's own test of whether an error means that the connection is lost.
+    is_disconnect: Callable[[Exception], bool] | None = None
 
     def is_lost(self, error: Exception) -> bool:
         """Return whether this error has left the connection unusable."""
@@ -106,7 +110,9 @@ class Driver(NamedTuple):
         return False
 
     def knows_outcome(self, error: BaseException | None, waited_s: float = math.inf) -> bool:
-        """Return whether the server is done with a statement. It may not be if the client has stopped waiting."""
+        """Return whether the server has certainly finished a statement. `error` is None if that has succeeded.
+
+        After a timeout, a cancellation or a lost connection, the server may still carry the statement out."""
         if not isinstance(error, Exception):
             return error is None
         if isinstance(error, (TimeoutError, asyncio.TimeoutError)):
@@ -116,7 +122,7 @@ class Driver(NamedTuple):
         return was_terminated or waited_s < CLOSED_BEFORE_S or not (isinstance(error, OSError) or self.is_lost(error))
 
     def is_replica(self) -> bool:
-        """Ask whether the server applies the writes of another one. Raise whatever the driver raises."""
+        """Ask whether the server is a read replica. Raise whatever the driver raises."""
         return self.database in REPLICA_PROBES and bool(int(self._ask(REPLICA_PROBES[self.database])))
 
     def is_inside(self) -> bool | None:
@@ -125,12 +131,12 @@ class Driver(NamedTuple):
             if self.database == "sqlite":
                 return bool(self.connection.in_transaction)
             if self.database == "postgresql" and not hasattr(self.connection, "info"):
-                return bool(self.connection.is_in_transaction())        # asyncpg
+                return bool(self.connection.is_in_transaction())        # only asyncpg lacks `info`
             return bool(self.connection.info.transaction_status != LIBPQ_IDLE)
         return None
 
     def reported_fate(self) -> Fate:
-        """Return what the driver knows of a transaction that has changed rows. Any thread may ask."""
+        """Return the state of a transaction that has changed rows, as the driver reports it. Any thread may ask."""
         with contextlib.suppress(Exception):
             if self.database == "sqlite":
                 return Fate.INTACT if self.connection.in_transaction else Fate.UNDONE
@@ -139,10 +145,12 @@ class Driver(NamedTuple):
         return Fate.UNKNOWN
 
     def fate_after_error(self) -> Fate:
-        """Return what the error that has just come has done. Call it where the statement ran, before the next one."""
+        """Return what the last error has done to the transaction's writes.
+
+        Call it in the thread that ran the failed statement, before the next statement."""
         if self.database in ("mysql", "mariadb"):
             return self._probe()
-        if self.database == "oracle":       # it rolls back only the failed statement
+        if self.database == "oracle":       # Oracle rolls back only the failed statement
             return Fate.INTACT
         fate = self.reported_fate()
         return Fate.ABORTED if fate is Fate.UNKNOWN and self.database == "postgresql" else fate

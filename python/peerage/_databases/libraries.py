@@ -1,8 +1,9 @@
 """Defines the interface to a database library, and loads its adapters.
 
-A library has one adapter module for each topic. Watching costs a little at each statement, so an adapter is loaded only
-when a cache needs it. Watching never makes a call or a connection fail: a library that is too old is not watched, and
-if a patch does not fit a supported one, the functions that follow it run uncached.
+A library has one adapter module for each topic: transactions, ages and tables. An adapter patches its library to watch
+it, which costs a little at each statement, so it is loaded only when a cache needs it. Watching never makes a call or a
+connection fail. A library that is too old is not watched. If a patch does not fit a supported version, the cached
+functions that depend on the patch run uncached.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ class TransactionAdapter(Protocol):
         """Return the transactions of the sessions among a call's arguments."""
 
     def snapshot_of(self, connection_or_session: Any, /) -> Moments | None:
-        """Return when its snapshot began, if it has one."""
+        """Return when the transaction took its snapshot of the database, or None if it sees all commits."""
 
 
 class SessionAdapter(Protocol[Session]):
@@ -59,47 +60,48 @@ class AgeAdapter(Protocol):
         """Return the present model classes, and notice later ones."""
 
     def watch_rows(self, cls: type, /) -> None:
-        """Note the ages of a class's rows from now on, if it is a model of this library."""
+        """Record from now on when the rows of a class are loaded and saved, if it is a model of this library."""
 
     def was_loaded_unseen(self, row: object, /, *, may_predate: bool) -> bool:
-        """Return whether a row without an age came from the database before its class was watched."""
+        """Return whether a row whose load was not recorded came from the database before its class was watched."""
 
 
 class TableAdapter(Protocol[Record]):
     def watch(self, options: Options, engine: Any, /) -> None:
-        """Watch an engine. Django has none, and watches all its databases."""
+        """Watch the tables of an engine. Django has no engines, and watches all its databases."""
 
     def record_for(self, connection: Any, /) -> Record | None:
-        """Return a new record for a connection, or None if its database is not watched."""
+        """Return a new object that tracks the tables of a connection, or None if its database is not watched."""
 
     def note_unwatched(self, connection: Any, text: str, /) -> None:
-        """Hear of a statement on a connection that has no record."""
+        """Handle a statement on a connection for which `record_for` has returned None."""
 
     def tables_of(self, row: object, /) -> Iterable[str]:
         """Return the tables of a row, its subqueries and its loaded relations. A row of another library has none."""
 
 
 class Library(Generic[Record]):
-    """Holds the adapters of one library. Each is None until it is loaded, and if it does not fit the library."""
+    """Holds the adapters of one library. An adapter is None until it is loaded, and stays None if loading fails."""
 
     def __init__(self, name: str, title: str, oldest: tuple[int, int]) -> None:
         self.name, self._title, self._oldest = name, title, oldest
         self.transactions: TransactionAdapter | None = None
         self.ages: AgeAdapter | None = None
         self.tables: TableAdapter[Record] | None = None
-        self.obstacle = ""      # why it can't be watched
-        self.worst_case: Transaction | None = None      # stands for all its transactions after a patch has failed
+        self.obstacle = ""      # why the library can't be watched, for messages
+        # After a patch has failed, this object stands in for all transactions of the library, and turns the cache off.
+        self.worst_case: Transaction | None = None
 
     @property
     def is_watched(self) -> bool:
-        """Whether peerage sees its statements."""
+        """Whether peerage sees the library's statements."""
         return self.transactions is not None and f"{self.name}.transactions" not in failures
 
     def load(self, topic: str) -> Any:
         return importlib.import_module(f"{__package__}.{self.name}.{topic}")
 
     def watch(self) -> None:
-        """Begin to watch its transactions, unless it is too old."""
+        """Begin to watch the library's transactions, unless its version is too old."""
         version = str(getattr(sys.modules.get(self.name), "__version__", ""))
         if () < tuple(map(int, re.findall(r"\d+", version)[:2])) < self._oldest:
             self.obstacle = f"{self._title} {version} is older than {self._oldest[0]}.{self._oldest[1]}"
@@ -110,7 +112,7 @@ class Library(Generic[Record]):
                 self.transactions = self.load("transactions")
 
     def turn_cache_off(self) -> None:
-        """Run the functions that follow this library uncached from now on, because a patch for it has failed."""
+        """Stop caching the functions that rely on watching this library's transactions, because a patch has failed."""
         if self.worst_case is None:
             self.worst_case = importlib.import_module(f"{__package__}.transactions.failed_patch").WorstCase(self.name)
 
@@ -122,7 +124,7 @@ _unwatched = dict(DATABASE_LIBRARIES)
 
 
 def watch() -> bool:
-    """Watch the libraries that the program has imported. Return whether that has only just begun for one of them."""
+    """Watch the libraries that the program has imported. Return whether this call has found a new one."""
     new = [module for module in list(_unwatched) if module in sys.modules]
     for module in new:
         if name := _unwatched.get(module):
@@ -134,7 +136,7 @@ def watch() -> bool:
 def require() -> None:
     """Watch the libraries for a cache with `transactions=True`, and raise ImportError if none is supported.
 
-    SQLAlchemy can't be asked later for transactions that have begun unseen, so it is imported now."""
+    SQLAlchemy is imported now, because it offers no way to find the transactions that began before it was watched."""
     with contextlib.suppress(ImportError):
         importlib.import_module("sqlalchemy.engine")
     watch()

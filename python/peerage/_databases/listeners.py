@@ -11,7 +11,8 @@ from .._warnings import warn_once
 from . import libraries
 from .drivers import LostConnection
 
-LIBRARY_HAS_CHANGED = AttributeError, TypeError     # what our code raises if a library's objects or calls differ
+# Our code raises these errors if a new version of a library has other attributes or signatures than we expect.
+LIBRARY_HAS_CHANGED = AttributeError, TypeError
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -36,7 +37,7 @@ def calling(*, before: Callable[..., object] | None = None,
 
 
 def listener_of(patch: str) -> Callable[[Callable[P, None]], Callable[P, None]]:
-    """Return a decorator for a listener. If its library has changed, the patch counts as failed, and nothing raises."""
+    """Return a decorator that catches a listener's LIBRARY_HAS_CHANGED errors, and marks the named patch as failed."""
     def decorate(listener: Callable[P, None]) -> Callable[P, None]:
         @functools.wraps(listener)
         def call(*args: P.args, **kwargs: P.kwargs) -> None:
@@ -51,7 +52,7 @@ def listener_of(patch: str) -> Callable[[Callable[P, None]], Callable[P, None]]:
 
 
 def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:
-    """Return a listener of transactions whose errors are logged, and skip only that one event."""
+    """Wrap a listener, so that its errors are logged and not raised. The listener still gets later events."""
     @functools.wraps(listener)
     def call(*args: P.args, **kwargs: P.kwargs) -> T | None:
         try:
@@ -66,8 +67,10 @@ def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:
 
 
 def _report(module: str, listener: str, error: Exception) -> None:
-    """Log a listener's error. If the listener could not even be called, its event has other arguments now. Every such
-    event would be lost, so the patch counts as failed."""
+    """Log a listener's error.
+
+    If the call itself has raised TypeError, the library now passes other arguments to the listener. Every such event
+    would be lost, so the library's patch is marked as failed."""
     library = libraries.BY_NAME.get(module.removesuffix(".transactions").rpartition(".")[2])
     is_from_call = error.__traceback__ is not None and error.__traceback__.tb_next is None
     if isinstance(error, TypeError) and is_from_call and library is not None:

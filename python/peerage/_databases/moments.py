@@ -1,6 +1,7 @@
 """Provides points in time that can be compared with invalidations.
 
-A node's *moment* is the greatest version that it has heard of (native/core/cache/basis.c).
+Each invalidation has a version, which grows with time. A node's *moment* is the greatest version that it has heard of,
+and so serves as its logical clock (native/core/cache/basis.c).
 """
 
 from __future__ import annotations
@@ -9,13 +10,14 @@ import weakref
 
 from .._native import Error, Node
 
-Moments = dict["weakref.ref[Node]", int]        # one point in time, as the moment of each node. It is never changed
+# A point in time is the moment of each node of this process. Such a dict is shared, so it must never be changed.
+Moments = dict["weakref.ref[Node]", int]
 
 _nodes: list[weakref.ref[Node]] = []
 
 
 def add_node(node: Node) -> None:
-    """Include a node in all later points in time."""
+    """Make `moments` include this node from now on."""
     if weakref.ref(node) not in _nodes:
         _nodes[:] = *(reference for reference in _nodes if reference()), weakref.ref(node)
 
@@ -27,7 +29,8 @@ def moments() -> Moments:
         try:
             if (node := reference()) is not None:
                 found[reference] = node.moment()
-        # A statement must not fail because a node can't report its moment. The data that it loads then counts as old.
+        # The application's statement must not fail because a node has closed. A node that is left out counts as being
+        # at moment 0, so the data that the statement loads is treated as outdated.
         except Error:
             continue
     return found

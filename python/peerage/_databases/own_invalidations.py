@@ -1,10 +1,11 @@
-"""Notes the invalidations that the caller has made itself. These don't make its arguments old: a request that saves a
-row, invalidates and calls has the new row.
+"""Records the invalidations that the caller has made itself, because these don't make its arguments outdated. A request
+that saves a row, invalidates a function and then calls it, already has the new row.
 
-A node remembers only the last invalidation of each name. So the caller notes which version each of its own has
-replaced, and can look behind them. If the node has applied any other write meanwhile, another caller's invalidation
-might hide there, so nothing is noted. One node orders the invalidations of a tag, a channel or a single key, so no
-earlier one arrives later.
+A node remembers only the version of the last invalidation of each name (a key, channel or tag). So the caller keeps a
+*note* of the version that each of its own invalidations has replaced, and can follow these notes back to the last
+invalidation by somebody else. If the node has applied any other write during the caller's invalidation, that write
+might be a foreign invalidation, so no note is made. One node orders all invalidations of a name, so an earlier one
+never arrives after a later one.
 
 The caller is the request. Outside of one, it is the thread or task. A task inherits only what was noted before it
 began.
@@ -22,33 +23,38 @@ from .._changes import DELETE, Change, Place
 from .._native import Error, Node
 from ..keys import Key
 
-NOTES_MAX = 10_000      # the most notes of one caller; then it forgets the oldest
+NOTES_MAX = 10_000      # a caller that has more notes than this forgets its oldest ones
 ALL = sys.maxsize
 
-# An invalidation that has begun: its node, its places, and the version of each place with the count of all writes.
+# `begin` returns this for `end`: the node, the keys or tags that are being invalidated, and their versions before the
+# invalidation. The last of those numbers is the count of all writes that the node has applied.
 Pending = tuple[Node, list[Place], tuple[int, ...]]
 
 
 class Notes(collections.deque[tuple[bytes, int, int, int]]):
-    """Lists one caller's invalidations. A note has a name, the new version, the version before, and its own number."""
+    """Lists one caller's invalidations. Each note has a name, its new and previous versions, and a serial number."""
 
     last_number = 0
 
 
-is_needed = False       # true once some function may get arguments that were loaded before its run
+# Notes are made only once a cached function exists that may be given arguments which were loaded before its call.
+is_needed = False
 
-# The caller's notes, and the number of the last note that it has made itself. That number is ALL in a request, whose
+# This holds the caller's notes, and the serial number of the last one that counts for it. A task shares the list with
+# its parent, but must ignore the notes that were added after it began. In a request, the number is ALL, because its
 # threads and tasks share all notes.
 mine: contextvars.ContextVar[tuple[Notes, int] | None] = contextvars.ContextVar("peerage.own", default=None)
 
 
 def begin_request() -> None:
-    """Begin notes that all threads and tasks of the caller's new request have in common."""
+    """Give the caller's new request an empty list of notes, which all its threads and tasks share."""
     mine.set((Notes((), NOTES_MAX), ALL))
 
 
 def begin(node: Node, changes: Sequence[Change]) -> Pending | None:
-    """Read the versions that an invalidation is about to replace, for `end`. Return None if it can't hit a result."""
+    """Read the versions that an invalidation is about to replace, so that `end` can record them.
+
+    Return None if the changes can't affect the result of a cached function."""
     if len(changes) != 1:
         return _begin_at(node, [place for change in changes for place in change.places])
     verb, places, _, _ = changes[0]
@@ -58,7 +64,7 @@ def begin(node: Node, changes: Sequence[Change]) -> Pending | None:
 def _begin_at(node: Node, places: list[Place]) -> Pending | None:
     try:
         return (node, places, node.last_invalidations(places)) if 0 < len(places) <= NOTES_MAX else None
-    except Error:       # the invalidation itself will say that the node has closed
+    except Error:       # the node has closed, and the invalidation that follows will report that
         return None
 
 
@@ -73,7 +79,8 @@ def end(begun: Pending) -> None:
         return
     notes, number = mine.get() or (Notes((), NOTES_MAX), 0)
     if number != ALL:
-        if number != notes.last_number:     # another task has gone on with these notes
+        # If another task has added to the shared list, this one begins a list of its own.
+        if number != notes.last_number:
             notes = Notes((), NOTES_MAX)
         number = notes.last_number = number + 1
         mine.set((notes, number))
@@ -84,8 +91,8 @@ def end(begun: Pending) -> None:
 def repeating(invalidations: Iterable[tuple[Node, Sequence[Change]]]) -> Iterator[None]:
     """Note the invalidations that a commit repeats in the block as the caller's own.
 
-    The block may run in a copy of the caller's context, which the caller never sees. So each invalidation gets the
-    number of the note that it repeats."""
+    The block may run in a copy of the caller's context, so it can't advance the caller's serial number in `mine`. Each
+    new note therefore gets the number of the earlier note whose invalidation it repeats."""
     found = mine.get()
     by_node: dict[Node, dict[Place, None]] = {}
     for node, changes in invalidations if found else ():
@@ -93,7 +100,7 @@ def repeating(invalidations: Iterable[tuple[Node, Sequence[Change]]]) -> Iterato
     begun = [_begin_at(node, list(places)) for node, places in by_node.items()]
     yield
     for node, places, before in filter(None, begun):
-        # RuntimeError means that another thread of the request is adding a note.
+        # The deque of notes raises RuntimeError if another thread of the request adds a note while it is searched.
         with contextlib.suppress(Error, RuntimeError):
             after = node.last_invalidations(places)
             if found and after[-1] - before[-1] <= len(places):
@@ -103,7 +110,7 @@ def repeating(invalidations: Iterable[tuple[Node, Sequence[Change]]]) -> Iterato
 
 
 def _numbers_of(notes: Notes, places: list[Place], versions: tuple[int, ...]) -> dict[tuple[bytes, int], int]:
-    """Return the numbers of the notes with these names and versions. The search begins with the newest note."""
+    """Return the serial numbers of the notes with these names and versions. The newest notes are searched first."""
     wanted = {(name, version) for (name, _), version in zip(places, versions, strict=False)}
     found = {}
     for name, version, _, number in reversed(notes):
@@ -115,13 +122,14 @@ def _numbers_of(notes: Notes, places: list[Place], versions: tuple[int, ...]) ->
 
 
 def sole_invalidator_until(node: Node, places: list[Place], since: int, own: tuple[Notes, int] | None) -> int:
-    """Return the latest moment up to which nobody but the caller has invalidated these names. That is at least
-    `since`."""
+    """Return the latest moment up to which nobody but the caller has invalidated these places after `since`.
+
+    If somebody else may have, return `since` itself."""
     if own is None:
         return since
     names, versions = {name for name, _ in places}, node.last_invalidations(places)[:-1]
-    # For each version that the caller has made, the one before it. Names don't matter here, because a key also shows
-    # the version of its channel.
+    # `replaced` maps the version of each of the caller's own invalidations to the version before it. One map serves all
+    # names, because the node may report the version of a channel for a key in that channel.
     replaced: dict[int, int] = {}
     for name, version, before, number in list(own[0]):
         if name in names and number <= own[1] and before < version:

@@ -1,4 +1,7 @@
-"""Finds the ages of the arguments that a call's key does not cover, and keeps the results that only they may have."""
+"""Finds out when the arguments were loaded that a call's key does not cover.
+
+If they are outdated, the call's result is kept only for further calls with the same arguments.
+"""
 
 from __future__ import annotations
 
@@ -23,16 +26,17 @@ from . import requests, rows
 from .ignored_arguments import search
 from .withheld_results import Age, Result
 
-GLANCE_VALUES_MAX = 32          # the most values of an ignored argument that each miss searches for rows
-IGNORED_VALUES_MAX = 10_000     # the limit of that search once the call has been invalidated
+GLANCE_VALUES_MAX = 32          # each miss searches at most this many values of an ignored argument for rows
+IGNORED_VALUES_MAX = 10_000     # the limit of a second search, which is made only if the call was ever invalidated
 
-_first_moments: Moments = {}        # when each node got its first function that needs ages
+# This is when ages began to be recorded, by each node's clock. Data of unknown age counts as loaded at that time.
+_first_moments: Moments = {}
 _modules_seen = 0
 _unwatched = requests.WATCHERS | {module: functools.partial(rows.watch, name) for module, name in ADAPTERS.items()}
 
 
 def watch(node: Node) -> None:
-    """Begin to note ages, for a function that may be given rows, declared objects or ignored arguments."""
+    """Begin to record when rows are loaded and requests begin, because a cached function may need to know."""
     if weakref.ref(node) not in _first_moments:
         add_node(node)
         _first_moments.update({**moments(), **_first_moments})
@@ -43,14 +47,14 @@ def watch(node: Node) -> None:
 
 
 def inputs_of(node: Node, objects: Objects | None, ignored: list[object], session: object = None) -> Inputs | None:
-    """Return the inputs of a call, or None if nothing is known to be older than its run.
+    """Return the ages of a call's arguments, or None if no argument is known to be older than the call.
 
     Call it in the caller's context, before the run. `objects` come from the arguments that are part of the key.
     `session` is the plain session that `session=` names."""
     global _modules_seen
     if _modules_seen != len(sys.modules) or weakref.ref(node) not in _first_moments:
         _modules_seen = len(sys.modules)
-        watch(node)     # the program may have imported a library since
+        watch(node)     # the program may have imported a database library or framework since the last call
     found = Inputs(objects, ignored, session)
     return found if found.need_check else None
 
@@ -62,15 +66,16 @@ def _sessions() -> libraries.SessionAdapter[Any] | None:
 
 
 class Inputs:
-    needs_rows = False      # tables are watched, so each row matters, also one without an age
+    # True once tables are watched. A result then depends on the table of each row among its arguments.
+    needs_rows = False
 
     def __init__(self, objects: Objects | None, ignored: list[object], session: object = None) -> None:
         self.objects, self._request, self._own = objects, requests.current(), own_invalidations.mine.get()
-        self._ages: dict[Age, str] = {}     # those of rows and sessions, each with the name of its class
-        self._rows: list[Any] = []          # the rows that have these ages
-        self.loaded_rows: list[Any] = []    # all rows that hold data of the database, if they are needed
-        self._others: list[Any] = []        # the arguments that are as old as the request
-        self._large: list[Any] = []         # the ignored arguments that were not searched to their end
+        self._ages: dict[Age, str] = {}     # the age of each row and session, with the name of its class for the log
+        self._rows: list[Any] = []          # the rows whose ages are in `_ages`
+        self.loaded_rows: list[Any] = []    # with `needs_rows`, all rows that were loaded from the database
+        self._others: list[Any] = []        # the other arguments, which count as loaded when the request began
+        self._large: list[Any] = []         # the ignored arguments that were too large to search completely
         found = list(objects.declared) if objects else []
         for value in (behind(value, evaluates=False) for value in ignored if value is not None):
             if type(value) not in ATOMS:
@@ -86,20 +91,22 @@ class Inputs:
 
     @classmethod
     def as_old_as(cls, since: Moments) -> Inputs:
-        """Return the inputs of a run that only hands over what was computed from that time on."""
+        """Return inputs that count as loaded at `since`, for storing a result whose computation began at that time."""
         made = cls(None, [])
         made._ages[Age(since)] = "result"
         return made
 
     def _add(self, values: list[object], *, is_late: bool = False) -> None:
-        """Note the ages of arguments. `is_late`: earlier calls may have had them, without anybody looking."""
+        """Record the ages of these arguments.
+
+        `is_late` means that only the second, deeper search has found them, so their classes may have gone unwatched."""
         if found := [value for value in values if model_of(type(value))]:
             self._add_rows(found, is_late=is_late)
         if self._request is not None:
             self._others += [value for value in values if not (model_of(type(value)) or self._add_session(value))]
 
     def _add_session(self, value: object) -> bool:
-        """Note the age of a session. Return False for any other value, and for a session of unknown age."""
+        """Record when a session began. Return False for any other value, and for a session whose start is unknown."""
         if type(value) in ATOMS or (sessions := _sessions()) is None or not sessions.is_session(value):
             return False
         if (session := sessions.behind(value, opens=False)) is None or sessions.is_empty(session):
@@ -109,7 +116,7 @@ class Inputs:
         return age is not None
 
     def _add_rows(self, found: list[object], *, is_late: bool) -> None:
-        """Note the ages of rows, and of the related rows that they hold, which may be older."""
+        """Record when these rows were loaded, and also the related rows that they hold, which may be older."""
         given, seen = len(found), set(map(id, found))
         for at, row in enumerate(found):
             model: Any = model_of(type(row))
@@ -124,7 +131,7 @@ class Inputs:
                 found += [other for other in related.values() if model_of(type(other))]
 
     def _age_of(self, row: object, model: Model, *, is_given: bool, is_late: bool) -> Age | None:
-        """Return the age of a row, or None if it counts as fresh."""
+        """Return when a row was loaded, or None if it counts as up to date."""
         state = model.state(row)
         if state is None or model.is_expired(row):
             return None
@@ -141,7 +148,9 @@ class Inputs:
         return made
 
     def _counts_as_old(self, row: object, *, is_late: bool) -> bool:
-        """Return whether a saved row without an age is as old as the process. If not, it is as old as the request."""
+        """Return whether a saved row whose load was not recorded must count as loaded before recording began.
+
+        Otherwise it counts as loaded when the request began."""
         number, request = rows.dated.get(type(row)), self._request
         if request is None and (number is None or not hasattr(type(row), "__cache_key__")):
             return True
@@ -149,7 +158,7 @@ class Inputs:
         return any(each.was_loaded_unseen(row, may_predate=is_late or is_newly_dated) for each in rows.adapters())
 
     def _finish_search(self, node: Node, place: Place, tags: bytes, load_id: int) -> None:
-        """Search the large arguments too, if the call has ever been invalidated. Until then, no row can be too old."""
+        """Search the large arguments for rows if the call was ever invalidated. Otherwise no row can be outdated."""
         if self._large and node.invalidated_since(*place, tags, _first_moments.get(weakref.ref(node), 0), load_id):
             self._search_large()
 
@@ -158,8 +167,9 @@ class Inputs:
         self._add([found for value in large for found in search(value, IGNORED_VALUES_MAX)[0]], is_late=True)
 
     def oldest_moment(self, node: Node, *, is_thorough: bool = False) -> int | None:
-        """Return when the oldest argument was loaded, or None if none is older than the run. Unless it `is_thorough`,
-        that leaves out the large arguments which have not been searched."""
+        """Return when the oldest argument was loaded, or None if none is older than the call.
+
+        Large arguments that have not been searched for rows yet count only with `is_thorough`."""
         if is_thorough and self._large:
             self._search_large()
         ages = [*self._ages, self._request.age] if self._request and self._others else self._ages
@@ -170,7 +180,8 @@ class Inputs:
         self._finish_search(node, place, tags, load_id)
         if (since := self.oldest_moment(node)) is None or not node.invalidated_since(*place, tags, since, load_id):
             return False
-        if any(map(rows.awaits_refresh, self._rows)):       # the caller's own save has not made such a row current
+        # A row that lacks a value which the database computed at its save is outdated, even if the caller saved it.
+        if any(map(rows.awaits_refresh, self._rows)):
             return True
         own = own_invalidations.mine.get() or self._own
         own_until = own_invalidations.sole_invalidator_until(node, places_of(terms, place, tags), since, own)
@@ -179,10 +190,10 @@ class Inputs:
     # -- withheld results ----------------------------------------------------------------------------
 
     def keep(self, node: Node, terms: Terms, place: Place, item: Item, load_id: int, moment: int) -> None:
-        """Remember a result for calls with the same outdated objects. `moment` is when its run began.
+        """Keep a result for further calls with the same outdated objects. `moment` is when its run began.
 
-        It stays with the request if that is outdated, and else with its oldest row or session. Nothing that the age
-        of a row holds may refer to the row, or the row would never be freed."""
+        The result is stored with the request if that began before the invalidation, and otherwise with the oldest row
+        or session. It must not refer to that row, or the weak dictionary of ages would never free the row."""
         reference = weakref.ref(node)
 
         @functools.cache
@@ -194,7 +205,8 @@ class Inputs:
         if self._request and self._others and is_outdated(self._request.age.since.get(reference, 0)):
             home, others, name = self._request.age, self._others, ""
             if (sessions := _sessions()) and any(map(sessions.is_session, others)):
-                sessions.watch_sessions()       # so that the next session has an age of its own
+                # Record the ages of sessions from now on, so that a later session need not count as old as its request.
+                sessions.watch_sessions()
         elif ages:
             home, others, name = ages[0], None, self._ages[ages[0]]
         else:
@@ -203,8 +215,10 @@ class Inputs:
         home.count_call(terms, name)
 
     def recall(self, node: Node, terms: Terms, place: Place, tags: Callable[[], bytes]) -> Hit | None:
-        """Return the result that was withheld for these outdated objects, if it is still good."""
-        if self._large:     # search them before the run, which may refresh a row after it has read it
+        """Return the result that `keep` has kept for these same outdated objects, if it is still valid."""
+        # Search the large arguments before the function runs. It may read an old row and then reload it, after which
+        # the row would look current.
+        if self._large:
             self._finish_search(node, place, tags(), 0)
         for home, name in [(self._request.age, ""), *self._ages.items()] if self._request else self._ages.items():
             found = home.results.get(place[0])

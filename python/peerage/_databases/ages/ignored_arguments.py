@@ -1,7 +1,8 @@
 """Searches an ignored argument for rows and for objects with `__cache_key__`.
 
-An argument is often ignored because it is large. So the search goes level by level, and opens a level of plain tuples,
-lists or dicts without a step in Python for each. For 3,000 tuples, that is 30 times as fast.
+An ignored argument is one that is left out of the call's key, often because it is large. So the search goes level by
+level, and unpacks a level of plain tuples, lists or dicts in C, without a Python loop. For 3,000 tuples, that is 30
+times as fast.
 """
 
 from __future__ import annotations
@@ -17,21 +18,24 @@ from ..._keys.rows.models import model_of
 
 
 def search(argument: object, values_max: int) -> tuple[list[Any], bool]:
-    """Return the rows and declared objects among an argument's first values, and whether these were all its values."""
+    """Search the first `values_max` values inside an argument for rows and for objects with `__cache_key__`.
+
+    Return those, and whether the search has covered the whole argument."""
     found: list[Any] = []
     seen: dict[int, Any] = {}
     level = [argument]
     while level:
         members, unread = [], _members_below(level, found, seen)
-        with contextlib.suppress(RuntimeError):     # another thread is changing a collection
+        with contextlib.suppress(RuntimeError):     # raised if another thread changes a collection meanwhile
             members = list(islice(unread, values_max + 1))
         values_max -= len(members)
-        level = list(filter(gc.is_tracked, members))        # what the garbage collector skips holds no object
+        # A value that the garbage collector does not track, such as a string, can't contain a row.
+        level = list(filter(gc.is_tracked, members))
     return found, values_max >= 0
 
 
 def _members_below(level: list[object], found: list[object], seen: dict[int, object]) -> Iterable[object]:
-    """Add the rows and declared objects of a level to `found`, and return the members of its other values."""
+    """Add a level's rows and objects with `__cache_key__` to `found`, and return the members of its other values."""
     kinds, plain = set(map(type, level)), cast(list[Any], level)
     if kinds <= {tuple, list}:
         return chain.from_iterable(plain)

@@ -18,13 +18,14 @@ from . import rows
 from .withheld_results import Age
 
 _current: contextvars.ContextVar[RequestAge | None] = contextvars.ContextVar("peerage.request_age", default=None)
-_of_flask: weakref.WeakKeyDictionary[Any, RequestAge] = weakref.WeakKeyDictionary()     # by Flask's request object
+# This maps each request object of Flask to our record of it.
+_of_flask: weakref.WeakKeyDictionary[Any, RequestAge] = weakref.WeakKeyDictionary()
 
 
 class RequestAge:
-    """Records when one request began, and holds its withheld results, while it is entered.
+    """Records when one request began, as a context manager around that request.
 
-    A request within another, such as an eager task, is as old as the outer one."""
+    A request within another, such as a Celery task that runs eagerly, counts as begun with the outer one."""
 
     __slots__ = ("_notes", "_outer", "age", "is_open", "number")
 
@@ -38,7 +39,7 @@ class RequestAge:
             own_invalidations.begin_request()
 
     def __exit__(self, *_: object) -> None:
-        self.is_open = False        # a task that outlives the request no longer belongs to it
+        self.is_open = False        # a task that outlives the request must no longer count as part of it
         self.age.results.clear()
         if _current.get() is self:
             _current.set(self._outer)
@@ -76,9 +77,10 @@ def _watch_flask() -> None:
 
 @listener_of("flask.requests")
 def _begin_in_flask(*_: object, **__: object) -> None:
-    """Begin a request, and remember which one its record belongs to.
+    """Begin a request, and store its record under Flask's request object.
 
-    A request's context can be torn down without a start, or after the start of the next request."""
+    The end can't simply close the current record: Flask may tear down a request that never started, or tear one down
+    after the next has started."""
     made = _of_flask[sys.modules["flask"].request._get_current_object()] = RequestAge()
     made.__enter__()
 
@@ -90,7 +92,9 @@ def _end_in_flask(*_: object, **__: object) -> None:
 
 
 def _watch_django() -> None:
-    """Wrap Django's handler. The signal `request_started` would not do: under ASGI, it has a context of its own."""
+    """Wrap Django's request handler.
+
+    The signal `request_started` would not do: under ASGI, its receivers run in another context than the view."""
     with install("django.requests") as patch:
         handler = importlib.import_module("django.core.handlers.base").BaseHandler
         patch.wrap(handler, "get_response", _as_request)
@@ -115,8 +119,8 @@ def _as_async_request(respond: Callable[..., Awaitable[object]]) -> Callable[...
     return get_response_async
 
 
-# The frameworks that are not watched yet, each by a module that shows that it is in use. Other ASGI applications have
-# the middleware `Transactions`.
+# This maps a module whose import shows that a framework is in use to the function that watches its requests. The
+# requests of other ASGI applications are seen by the middleware `Transactions`.
 WATCHERS: dict[str, Callable[[], None]] = {
     "celery": _watch_celery,
     "django.db.models": _watch_django,

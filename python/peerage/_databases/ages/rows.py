@@ -1,7 +1,7 @@
 """Records when each row was loaded.
 
-That costs a little for each row, so only the rows of *dated* classes have an age: classes with `__cache_key__`, and
-those of the rows that a function has been given as ignored arguments.
+That time is the row's *age*. Recording it costs a little for each row, so it is done only for the *dated* classes:
+those with `__cache_key__`, and those whose rows a cached function has been given as ignored arguments.
 """
 
 from __future__ import annotations
@@ -17,19 +17,21 @@ from .. import libraries
 from ..moments import Moments
 from .withheld_results import Age
 
-# The age of each row, by the library's state of that row. On the row itself, an age would be pickled with it.
+# This says when each row was loaded. The key is the ORM's state object of the row. The time is not stored on the row
+# itself, because it would then be pickled with the row.
 ages: weakref.WeakKeyDictionary[Any, Moments | Age] = weakref.WeakKeyDictionary()
-# The classes whose rows get an age, each with a number that says since when.
+# The load times of these classes' rows are recorded. Each class has a value of `numbers`, from when that began.
 dated: weakref.WeakKeyDictionary[type, int] = weakref.WeakKeyDictionary()
-# The generated columns that a save has outdated, by the state of their row.
+# This lists the generated columns whose values a row has not read since it was saved, by the ORM's state of the row.
 generated: weakref.WeakKeyDictionary[Any, set[str]] = weakref.WeakKeyDictionary()
-numbers = itertools.count()     # tells whether a class got into `dated` before a request began
+# Classes in `dated` and requests take serial numbers from this counter, to tell which came first.
+numbers = itertools.count()
 
 _lock = threading.RLock()
 
 
 def watch(name: str) -> None:
-    """Date the classes with `__cache_key__` of one library, also future ones."""
+    """Record the load times of rows for all of a library's classes with `__cache_key__`, also future ones."""
     with install(f"{name}.models"):
         library = libraries.BY_NAME[name]
         library.ages = adapter = library.load("ages")
@@ -47,7 +49,7 @@ def date_if_declared(cls: type) -> None:
 
 
 def date(cls: type) -> None:
-    """From now on, note the age of this class's rows."""
+    """Record from now on when each row of this class is loaded."""
     with _lock:
         if cls not in dated:
             dated[cls] = next(numbers)
@@ -56,7 +58,7 @@ def date(cls: type) -> None:
 
 
 def age_of(state: object) -> Age | None:
-    """Return the age of the row that has this state, or None if nobody saw it being loaded."""
+    """Return when the row with this ORM state was loaded, or None if its load was not recorded."""
     found = ages.get(state)
     if found is None or isinstance(found, Age):
         return found
@@ -71,9 +73,9 @@ def awaits_refresh(row: object) -> bool:
 
 
 def renew(state: object, since: Moments | None) -> None:
-    """Drop a row's withheld results, because it was loaded or saved, and record that it was up to date at `since`.
+    """Record that a row was loaded or saved at `since`, and drop the results that were kept for its old content.
 
-    None means that only a part of the row was loaded or saved, so it keeps its age."""
+    If `since` is None, only a part of the row was loaded or saved, so its load time stays as it was."""
     if since is not None:
         ages[state] = since
     elif isinstance(found := ages.get(state), Age):

@@ -1,4 +1,4 @@
-"""Holds the results that one row, session or request keeps for itself, because others must not get them."""
+"""Keeps the results that were computed from an outdated row, session or request, for calls with the same objects."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ from ..moments import Moments
 
 BYTES_MAX = 64 << 20
 BYTES_OF_ENTRY = 500        # the estimated memory of an entry, beside its key and value
-# The log names an outdated argument after this many calls, so that it stays silent about a mere race.
+# A warning is logged only after this many calls with one outdated object, because a single call may be a harmless race.
 REPORTED_CALLS = 10
 
 
 class Result(NamedTuple):
     node: Node
     item: Item
-    ages: list[Age]             # the ages of the outdated rows and sessions among the call's arguments
-    others: list[object] | None     # its other arguments, if its request is outdated
+    ages: list[Age]             # when the outdated rows and sessions among the call's arguments were loaded
+    others: list[object] | None     # the arguments that are neither rows nor sessions, if the request is outdated
     made: float
-    moment: int                 # the node knows of no invalidation between the run's start and this moment
+    moment: int                 # the node's logical time up to which the result is known not to be invalidated
 
     def is_for(self, node: Node, ages: Collection[Age], others: list[object]) -> bool:
         """Return whether a call with these ages and other arguments may get this result."""
@@ -39,10 +39,10 @@ def _are_same(value: object, other: object) -> bool:
 
 
 class Age:
-    """Holds when a row was loaded or a session or request began, and the results that are withheld for it."""
+    """Holds when a row was loaded, or a session or request began, and the results that are kept for it alone."""
 
     _bytes = 0
-    _calls = 0      # how many calls have left a result here, or have got one
+    _calls = 0      # how many calls have added a result here, or were answered with one
 
     def __init__(self, since: Moments) -> None:
         self.since = since
@@ -61,7 +61,8 @@ class Age:
             return None
         if node.invalidated_since(b"", b"", b"", since, 0) and node.invalidated_since(*place, item.tags, since, 0):
             return None
-        # Check from this moment next time, because the node forgets old invalidations.
+        # The next check covers only the time from now on. A node forgets old invalidations, and would then have to
+        # assume that the result was invalidated.
         self.results[place[0]] = result._replace(moment=moment)
         try:
             return Hit((decode(item.value_type, item.content, terms.pickle), "local", 0, False))
@@ -69,7 +70,7 @@ class Age:
             return None
 
     def count_call(self, terms: Terms, holder: str) -> None:
-        """Count a call with a withheld result, and report it if there are many.
+        """Count a call whose result can't be shared with other callers, and log a warning if there are many.
 
         `holder` is the class of the row or session that keeps these results, or "" for a request."""
         self._calls += 1

@@ -1,1 +1,1 @@
-"""Knows the catalog of a database."""
+"""Reads a database's catalog (its tables, views, triggers and routines), to find all tables that a statement uses."""

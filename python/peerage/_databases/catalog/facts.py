@@ -15,31 +15,32 @@ from ..drivers import Driver
 SAVEPOINT = "peerage_catalog"
 
 T = TypeVar("T")
-Rows = Callable[[str], list[Any]]       # runs a query, and returns its rows as tuples
+Rows = Callable[[str], list[Any]]       # a function that runs a query, and returns its rows as tuples
 
-# A fact has a kind, a name and a text. A text of None is hidden from this user, or is in another language than SQL.
+# A fact describes one object of the database by a kind from KINDS, a name and a text. The text is None if the server
+# hides the definition from this user, or if the definition is not in SQL.
 Fact = tuple[str, str, str | None]
 
 KINDS = (
-    "table",            # it has rows of its own
-    "view",             # the text says what it reads, and what a write to it reaches
-    "policy",           # the text says what else a query of this table or view reads
-    "trigger",          # the text runs when the table or view is written
-    "routine",          # the text runs when the routine is called
-    "reader",           # the same, for a routine that declares that it writes nothing itself
-    "query_safe",       # the routines of this name write nothing when a query calls them
-    "runs_text",        # a routine without a body in SQL that may run a statement that it is given, such as dblink_exec
-    "partition",        # the text names a table whose rows this one includes
-    "reference",        # the text names a table with a foreign key to this one
-    "on_update",        # the same, if an update of this table changes that one
-    "on_delete",        # the same, if a delete does
-    "dialect",          # the name says how the server reads quotes and comments
+    "table",            # the name is that of a table or materialized view; the text is empty
+    "view",             # the text is the view's query; a write to the view reaches the tables in it
+    "policy",           # the text names what else is read whenever the named table or view is queried
+    "trigger",          # the text is code that runs when the named table or view is written
+    "routine",          # the text is the body of the named stored function or procedure
+    "reader",           # like "routine", but the routine is declared not to write anything itself
+    "query_safe",       # the routines of this name are assumed to write nothing when a SELECT calls them
+    "runs_text",        # the named routine is not in SQL, and may run a statement that it is given, as dblink_exec does
+    "partition",        # the text names a partition or child of the named table
+    "reference",        # the text names a table that has a foreign key to the named table
+    "on_update",        # like "reference", where an update of the named table cascades to the other one
+    "on_delete",        # like "reference", where a delete from the named table cascades to the other one
+    "dialect",          # the name is the SQL dialect by which the server reads quotes and comments
     "hidden_triggers",  # the server may have triggers that it does not list for this user
 )
 
 
 def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: bool) -> T:
-    """Let a function query the catalog."""
+    """Call `read` with a function that runs queries on the driver's connection, and return its result."""
     with contextlib.closing(driver.cursor()) as cursor:
         def rows(query: str) -> list[Any]:
             cursor.execute(query)
@@ -47,14 +48,15 @@ def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: b
 
         if driver.database != "postgresql" or not is_in_transaction:
             return read(rows)
-        cursor.execute(f"SAVEPOINT {SAVEPOINT}")        # without it, an error such as a timeout aborts the transaction
+        # Without a savepoint, an error such as a timeout would abort the application's transaction.
+        cursor.execute(f"SAVEPOINT {SAVEPOINT}")
         try:
             return read(rows)
         except Exception:
             cursor.execute(f"ROLLBACK TO SAVEPOINT {SAVEPOINT}")
             raise
         finally:
-            with contextlib.suppress(Exception):        # a failure here must not hide the first error
+            with contextlib.suppress(Exception):  # a failure of the RELEASE must not hide the error that came before it
                 cursor.execute(f"RELEASE SAVEPOINT {SAVEPOINT}")
 
 

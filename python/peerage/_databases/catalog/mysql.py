@@ -1,6 +1,6 @@
 """Reads the catalog of MySQL or MariaDB.
 
-Both list only the objects on which the user has a privilege, and show a definition only to users with a further one.
+Both list only the objects on which the user has some privilege. Seeing an object's definition takes a further one.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from ..sql.names import sources_of
 from .facts import Fact, Rows
 
 _OWN = "NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys')"
-# These are not one UNION, whose parts would need the same collation.
+# These queries are sent separately, because a UNION fails if its parts have different collations.
 QUERIES = (
     "SELECT DISTINCT 'table', table_name, '' FROM information_schema.tables "
     f"WHERE table_schema {_OWN} AND table_type <> 'VIEW'",
@@ -21,14 +21,16 @@ QUERIES = (
     *(f"SELECT DISTINCT 'on_{verb}', referenced_table_name, table_name FROM information_schema.referential_constraints "
       f"WHERE {verb}_rule NOT IN ('RESTRICT', 'NO ACTION')" for verb in ("update", "delete")),
 )
-# Each of these gives the kind and name of a fact, the body, and three words with which SHOW CREATE finds the object.
+# TRIGGERS and ROUTINES each return the kind, name and body of a fact. Their last three columns are the object's type,
+# schema and name, which `_as_written` needs for SHOW CREATE.
 TRIGGERS = ("SELECT 'trigger', event_object_table, action_statement, 'TRIGGER' AS t, trigger_schema, trigger_name "
             f"FROM information_schema.triggers WHERE trigger_schema {_OWN}")
 ROUTINES = ("SELECT IF(routine_definition IS NULL AND sql_data_access IN ('NO SQL', 'READS SQL DATA'), 'reader', "
             "'routine'), routine_name, IF(routine_body = 'SQL', routine_definition, NULL), routine_type, "
             f"routine_schema, specific_name FROM information_schema.routines WHERE routine_schema {_OWN}")
 ER_NO_SUCH_TABLE, ER_OPTION_PREVENTS_STATEMENT = 1146, 1290
-MARIADB_LISTS_ALL_TRIGGERS = 10, 11     # from this version on, for each table that the user may write
+# From this version on, MariaDB lists the triggers of each table that the user may write, without the privilege TRIGGER.
+MARIADB_LISTS_ALL_TRIGGERS = 10, 11
 
 _GRANT = re.compile(r"GRANT (.+?) ON (\*|`(?:[^`]|``)+`)\.(\*|`(?:[^`]|``)+`) TO ")
 
@@ -38,7 +40,8 @@ def read_facts(rows: Rows) -> list[Fact]:
     is_mariadb = "mariadb" in version.lower()
     facts: list[Fact] = [("dialect", "mysql", ""), *(fact for query in QUERIES for fact in rows(query))]
     facts += _views_of_hidden_tables(facts)
-    # A server that was started without its system tables has no routines and no grants.
+    # A server that was started without its system tables refuses the queries for routines and grants. It then counts as
+    # having none.
     found = {(kind, name, body): where for kind, name, body, *where
              in rows(TRIGGERS) + _unless_refused(rows, ROUTINES, ER_NO_SUCH_TABLE)}
     for (kind, name, body), where in found.items():
@@ -62,7 +65,9 @@ def _unless_refused(rows: Rows, query: str, code: int) -> list[Any]:
 
 
 def _views_of_hidden_tables(facts: list[Fact]) -> list[Fact]:
-    """Return a hidden definition for each view that names a table or view which this user can't see."""
+    """Return a fact without a text for each view that uses a table or view which this user can't see.
+
+    Such a view then counts as reading every table."""
     seen = {name.casefold() for kind, name, _ in facts if kind in ("table", "view")}
     return [("view", name, None) for kind, name, text in facts
             if kind == "view" and text and not sources_of(text, "mysql") <= seen]

@@ -1,8 +1,8 @@
 """Reads the facts of PostgreSQL's catalog.
 
-Each query scans one system table, and Python joins them. The server has no statistics of a schema that was just made,
-and took 10 s to join them for 5,000 tables. Views, rules, policies and parsed routines come from pg_depend, because
-`pg_get_viewdef` and its like would lock their tables until the commit.
+Each query scans one system table, and Python joins the results. The server has no statistics for a schema that was just
+made, and its own join took 10 s for 5,000 tables. What views, rules, policies and parsed routines use comes from
+pg_depend, because `pg_get_viewdef` and its like would lock their tables until the application commits.
 """
 
 from __future__ import annotations
@@ -12,10 +12,11 @@ from collections.abc import Iterator
 
 from .facts import Fact, Rows
 
-FIRST_OWN_OID = 16384       # smaller ones belong to the system
-# Before a table's name in a fact, these verbs say that the routine or rule may write that table in any way.
+FIRST_OWN_OID = 16384       # objects with smaller OIDs are built into PostgreSQL
+# The text of a fact is later scanned as SQL. Putting these verbs before a table's name makes that scan conclude that
+# the rule or routine may write the table in any way.
 VERBS = "update delete "
-ACTIONS = "c", "n", "d"     # of a foreign key: CASCADE, SET NULL and SET DEFAULT
+ACTIONS = "c", "n", "d"     # pg_constraint's codes for the foreign-key actions CASCADE, SET NULL and SET DEFAULT
 
 RELATIONS = f"""SELECT oid::int8, relname::text, relkind::text FROM pg_catalog.pg_class
                 WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')"""
@@ -29,8 +30,9 @@ ROUTINES = f"""SELECT p.oid::int8, proname::text, provolatile = 'v' AS is_volati
                WHERE p.oid >= {FIRST_OWN_OID}"""
 EXTENSION_ROUTINES = """SELECT objid::int8 FROM pg_catalog.pg_depend
                         WHERE classid = 'pg_proc'::regclass AND deptype = 'e'"""
-# The strings in the trees of views, rules, policies and routines. A tree lists the bytes of each constant in decimal,
-# and the first four are its length. The types are text, unknown and varchar.
+# This query finds the string constants in the stored parse trees of views, rules, policies and routines. A tree lists
+# the bytes of each constant as decimal numbers, of which the first four give its length. The type OIDs 25, 705 and 1043
+# are text, unknown and varchar.
 STRINGS = f"""SELECT DISTINCT system_table, oid::int8, substring(constant FROM '[[]([-0-9 ]*)') FROM (
                   SELECT 'pg_rewrite', oid, ev_action::text FROM pg_catalog.pg_rewrite WHERE oid >= {FIRST_OWN_OID}
                   UNION ALL SELECT 'pg_policy', oid, polqual::text FROM pg_catalog.pg_policy
@@ -39,7 +41,8 @@ STRINGS = f"""SELECT DISTINCT system_table, oid::int8, substring(constant FROM '
               ) AS trees (system_table, oid, tree), unnest(string_to_array(tree, ':consttype ')) AS constant
               WHERE split_part(constant, ' ', 1) IN ('25', '705', '1043')
               AND strpos(split_part(constant, '}}', 1), ':constisnull false') > 0"""
-# The rules, policies and defaults, each with its table, and with what it is to that table.
+# This query lists the rules, policies and column defaults. Each row has the object's system table and OID, the OID of
+# the table that it belongs to, and its kind.
 PARTS = f"""SELECT 'pg_rewrite', oid::int8, ev_class::int8, CASE ev_type WHEN '1' THEN 'view' ELSE 'rule' END
             FROM pg_catalog.pg_rewrite WHERE oid >= {FIRST_OWN_OID}
             UNION ALL SELECT 'pg_policy', oid::int8, polrelid::int8, 'policy' FROM pg_catalog.pg_policy
@@ -75,7 +78,9 @@ def read_facts(rows: Rows) -> list[Fact]:
 
 
 def _add_routines(rows: Rows, facts: set[Fact]) -> dict[int, tuple[str, str, str]]:
-    """Add the facts of routines. Return the kind, the name and the verbs of each one that is not written in C."""
+    """Add the facts of all routines to `facts`.
+
+    Return, by OID, each routine that is not written in C: its kind, its name, and VERBS if its parsed body writes."""
     of_extensions = {oid for oid, in rows(EXTENSION_ROUTINES)}
     routines, declared, own = {}, set(), set()
     for oid, name, is_volatile, is_in_c, takes_text, body, writes in rows(ROUTINES):
@@ -88,8 +93,8 @@ def _add_routines(rows: Rows, facts: set[Fact]) -> dict[int, tuple[str, str, str
             facts.add((routines[oid][0], name, body))
         elif is_volatile and takes_text:
             facts.add(("runs_text", name, ""))
-    # A query's text does not show which overload of a routine it calls. If one overload is STABLE or IMMUTABLE, all of
-    # them count as writing nothing.
+    # A query's text does not show which overload of a routine it calls. So if an extension declares one overload STABLE
+    # or IMMUTABLE, all count as writing nothing, unless the application has a routine of the same name.
     facts.update(("query_safe", name, "") for _, name, _ in routines.values() if name in declared and name not in own)
     return routines
 
@@ -99,7 +104,8 @@ def _uses(rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, 
     """Yield a fact for each relation, routine or string that a view, rule, policy, default or parsed routine uses."""
     users = {("pg_proc", oid): routine for oid, routine in routines.items()}
     for system_table, oid, table, role in rows(PARTS):
-        if table in relations and (role != "view" or table in views):       # a materialized view has its own rows
+        # The query of a materialized view is skipped, because reading that view reads only its own stored rows.
+        if table in relations and (role != "view" or table in views):
             kind = role if role in ("view", "policy") else "trigger"
             users[system_table, oid] = kind, relations[table], VERBS if role == "rule" else ""
     uses = rows(USES)
@@ -108,20 +114,21 @@ def _uses(rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, 
             kind, name, verbs = user
             yield kind, name, f"{routines[used][1]}()" if is_routine else verbs + relations[used]
     strings = [((system_table, oid), _text_of(numbers)) for system_table, oid, numbers in rows(STRINGS)]
-    # A string is only a value, as in kind = 'comment', unless its object has a query in a string, or calls a routine
-    # that is not built in.
+    # Most strings are plain values, as in kind = 'comment', and must not count as names of tables. The strings of an
+    # object count only if one of them looks like a query, or if the object calls a routine that is not built in.
     may_run = {(system_table, oid) for system_table, oid, is_routine, _ in uses if is_routine}
     may_run.update(owner for owner, text in strings if _QUERY.search(text))
     for owner, text in strings:
         if owner not in may_run or (user := users.get(owner)) is None:
             continue
         kind, name, _ = user
-        # The strings of a policy mostly name settings, such as 'app.tenant', so only a query counts there. Those of a
-        # view count as its policy, because a write to the view does not reach their tables.
+        # A policy's strings mostly name settings, such as 'app.tenant', so there only a string with SELECT counts. A
+        # view's strings become facts of the kind "policy", which affect only reads, because a write to the view does
+        # not reach the tables that they name.
         if kind != "policy" or "select" in text.lower():
             yield "policy" if kind == "view" else kind, name, "'" + text.replace("'", "''") + "'"
 
 
 def _text_of(numbers: str) -> str:
-    """Return the string whose bytes a tree lists."""
+    """Decode a string constant from the list of decimal bytes that a parse tree has for it."""
     return bytes(int(number) & 0xFF for number in numbers.split()[4:]).decode(errors="replace")

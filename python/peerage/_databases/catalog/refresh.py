@@ -29,12 +29,14 @@ if TYPE_CHECKING:
     from ..slices.keys import Table
 
 CATALOG_S = 300.0
-READING_S = 5.0             # the longest that other threads wait for the one that reads
-RETRY_S = 10.0              # a connection that has failed to read the catalog waits so long before it tries again
-FAILURES_MAX = 3            # after so many failures in a row, all connections wait for RETRY_S
-DOUBTS_MAX = 32             # how often within CATALOG_S an unknown name may cause a new reading of the catalog
-NAMES_MAX = 10_000          # the most unknown names that are remembered
-SEARCHED_MAX = 16           # the most new names for which the remembered statements are searched
+READING_S = 5.0             # other threads wait at most this long for the thread that reads the catalog
+RETRY_S = 10.0              # a connection that has failed to read the catalog waits this long to try again
+FAILURES_MAX = 3            # after this many failures in a row, all connections wait for RETRY_S
+# Within CATALOG_S, statements with unknown table names may cause at most this many extra readings of the catalog.
+DOUBTS_MAX = 32
+NAMES_MAX = 10_000          # the most names that are remembered as missing from the catalog
+# If the catalog has gained more names than this, `may_have_missed` returns True without searching the statements.
+SEARCHED_MAX = 16
 MEMO_CHARACTERS_MAX = 4 << 20
 
 Skipped = re.Pattern[str] | None        # matches the tables that `skip_tables` names, if it names any
@@ -63,29 +65,31 @@ def without(skipped: Skipped, tables: frozenset[str]) -> frozenset[str]:
 class Options(NamedTuple):
     site: Site
     skipped: Skipped
-    slices: SiteSlices | None = None        # None unless rows are followed
+    slices: SiteSlices | None = None        # None unless single rows are tracked too
 
 
 class Reading:
-    """Holds the catalog as it was at one moment, with the statements that were looked up in it."""
+    """Holds one reading of the catalog, and caches the tables of each statement that was looked up in it."""
 
     def __init__(self, catalog: Catalog, moment: int, membership: int | None, skipped: Skipped) -> None:
         self.catalog, self.moment, self.membership, self._skipped = catalog, moment, membership, skipped
         self.until = time.monotonic() + CATALOG_S
-        self.keys: dict[str, Table] = {}        # they are read only if the database follows rows
+        self.keys: dict[str, Table] = {}        # the key columns of each table, if the database is tracked by row
         self.memo: dict[str, Touched] = {}
-        # The part of `memo` with the queries that call no routine, and with the plain writes.
+        # `plain` has the entries of `memo` that the fast path of `Connection.before` may use: queries that call no
+        # routine, and single INSERT, UPDATE and DELETE statements.
         self.plain: dict[str, Touched] = {}
-        # Equal sets of tables are stored once, because a query may read a thousand partitions.
+        # Statements with equal tables share one `Touched`, to save memory: a query may read a thousand partitions.
         self._distinct: dict[Touched, Touched] = {}
         self._characters = 0
-        self._has_forgotten = False     # `memo` lacks some statements
+        self._has_forgotten = False     # true once `memo` has been emptied because it was full
 
     def touched_by(self, sql: str, kind: Kind) -> Touched:
         if (found := self.memo.get(sql)) is None:
             found = self.catalog.touched_by(sql, kind)
             if (writes := without(self._skipped, found.writes)) and self.catalog.may_lack_tables:
-                writes |= without(self._skipped, frozenset({HIDDEN}))       # another user may not see these tables
+                # These tables may be hidden from another database user, whose results then depend on HIDDEN.
+                writes |= without(self._skipped, frozenset({HIDDEN}))
             found = found._replace(reads=without(self._skipped, found.reads), writes=writes)
             if self._characters > MEMO_CHARACTERS_MAX:
                 self.memo, self.plain, self._distinct, self._characters, self._has_forgotten = {}, {}, {}, 0, True
@@ -96,7 +100,7 @@ class Reading:
         return found
 
     def may_have_missed(self, catalog: Catalog) -> bool:
-        """Return whether a statement may have named a table, view or routine that only a later catalog knows."""
+        """Return whether a past statement may have named a table, view or routine that only the newer `catalog` has."""
         names = {name.casefold() for _, name, _ in catalog.facts - self.catalog.facts}
         if not (new := [words_of(name) for name in names if not self.catalog.knows(name)]):
             return False
@@ -119,7 +123,7 @@ class Database:
         self._failures = 0      # how many readings in a row have failed
         self._retry_at = self._doubts_until = self._claimed_until = 0.0
         self._doubts = 0
-        self._unknown: set[str] = set()     # the unknown names that have already caused a reading
+        self._unknown: set[str] = set()     # names that the catalog lacks, and that must not cause another reading
         self.site.databases.add(self)
 
     @property
@@ -127,11 +131,12 @@ class Database:
         return self._failures >= FAILURES_MAX
 
     def current(self) -> Reading | None:
-        """Return the reading, unless the schema may have changed since."""
+        """Return the last reading of the catalog, or None if the schema may have changed since."""
         if (reading := self.reading) is None:
             return None
         if self.site.membership not in (None, reading.membership) or self.site.is_redefined_since(reading.moment):
-            reading.plain = {}      # the next statement then takes the slow path, which reads the catalog again
+            # Turn off the fast path of `Connection.before`, so that the next statement reads the catalog again.
+            reading.plain = {}
             return None
         return reading
 
@@ -140,7 +145,8 @@ class Database:
         reading, now = self.current(), time.monotonic()
         if now < self._retry_at:
             return False
-        if reading is None or now > max(reading.until, self._claimed_until):    # while one thread reads, others go on
+        # While one thread renews an expired reading, `_claimed_until` lets the other threads go on using the old one.
+        if reading is None or now > max(reading.until, self._claimed_until):
             return True
         if now > self._doubts_until:
             self._doubts, self._doubts_until = 0, now + CATALOG_S
@@ -162,7 +168,7 @@ class Database:
     def read(self, sql: str, driver: Driver, moment: int, *, is_in_transaction: bool) -> bool:
         """Read the catalog for the sake of a statement, and return whether that has worked.
 
-        The connection sees the schema as of `moment`, or later."""
+        `moment` is the node's logical time up to which this connection is sure to see all changes of the schema."""
         try:
             return self._read(sql, driver, moment, is_in_transaction)
         finally:
@@ -202,5 +208,5 @@ class Database:
 
 
 def _has_new_links(old: Catalog, new: Catalog) -> bool:
-    """Return whether an unwatched migration has changed what an old name reads or writes."""
+    """Return whether an unwatched migration has changed what a known table, view or routine reads or writes."""
     return any(kind != "reference" and old.knows(name.casefold()) for kind, name, _ in new.facts - old.facts)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from .facts import Fact, Rows
 
-# A virtual table may read another one, and a table with ON CONFLICT REPLACE deletes rows at any write.
+# This query returns the facts of one database. A virtual table may read other tables, so its definition counts as a
+# "policy". A table with ON CONFLICT REPLACE may delete rows at any write, so it gets a "trigger" that says so.
 QUERY = """
 WITH own AS (SELECT type, tbl_name AS name, sql FROM "{name}".sqlite_master)
 SELECT type, name, CASE type WHEN 'table' THEN '' ELSE substr(sql, length('CREATE ' || type) + 1) END AS text

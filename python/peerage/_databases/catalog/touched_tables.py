@@ -4,8 +4,8 @@ A statement reads each table that it names as a word, directly or through views,
 covers what cascades, triggers and routines write. Schemas and databases are not told apart, so a name stands for all
 tables that have it.
 
-A write to a partitioned table or to a partition names only that table. A read names all tables whose rows overlap
-with its own.
+A write to a partitioned table or to a partition invalidates only the table that it names. In return, a read depends on
+all tables that share rows with the one that it names: its partitions and its parents.
 """
 
 from __future__ import annotations
@@ -22,25 +22,31 @@ from ..sql.writes import Code, scan
 from .facts import KINDS, Fact
 
 ALL = "*"       # stands for every table
-HIDDEN = "(hidden)"     # stands for the tables that MySQL and MariaDB don't list for this user. Each write includes it
+# This name stands for the tables that MySQL and MariaDB don't list for a user. Every write on those systems invalidates
+# it, because the written table may be hidden from another user.
+HIDDEN = "(hidden)"
 
-LINKS = "partition", "reference", "on_update", "on_delete"      # the facts whose text is the name of a table
-INVERSES = {"partition": "parent", "reference": "referent"}     # the same links, from their other end
+LINKS = "partition", "reference", "on_update", "on_delete"  # the kinds of fact whose text is the name of another table
+# Two of the LINKS are also indexed in reverse, as these kinds.
+INVERSES = {"partition": "parent", "reference": "referent"}
 
-_UNREADABLE = Code(frozenset(), frozenset(), executes=True)      # stands for a text of None
+# A definition that is hidden, or not in SQL, is treated as code that may run any statement.
+_UNREADABLE = Code(frozenset(), frozenset(), executes=True)
 
 
 class Touched(NamedTuple):
-    """Holds the tables of one statement. If it `reads` ALL, nobody knows which."""
+    """Holds the tables that one statement reads and writes. ALL among its `reads` means that they are unknown."""
 
     reads: frozenset[str] = frozenset()
     writes: frozenset[str] = frozenset()
-    redefines: bool = False     # the catalog may change
-    has_calls: bool = False     # it may call a routine
-    # Why the statement writes all tables, for the log. It is empty for a migration, and never quotes a value.
+    redefines: bool = False     # the statement may change the schema
+    has_calls: bool = False     # the statement may call a stored routine
+    # If the statement counts as writing all tables, this says why, for the log. It never quotes a value of the
+    # statement, and is empty for a migration, which is not logged.
     cause: str = ""
-    indirect: frozenset[str] = frozenset()      # those that it also reaches through the catalog, such as by a view
-    hides_clock: bool = False       # a view, policy or routine that it reaches uses the present time
+    # The tables that the statement reaches through a view, policy, routine or cascade.
+    indirect: frozenset[str] = frozenset()
+    hides_clock: bool = False       # the statement reaches a view, policy or routine that uses the present time
 
 
 NOTHING = Touched()
@@ -49,19 +55,19 @@ REDEFINITION = ANYTHING._replace(redefines=True)
 
 
 class _Names:
-    """Finds names among words. A name of several words, such as "Order Lines", counts if all of them are there."""
+    """Finds known names among the words of a text. A name such as "Order Lines" counts if all its words are there."""
 
     def __init__(self, names: Iterable[str]) -> None:
         self.all = frozenset(names)
         self._by_word: dict[str, list[tuple[str, list[str]]]] = collections.defaultdict(list)
         for name in self.all:
             if (words := words_of(name)) != [name]:
-                # PostgreSQL may have cut the last word of such a long name.
+                # PostgreSQL may have truncated the last word of a long name, so that word is not required.
                 words = words[:-1] if len(name.encode()) > NAME_BYTES_MAX - 4 else words
                 self._by_word[max(words, key=len, default="")].append((name, words))
 
     def among(self, words: frozenset[str], calls: frozenset[str] | None = None) -> set[str]:
-        """Return the names that these words contain. With `calls`, a name of one word must be one of those."""
+        """Return the names that occur in `words`. If `calls` is given, a name of one word must occur in `calls`."""
         found = set(self.all & (words if calls is None else calls))
         for word in self._by_word.keys() & (words | {""}) if self._by_word else ():
             found.update(name for name, parts in self._by_word[word] if words.issuperset(parts))
@@ -75,7 +81,7 @@ class Catalog:
         self.facts = frozenset(facts)
         self._texts: dict[str, dict[str, list[str | None]]] = {kind: {} for kind in (*KINDS, *INVERSES.values())}
         for kind, name, text in self.facts:
-            # Other texts keep their case, because the tags of dollar quotes are case-sensitive.
+            # Only names of tables are folded. SQL keeps its case, because the tags of dollar quotes are case-sensitive.
             folded = text.casefold() if text and kind in LINKS else text
             self._texts[kind].setdefault(name.casefold(), []).append(folded)
             if text and (inverse := INVERSES.get(kind)):
@@ -93,10 +99,12 @@ class Catalog:
         return name in self.relations.all or name in self.routines.all
 
     def touched_by(self, sql: str, kind: Kind) -> Touched:
-        """Return the tables of a QUERY, ROWS or SCRIPT."""
+        """Return the tables of a statement whose kind is QUERY, ROWS or SCRIPT."""
         walk = _Walk(self, strings_are_code=False)
         touched = walk.follow(sql, kind)
-        if walk.runs_text:      # any string on the way may be the statement that is run
+        # Some code that the statement reaches runs SQL from a string. That may be any string, so walk again, and read
+        # all strings as SQL.
+        if walk.runs_text:
             again = _Walk(self, strings_are_code=True).follow(sql, kind)
             touched = again._replace(cause="" if again.redefines else touched.cause or again.cause)
         return touched
@@ -119,7 +127,7 @@ class Catalog:
         return self._clocks[kind, name]
 
     def may_run_text(self, code: Code) -> bool:
-        """Return whether the code calls a routine that has no facts here, and that may run a text that it is given."""
+        """Return whether the code calls a routine whose body is unknown, and which may run SQL that it is given."""
         return not (self._texts["runs_text"].keys().isdisjoint(code.calls) and code.procedures <= self.routines.all)
 
     def linked(self, kind: str, name: str) -> Iterator[str]:
@@ -144,17 +152,17 @@ class _Write(NamedTuple):
     name: str
     updates: bool
     deletes: bool
-    is_partition: bool = False      # it is written through its parent, whose name covers it
+    is_partition: bool = False  # the write reaches this partition through its parent, so only the parent is invalidated
 
 
 class _Step(NamedTuple):
-    """Holds a text that the walk has reached."""
+    """Holds the statement, or the definition of a view, policy, trigger or routine that `_Walk` has reached from it."""
 
     code: Code
-    kind: str       # that of its fact, or "statement"
+    kind: str       # the kind of the object, such as "view", or else "statement"
     name: str = ""
-    is_query_safe: bool = False     # neither it nor the routines that it calls can write
-    table: str = ""     # the table whose trigger has called this routine
+    is_query_safe: bool = False     # true if neither this code nor the routines that it calls can write
+    table: str = ""     # if a trigger has called this routine, the table of that trigger
 
     @property
     def can_write(self) -> bool:
@@ -174,19 +182,21 @@ class _Step(NamedTuple):
 
 
 class _Walk:
-    """Follows one statement through the catalog. It visits each object once, or once for each kind of write."""
+    """Finds all that one statement reaches through views, policies, triggers, routines and foreign keys.
+
+    It visits each object once, and each table once for each kind of write."""
 
     def __init__(self, catalog: Catalog, *, strings_are_code: bool) -> None:
         self._catalog, self._strings_are_code = catalog, strings_are_code
         self._read: set[str] = set()
         self._indirect: set[str] = set()
-        self._checked: set[str] = set()     # the tables that foreign keys read
+        self._checked: set[str] = set()     # the tables that the database reads to check foreign keys
         self._written: set[_Write] = set()
         self._visited: set[tuple[str, str, bool]] = set()
         self._steps: list[_Step] = []       # the definitions that the walk has yet to follow
         self._writes: list[_Write] = []
         self._is_query = self._reads_all = self._reads_hidden = False
-        self._causes: set[str] = set()      # why it writes all tables
+        self._causes: set[str] = set()      # the reasons why the statement counts as writing all tables
         self.runs_text = False
 
     def follow(self, sql: str, kind: Kind) -> Touched:
@@ -196,7 +206,9 @@ class _Walk:
         self._is_query = not (code.targets or code.has_hidden_target or code.procedures
                               or first_word(sql, catalog.dialect) == "do")
         self._steps.append(_Step(code, "statement"))
-        # Only DDL in the statement and its routines counts as a migration. In a trigger, DDL makes partitions.
+        # This first loop follows the statement and the routines that it calls, where DDL counts as a change of the
+        # schema. The second loop also follows triggers, where it does not, because a trigger's DDL usually just adds a
+        # partition.
         redefines = False
         while self._steps:
             step = self._steps.pop()
@@ -266,7 +278,8 @@ class _Walk:
             if code is _UNREADABLE:
                 self._causes.add(_Step(code, "view", name).cause())
             self._writes += [_Write(base, write.updates, write.deletes) for base in catalog.relations.among(code.words)]
-        for part in catalog.linked("partition", name):      # an update may move a row, which deletes it there
+        # An update may move a row to another partition, so it also counts as a delete from each partition.
+        for part in catalog.linked("partition", name):
             self._writes.append(_Write(part, write.updates, write.updates, is_partition=True))
         self._writes += [_Write(child, True, False) for child in catalog.linked("on_update", name) if write.updates]
         self._writes += [_Write(child, True, True) for child in catalog.linked("on_delete", name) if write.deletes]

@@ -1,8 +1,8 @@
 """Reports when Django loads and saves rows.
 
-No signal comes before a query, and `from_db` comes too late: an edit may lie between the SELECT and the object. An
-execute wrapper can't tell which statement a row is from, if others run while an iterator is read. So the iterators are
-wrapped.
+A row's load time must be taken before its query. Django sends no signal then, and `from_db` comes too late, because
+another process may edit the row between the SELECT and that call. An execute wrapper can't tell which statement a row
+comes from, if other statements run while an iterator is read. So the iterators of querysets are wrapped.
 """
 
 from __future__ import annotations
@@ -23,11 +23,13 @@ from ..listeners import LIBRARY_HAS_CHANGED, listener_of
 from ..moments import Moments, earliest, moments
 from . import LIBRARY
 
-# The steps that lead from the row of a query to one of its `select_related`. Each takes a row and a default.
+# A path is a series of getters that lead from a query's row to a related row which `select_related` has loaded. Each
+# getter takes a row and a default value.
 Path = tuple[Callable[[Model, None], Model | None], ...]
 Iterate = Callable[["query.BaseIterable[Model]"], Iterator[Model]]
 
-_saves: weakref.WeakKeyDictionary[Any, Moments] = weakref.WeakKeyDictionary()       # when each open save began
+# This says when each running `save` began, by the `_state` of its row.
+_saves: weakref.WeakKeyDictionary[Any, Moments] = weakref.WeakKeyDictionary()
 
 
 def watch_classes() -> list[type]:
@@ -52,8 +54,8 @@ def watch_rows(cls: type) -> None:
 
 
 def was_loaded_unseen(row: object, *, may_predate: bool) -> bool:
-    # Only copies show their origin. Django makes other rows without a query too, as `bulk_create` does, so the caller
-    # says whether this one may be that old.
+    # An unpickled or copied row has `_django_version`, so it did not come from a query. Other rows don't show whether
+    # they did (`bulk_create` makes some without one), so the caller's `may_predate` decides.
     is_watched = isinstance(row, Model) and "django.rows" not in failures
     return is_watched and may_predate and "_django_version" not in vars(row)
 
@@ -90,11 +92,12 @@ def _in_snapshot(since: Moments, row: Model) -> Moments:
 
 
 def _dating(iterate: Iterate) -> Iterate:
-    """Return a wrapper of a queryset's iterator, which gives each dated row the time of its query."""
+    """Wrap a queryset's iterator, so that it records the time of its query for each row of a class in `rows.dated`."""
     def dated_rows(iterable: query.BaseIterable[Model], paths: list[Path]) -> Iterator[Model]:
         began, since, ages = moments(), None, rows.ages
         for row in iterate(iterable):
-            # Avoid `queryset.db`: it asks the routers again, and a router may rotate its replicas.
+            # The database is taken from the first row. `queryset.db` would ask the routers again, and a router may name
+            # another replica each time.
             if since is None:
                 since = _in_snapshot(began, row)
             for path in paths:
@@ -123,7 +126,7 @@ def _dating(iterate: Iterate) -> Iterate:
 
 def _paths(model: type[Model], selected: bool | dict[str, Any], depth: int,
            filtered: Mapping[str, FilteredRelation]) -> Iterator[Path]:
-    """Yield the paths to the dated rows that a query loads.
+    """Yield the path to each row of a query whose class is in `rows.dated`.
 
     `selected` is a tree of names, or True for all foreign keys that can't be null, down to `depth`."""
     if model in rows.dated:
@@ -138,7 +141,7 @@ def _paths(model: type[Model], selected: bool | dict[str, Any], depth: int,
     for name, further in selected.items() if selected else ():
         try:
             relation = _field_of(model, name, filtered)
-        except FieldDoesNotExist:       # a mistake that Django will report
+        except FieldDoesNotExist:       # `select_related` names an unknown field, and Django will raise for that
             continue
         if relation.related_model and (name in filtered or relation.many_to_one or relation.one_to_one):
             step = (lambda row, _, name=name: vars(row).get(name)) if name in filtered else relation.get_cached_value
@@ -146,7 +149,7 @@ def _paths(model: type[Model], selected: bool | dict[str, Any], depth: int,
 
 
 def _field_of(model: type[Model], name: str, filtered: Mapping[str, FilteredRelation]) -> Any:
-    """Return a model's field. The name of a FilteredRelation stands for the last field on its way."""
+    """Return a model's field by name. For a FilteredRelation, return the last field of the relation that it filters."""
     if name not in filtered:
         return model._meta.get_field(name)
     first, *further = filtered[name].relation_name.split("__")
@@ -166,10 +169,10 @@ def _before_save(instance: Model, **_: object) -> None:
 
 @listener_of("django.rows")
 def _after_save(instance: Model, created: bool, update_fields: frozenset[str] | None, **_: object) -> None:
-    """Renew the age of a row that was saved whole. A save does not renew annotations or prefetched rows.
+    """Record that a row is up to date as of its save, if the save has covered all that the object holds.
 
-    Before Django 6.0, it does not read the values of expressions and generated columns either.
-    """
+    That is not so if the object has annotations or prefetched rows. Before Django 6.0, a save does not read back the
+    values of expressions and generated columns either."""
     since, fields, held = _saves.pop(instance._state, None), instance._meta.concrete_fields, vars(instance)
     if not created and django.VERSION < (6, 0):
         if names := {field.attname for field in fields if getattr(field, "generated", False)} & held.keys():

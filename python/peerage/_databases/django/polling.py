@@ -14,7 +14,7 @@ from ..polling.source import Connection, name_of
 
 
 class AliasSource:
-    """Stands for the database that an alias names at the start. A site may point the alias elsewhere later."""
+    """Connects to the database that an alias names at startup, even if the site later points the alias elsewhere."""
 
     def __init__(self, alias: str) -> None:
         self._alias, given = alias, connections.settings[alias]
@@ -31,7 +31,7 @@ class AliasSource:
         work()
 
     def connect(self) -> Connection:
-        """Open a connection through the driver itself. A backend's `get_new_connection` may take one from its pool."""
+        """Open a connection with the driver itself, because Django's `get_new_connection` may take one from a pool."""
         wrapper = connections.create_connection(self._alias)
         wrapper.settings_dict = wrapper.settings_dict | self._address
         driver = wrapper.Database  # type: ignore[attr-defined]
@@ -50,6 +50,7 @@ def sources(option: str) -> list[AliasSource]:
 
 
 def _is_postgresql(engine: str) -> bool:
-    with contextlib.suppress(ImproperlyConfigured):     # this process lacks the driver of an alias that it never uses
+    # The backend can't be loaded if its driver is not installed, which is harmless for an alias that is never used.
+    with contextlib.suppress(ImproperlyConfigured):
         return bool(load_backend(engine).DatabaseWrapper.vendor == "postgresql")
     return False

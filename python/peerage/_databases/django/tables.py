@@ -18,7 +18,7 @@ from ..tables.connection import Connection
 from ..transactions.transaction import Transaction
 from .transactions import blocks_of_test_case, driver_of
 
-_options: Options | None = None     # None: Django's databases are not watched
+_options: Options | None = None     # None as long as Django's databases are not watched
 _databases: dict[tuple[str, ...], Database] = {}
 
 
@@ -31,7 +31,8 @@ class WatchedConnection(Connection[BaseDatabaseWrapper]):
     driver, note_parameters = staticmethod(driver_of), staticmethod(run_reads.note_parameters)
 
     def autocommits(self, connection: BaseDatabaseWrapper) -> bool:
-        if connection.autocommit and connection.vendor == "mysql":      # a statement may have turned it off
+        # On MySQL, `SET autocommit = 0` turns autocommit off without Django's knowledge, so the driver is asked.
+        if connection.autocommit and connection.vendor == "mysql":
             with contextlib.suppress(Exception):
                 return bool(connection.connection.get_autocommit())
         return connection.autocommit
@@ -41,7 +42,7 @@ class WatchedConnection(Connection[BaseDatabaseWrapper]):
 
     def execute(self, execute: Callable[[], object], wrapper: CursorWrapper, sql: str,
                 transaction: Transaction | None) -> object:
-        """Run a statement that `after` must follow."""
+        """Run a statement, and then call `after`, whether the statement has succeeded or failed."""
         connection = wrapper.db
         try:
             result = execute()
@@ -56,7 +57,9 @@ class WatchedConnection(Connection[BaseDatabaseWrapper]):
 
 
 def record_for(connection: BaseDatabaseWrapper) -> WatchedConnection | None:
-    """A site may point one alias at each tenant's database in turn, so a catalog belongs to an address."""
+    """Return a new record for a connection, or None if Django's databases are not watched.
+
+    Catalogs are kept by address and not only by alias, because a site may point one alias at each tenant's database."""
     if _options is None:
         run_reads.note_unwatched_query()
         return None
@@ -65,7 +68,7 @@ def record_for(connection: BaseDatabaseWrapper) -> WatchedConnection | None:
 
 
 def note_unwatched(_connection: BaseDatabaseWrapper, _text: str) -> None:
-    """Do nothing, because Django's databases are watched all together."""
+    """Do nothing, because either all of Django's databases are watched or none is."""
 
 
 def tables_of(row: object) -> list[str]:

@@ -1,7 +1,8 @@
 """Reports Django's transactions.
 
-The transaction around a `TestCase` never commits. There, the outermost `atomic` of the tested code stands for one, but
-holds no result back. Its invalidations are ordinary commit hooks, which `captureOnCommitCallbacks` counts and runs.
+The transaction around a `TestCase` never commits. So in such a test, the outermost `atomic` block of the tested code is
+treated as the transaction, but results that are computed in it are shared at once. Its invalidations are repeated by
+ordinary `on_commit` hooks, which `captureOnCommitCallbacks` counts and runs.
 """
 
 from __future__ import annotations
@@ -67,11 +68,14 @@ class _Atomic(Transaction):
         blocks = connection.atomic_blocks
         if self._depth:
             return bool(blocks[self._depth : self._depth + 1] == [self._block])
-        # A TestCase marks its atomic block only after entering it, so the mark is checked each time.
+        # A TestCase sets `_from_testcase` on its atomic block only after entering it. So this record may have been made
+        # for that block by mistake, and the flag is checked at each call.
         return not (blocks and getattr(blocks[0], "_from_testcase", False))
 
     def is_in_reach(self) -> bool:
-        """Return True in its own thread, and in a task, which can come back to that thread by `sync_to_async`."""
+        """Return whether the caller can use this transaction's connection, which belongs to one thread.
+
+        An async task counts too, because `sync_to_async` can run its queries in that thread."""
         return (self._thread == threading.get_ident() or asyncio._get_running_loop() is not None
                 or getattr(self._connection(), "allow_thread_sharing", False))
 
@@ -97,7 +101,9 @@ class _Atomic(Transaction):
             connection.on_commit(functools.partial(_repeat_in_test, invalidation))
         if connection.in_atomic_block:
             super().note_invalidation(invalidation)
-        elif self.writes:       # without autocommit, a program that only reads need never commit
+        elif self.writes:
+            # Autocommit is off, and there is no atomic block. Only a transaction that has written takes the
+            # invalidation, because one that only reads may never end.
             super().note_invalidation(invalidation._replace(is_wide=False))
 
 
@@ -110,7 +116,7 @@ def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
     """Return whether a connection's transactions miss what others commit after they have begun."""
     if connection.vendor == "postgresql" and "isolation_level" not in connection.settings_dict["OPTIONS"]:
         if connection.alias not in _server_levels:
-            # The query fails if the transaction is aborted.
+            # The query fails in an aborted transaction. A snapshot is then assumed, and a later call asks again.
             with contextlib.suppress(Exception), connection.connection.cursor() as cursor:
                 cursor.execute("SHOW default_transaction_isolation")
                 _server_levels[connection.alias] = cursor.fetchone()[0]
@@ -131,16 +137,16 @@ class _WatchedErrors(DatabaseErrorWrapper):
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None,
                  trace: TracebackType | None) -> None:
         if kind is not None:
-            if issubclass(kind, Exception):     # and not the GeneratorExit of a loop that ends early
+            if issubclass(kind, Exception):     # a GeneratorExit only means that a loop over rows has ended early
                 self._note_error()
             super().__exit__(kind, error, trace)
 
 
 class _ConnectionWatch:
-    """Watches one connection, as its execute wrapper.
+    """Watches one connection of Django, in whose `execute_wrappers` it is installed.
 
-    It also wraps the methods that begin and end a transaction, so that a task knows of the transaction before its first
-    statement, and invalidations are repeated before the application's commit hooks."""
+    It also wraps the methods that begin and end a transaction. So an async task knows of the transaction before its
+    first statement, and invalidations are repeated before the application's `on_commit` hooks run."""
 
     _open: _Atomic | None = None
     _tables: WatchedConnection | None = None
@@ -152,10 +158,11 @@ class _ConnectionWatch:
             for name in "close", "set_autocommit":
                 patch.wrap(connection, name, lambda switch: functools.partial(self._switch_by, connection, switch))
             patch.replace(connection, "wrap_database_errors", _WatchedErrors(connection, self._note_error))
-            connection.execute_wrappers.insert(0, self)     # `execute_wrapper` pops the last one, whoever has added it
+            # Insert at the front, because Django's `execute_wrapper` removes the last entry when its block ends.
+            connection.execute_wrappers.insert(0, self)
 
     def transaction(self, connection: BaseDatabaseWrapper) -> _Atomic | None:
-        """Return the connection's open transaction, which this call may be the first to notice."""
+        """Return the record of the connection's open transaction, and make it if the transaction is new."""
         if self._open is not None and not self._open.is_open():
             self._open.end()
             self._open = None
@@ -166,7 +173,7 @@ class _ConnectionWatch:
         return self._open
 
     def reconnect(self) -> None:
-        """Forget the earlier connection, which may have been to another database."""
+        """End all records after Django has reconnected, because the new connection may lead to another database."""
         for record in self._open, self._tables:
             if record is not None:
                 record.end()
@@ -201,7 +208,9 @@ class _ConnectionWatch:
                 is_known = driver_of(connection).knows_outcome(error)
             raise
         finally:
-            try:        # tables come first, because a result with tags may be made of one that follows them
+            # Invalidate the tables before the transaction repeats its own invalidations. Otherwise a tagged result
+            # could be computed again from a result with tables=True that is still old.
+            try:
                 if self._tables is not None and not connection.in_atomic_block:
                     self._tables.end(is_outcome_known=is_known)
             finally:
@@ -210,7 +219,8 @@ class _ConnectionWatch:
 
     @guarded
     def _before_end(self, connection: BaseDatabaseWrapper) -> _Atomic | None:
-        if self._open is None or not self._open.is_open() or connection.in_atomic_block:    # in a block, Django raises
+        # Inside an atomic block, Django refuses `commit` and `rollback`, so the transaction goes on.
+        if self._open is None or not self._open.is_open() or connection.in_atomic_block:
             return None
         self._open.read_status()
         return self._open
@@ -257,7 +267,7 @@ class _ConnectionWatch:
         if (transaction := self.transaction(connection)) is None:
             note_query(None)
             return None
-        if not transaction.has_statement:       # a snapshot begins only now
+        if not transaction.has_statement:    # the database takes its snapshot at the first statement, and not at BEGIN
             transaction.has_statement, transaction.began, transaction.sole_invalidator_until = True, moments(), {}
         transaction.note_statement(sql)
         return transaction
@@ -296,7 +306,7 @@ def snapshot_of(connection: BaseDatabaseWrapper) -> Moments | None:
 
 
 def transactions_in(_given: object) -> None:
-    """Find none, because a connection of Django belongs to its thread, and is no argument."""
+    """Return None. Django's connections belong to threads, and are not passed as arguments."""
 
 
 @guarded
@@ -307,13 +317,15 @@ def _on_connect(connection: BaseDatabaseWrapper, **_: object) -> None:
 
 @guarded
 def enter_open() -> None:
-    # Before the first use of a connection, `all` would read DATABASES, which may be lazy or not configured yet.
+    # Call `connections.all` only after Django has loaded its database settings. Before that, the call would read
+    # DATABASES, which may be lazy or not configured yet.
     for connection in connections.all(initialized_only=True) if "settings" in vars(connections) else ():
         earlier = _watch_of(connection)
         watch = earlier or _begin_watch(connection)
         if watch is not None and (transaction := watch.transaction(connection)) is not None:
             transaction.enter()
-            if earlier is None:     # the transaction may have read and written before this module was imported
+            # If the connection was not watched until now, assume that its transaction is old and has written.
+            if earlier is None:
                 transaction.number, transaction.writes, transaction.has_statement = 0, 1, True
 
 

@@ -14,7 +14,7 @@ class Choice:
     """Holds the names and patterns of the tables that other programs write, and those of the skipped tables."""
 
     def __init__(self, option: str, tables: object, skip_tables: Iterable[str]) -> None:
-        """Check the application's choice of `tables`. Errors call it by the name `option`."""
+        """Validate `tables`, which is True or a list. `option` is the name of that setting, for error messages."""
         if tables is not True and (isinstance(tables, (str, bytes)) or not isinstance(tables, Iterable)):
             raise TypeError(f"{option} takes True or a list of tables, not {checks.shown(tables)}")
         self.listed = ("*",) if tables is True else checks.table_names(option, tables)

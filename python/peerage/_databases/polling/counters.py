@@ -1,8 +1,8 @@
 """Reads the table counters of PostgreSQL 15 or newer, which any user may do. Older servers could lose counts.
 
 A poll is one short transaction. It checks the server, looks whether the catalog has changed, and reads the counters of
-the chosen tables. Only after a change of the catalog does it list the tables again. No query joins system tables, for
-the reason that catalog/postgresql.py gives.
+the chosen tables. Only after a change of the catalog does it list the tables again. No query joins system tables,
+because such a join can take seconds for a new schema (see catalog/postgresql.py).
 """
 
 from __future__ import annotations
@@ -18,10 +18,11 @@ from .choice import Choice
 from .snapshot import Snapshot
 from .source import Connection
 
-TIMEOUT_S = 5       # the server ends a query after so long
+TIMEOUT_S = 5       # the server cancels a query of a poll after this time
 OLDEST_VERSION = 150000
 
-# The settings end with the transaction, so a pooler hands them to nobody else.
+# This reads the server's version and role, and sets options for the poll. They are local to the transaction, so a
+# pooler such as PgBouncer can't pass them on to another client.
 CHECK = f"""current_setting('server_version_num')::int, pg_is_in_recovery(), current_setting('track_counts')::bool,
     set_config('statement_timeout', '{TIMEOUT_S}s', true), set_config('search_path', 'pg_catalog', true),
     CASE WHEN current_setting('server_version_num')::int >= {OLDEST_VERSION} THEN set_config('jit', 'off', true) END"""
@@ -31,25 +32,28 @@ LASTING = f"{OWN} AND relpersistence <> 't'"
 VIEW_RULES = f"""pg_rewrite WHERE {OWN}
     AND (SELECT relkind = 'v' AND relpersistence <> 't' FROM pg_class WHERE oid = ev_class)"""
 
-# A crash discards the counters even if the postmaster lives on. It also resets the background writer's statistics.
+# This value changes whenever the server's counters start again from zero. A crash discards them even if the postmaster
+# keeps running, and shows only in the reset time of the background writer's statistics.
 LIFE = """(SELECT concat_ws(' ', oid, extract(epoch FROM pg_postmaster_start_time()),
                   extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()),
                   extract(epoch FROM pg_stat_get_db_stat_reset_time(oid)))
            FROM pg_database WHERE datname = current_database())"""
-# Each change of a row in the catalog gives it a new xmin. Many changes are harmless, such as a GRANT, so a new version
-# only makes the poller list the tables again.
+# This hash changes with the catalog, because each changed row of a system table gets a new xmin. Many changes, such as
+# a GRANT, are harmless. So a new hash invalidates nothing, and only makes the poller list the tables again.
 CATALOG_VERSION = f"""(SELECT sum(hashtext(concat(id, ' ', version))) FROM (
     SELECT oid, xmin FROM pg_class WHERE {LASTING} AND relkind IN ('r', 'p', 'm', 'v')
     UNION ALL SELECT inhrelid, xmin FROM pg_inherits UNION ALL SELECT oid, xmin FROM pg_namespace
     UNION ALL SELECT oid, xmin FROM pg_rewrite WHERE {OWN} UNION ALL SELECT oid, xmin FROM pg_policy
     UNION ALL SELECT oid, xmin FROM pg_proc WHERE {OWN}) versions (id, version))"""
 
-# TRUNCATE and REFRESH MATERIALIZED VIEW move no counter, but they give the table a new file.
+# This lists the tables, each with a hash of its definition. The hash includes `relfilenode`, because TRUNCATE and
+# REFRESH MATERIALIZED VIEW move no counter, but give the table a new file.
 TABLES = f"""(SELECT json_agg(json_build_array(oid::int8, relname, hashtext(concat_ws(' ',
         oid, relfilenode, relnamespace::regnamespace, relname, relnatts, relrowsecurity, relforcerowsecurity))))
     FROM pg_class WHERE {LASTING} AND relkind IN ('r', 'p', 'm'))"""
 PARENTS = "(SELECT json_agg(json_build_array(inhrelid::int8, inhparent::int8)) FROM pg_inherits)"
-# Results know the tables behind a view or policy by name, so the last part makes their renaming count too.
+# This hash changes with any view, policy or routine. Its last part covers the names of the tables that views and
+# policies use, because cached results depend on those tables by name, and would miss a renaming.
 DEFINITIONS = f"""(SELECT sum(hashtext(definition)) FROM (
     SELECT concat(oid, ev_action) FROM {VIEW_RULES}
     UNION ALL SELECT p::text FROM pg_policy p
@@ -78,15 +82,15 @@ class Poll(NamedTuple):
     """Holds the outcome of a poll that has succeeded."""
 
     snapshot: Snapshot
-    seconds: float          # how long the server has worked on it
-    unmatched: list[str]    # the entries of the application's list that name no polled table
+    seconds: float          # how long the server has worked on the poll
+    unmatched: list[str]    # the entries of the application's list of tables that match no polled table
 
 
 class Layout:
     """Holds the polled tables, as of one version of the catalog.
 
-    A table counts under its own name and under those of all its parents. Readers know the root of a new partition, but
-    not the parent of a table that was just attached."""
+    A table's writes count under its own name and under those of all its parents. Both are needed: a cached result knows
+    only the parent of a partition that was created later, and only the own name of a table that was attached later."""
 
     def __init__(self, choice: Choice, tables: Sequence[tuple[int, str, int]], links: Sequence[tuple[int, int]],
                  definitions: int | None) -> None:
@@ -95,7 +99,7 @@ class Layout:
         parents: dict[int, list[int]] = collections.defaultdict(list)
         for child, parent in links:
             parents[child].append(parent)
-        self._names: list[set[str]] = []        # in the order of `oids`
+        self._names: list[set[str]] = []        # for each table in `oids`, the names under which its writes count
         self._stamps: collections.Counter[str] = collections.Counter()
         oids = []
         for oid, _, stamp in sorted(tables):
@@ -107,7 +111,7 @@ class Layout:
         self.unmatched = choice.unmatched(self._stamps)
 
     def by_name(self, counts: str) -> dict[str, str]:
-        """Return the tables of a snapshot, given the counter of each of `oids`."""
+        """Return the value for `Snapshot.tables`. `counts` has the write counter of each table in `oids`."""
         sums = dict.fromkeys(self._stamps, 0)
         for names, count in zip(self._names, map(int, counts.split()), strict=True):
             for name in names:
@@ -139,7 +143,8 @@ class Counters:
             self._layout, self._catalog_version = Layout(self._choice, tables or (), links or (), definitions), version
         layout = self._layout
         [counts] = self._select(COUNTS.format(oids=layout.oids))
-        self._connection.rollback()     # a transaction would see the same counters again
+        # End the transaction, because within one, PostgreSQL keeps returning the same counters.
+        self._connection.rollback()
         snapshot = Snapshot(f"{life} {layout.definitions}", layout.by_name(counts or ""))
         return Poll(snapshot, self._seconds, layout.unmatched)
 

@@ -1,6 +1,7 @@
 """Takes the turn to poll a database when it is free, and invalidates what the polls find.
 
-Each worker has one thread for each database. Only the one with the turn has a connection.
+Each worker has one thread for each database. The *turn* is the right to poll, which one worker has at a time
+(shared.py). Only that worker has a connection.
 
               the turn is free                   a poll fails
     waiting ------------------> polling ---------------------------> pausing
@@ -31,14 +32,16 @@ from .status import Report, Status
 log = logging.getLogger("peerage")
 
 POLL_S = 1.0
-REST = 10           # a pause is at least so many times as long as the server has worked on the poll before it
+REST = 10           # the pause after a poll is at least this many times as long as the server has worked on it
 RETRY_S = 2.0       # the shortest pause after a failure
-UNFIT_S = 60.0      # the pause after an unfit server, which may be promoted or upgraded
-ANSWER_S = TIMEOUT_S + 2.0      # after so long, a server counts as silent
-TURN_S = ANSWER_S + 2.0         # the turn outlasts a pause by so much
+# The pause after finding a server that can't be polled, such as a replica. It may be promoted or upgraded later.
+UNFIT_S = 60.0
+ANSWER_S = TIMEOUT_S + 2.0      # a poll without an answer after this time counts as failed
+TURN_S = ANSWER_S + 2.0         # the right to poll expires this long after the next poll is due
 WARN_S = 60.0
-CLOSE_S = 1.0       # the wait for a connection to close
-STUCK_MAX = 3       # a process opens no further connection while so many wait for a silent server
+CLOSE_S = 1.0       # how long to wait for a connection to close
+# A process opens no new connection while this many earlier ones still wait for a server that does not answer.
+STUCK_MAX = 3
 
 
 class Poller:
@@ -50,7 +53,7 @@ class Poller:
         self._address, self._is_wanted = address, is_wanted
         self._turn, self._last = Turn(store), LastSnapshot(store)
         self._status = Status(began_at=time.time())
-        self._reader: Reader | None = None      # set while this worker polls
+        self._reader: Reader | None = None      # None unless this worker is the one that polls
         self._stuck: list[Reader] = []
         self._wakeup, self._is_stopped = greenlets.Wakeup(), False
         self._thread = greenlets.start_thread("poll", self._run)
@@ -63,14 +66,15 @@ class Poller:
         return self._status.report(self._source.name, is_poller=self._reader is not None)
 
     def stop(self) -> None:
-        """Close the connection, and leave the turn and the snapshot to a successor. It blocks."""
+        """Close the connection, and let another worker take over the polling. This call blocks."""
         self._is_stopped = True
         self._wakeup.set()
         self._thread.join(CLOSE_S + 2.0)
 
     def _run(self) -> None:
         while self._goes_on():
-            with contextlib.suppress(Error):        # if the fleet does not answer, our turn expires by itself
+            # If the other workers can't be reached, try again later. Our right to poll expires by itself meanwhile.
+            with contextlib.suppress(Error):
                 if (told := self._turn.of_another()) is not None:
                     self._status = self._status.updated_by(told)
                 elif self._turn.take(status := self._status._replace(poller=""), TURN_S):
@@ -82,7 +86,7 @@ class Poller:
         return not self._is_stopped and self._is_wanted()
 
     def _wait(self, seconds: float, reader: Reader | None = None) -> None:
-        """Wait for so long, or until the reader has answered. It ends early if the thread is to end."""
+        """Wait for `seconds`, or until the reader has an answer, or until the poller is stopped."""
         until = time.monotonic() + seconds
         while (left := until - time.monotonic()) > 0 and self._goes_on() and not (reader and reader.answer):
             self._wakeup.wait(min(left, POLL_S))
@@ -97,13 +101,13 @@ class Poller:
             self._pause_after(failure)
 
     def _poll_until_failure(self) -> Failure | None:
-        """Return None if the turn has passed on, or the thread is to end."""
+        """Poll repeatedly, and return the first failure. Return None if another worker takes over, or on `stop`."""
         self._stuck = [reader for reader in self._stuck if reader.is_alive]
         if len(self._stuck) >= STUCK_MAX:
             return Failure(TimeoutError(f"{STUCK_MAX} earlier connections still wait for the server"))
         try:
             self._reader = reader = Reader(self._source, self._choice, self._wakeup)
-        except RuntimeError as error:       # no thread can be started
+        except RuntimeError as error:       # Python could not start the reader's thread
             return Failure(error)
         try:
             while self._goes_on():
@@ -124,7 +128,9 @@ class Poller:
             reader.close(CLOSE_S)
 
     def _invalidate(self, poll: Poll) -> None:
-        """Invalidate what has changed. If that fails, the next poll finds the same changes, also in a successor."""
+        """Invalidate the tables that have changed since the last snapshot.
+
+        If that fails, the snapshot is not advanced, so the next poll by any worker finds the same changes again."""
         writes = poll.snapshot.writes_since(self._last.snapshot)
         if not writes.tables or self._site.invalidate(writes):
             self._last.advance(poll.snapshot)

@@ -1,4 +1,4 @@
-"""Keeps the polling connection in a thread of its own, so that a silent server holds up nothing else."""
+"""Runs the polling connection in a thread of its own, so that a server that does not answer blocks nothing else."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Failure(NamedTuple):
     """Holds the outcome of a poll that has failed."""
 
     error: Exception
-    seconds: float = 0.0        # how long the server may have worked on it
+    seconds: float = 0.0        # how long the server may have worked on the failed poll
 
 
 class Reader:
@@ -41,7 +41,7 @@ class Reader:
         self._asked.set()
 
     def close(self, timeout: float) -> None:
-        """Close the connection. If the thread waits for the server, it does so when that wait ends."""
+        """Have the thread close the connection. If it is waiting for the server, it closes it when that wait ends."""
         self._is_closed = True
         self._asked.set()
         self._thread.join(timeout)
@@ -53,7 +53,7 @@ class Reader:
             self._tell(Failure(error))
 
     def _serve(self) -> None:
-        # Connect only after the first `ask`, which would otherwise erase a failure to connect.
+        # Connect only after the first `ask`. That call resets `answer`, and would erase an earlier failure to connect.
         self._asked.wait(math.inf)
         if self._is_closed:
             return

@@ -1,7 +1,8 @@
-"""Keeps two values in the fleet for each polled database. Either may get lost at any time.
+"""Keeps two values for each polled database in the workers' shared cache. Either may get lost at any time.
 
-The *turn* names the one process that polls, and expires unless that renews it. The *snapshot* is stored only after its
-invalidation, so a successor goes on from it, and drops no result that is still good.
+The *turn* names the one process that polls, and expires unless that process renews it. The *snapshot* has the counters
+of a poll, and is stored only after their changes were invalidated. So the next poller can go on from it, and need not
+invalidate everything.
 """
 
 from __future__ import annotations
@@ -16,13 +17,13 @@ from ..._native import TooBigError
 from .snapshot import Snapshot
 from .status import Status
 
-STORE_S = 10.0          # a snapshot is stored at most so often, because it is large if there are many tables
+STORE_S = 10.0          # the shortest time between two saves of the snapshot, which may be large
 SNAPSHOT_TTL_S = 86400.0
-REFRESH_S = 3600.0      # an unchanged snapshot is stored again after so long, so that it does not expire
+REFRESH_S = 3600.0      # an unchanged snapshot is stored again after this time, so that it does not expire
 
 
 class Store(Protocol):
-    """Has the values of one database and choice of tables. Each call blocks, and may raise `peerage.Error`."""
+    """Stores the turn and the snapshot of one polled database. Each call blocks, and may raise `peerage.Error`."""
 
     def get(self, key: str, /) -> str | None: ...
     def add(self, key: str, value: str, ttl: float, /) -> bool: ...
@@ -31,13 +32,13 @@ class Store(Protocol):
 
 
 class Turn:
-    """Takes, renews and returns the turn for one process."""
+    """Takes, renews and gives up one process's right to poll a database."""
 
     def __init__(self, store: Store) -> None:
         self._store, self._name = store, secrets.token_hex(8)
 
     def of_another(self) -> Status | None:
-        """Return the status of the process that has the turn, unless that is nobody or this one."""
+        """Return the status of the process that polls, or None if that is this process or nobody."""
         name, status = json.loads(self._store.get("turn") or "[null, null]")
         return Status(*status) if name not in (None, self._name) else None
 
@@ -45,7 +46,7 @@ class Turn:
         return self._store.add("turn", json.dumps([self._name, status]), seconds)
 
     def renew(self, status: Status, seconds: float) -> bool:
-        """Keep the turn for so long. Return False if it has passed on."""
+        """Keep the right to poll for another `seconds`. Return False if another process has taken it."""
         if self.of_another() is not None:
             return False
         self._store.set("turn", json.dumps([self._name, status]), seconds)
@@ -66,7 +67,7 @@ class LastSnapshot:
         self._stored_at = -REFRESH_S
 
     def load(self) -> None:
-        """Go on from the last poller's snapshot. If that is lost, an older one of this process will do."""
+        """Load the snapshot that the last poller has stored. If it is lost, keep this process's own, which is older."""
         if text := self._store.get("snapshot"):
             self.snapshot = Snapshot(*json.loads(text))
         self._stored = None
@@ -74,8 +75,8 @@ class LastSnapshot:
     def advance(self, snapshot: Snapshot) -> None:
         """Remember a snapshot whose changes have been invalidated, and store it if that is due.
 
-        One with a new epoch is stored at once. A successor that found the old epoch would invalidate all tables
-        again."""
+        A snapshot with a new `epoch`, as after a restart of the server, is stored at once. If the next poller found the
+        old epoch, it would invalidate all tables again."""
         self.snapshot, age = snapshot, time.monotonic() - self._stored_at
         if self._stored is None or self._stored.epoch != snapshot.epoch or age > REFRESH_S:
             self._save(snapshot)
@@ -83,7 +84,7 @@ class LastSnapshot:
             self.flush()
 
     def flush(self) -> None:
-        """Store the snapshot if it has advanced since that was last done."""
+        """Store the snapshot if it differs from the one that was stored last."""
         if self._stored is not None and self.snapshot is not None and self.snapshot != self._stored:
             self._save(self.snapshot)
 

@@ -9,10 +9,13 @@ from ..tables.invalidation import ANY_WRITES, Writes
 
 
 class Snapshot(NamedTuple):
-    """Holds what one poll has seen. Its texts mean nothing, and are only compared."""
+    """Holds what one poll has seen. Its strings are opaque, and are only compared with those of another poll."""
 
-    epoch: str      # changes with a restart, failover or reset of the server, and with a view, routine or policy
-    tables: Mapping[str, str]       # by name; changes when a table of that name is written, emptied or replaced
+    # The epoch changes when the server restarts, fails over or resets its counters, and when a view, routine or policy
+    # changes.
+    epoch: str
+    # For each table name, a string that changes when a table of that name is written, emptied or replaced.
+    tables: Mapping[str, str]
 
     def writes_since(self, earlier: Snapshot | None) -> Writes:
         """Return what must be invalidated. Without an earlier snapshot to compare with, that is everything."""

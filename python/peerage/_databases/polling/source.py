@@ -11,7 +11,7 @@ DEFAULT_PORT = 5432
 
 
 class Connection(Protocol):
-    """Has what we use of a driver's connection."""
+    """Declares the parts of a DB-API connection that polling uses."""
 
     autocommit: bool
 
@@ -23,13 +23,13 @@ class Connection(Protocol):
 class Source(Protocol):
     """Opens connections to one database. They are from no pool, and neither the library nor peerage watches them."""
 
-    name: str       # it is the same in all workers, and has no password
+    name: str       # names the database in the same way in all workers, and contains no password
 
     def is_under_test(self) -> bool:
         """Return whether the library's test runner is at work in this process."""
 
     def run(self, work: Callable[[], None], /) -> None:
-        """Call a function in the present thread, so that it can connect and query. It blocks."""
+        """Call `work` in this thread, with all that the driver needs to connect and query. This call blocks."""
 
     def connect(self) -> Connection: ...
 

@@ -1,6 +1,7 @@
 """Says who polls a database and when that last succeeded, for the statistics, the health check and the doctor.
 
-The poller writes its status into the turn, and the other workers read that each second. So each can report at once.
+The polling worker stores its status in the shared cache (shared.py), and the other workers read it each second. So
+every worker can report it without waiting.
 """
 
 from __future__ import annotations
@@ -10,7 +11,9 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple, TypedDict
 
-LATE_S = 180        # no pause is so long, and deploy/prometheus-rules.yaml has the same limit
+# Polling counts as broken after this long without a success, which no regular pause reaches. The alert in
+# deploy/prometheus-rules.yaml has the same limit.
+LATE_S = 180
 
 METRICS = {
     "polling": "1 for the worker that polls this database for the writes of other programs",
@@ -25,26 +28,26 @@ class Report(TypedDict):
     poller: str | None          # the address of the worker that polls
     is_poller: bool
     succeeded_at: float | None
-    age_seconds: float          # since then, or since the first attempt
+    age_seconds: float          # the time since `succeeded_at`, or since the first attempt if that is None
     failure: str | None
     is_replica: bool
-    unmatched: list[str]        # the entries of the application's list that name no polled table
+    unmatched: list[str]        # the entries of the application's list of tables that match no polled table
 
 
 class Status(NamedTuple):
     """Holds what the pollers of one database pass on to each other. Its times are those of `time.time()`."""
 
-    began_at: float = 0.0       # the first attempt; 0 before it
+    began_at: float = 0.0       # when polling was first attempted, or 0 if it never was
     succeeded_at: float = 0.0
     poller: str = ""
     failure: str = ""           # why the last poll has failed
     is_replica: bool = False
     unmatched: Sequence[str] = ()
     warned_at: float = 0.0      # when a failure was last logged
-    warned_unfit: str = ""      # the reason that the log has given
+    warned_unfit: str = ""      # the reason last logged for why the server can't be polled
 
     def updated_by(self, told: Status) -> Status:
-        """Return the poller's status, with those of our times that a new worker can't know."""
+        """Return the polling worker's status, but keep our own times where that worker is too new to know them."""
         return told._replace(began_at=min(self.began_at, told.began_at),
                              succeeded_at=max(self.succeeded_at, told.succeeded_at))
 
@@ -57,14 +60,15 @@ class Status(NamedTuple):
 
 
 def statistics(reports: Sequence[Report]) -> dict[str, float]:
-    """Return what `Peers.stats` adds: how many databases this worker polls, and the worst age."""
+    """Return the entries for `Peers.stats`: how many databases this worker polls, and the oldest poll's age."""
     return {"polling": sum(each["is_poller"] for each in reports),
             "poll_age_seconds": max((each["age_seconds"] for each in reports if not each["is_replica"]), default=0.0)}
 
 
 def samples(reports: Sequence[Report]) -> dict[str, list[tuple[dict[str, str], float]]]:
     """Return the labels and values of each of METRICS. A replica has none, because no result is cached from it."""
-    ages = {each["database"]: each["age_seconds"]       # if two lists name one database, the worst comes last
+    # If a database has two reports, the sorting lets the one with the greater age win.
+    ages = {each["database"]: each["age_seconds"]
             for each in sorted(reports, key=lambda each: each["age_seconds"]) if not each["is_replica"]}
     pollers = {(each["database"], worker) for each in reports if (worker := each["poller"])}
     return {"polling": [({"database": database, "worker": worker}, 1.0) for database, worker in sorted(pollers)],

@@ -6,13 +6,14 @@ import re
 
 from .lexer import lex
 
-# Most queries have none of these parts, and need no search.
+# A query that uses the clock contains one of these substrings. Most queries have none, and skip the slower patterns.
 _HINTS = "now", "current_", "curdate", "curtime", "sysdate", "_timestamp", "localtime", "today", "utc_", "()"
 _CALL = re.compile(
     r"\b(?:now|curdate|curtime|sysdate|timeofday|(?:statement|clock|transaction)_timestamp)\s*\("
     r"|\b(?:unix_timestamp|unixepoch|julianday|datetime|date)\s*\(\s*\)"
     r"|(?<![\w.`\[])(?:current_(?:timestamp|date|time)|utc_(?:timestamp|date|time)|localtime(?:stamp)?)\b")
-# The places where a string stands for a time: in a function of SQLite, and in a cast of PostgreSQL.
+# This finds the places where the database reads a string such as 'now' as a time: the argument of a date function in
+# SQLite, and the operand of a cast in PostgreSQL.
 _TIME_STRING = re.compile(
     r"\b(?:strftime\s*\(\s*'_*'\s*,|(?:date|time|datetime|julianday|unixepoch)\s*\(|timestamp(?:tz)?\b|date\b)\s*('_+')"
     r"|('_{3,5}')\s*::\s*(?:timestamp|date)")
@@ -20,11 +21,13 @@ _SESSION = re.compile(r"""expire_date["`] > %s AND \S{1,200}\.["`]session_key["`
 
 
 def reads_clock(sql: str) -> bool:
-    """Return whether a statement asks the database for the present time. Other strings and quoted names never count."""
+    """Return whether a statement asks the database for the present time.
+
+    Words in quoted names, comments and strings don't count, except for 'now' and 'today' where a time is expected."""
     lowered = sql.lower()
     if not any(map(lowered.__contains__, _HINTS)):
         return False
-    # Try a plain search first, because the lexer can double the cost of a miss.
+    # Search the raw text first, because running the lexer can double the cost of a cache miss.
     if not ("'now'" in lowered or "'today'" in lowered or _CALL.search(lowered)):
         return False
     code, _ = lex(sql)
@@ -33,5 +36,5 @@ def reads_clock(sql: str) -> bool:
 
 
 def loads_session(sql: str) -> bool:
-    """Return whether this is the query with which Django loads one session, unless that has expired."""
+    """Return whether this is Django's query for a session, which compares its expiry date with the present time."""
     return bool(_SESSION.search(sql))

@@ -1,12 +1,14 @@
 """Separates the code of a text from its strings, quoted names and comments, by the rules of each dialect.
 
-The code is in lower case and has the length of the text, so a match in the code has the same place in the text:
+The *code* of a text is the text in lower case, with its strings, quoted names and comments blanked out. It has the same
+length as the text, so a match in the code has the same position in the text:
 
     text    UPDATE "Order" SET note = 'delete me' /* insert */ WHERE id = 1
     code    update "_____" set note = '_________'              where id = 1
 
-A text can be read in two ways if a setting or the version of the server decides where a string or comment ends. That
-is so with a backslash before a quote, and with MySQL's executable comments. All of such a text counts as code.
+A text is ambiguous if a setting or the version of the server decides where a string or comment ends. That is so with a
+backslash before a quote, and with MySQL's executable comments. Nothing is blanked out in such a text, so that no write
+is missed.
 """
 
 from __future__ import annotations
@@ -25,7 +27,9 @@ def _escaped(quote: str) -> str:
 
 
 def _dialect(starts: str, **tokens: str) -> re.Pattern[str]:
-    """Return a pattern with one group for each kind of token. `starts` has their first characters, which is faster."""
+    """Return a pattern with one named group for each kind of token.
+
+    `starts` lists the characters with which a token can begin. Checking these first makes the search faster."""
     groups = "|".join(f"(?P<{kind}>{pattern})" for kind, pattern in tokens.items())
     return re.compile(f"(?=[{starts}])(?:{groups})", re.DOTALL)
 
@@ -33,8 +37,8 @@ def _dialect(starts: str, **tokens: str) -> re.Pattern[str]:
 _LETTER = r"A-Za-z_\x80-\U0010ffff"
 _NO_NAME_BEFORE = rf"(?<![{_LETTER}0-9$])"
 
-# In a `setting_string`, a setting of the server decides whether a backslash escapes. `unclosed` takes the rest of the
-# text, so that no search goes over it twice.
+# A `setting_string` is a string in which a setting of the server decides whether a backslash escapes. `unclosed`
+# matches a quote that is never closed, with all the rest of the text, which keeps the search linear.
 _POSTGRESQL = _dialect(
     "-/'\"$", comment=r"--[^\n\r]*", nested_comment=r"/\*", name=_quoted('"'),
     string=rf"(?<={_NO_NAME_BEFORE}[eE])" + _escaped("'"), setting_string=_quoted("'"),
@@ -51,14 +55,14 @@ _ALL_DIALECTS = [_POSTGRESQL, _MYSQL, _SQLITE]
 _COMMENT_EDGE = re.compile(r"/\*|\*/")
 _EXECUTABLE_START = re.compile(r"/\*m?!\d*")
 _NEXT_WORD = re.compile(r"[\s(]*(\w*)")
-# This finds the first word ten times as fast as the lexer. It skips only comments that end at the same place in every
-# dialect.
+# This pattern finds a statement's first word ten times as fast as the lexer. It skips only those leading comments that
+# end at the same place in every dialect.
 _FIRST_WORD = re.compile(r"(?:[\s(]|--[^\n\r]*\r?\n|/\*(?!M?!)[^*/]*(?:(?:\*(?!/)|/(?!\*))[^*/]*)*\*/)*(\w*)")
 _DO_BLOCK = re.compile(r"\bdo\s*(?:language\s+plpgsql\s*)?(?:e|u&)?('_*')")
 _OTHER_LANGUAGE = re.compile(r"\bdo\s+language\b(?!\s+plpgsql\b)|'\s*language\b(?!\s+plpgsql\b)")
 
-# A string or comment: its start, its end, the quote that replaces it in the code (none for a comment), and whether its
-# end is certain.
+# A token is a string, quoted name or comment. It has its start, its end, the quote character that stands for it in the
+# blanked text ("" for a comment), and whether every server would agree on where it ends.
 _Token = tuple[int, int, str, bool]
 
 
@@ -93,7 +97,7 @@ def _end_of_nested_comment(text: str, start: int) -> tuple[int, bool]:
 
 
 def _lower(text: str) -> str:
-    """Return the text in lower case. `str.lower` alone would make two characters of a Turkish dotted I."""
+    """Return the text in lower case, at the same length. `str.lower` alone turns U+0130 into two characters."""
     return text.replace("\u0130", "I").lower()
 
 
@@ -107,7 +111,7 @@ def _lex(text: str, dialect: re.Pattern[str]) -> tuple[str, bool]:
 
 
 def lex(text: str, database: str = "") -> tuple[str, bool]:
-    """Return the code as a server with default settings reads it, and whether that is the only way to read it."""
+    """Return the text with strings and comments blanked out, and whether every server would read it in that way."""
     first, *others = [_lex(text, dialect) for dialect in _DIALECTS.get(database, _ALL_DIALECTS)]
     return first[0], first[1] and all(other == first for other in others)
 
@@ -117,12 +121,12 @@ def may_have_comment(text: str) -> bool:
 
 
 def all_as_code(text: str) -> str:
-    """Return code in which the strings and comments of the text count too."""
+    """Return the text in lower case without blanking its strings and comments, so that verbs in them count too."""
     return _EXECUTABLE_START.sub(lambda found: " " * len(found[0]), _lower(text))
 
 
 def code_of(text: str, database: str = "") -> str:
-    """Return all that a server may run of this text. That includes the body of a DO block."""
+    """Return the text with its strings and comments blanked out, unless a server may run them, as in a DO block."""
     code, is_certain = lex(text, database)
     if is_certain and "do" in code:
         code, is_certain = _open_do_blocks(text, code)
@@ -130,7 +134,9 @@ def code_of(text: str, database: str = "") -> str:
 
 
 def _open_do_blocks(text: str, code: str) -> tuple[str, bool]:
-    """Put the code of each DO block in place of its string. That is certain only for PL/pgSQL in dollar quotes."""
+    """Put the body of each DO block back into the code, where it was blanked out as a string.
+
+    Also return whether the result can be trusted, which it can only for PL/pgSQL in dollar quotes."""
     parts: list[str] = []
     done = 0
     for block in _DO_BLOCK.finditer(code):
@@ -150,7 +156,8 @@ def first_word(sql: str, database: str = "") -> str:
     """Return the first word after any comments, in lower case. It is empty if there is none, or if it is in doubt."""
     if (found := _FIRST_WORD.match(sql)) and (word := found[1]):
         return word.lower()
-    # A dialect that finds no word there refuses the statement, so only the others count.
+    # A server in whose dialect no word follows the comments would reject the statement. So only the dialects that find
+    # a word have to agree on it.
     words = {_word_after_comments(sql, dialect) for dialect in _DIALECTS.get(database, _ALL_DIALECTS)} - {""}
     return (words.pop() or "") if len(words) == 1 else ""
 

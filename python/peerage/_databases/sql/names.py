@@ -7,10 +7,11 @@ from collections.abc import Iterable
 
 from .lexer import lex
 
-NAME_BYTES_MAX = 63     # PostgreSQL cuts longer names
+NAME_BYTES_MAX = 63     # PostgreSQL truncates identifiers to this length
 
 PART = r"""(?:\w[\w$]{0,255}|"(?:[^"]|""){1,255}"|`(?:[^`]|``){1,255}`|\[[^\]]{1,255}\])"""
-NAME = rf"(?:{PART}\.){{0,2}}({PART})(?![\w$\"`]|\s*\.)"        # its group is the last part, without the schema
+# This matches a name such as schema.table, and captures only its last part.
+NAME = rf"(?:{PART}\.){{0,2}}({PART})(?![\w$\"`]|\s*\.)"
 MODIFIERS = r"(?:\s+(?:only|ignore|low_priority|high_priority|delayed|quick|or\s+\w+)\b){0,3}"
 
 words_of = re.compile(r"\w+").findall
@@ -18,8 +19,9 @@ words_of = re.compile(r"\w+").findall
 _CTE = re.compile(rf"(?:\bwith\s+(?:recursive\s+)?|,\s*)({PART})\s*(?:\([^()]*\)\s*)?"
                   r"as\s*(?:not\s+)?(?:materialized\s*)?\(")
 _CLAUSE = re.compile(
-    r"(?=[()dfijkmorstu])(?:[()]|\b(?:"      # the first letters make the search faster
-    r"(?:for|key|do|then|on)\s+(?:update|join)|distinct\s+from"     # no table follows these, so they are passed over
+    r"(?=[()dfijkmorstu])(?:[()]|\b(?:"      # the lookahead for a first letter only speeds up the search
+    # No table follows phrases such as FOR UPDATE, so they match without a named group and are ignored.
+    r"(?:for|key|do|then|on)\s+(?:update|join)|distinct\s+from"
     rf"|(?P<query>select|delete)|(?P<source>from|join){MODIFIERS}"
     rf"|(?P<target>update|(?:insert|replace|merge){MODIFIERS}\s+into){MODIFIERS})\b)")
 _TARGET = re.compile(rf"\s+{NAME}")
@@ -28,13 +30,13 @@ _SYSTEM_TABLE = re.compile(r"(?i)\W*(?:pg_|sqlite_|(?:information_schema|perform
 
 
 def names_for(table: str) -> set[str]:
-    """Return the names that the catalog may have for a table that a model or a user names, perhaps with its schema."""
+    """Return the spellings that the catalog may have for a table's name, which may be quoted or include a schema."""
     table = table.casefold()
     return set(with_cut_forms(name.strip('"`') for name in (table, table.rpartition(".")[2])))
 
 
 def with_cut_forms(names: Iterable[str]) -> frozenset[str]:
-    """Return these names, and each long one also as PostgreSQL cuts it."""
+    """Return these names, and also the truncated form that PostgreSQL stores for each long one."""
     found = frozenset(names)
     return found.union([name.encode(errors="replace")[:NAME_BYTES_MAX].decode(errors="ignore")
                         for name in found if len(name) > NAME_BYTES_MAX or not name.isascii()])
@@ -50,9 +52,9 @@ def sources_of(sql: str, database: str = "") -> set[str]:
     """Return the names that a statement uses as tables or views of the application.
 
     Names of CTEs, functions and system tables are left out. So is a FROM that belongs to a function, as in EXTRACT."""
-    # If the database is unknown, a backtick suggests MySQL.
+    # If the caller names no dialect, a text with a backtick is read as MySQL, which quotes names in that way.
     code, _ = lex(sql, database or ("mysql" if "`" in sql else ""))
-    names, has_query = set(), [False]       # whether a query has begun, for each open bracket
+    names, has_query = set(), [False]       # for each open parenthesis, whether a statement has begun inside it
     for clause in _CLAUSE.finditer(code):
         if clause[0] == "(":
             has_query.append(False)

@@ -1,6 +1,7 @@
-"""Tells whether the text of a PostgreSQL statement bears out the restrictions in an ORM's tree (slices/).
+"""Checks that a PostgreSQL statement really is restricted to the rows that the ORM's query object says (slices/).
 
-A tree may hold pieces of raw SQL, and the libraries put no parentheses around some of them.
+A query object may hold pieces of raw SQL, and the libraries put no parentheses around some of them. So a raw OR can
+undo the other conditions.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import re
 
 from .lexer import lex
 
-REMEMBERED_CHARACTERS_MAX = 10_000      # the answers for longer texts are not kept
+REMEMBERED_CHARACTERS_MAX = 10_000      # `doubt_about` caches its answer only for a text of at most this length
 
 _PART = r'(?:"[^"%]+"|\w+)'
 _TARGET = re.compile(rf"(?:UPDATE|DELETE FROM) ((?:{_PART}\.)?{_PART}) (?:SET|WHERE) ")
@@ -21,12 +22,12 @@ _RETURNING = re.compile(r"\breturning\b")
 
 
 def count_mentions(text: str, table: str) -> int:
-    """Count the words that may stand for a table, also in strings. One in front of a dot only qualifies a column."""
+    """Count how often a text may name a table, also in strings. A name before a dot only qualifies a column."""
     return len(re.findall(rf'\b{re.escape(table)}\b(?!"?\.| by\b)', text.casefold()))
 
 
 def doubt_about(text: str) -> str:
-    """Return what may undo a condition at the top of a WHERE, or else an empty string."""
+    """Describe what in the text may cancel a condition of its WHERE clause. Return "" if nothing can."""
     return (_doubt_about if len(text) > REMEMBERED_CHARACTERS_MAX else _remembered_doubt_about)(text)
 
 
@@ -36,7 +37,7 @@ def _doubt_about(text: str) -> str:
         return "a string whose end depends on a setting"
     if _has_inner_comment(text, code):
         return "a comment"
-    levels: list[set[str]] = [set()]        # the words so far, for each open parenthesis
+    levels: list[set[str]] = [set()]        # for each open parenthesis, which of WHERE, AND and OR it has had
     for word in _LOGIC.findall(code):
         if word == "(":
             levels.append(set())
@@ -44,7 +45,8 @@ def _doubt_about(text: str) -> str:
             return "several statements"
         elif word == ")":
             levels.pop()
-        elif word == "where":       # an OR before it belongs to the columns or to a join
+        elif word == "where":
+            # Forget any OR before the WHERE, because that belongs to the selected columns or to a join.
             levels[-1] = {word}
         else:
             levels[-1].add(word)
@@ -57,7 +59,7 @@ _remembered_doubt_about = functools.lru_cache(maxsize=1000)(_doubt_about)
 
 
 def _has_inner_comment(text: str, code: str) -> bool:
-    """Return whether a comment may hide a condition. Tracers put theirs before or behind the statement, in /* */."""
+    """Return whether a comment may hide a condition. A /* */ around the statement, as tracing tools add, is fine."""
     first, last = len(code) - len(code.lstrip()), len(code.rstrip())
     return any(code[found.start()] == " " and (found[0] == "--" or first < found.start() < last)
                for found in _COMMENT_START.finditer(text))
@@ -83,5 +85,5 @@ def has_returning(text: str) -> bool:
 
 
 def target_of(text: str) -> str | None:
-    """Return the table of an UPDATE or DELETE as the text has it, with its schema. It must have no alias."""
+    """Return the table of an UPDATE or DELETE as it is written, with its schema. Return None if it has an alias."""
     return found[1] if (found := _TARGET.match(text)) else None

@@ -12,12 +12,12 @@ from .writes import WRITE_VERBS
 
 
 class Kind(enum.Enum):
-    CONTROL = enum.auto()       # it touches no rows
-    QUERY = enum.auto()         # it is a single SELECT, which writes only through routines
-    ROWS = enum.auto()          # it reads or writes rows
-    SCRIPT = enum.auto()        # it has several statements, so it may do anything that a routine may
-    DYNAMIC = enum.auto()       # it may read and write any table
-    DEFINITION = enum.auto()    # it may also change the catalog. An unknown statement counts as one
+    CONTROL = enum.auto()       # the statement touches no rows, as with SET or COMMIT
+    QUERY = enum.auto()         # a single SELECT, which can write only through the routines that it calls
+    ROWS = enum.auto()          # any other single statement that reads or writes rows
+    SCRIPT = enum.auto()        # several statements or a DO block, which may do all that a stored routine may
+    DYNAMIC = enum.auto()       # an EXECUTE or TRUNCATE, which may read and write any table
+    DEFINITION = enum.auto()    # a statement that may change the schema, or one of an unknown kind
 
 
 _BY_FIRST_WORD = {
@@ -31,7 +31,8 @@ _BY_FIRST_WORD = {
 _HAS_ROWS = re.compile(rf"\b(?:select|{'|'.join(sorted(WRITE_VERBS))})\b|\(")
 _HAS_MORE = re.compile(r";\s*[^\s;]")
 _OPTIONS = re.compile(r"(?:\s*set\s+statement\s.*?\bfor\b)+", re.DOTALL)
-# These words decide what an INTO belongs to. An INTO before a variable or a file makes no table.
+# This finds each INTO, and the words that show whether it belongs to a SELECT, which would then create a table. An INTO
+# before a variable or a file creates none, and is not matched.
 _AROUND_INTO = re.compile(r";|\bselect\b|\b(?:insert|replace|merge)\b(?!\s*\()"
                           r"|\binto\b(?!\s*(?:@|outfile\b|dumpfile\b))")
 
@@ -60,7 +61,9 @@ def without_options(sql: str, database: str) -> str:
 
 
 def _is_all_control(code: str) -> bool:
-    """Return whether no statement of a script touches rows. With an END, its BEGIN may open a block of MariaDB."""
+    """Return whether no statement of a script touches rows.
+
+    A script with an END may touch some, because in MariaDB, BEGIN ... END encloses a block of code."""
     firsts = {first_word(part) for part in code.split(";") if part.strip()}
     return (all(_BY_FIRST_WORD.get(first) is Kind.CONTROL for first in firsts) and "end" not in firsts
             and not _HAS_ROWS.search(code) and not re.search(r"\bfor\b", code))
@@ -69,8 +72,8 @@ def _is_all_control(code: str) -> bool:
 def _selects_into_table(sql: str, database: str) -> bool:
     """Return whether a statement has a SELECT with an INTO that makes a table.
 
-    Strings never count here, even in a text that can be read in two ways. If they did, a query with that word in a
-    string would invalidate all results."""
+    Words in strings are ignored here, even if it is uncertain where a string ends. Otherwise a query with "into" in
+    such a string would invalidate all results."""
     lowered = sql.lower()
     if "into" not in lowered or "select" not in lowered:
         return False

@@ -13,18 +13,21 @@ from .writes import may_write
 class Effect(enum.Enum):
     READ = enum.auto()
     WRITE = enum.auto()
-    CHANGE_ROWS = enum.auto()   # a write that begins a transaction with every driver. With sqlite3, DDL begins none
-    SNAPSHOT = enum.auto()      # it raises the isolation level
+    # An INSERT, UPDATE, DELETE or REPLACE. Every driver opens a transaction for these, whereas sqlite3 opens none for
+    # other writes, such as DDL.
+    CHANGE_ROWS = enum.auto()
+    SNAPSHOT = enum.auto()      # the statement sets an isolation level at which the transaction reads a snapshot
     SAVEPOINT = enum.auto()
     RELEASE = enum.auto()
-    ROLLBACK = enum.auto()      # it goes back to the named savepoint, or else undoes everything
+    ROLLBACK = enum.auto()      # a rollback to the named savepoint, or of the whole transaction if there is no name
 
 
 READ = Effect.READ, ""
 WRITE = Effect.WRITE, ""
 CHANGE_ROWS = Effect.CHANGE_ROWS, ""
 
-_ORDINARY = "SELECT", "INSERT", "UPDATE", "DELETE", "WITH"     # most statements of an ORM begin so
+# Most statements of an ORM begin with one of these words, which lets `begins` and `ends` return early.
+_ORDINARY = "SELECT", "INSERT", "UPDATE", "DELETE", "WITH"
 _CHANGING_ROWS = {"insert", "update", "delete", "replace"}
 _READING = {"select", "set", "show", "values", "table", "declare", "fetch", "pragma", "begin", "with", "explain"}
 _SAVEPOINTS = {"savepoint": Effect.SAVEPOINT, "release": Effect.RELEASE, "rollback": Effect.ROLLBACK}
@@ -56,7 +59,7 @@ def effect_of(sql: str, database: str = "") -> tuple[Effect, str]:
 
 
 def _code_of_control(sql: str, database: str = "") -> str:
-    """Return the code of a statement such as SAVEPOINT. Nearly all of those have no comment, and need no lexer."""
+    """Return a statement such as SAVEPOINT in lower case and without comments, if possible without the lexer."""
     if sql.isascii() and not may_have_comment(sql):
         return sql.lower()
     return lex(sql, database or ("mysql" if "#" in sql else ""))[0]
@@ -95,9 +98,10 @@ def may_commit_implicitly(sql: str) -> bool:
 
 
 def must_follow_closely(sql: str, database: str = "") -> bool:
-    """Return whether a query of ours directly before this statement would change its outcome.
+    """Return whether peerage must not send a query of its own directly before this statement.
 
-    Such a query begins a transaction, after which PostgreSQL refuses SET TRANSACTION, and MySQL many settings."""
+    Such a query would begin a transaction, after which PostgreSQL refuses SET TRANSACTION, and MySQL refuses many
+    settings. It would also change the answer of a function such as FOUND_ROWS()."""
     first, lowered = first_word(sql, database), sql.lower()
     if first == "set":
         return database != "postgresql" or "transaction" in lowered or "begin" in lowered

@@ -11,7 +11,7 @@ _STEP = re.compile(r"\b(?:(?P<prepare>prepare\s+transaction|xa\s+prepare)|commit
 
 
 def step_of(sql: str) -> tuple[int, str]:
-    """Return the phase that a statement carries out, 1 or 2, with the name of its transaction. Others have phase 0."""
+    """Return 1 for the PREPARE of a two-phase commit, 2 for its COMMIT and otherwise 0, with the transaction's name."""
     found = _STEP.search(lex(sql)[0]) if first_word(sql) in ("prepare", "commit", "xa") else None
     if found is None or "one phase" in found[0]:
         return 0, ""

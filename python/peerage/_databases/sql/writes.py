@@ -1,6 +1,6 @@
 """Finds the verbs of a statement or routine, and the tables that they write.
 
-A write whose target is not plain to see counts for every table that the text names.
+If the target of a write can't be made out, every table that the text names counts as written.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from .names import MODIFIERS, NAME, PART, name_at, with_cut_forms, words_of
 
 _ALIAS = rf"(?:\s+(?:as\s+)?{PART})??"
 
-# Each verb that writes rows, with what must follow it. That tells it from a function or column of the same name.
+# This maps each verb that writes rows to a pattern for what must follow it. The pattern tells the verb from a function
+# or column of the same name, such as REPLACE(...).
 _WRITE_VERBS = {
     "insert": r"(?!\s*\()", "update": "", "delete": "", "replace": r"(?!\s*(?:[(),=]|from\b|as\b))",
     "merge": rf"(?=\s+(?:into|{NAME}{_ALIAS}\s+using)\b)", "refresh": r"(?=\s+materialized\b)",
@@ -27,20 +28,21 @@ _TARGET = re.compile(
     rf"|update{MODIFIERS}\s+{NAME}{_ALIAS}\s+set\b"
     rf"|delete{MODIFIERS}\s+from{MODIFIERS}\s+{NAME}{_ALIAS}\s*(?:where\b|returning\b|[;)]|\Z)"
     rf"|refresh\s+materialized\s+view(?:\s+concurrently)?\s+{NAME}\s*(?:with\b|;|\Z)")
-# Where comments count as code, a word before a line break may be the end of a comment. So these two patterns look back
-# only over one space.
+# `_LOCK` matches the UPDATE of a locking clause such as FOR UPDATE. It and `_NO_TARGET` allow exactly one space after
+# the word before. After a line break, that word might be the end of a comment, and the UPDATE a real write.
 _LOCK = re.compile(r"(?<=\bfor )update|(?<=\bkey )update")
 _NO_TARGET = re.compile(
-    _LOCK.pattern +     # it also matches MySQL's upsert, whose target is that of its INSERT
-    r"|update\s+set\b"      # a branch of an upsert or MERGE, as in the next line
+    _LOCK.pattern +     # this also matches ON DUPLICATE KEY UPDATE, which writes only its INSERT's table
+    r"|update\s+set\b"      # this and the next line match a branch of an upsert or MERGE, which names no table
     r"|(?<=\bthen )(?:delete\s*(?:when\b|returning\b|;|\Z)|insert\s+(?:default\s+)?values\b)"
-    r"|\w+\s+(?:on|of)\b"       # the event of a trigger
-    r"|(?<=')\w+'|(?<=\")\w+\"|(?<=`)\w+`")     # a quoted word, where strings count as code
+    r"|\w+\s+(?:on|of)\b"       # the event in a trigger's definition, as in AFTER UPDATE ON
+    r"|(?<=')\w+'|(?<=\")\w+\"|(?<=`)\w+`")     # a verb alone in quotes, in a text whose strings were not blanked out
 _TRUNCATE = re.compile(r"(?<![\w.@])truncate\b(?!\s*\()")
 _EXECUTE = re.compile(r"(?<![\w.@])execute\b")
 _DEFINITION = re.compile(r"\b(?:create|alter|drop|rename)(?:\W{1,40}\w{1,64}){0,6}?\W{1,40}(?:tables?|view|trigger"
                          r"|function|procedure|routine|rule|policy|schema|database|type|extension|owned)\b")
-_BY_CLAUSE = re.compile(r"\b(?:order|group) by\b")      # many applications have tables named order and group
+# ORDER BY and GROUP BY are removed from a text, so that they don't count as uses of tables named order or group.
+_BY_CLAUSE = re.compile(r"\b(?:order|group) by\b")
 _CALL = re.compile(r"\b(\w+)[\"`\]]?\s*(?:\(|/\*|--|#)")
 _PROCEDURE = re.compile(rf"\bcall\b(?:\s*{NAME})?")
 
@@ -48,24 +50,27 @@ _PROCEDURE = re.compile(rf"\bcall\b(?:\s*{NAME})?")
 class Code(NamedTuple):
     """Holds what the text of a statement, view or routine shows."""
 
-    words: frozenset[str]       # those of strings and comments too
+    words: frozenset[str]       # all words of the text, including those in strings and comments
     calls: frozenset[str]       # the words that may name a routine
     procedures: frozenset[str] = frozenset()    # the names after CALL
-    targets: frozenset[str] = frozenset()       # the names that it plainly writes
+    targets: frozenset[str] = frozenset()       # the tables and views that directly follow a writing verb
     has_hidden_target: bool = False
-    updates: bool = False       # it may update rows, which a foreign key may pass on
+    updates: bool = False       # the text may update rows, which may cascade through foreign keys
     deletes: bool = False
-    executes: bool = False      # it runs statements that it has built
+    executes: bool = False      # the text has an EXECUTE, and so runs statements that it builds as strings
     truncates: bool = False
-    defines: bool = False       # it may change the schema
+    defines: bool = False       # the text may change the schema
 
 
 def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_are_code: bool = False) -> Code:
-    """Return what a text shows. A query has no verbs, and only a script or a routine's body can have DDL."""
+    """Return the words, calls and writes of a text.
+
+    With `is_query`, no writes are looked for. Only with `is_script` are DDL, EXECUTE and TRUNCATE looked for."""
     needs_lexer = not strings_are_code and (not is_query or may_have_comment(text))
     code = code_of(text, database) if needs_lexer else all_as_code(text)
     words = with_cut_forms(words_of(_BY_CLAUSE.sub("", text.casefold())))
-    # A call in a string counts, because a function such as crosstab runs its argument. One in a comment does not.
+    # A call inside a string counts, because a function such as crosstab runs the SQL in its argument. A call inside a
+    # comment does not count.
     calls = with_cut_forms(call[1].casefold() for call in _CALL.finditer(text) if code[call.end(1) - 1] != " ")
     if is_query:
         return Code(words, calls)
@@ -80,7 +85,8 @@ def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_a
             is_hidden = True
     is_hidden |= not targets and first_word(text, database) in WRITE_VERBS
     deletes = not verbs.isdisjoint(("delete", "replace"))
-    return Code(words, words if procedures else calls,      # MariaDB's CALL needs no parentheses
+    # MariaDB's CALL needs no parentheses, so in a text with a CALL, any word may name a routine.
+    return Code(words, words if procedures else calls,
                 procedures, frozenset(targets), is_hidden, updates=deletes or "update" in verbs, deletes=deletes,
                 executes=is_script and bool(_EXECUTE.search(code)),
                 truncates=is_script and bool(_TRUNCATE.search(code)),
@@ -89,13 +95,15 @@ def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_a
 
 def may_write(sql: str, database: str) -> bool:
     """Return whether some part of a statement has a verb that writes rows."""
-    if not _VERB_AS_WORD.search(all_as_code(sql)):      # most queries need no lexer
+    if not _VERB_AS_WORD.search(all_as_code(sql)):    # most queries contain no such verb at all, and can skip the lexer
         return False
     code = _without_for(code_of(sql, database))
     return any(not _LOCK.match(code, verb.start()) for verb in _VERB.finditer(code)) or bool(_TRUNCATE.search(code))
 
 
 def _without_for(code: str) -> str:
-    """Blank each FOR if the code has MariaDB's `SET STATEMENT x = 1 FOR UPDATE ...`, whose FOR UPDATE is no lock."""
+    """Blank out each FOR if the code has MariaDB's `SET STATEMENT x = 1 FOR UPDATE ...`.
+
+    That UPDATE is a real write, and must not be taken for the locking clause FOR UPDATE."""
     has_options = "statement" in code and re.search(r"\bset\s+statement\b", code)
     return re.sub(r"\bfor\b", "   ", code) if has_options else code

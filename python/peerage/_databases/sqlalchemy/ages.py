@@ -1,8 +1,8 @@
 """Reports when SQLAlchemy loads rows, and how old the data of its sessions is, plain and async.
 
-The event `load` comes too late to tell the time: a result may be read long after its query. So the context of each
-query gets the time of its statement. A query leaves the rows that its session already has as they are, and so their
-ages.
+A row's load time must be that of its query, and the event `load` may come much later, when the result is read. So the
+time of each statement is stored in its query's context, where `load` finds it. A query does not overwrite the rows that
+its session already has, so those keep their earlier load time.
 """
 
 from __future__ import annotations
@@ -23,22 +23,25 @@ from ..moments import Moments, earliest, moments
 from . import LIBRARY
 from .sessions import SessionRecord, record_of_session
 
-STATEMENT, SINCE = "peerage_statement", "peerage_since"     # keys in the `attributes` of a query's context
+STATEMENT, SINCE = "peerage_statement", "peerage_since"     # our keys in `QueryContext.attributes`
 PATCHES = "sqlalchemy.rows", "sqlalchemy.sessions"
 
 
 def watch_classes() -> list[type]:
-    # A listener for new mappers could only be added to a list that an event may be reading, so a method is wrapped.
+    # A method is wrapped in place of listening for new mappers. Adding a listener changes a list over which another
+    # thread may be iterating, and that thread would raise.
     with install("sqlalchemy.models") as patch:
         patch.wrap(orm.registry, "_flag_new_mapper", calling(after=_on_mapper))
-    # If SQLAlchemy lacks this private function, a class's rows get ages from its first miss on.
+    # If SQLAlchemy lacks this private function, no existing class is found. A class is then watched only from the first
+    # cache miss that is given one of its rows.
     registries: Any = getattr(orm.mapperlib, "_all_registries", tuple)()
     return [mapper.class_ for each in registries for mapper in each.mappers]
 
 
 @listener_of("sqlalchemy.models")
 def _on_mapper(_: object, mapper: Mapper[object], /, **__: object) -> None:
-    rows.dated.pop(mapper.class_, None)     # a class that is mapped again has lost its listeners
+    # A class that is mapped a second time has lost its listeners, so it must be registered anew.
+    rows.dated.pop(mapper.class_, None)
     rows.date_if_declared(mapper.class_)
 
 
@@ -55,7 +58,7 @@ def watch_rows(cls: type) -> None:
 
 
 def was_loaded_unseen(row: object, **_: bool) -> bool:
-    # A query and an insert both leave a number in the row's state, which a copy lacks.
+    # A query sets `runid` in the row's state, and an insert sets `insert_order`. An unpickled copy has neither.
     state = getattr(vars(row).get("_sa_instance_state"), "__dict__", {})
     return (type(state.get("runid")) is int or "insert_order" in state) and failures.keys().isdisjoint(PATCHES)
 
@@ -76,11 +79,12 @@ def _on_query(context: QueryContext, /, *_: object, **__: object) -> None:
 def _since(context: QueryContext | None) -> Moments | None:
     """Return the time of the query that has loaded a row, or None if none has, as with `merge`.
 
-    SQLite calls its level SERIALIZABLE, but its driver begins no transaction for a SELECT, and so has no snapshot."""
+    If the transaction reads a snapshot, the time of that snapshot counts. SQLite is an exception: its isolation level
+    is SERIALIZABLE, but its driver begins no transaction for a SELECT."""
     notes = getattr(context, "attributes", None)
     if notes is None or STATEMENT not in notes:
         return None
-    if SINCE not in notes:      # once for all rows of the query
+    if SINCE not in notes:      # compute the time at the query's first row, and reuse it for the others
         (began, dialect), adapter = notes[STATEMENT], LIBRARY.transactions
         snapshot = adapter.snapshot_of(context.session) if context and adapter and dialect != "sqlite" else None
         notes[SINCE] = earliest(began, snapshot)
@@ -89,7 +93,8 @@ def _since(context: QueryContext | None) -> Moments | None:
 
 
 def _on_load(state: InstanceState[object], context: QueryContext | None = None, *_: object) -> None:
-    try:        # not `listener_of`, because this runs for each row
+    # This runs for each loaded row, so it catches errors itself, to save the call that `listener_of` would add.
+    try:
         if (since := _since(context)) is not None:
             rows.ages[state] = since
     except LIBRARY_HAS_CHANGED as error:
@@ -98,7 +103,7 @@ def _on_load(state: InstanceState[object], context: QueryContext | None = None, 
 
 @listener_of("sqlalchemy.rows")
 def _on_refresh(state: InstanceState[object], context: QueryContext | None, names: Collection[str] | None) -> None:
-    """Renew the age of a row that was loaded whole. `names` are the loaded attributes, or None for all."""
+    """Give a reloaded row a new load time, if all its attributes were loaded. `names` lists them, or is None."""
     since = _since(context)
     is_whole = since is not None and (names is None or all(name in names for name in _loaded(state)))
     rows.renew(state, since if is_whole else None)
@@ -128,8 +133,8 @@ def _after_update(_mapper: object, _connection: object, state: InstanceState[obj
 def watch_sessions() -> None:
     """Record from now on when each session sends its statements.
 
-    A listener of `do_orm_execute` would change how SQLAlchemy runs every query, and an execution option would reach the
-    application's listeners. So the methods are wrapped from which a query and a flush get their connection."""
+    A listener of `do_orm_execute` would change how SQLAlchemy runs every query, and the application's listeners would
+    see an execution option. So this wraps the methods through which a query and a flush get a connection."""
     with install("sqlalchemy.sessions") as patch:
         patch.wrap(Session, "_connection_for_bind", _recording)
         patch.wrap(SessionTransaction, "connection", calling(before=_on_flush))
@@ -158,7 +163,7 @@ def _on_flush(transaction: SessionTransaction, /, *_: object, **__: object) -> N
 
 
 def note_use(session: Session, since: Moments) -> SessionRecord:
-    """Return the record of a session that is about to get data from that time."""
+    """Return the record of a session that is about to load data. If the session is empty, its age becomes `since`."""
     record = record_of_session(session)
     if is_empty(session):
         record.age = Age(since)
@@ -166,17 +171,17 @@ def note_use(session: Session, since: Moments) -> SessionRecord:
 
 
 def is_empty(session: Session) -> bool:
-    """Return whether a session can hold nothing old: it has no snapshot, and would load each of its rows again."""
+    """Return whether a session can't return old data, because it has no connection and no unexpired rows."""
     return not getattr(session.get_transaction(), "_connections", None) and not has_rows(session)
 
 
 def has_rows(session: Session) -> bool:
-    """Return whether a session has rows that a query would leave as they are."""
+    """Return whether a session holds unexpired rows. A query returns those as they are, without updating them."""
     return not all(state.expired for state in reversed(session.identity_map.all_states()))
 
 
 def age_of(session: Session) -> Age | None:
-    """Return the age of a session that is not empty, or None if it began before sessions were watched."""
+    """Return since when a session has held data, or None if that began before sessions were watched."""
     return record_of_session(session).age
 
 
@@ -188,7 +193,9 @@ def is_session(value: object) -> bool:
 
 
 def behind(value: Any, *, opens: bool) -> Session | None:
-    """Return the plain session behind one of any kind. Unless it `opens` one, a scoped session may have none."""
+    """Return the plain `Session` behind an async or scoped one.
+
+    If a scoped session has none yet, make one if `opens` is true, and otherwise return None."""
     if not isinstance(value, Session) and hasattr(value, "registry"):
         if not (opens or value.registry.has()):
             return None

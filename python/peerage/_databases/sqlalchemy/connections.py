@@ -1,4 +1,4 @@
-"""Holds what is known of each connection of SQLAlchemy, and asks it for its settings."""
+"""Keeps a record for each of SQLAlchemy's pooled connections, and asks a connection for its settings."""
 
 from __future__ import annotations
 
@@ -15,15 +15,16 @@ if TYPE_CHECKING:
     from .tables import WatchedConnection
     from .transactions import Tracked
 
-KEY = "peerage.record"      # in the `info` of a connection, where the application has its own keys
+KEY = "peerage.record"      # our only key in `connection.info`, a dict that the application uses too
 
 
 class ConnectionRecord:
     transaction: Tracked | None = None
     tables: WatchedConnection | None = None
-    migration: WatchedConnection | None = None      # if Alembic uses it, and its engine is not watched
-    level: str | None = None    # the isolation level that its server has reported, or "" if it is not known
-    has_own_begin = False       # the application sends BEGIN itself
+    # Set if Alembic migrates a watched database through this connection, although its engine is not watched.
+    migration: WatchedConnection | None = None
+    level: str | None = None    # the server's isolation level; None until it is asked for, and "" if it is unknown
+    has_own_begin = False       # true once the application has sent a BEGIN statement itself
 
 
 def record_of(connection: Connection) -> ConnectionRecord:
@@ -44,15 +45,16 @@ def driver_in_pool(dialect: Dialect, pooled: PoolProxiedConnection) -> Driver:
 def has_autocommit_on(connection: Connection) -> bool:
     """Return whether a connection is in autocommit mode.
 
-    The driver is asked, because an event or an argument of `connect` may have set what SQLAlchemy does not know."""
-    with contextlib.suppress(Exception):        # an older SQLAlchemy, or a dialect that can't tell
+    The driver is asked first, because the application may have turned autocommit on without SQLAlchemy's knowledge, in
+    an event listener or through `connect_args`."""
+    with contextlib.suppress(Exception):    # older versions of SQLAlchemy and some dialects can't detect the setting
         if (driver := connection.connection.dbapi_connection) is not None:
             return getattr(driver, "autocommit", None) is True or connection.dialect.detect_autocommit_setting(driver)
     return bool(getattr(connection, "_is_autocommit_isolation", bool)())
 
 
 def ask_for_level(connection: Connection, record: ConnectionRecord) -> None:
-    """Ask the server once for a connection's isolation level, which a `connect` event may have raised."""
+    """Ask the server for a connection's isolation level, because a `connect` listener may have changed it."""
     if "isolation_level" not in connection.get_execution_options():
         dialect, driver = connection.dialect, connection.connection.dbapi_connection
         record.level = connection.default_isolation_level or ""
@@ -60,6 +62,6 @@ def ask_for_level(connection: Connection, record: ConnectionRecord) -> None:
             try:
                 record.level = dialect.get_isolation_level(driver)
             except Exception as error:
-                record.level = None     # if the transaction is only aborted, a later one asks again
+                record.level = None     # the query fails in an aborted transaction, so let a later statement ask again
                 if driver_of(connection).is_lost(error):
                     raise LostConnection(error) from None

@@ -1,7 +1,8 @@
 """Notices the writes of an engine that is not watched, to a database that is.
 
-Such an engine stays unwatched, because it may be there for temporary tables or counters, which would end all hits. It
-gets no statement of ours either. Its first write is logged, unless it belongs to a migration by Alembic.
+Such an engine stays unwatched, because the application may use it for temporary tables or counters, whose frequent
+writes would invalidate all results. peerage sends no statement through it either. Its first write gets a warning. Only
+a migration by Alembic is treated differently: it invalidates everything.
 """
 
 from __future__ import annotations
@@ -23,9 +24,9 @@ from ..sql.transaction_effects import READ, effect_of
 from ..sql.writes import scan
 from ..tables import unfollowed
 
-OPTION = "peerage_unwatched"        # an execution option, with which the application acknowledges the warning
-STATEMENTS_MAX = 1000               # the most harmless statements of one engine that are remembered
-NAMES_MAX = 10_000                  # the same for its temporary tables
+OPTION = "peerage_unwatched"        # the application sets this execution option to turn the warning off
+STATEMENTS_MAX = 1000               # each engine remembers at most this many statements that need no warning
+NAMES_MAX = 10_000                  # each engine remembers at most this many names of temporary tables
 
 _BEFORE_NAME = "create", "global", "local", "temp", "temporary", "table", "if", "not", "exists"
 
@@ -34,8 +35,9 @@ _others: weakref.WeakKeyDictionary[Dialect, OtherEngine | None] = weakref.WeakKe
 
 
 def _name_of(url: URL) -> tuple[str, str] | None:
-    """Return what all engines of one database have in common. A migration may have another driver, user, host and port,
-    as when it bypasses PgBouncer."""
+    """Return the system and name of a URL's database, by which two engines count as using the same one.
+
+    The driver, user, host and port are left out, because a migration may use others, as when it bypasses PgBouncer."""
     system = url.get_backend_name().replace("mariadb", "mysql")
     if system != "sqlite":
         return (system, url.database) if url.database else None
@@ -61,18 +63,18 @@ def find(connection: Connection) -> OtherEngine | None:
 
 
 def is_migration(text: str) -> bool:
-    """Return whether Alembic changes the database by this statement."""
+    """Return whether this statement may change the database, and is being run by Alembic."""
     return ("alembic" in sys.modules and kind_of(text) not in (Kind.QUERY, Kind.CONTROL)
             and any(package_of(frame) == "alembic" for frame in callers(sys._getframe())))
 
 
 class OtherEngine:
-    """Looks at the statements of one such engine, until one of them writes to a table that results follow."""
+    """Checks the statements of one unwatched engine, and warns at its first write to a table that is watched."""
 
     def __init__(self, database: Database) -> None:
         self.database, self._has_reported = database, False
         self._harmless: set[str] = set()
-        self._temporary: set[str] = set()       # the names of its temporary tables
+        self._temporary: set[str] = set()       # the names of the temporary tables that this engine has made
 
     def note_statement(self, connection: Connection, text: str) -> None:
         if self._has_reported or text in self._harmless or connection.get_execution_options().get(OPTION):
@@ -87,7 +89,9 @@ class OtherEngine:
             self._harmless.add(text)
 
     def _written_by(self, text: str) -> frozenset[str]:
-        """Return the lasting tables that a statement writes. The watched engine may not have read the catalog yet."""
+        """Return the tables that a statement writes, apart from temporary ones.
+
+        If the watched engine has not read the catalog yet, the answer comes from the statement's text alone."""
         kind, reading = kind_of(text), self.database.reading
         if kind in (Kind.DEFINITION, Kind.DYNAMIC):
             return self._changed_by_definition(first_word(text), words_of(text.casefold()))

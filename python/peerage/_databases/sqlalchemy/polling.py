@@ -14,13 +14,13 @@ from sqlalchemy.util import greenlet_spawn
 
 from ..polling.source import Connection, name_of
 
-# These numbers tell apart the engines whose URL does not identify a database.
+# If an engine's URL lacks a host or a database, `_name_of` adds a number to its name, to tell it from other engines.
 _numbers: weakref.WeakKeyDictionary[Dialect, int] = weakref.WeakKeyDictionary()
 _next_number = itertools.count(1)
 
 
 class EngineSource:
-    """Connects as the engine's pool does, with `connect_args` and `do_connect` listeners, but past that pool."""
+    """Opens connections outside of the engine's pool, but with the same `connect_args` and `do_connect` listeners."""
 
     def __init__(self, engine: Engine) -> None:
         if engine.dialect.name != "postgresql":
@@ -31,7 +31,7 @@ class EngineSource:
         self._create = cast("Callable[[None], Connection]", engine.pool._invoke_creator)
 
     def is_under_test(self) -> bool:
-        return False        # SQLAlchemy has no test runner
+        return False        # unlike Django, SQLAlchemy has no test runner that polling could disturb
 
     def run(self, work: Callable[[], None]) -> None:
         """Call the function in this thread.

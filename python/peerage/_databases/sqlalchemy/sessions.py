@@ -1,4 +1,4 @@
-"""Holds what is known of each session of SQLAlchemy, and finds its unflushed changes and the sessions of a call."""
+"""Keeps a record for each SQLAlchemy session, and finds a session's unflushed changes and the sessions of a call."""
 
 from __future__ import annotations
 
@@ -19,19 +19,21 @@ if TYPE_CHECKING:
     from .tables import Objects
     from .transactions import Tracked
 
-SEARCH_DEPTH = 8        # the most references from a call to a session, where an attribute counts as up to two
+# `sessions_in` follows at most this many references from a call's arguments. Reaching an attribute may take two,
+# because of the object's `__dict__`.
+SEARCH_DEPTH = 8
 SEARCH_OBJECTS = 200
 
-# The search skips objects of these classes, because they lead to the sessions of all requests.
+# `sessions_in` does not look into objects of these classes, because they lead to the sessions of all requests.
 _SHARED = type, types.ModuleType, Engine, ScopedRegistry
 
 
 class SessionRecord:
     transaction: Tracked | None = None
     objects: Objects | None = None
-    age: Age | None = None                      # since when it has had a connection or rows, if that was seen
-    last_statement: Moments | None = None       # when its last statement began
-    dialect = ""                                # the name of that statement's database system
+    age: Age | None = None                      # since when the session has had a connection or rows, if that was seen
+    last_statement: Moments | None = None       # when the session's last statement began
+    dialect = ""                                # the database system of that statement, such as "sqlite"
 
 
 _records: weakref.WeakKeyDictionary[Session, SessionRecord] = weakref.WeakKeyDictionary()
@@ -45,22 +47,27 @@ def count_unflushed(session: Session | None) -> tuple[int, int]:
     """Return the numbers of rows that wait for a flush: the added ones, and the changed or deleted ones."""
     if session is None:
         return 0, 0
-    try:        # the public collections are copies, which would make a loop that adds rows quadratic
+    # Use private attributes, because `session.new` and its like copy all rows. That would make a loop which adds rows
+    # and calls a cached function take quadratic time.
+    try:
         return len(session._new), len(session.identity_map._modified) + len(session._deleted)
     except AttributeError:
         return len(session.new), len(session.dirty) + len(session.deleted)
 
 
 def _modified(row: object) -> dict[str, Any]:
-    """Return the attributes that the application has set. A flush may set the others, such as a time of change."""
+    """Return the attributes that the application has set. Others are left out, because a flush may change them."""
     unmodified = instance_state(row).unmodified
     return {name: value for name, value in vars(row).items() if name not in unmodified}
 
 
 def unflushed_stay(session: Session, *, with_added: bool) -> Callable[[], bool]:
-    """Return a check of whether the session's unflushed changes still stand. `refresh` undoes them, for example."""
+    """Return a function that tells whether the session still has the changes that are unflushed now.
+
+    The application can discard them without a rollback, for example with `Session.refresh`."""
     changed = [(row, _modified(row)) for row in (*(session.new if with_added else ()), *session.dirty)]
-    deleted, reference = list(session.deleted), weakref.ref(session)        # a dropped session must free its connection
+    # The reference is weak, so that a session which the application drops is collected and frees its connection.
+    deleted, reference = list(session.deleted), weakref.ref(session)
 
     def stay() -> bool:
         return (now := reference()) is not None and all(
@@ -71,7 +78,8 @@ def unflushed_stay(session: Session, *, with_added: bool) -> Callable[[], bool]:
 
 
 def sessions_in(given: object) -> frozenset[weakref.ref[Any]]:
-    """Return the sessions and connections near an object: in its items, attributes and closures, or behind its rows.
+    """Return the sessions and connections that an object refers to, through its items, attributes, closures or rows.
+
     The search runs no code of the application."""
     found: set[Any] = set()
     level, seen = [given], {id(given)}
@@ -92,6 +100,6 @@ def sessions_in(given: object) -> frozenset[weakref.ref[Any]]:
 
 
 def _parts(holder: object) -> Iterable[object]:
-    if type(holder) is types.FunctionType:      # without its module's variables
+    if type(holder) is types.FunctionType:      # skip a function's globals, which lead to everything
         return *(holder.__closure__ or ()), holder.__defaults__, holder.__kwdefaults__
     return gc.get_referents(holder)[: 5 * SEARCH_OBJECTS]

@@ -1,7 +1,8 @@
 """Reports the tables of SQLAlchemy's statements and rows, plain and async.
 
-A session answers `get` and many-to-one relations from its objects, and a query leaves those as they are, with all that
-they have loaded. So a run that meets a table of which its session has objects reads all that the session has read.
+A session answers `get` and many-to-one relations from the objects that it already holds, and a query returns those
+objects as they are, with all their loaded relations. So if a run uses a table of which its session holds objects, its
+result depends on all tables that the session has read before.
 """
 
 from __future__ import annotations
@@ -33,13 +34,14 @@ from .ages import has_rows
 from .connections import ask_for_level, driver_of, has_autocommit_on, record_of
 from .sessions import count_unflushed, record_of_session
 
-STATEMENT = "_peerage_statement"        # the attribute of a context that has its `_Statement`
+STATEMENT = "_peerage_statement"        # the attribute under which an execution context holds our `_Statement`
 
-_databases: weakref.WeakKeyDictionary[Dialect, Database] = weakref.WeakKeyDictionary()      # of each watched engine
+# This has the `Database` of each watched engine. The key is the dialect, which the engine shares with its copies.
+_databases: weakref.WeakKeyDictionary[Dialect, Database] = weakref.WeakKeyDictionary()
 
 
 def watch(options: Options, engine: Engine) -> None:
-    """Watch an engine from now on, and all that `execution_options` makes of it."""
+    """Watch an engine from now on, and also the copies that its `execution_options` method makes."""
     database = _databases.get(engine.dialect) or _databases.setdefault(engine.dialect, Database(options))
     if database.options != options:
         raise ValueError("this engine is watched already, with other peers or skip_tables or rows; "
@@ -56,7 +58,7 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
     def __init__(self, database: Database, *, is_async: bool) -> None:
         super().__init__(database)
         self._is_async = is_async
-        self.sessions: list[weakref.ref[Session]] = []      # those that use it in the present transaction
+        self.sessions: list[weakref.ref[Session]] = []    # the sessions that use this connection's current transaction
 
     def wait_for(self, function: Callable[[], object]) -> None:
         if self._is_async:
@@ -72,9 +74,10 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
                 _objects_of(session).note_query(session, tables, reads)
 
     def follow(self, context: DefaultExecutionContext, sql: str, transaction: Transaction | None) -> None:
-        """Note a statement that is about to run, and arrange to hear of its end if that is needed."""
+        """Note a statement that is about to run. If `after` must be called for it, hook that into its `post_exec`."""
         if collecting.get() is not None:
-            parameters = getattr(context, "parameters", ())     # the context of a default or a sequence has none
+            # A context that only fetches a column's default or a sequence's value has no `parameters`.
+            parameters = getattr(context, "parameters", ())
             run_reads.note_parameters(sql, parameters[0] if parameters else ())
         if self.before(context.root_connection, sql, transaction) and STATEMENT not in vars(context):
             vars(context).update(dict.fromkeys(("post_exec", STATEMENT), _Statement(self, context, sql, transaction)))
@@ -85,7 +88,8 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
 
     def note_error(self, failure: ExceptionContext) -> None:
         if (statement := getattr(failure.execution_context, STATEMENT, None)) is not None:
-            statement.end(failure.original_exception)       # a part of a batch may be committed
+            # Even a failed `executemany` may have committed some of its rows, so its tables must still be invalidated.
+            statement.end(failure.original_exception)
 
 
 def record_for(connection: sqlalchemy.Connection) -> WatchedConnection | None:
@@ -108,7 +112,7 @@ def note_unwatched(connection: sqlalchemy.Connection, text: str) -> None:
 
 
 class _Statement:
-    """Stands in for the `post_exec` of a statement's context, and tells our record that the statement has ended."""
+    """Replaces the `post_exec` of a statement's context, to call `WatchedConnection.after` when the statement ends."""
 
     def __init__(self, record: WatchedConnection, context: DefaultExecutionContext, sql: str,
                  transaction: Transaction | None) -> None:
@@ -124,7 +128,7 @@ class _Statement:
         self.end(None)
 
     def end(self, error: BaseException | None) -> None:
-        """Tell our record once, and take this object off the context, so that no cycle keeps the connection."""
+        """Call `after` once, and remove this object from the context, so that no cycle keeps the connection alive."""
         attributes = vars(self._context)
         if attributes.pop(STATEMENT, None) is not None:
             if attributes.get("post_exec") is self:
@@ -139,9 +143,10 @@ class Objects:
     """Holds the tables from which the objects of one session may have data."""
 
     _read: frozenset[str] = frozenset()
-    _attached: frozenset[str] = frozenset()     # the names in the models of rows that came without a query
-    _reader: weakref.ref[Reads] | None = None       # the run that has used the session last
-    # What the session held when that run began to use it: the tables of its objects' models, and `_read`.
+    _attached: frozenset[str] = frozenset()     # the tables of the rows that were attached without a query
+    _reader: weakref.ref[Reads] | None = None       # the run of a cached function that used the session last
+    # These two describe the session at the time when `_reader` first used it. `_held` has the tables of the objects
+    # that it held, and `_earlier` has all tables that it had queried.
     _held: frozenset[str] = frozenset()
     _earlier: frozenset[str] = frozenset()
 

@@ -1,11 +1,11 @@
 """Reports SQLAlchemy's transactions, plain and async.
 
-A session's transaction is known from its first use, before it has a connection. It then stands for its first connection
-too. Each further connection, and one without a session, has a transaction of its own.
+A session gets a `Tracked` at its first use, before it has a connection. That object then also tracks the session's
+first connection. Each further connection, and a connection without a session, gets a `Tracked` of its own.
 
-The events of dialects are used, because those of connections slow every statement down. No event follows the real
-COMMIT or ROLLBACK: an engine's comes before it, and a session's also after a savepoint. So `do_commit` and
-`do_rollback` are wrapped.
+Statements are seen through the events of dialects, because listening to the events of connections slows every statement
+down. No event marks the end of the real COMMIT or ROLLBACK: the engine's event comes before it, and the session's event
+also comes after a savepoint. So the dialect's `do_commit` and `do_rollback` are wrapped.
 """
 
 from __future__ import annotations
@@ -41,7 +41,8 @@ from .sessions import count_unflushed, record_of_session
 if TYPE_CHECKING:
     from .tables import WatchedConnection
 
-UNFLUSHED_MAX = 16      # the most rows that are remembered with a result, to see whether their changes stand
+# A kept result remembers at most this many unflushed rows, to check later that their changes were not discarded.
+UNFLUSHED_MAX = 16
 
 
 class Tracked(Transaction):
@@ -51,16 +52,19 @@ class Tracked(Transaction):
     sessions_in = staticmethod(sessions.sessions_in)
     is_async = False
     _has_autocommit_on: bool | None = None
-    # A run's number, and a function that tells whether the unflushed changes which it has read still stand.
+    # `keep` stores its last check of unflushed changes here, so that all results of one run can share it. The pair has
+    # the serial number of that run, and the function that tells whether the changes still stand.
     _unflushed: tuple[int, Callable[[], bool]] = 0, bool
 
     def __init__(self, session: Session | None = None) -> None:
         super().__init__()
         self._session: Callable[[], Any] = (lambda: None) if session is None else weakref.ref(session)
-        # A weak reference to SQLAlchemy's transaction object, once there is a connection.
+        # `root` is a weak reference to SQLAlchemy's own transaction object, or None before there is a connection.
         self.root: Callable[[], Any] | None = None
         self.loaded_since = self.began
-        self.nested: dict[int, Savepoint] = {}      # a session sends its SAVEPOINT only with the next statement
+        # This has our savepoint for each `begin_nested`, by the id of its SessionTransaction. It can't wait for the
+        # SAVEPOINT statement, which a session sends only with its next query.
+        self.nested: dict[int, Savepoint] = {}
 
     def connect(self, connection: Connection, record: ConnectionRecord) -> None:
         """Tie this record to the present transaction of a connection."""
@@ -70,15 +74,16 @@ class Tracked(Transaction):
             _wrap_ends(dialect)
 
     def leave_session(self) -> None:
-        """End with the session, unless that was given a connection whose transaction goes on."""
+        """End this record because the session's transaction has ended, unless it joined an outer one that goes on."""
         self._session = lambda: None
         if not self.is_open():
-            if self.invalidations and self.root is not None:        # its connection was lost, so no ROLLBACK was seen
+            # If invalidations are left, the connection was lost without a `do_rollback`. They must still be repeated.
+            if self.invalidations and self.root is not None:
                 self.run_end(self.roll_back)
             self.end()
 
     def hand_over(self, connection: Connection) -> None:
-        """Let a new transaction take its place in its connection and its session."""
+        """Replace this ended record by a new one, in both its connection and its session."""
         successor = Tracked(session := self._session())
         successor.loaded_since = self.loaded_since
         successor.connect(connection, record := record_of(connection))
@@ -107,7 +112,7 @@ class Tracked(Transaction):
         return None if (connection := self._connection()) is None else driver_of(connection)
 
     def _autocommits(self) -> bool:
-        """Return whether each statement commits by itself. After a BEGIN of the application's own, it does not."""
+        """Return whether each statement commits at once: autocommit is on, and the application has sent no BEGIN."""
         if self._has_autocommit_on is False or (connection := self._connection()) is None:
             return False
         self._has_autocommit_on = self._has_autocommit_on or has_autocommit_on(connection)
@@ -142,16 +147,16 @@ class Tracked(Transaction):
         return self.writes > 0 or any(count_unflushed(self._session()))
 
     def memory(self) -> Moments | None:
-        """Return since when the session has objects. It answers `get` from them, and a query does not renew them."""
+        """Return since when the session has held objects, or None. `get` and queries return those without reloading."""
         session = self._session()
         has_objects = session is not None and (len(session.identity_map) or any(count_unflushed(session)))
         return self.loaded_since if has_objects else None
 
     def keep(self, result: HeldResult, *, is_dependent: bool) -> None:
-        """Keep a result as long as the unflushed changes that it may have read stand. If they are too many to check,
-        it is shared only if its run has used no session.
+        """Keep a result, which stays valid only until the session discards unflushed changes that it may have read.
 
-        Neither a query nor `get` sees an added row before its flush."""
+        If the changes are too many to check, a result whose run has used a session is not shared. It stays usable in
+        this transaction if they are merely added rows, because no query or `get` sees those before a flush."""
         added, changed = count_unflushed(self._session()) if is_dependent else (0, 0)
         is_checked = added + changed <= UNFLUSHED_MAX
         has_used_session = result.has_queried or result.has_used_objects or bool(result.sessions)
@@ -160,16 +165,18 @@ class Tracked(Transaction):
         if changed > UNFLUSHED_MAX:
             result.is_void |= has_used_session
         elif changed or (added and is_checked):
-            if self._unflushed[0] != result.number:     # the results of a list of ids share one check
+            # A function for a list of ids makes many results in one run, and they all share one check.
+            if self._unflushed[0] != result.number:
                 self._unflushed = result.number, sessions.unflushed_stay(self._session(), with_added=is_checked)
             result.conditions.append(self._unflushed[1])
         if added or changed:
-            self.note_write()       # a rollback to a savepoint may undo these too
+            # Count the unflushed changes as a write, so that a rollback to a savepoint drops this result.
+            self.note_write()
         super().keep(result, is_dependent=is_dependent)
 
 
 class _Idle(Tracked):
-    """Stands for a session between two transactions. Without `expire_on_commit`, it still has its objects."""
+    """Tracks a session between two transactions. With `expire_on_commit=False`, it still holds old objects then."""
 
     def is_open(self) -> bool:
         return super().is_open() and self.memory() is not None
@@ -187,7 +194,7 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
     connection = context.root_connection
     try:
         record = record_of(connection)
-    except NotImplementedError:     # the dialect is learning about its server, on a connection without `info`
+    except NotImplementedError:     # SQLAlchemy is initializing the dialect, on a special connection that has no `info`
         return note_query(None)
     statement = given if isinstance(given, str) else text_of(given, connection.connection.driver_connection)
     record.has_own_begin |= begins(statement)
@@ -206,7 +213,8 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
         LIBRARY.tables.note_unwatched(connection, statement)
     if transaction is None:
         return
-    if transaction.reads_snapshot:      # a statement has raised the level, perhaps for later transactions too
+    # If a statement has raised the isolation level, that may last beyond this transaction, so ask the server again.
+    if transaction.reads_snapshot:
         record.level = None
     if transaction.writes and ends(statement, by_commit=True) and has_autocommit_on(connection):
         context.post_exec = functools.partial(  # type: ignore[method-assign]
@@ -221,7 +229,9 @@ def tables_of(connection: Connection, record: ConnectionRecord) -> WatchedConnec
 
 
 def _after_own_commit(post_exec: Callable[[], None], ended: Tracked, connection: Connection) -> None:
-    """End a transaction that the application has begun and committed by statements. SQLAlchemy's own goes on."""
+    """End our record after the application has sent its own COMMIT statement.
+
+    SQLAlchemy's transaction object stays open, so a new record takes over."""
     post_exec()
     _after_end(ended, True, True)
     guarded(ended.hand_over)(connection)
@@ -235,23 +245,25 @@ def _on_error(context: ExceptionContext) -> None:
         record.tables.note_error(context)
     if not connection.in_transaction() or (transaction := record.transaction) is None or not transaction.is_open():
         return
-    # While it streams rows, asyncpg raises its own exceptions.
+    # Only errors of the database can affect the transaction. While asyncpg streams rows, it raises its own exceptions,
+    # which are no DB-API errors but have a `sqlstate`.
     if context.is_disconnect or isinstance(error, context.dialect.loaded_dbapi.Error) or hasattr(error, "sqlstate"):
         transaction.note_error(Fate.UNDONE if context.is_disconnect else None)
-        if context.execution_context is not None:       # without that context, the error came from fetching rows
+        # An error without an execution context came while rows were fetched, so the statement itself has run.
+        if context.execution_context is not None:
             transaction.note_failed_statement()
 
 
 def _existing_record(connection: Connection | PoolProxiedConnection) -> ConnectionRecord | None:
     try:
         return connection.info[KEY]  # type: ignore[no-any-return]
-    # The connection may be closed, unwatched, or one of the driver and not of SQLAlchemy.
+    # There is no record if the connection is closed or unwatched, or if it is the driver's raw connection.
     except (KeyError, AttributeError, NotImplementedError, TypeError, SQLAlchemyError):
         return None
 
 
 class _Ending(functools.partial[None]):
-    """Wraps a dialect's method that ends a transaction. The class shows that a dialect is wrapped already."""
+    """Wraps a dialect's method for commit or rollback. Its own class lets `connect` see that the method is wrapped."""
 
 
 def _wrap_ends(dialect: Dialect) -> None:
@@ -276,7 +288,9 @@ def _end_by(dialect: Dialect, end: Callable[..., None], is_commit: bool, connect
         is_known = not (is_commit and record.tables) or _knows_outcome(dialect, connection, error)
         raise
     finally:
-        try:        # the task may be cancelled while it waits for its tables
+        # An async task may be cancelled while it waits for the invalidation of its tables. The inner `finally` still
+        # ends its transaction then.
+        try:
             if record.tables is not None:
                 record.tables.sessions = []
                 record.tables.end(is_outcome_known=is_known)
@@ -289,13 +303,16 @@ def _end_by(dialect: Dialect, end: Callable[..., None], is_commit: bool, connect
 
 @guarded
 def _note_recovery(connection: Connection) -> None:
-    """Note the commit of a transaction that another connection has prepared. psycopg sends it past SQLAlchemy."""
+    """Note the commit of a two-phase transaction that another connection has prepared.
+
+    psycopg sends that statement itself, so SQLAlchemy has no event for it."""
     if (tables := tables_of(connection, record_of(connection))) is not None:
         tables.note_foreign_commit()
 
 
 def _knows_outcome(dialect: Dialect, connection: Connection | PoolProxiedConnection, error: BaseException) -> bool:
-    with contextlib.suppress(Exception):        # SQLAlchemy may have dropped the connection already
+    # If SQLAlchemy has already discarded the connection, asking for it raises, and the outcome counts as unknown.
+    with contextlib.suppress(Exception):
         pooled = connection.connection if isinstance(connection, Connection) else connection
         return driver_in_pool(dialect, pooled).knows_outcome(error)
     return False
@@ -303,7 +320,7 @@ def _knows_outcome(dialect: Dialect, connection: Connection | PoolProxiedConnect
 
 @guarded
 def _before_end(transaction: Tracked, is_commit: bool) -> Tracked | None:
-    """Return the transaction, if its end needs our attention."""
+    """Return the transaction if `_after_end` must follow: at a commit, or if it has invalidations to repeat."""
     if not ((is_commit or transaction.invalidations) and transaction.is_open()):
         return None
     transaction.read_status()
@@ -362,7 +379,7 @@ def _on_session_end(session: Session, transaction: SessionTransaction) -> None:
 
 
 def enter_open() -> None:
-    """Do nothing, because a transaction enters its caller's context when it begins."""
+    """Do nothing, because SQLAlchemy's events add a transaction to its caller's context when it begins."""
 
 
 @guarded
@@ -387,14 +404,16 @@ def _on_get(session: Session, /, *_: object, **__: object) -> None:
 
 @functools.cache
 def watch_get() -> None:
-    """Wrap `Session.get`. It may answer from the session's objects, in any thread, and no event tells."""
+    """Wrap `Session.get`, because it may return an object that the session already holds, without a query or event."""
     with install("sqlalchemy.get", fall_back=LIBRARY.turn_cache_off) as patch:
         patch.wrap(Session, "get", calling(before=_on_get))
 
 
 def _listen(target: Any, name: str, listener: Callable[..., None]) -> None:
-    """Add a listener. An application's handler of errors may raise, which ends the event, so ours goes first. For
-    the events of dialects, `listen` ignores `insert=True`."""
+    """Add a listener to one of SQLAlchemy's events.
+
+    Our listener of `handle_error` must come first, because an application's listener may raise, which skips the rest.
+    `event.listen` ignores `insert=True` for that event, so a private function is used."""
     with install("sqlalchemy.transactions", fall_back=LIBRARY.turn_cache_off):
         with contextlib.suppress(AttributeError):
             if name == "handle_error":

@@ -1,8 +1,9 @@
 """Finds out whether the queries of a run use the present time.
 
-The database's own clock shows in a query's text. The application's shows in a parameter: a time that lies within the
-run, or a round distance from there, as with `now() - timedelta(days=7)`. A stored time may have such a distance by
-chance, so that counts only once chance is too unlikely. A rounded time or a date shows nothing.
+A use of the database's clock shows in the text of a query. A use of the application's clock shows in a parameter: a
+timestamp that lies within the run, or at a round distance from it, as with `now() - timedelta(days=7)`. A stored
+timestamp may have such a distance by chance, so a round distance counts only when it has recurred too often for that. A
+rounded time or a date can't be recognized.
 """
 
 from __future__ import annotations
@@ -20,35 +21,40 @@ from ..sql.clock import loads_session, reads_clock
 from ..sql.transaction_effects import READ, effect_of
 
 PARAMETERS_MAX = 1000       # the most parameters of one query that are looked at
-DISTANCES_S = 86_400, 3600, 900, 60     # a round distance is a multiple of one of these
+# A timestamp has a round distance from now if that distance is a multiple of a day, an hour, 15 minutes or a minute.
+DISTANCES_S = 86_400, 3600, 900, 60
 # After n runs, a function counts as using the clock if the chance that its timestamps matched by coincidence is below
 # CHANCE_MAX / n**2. These thresholds have a finite sum, which bounds the chance of a false warning.
 CHANCE_MAX = 1e-5
 
-# A timestamp in a string, which is how SQLite and MySQL get it as a parameter.
+# This matches a timestamp in a string, because SQLite and MySQL get their timestamp parameters as strings.
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d\.\d{6}(?:Z|[+-]\d\d:\d\d)?")
 
 
 @dataclasses.dataclass(slots=True)
 class _Evidence:
-    """Holds what the runs of one function have shown."""
+    """Holds the evidence, from all runs of one function, that its queries use the present time."""
 
     runs: int = 0
-    chance: float = 1.0     # the chance that timestamps from stored data would look like those of the last runs
-    last: float = 0.0       # the latest such timestamp; concurrent runs may all have the same stored one
+    # The probability that stored timestamps, unrelated to the clock, would look like those of the last runs.
+    chance: float = 1.0
+    # The timestamp that last lowered `chance`. It counts only once, because concurrent runs may all use the same stored
+    # value.
+    last: float = 0.0
 
 
 _evidence: weakref.WeakKeyDictionary[Usage, _Evidence] = weakref.WeakKeyDictionary()
 
 
 class ClockUse:
-    """Looks at the queries of one run."""
+    """Looks for uses of the present time in the queries of one run of a cached function."""
 
     def __init__(self) -> None:
         self._began = time.time()
         self._is_certain = False
         self._times = 0                     # the number of timestamps among the parameters of the run's queries
-        # The timestamp whose round distance from now is least likely to be a coincidence, as (chance, timestamp).
+        # This pair describes the parameter that most likely comes from the clock: the probability that it has a round
+        # distance from now by mere chance, and its timestamp.
         self._likest = 1.0, 0.0
 
     def note_use(self) -> None:
@@ -67,7 +73,7 @@ class ClockUse:
         now = time.time()
         window = now - self._began
         self._times += len(stamps)
-        for stamp in stamps if window > 0 else ():      # a test may have frozen the clock
+        for stamp in stamps if window > 0 else ():    # if a test has frozen the clock, `window` is 0 and proves nothing
             self._is_certain |= self._began <= stamp <= now
             if distance := next((each for each in DISTANCES_S if (now - stamp) % each <= window), 0):
                 self._likest = min(self._likest, (window / distance, stamp))
@@ -87,7 +93,7 @@ class ClockUse:
 
 
 def _values_of(parameters: object) -> Iterable[object]:
-    """Return the parameters of a query. An iterator must be left to the driver."""
+    """Return the parameters of a query. An iterator yields none, because reading it would take them from the driver."""
     if isinstance(parameters, (list, tuple)):
         return parameters
     return parameters.values() if isinstance(parameters, Mapping) else ()

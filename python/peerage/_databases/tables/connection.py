@@ -1,7 +1,8 @@
 """Follows the statements of one connection: it tells a run what they read, and invalidates what they have written.
 
 Written tables are invalidated as soon as the connection is outside a transaction. The driver tells when that is, so it
-does not matter who has begun or committed. A rollback invalidates too, because a table may have no transactions.
+does not matter whether the library or the application has committed. A rollback invalidates too, because some tables,
+such as MyISAM's, keep their writes even then.
 
                 a write or BEGIN, with autocommit off
             .------------------------------------------>  MANAGED --.
@@ -46,15 +47,18 @@ POLL_S = 0.005      # how often a waiting thread checks whether another one has 
 _WITHOUT_CATALOG = {Kind.DYNAMIC: ANYTHING._replace(cause="a statement is a TRUNCATE or an EXECUTE"),
                     Kind.DEFINITION: REDEFINITION}
 _UNKNOWN_QUERY = Touched(frozenset({ALL}))
-_PUT_OFF = Touched(frozenset({ALL}))        # the tables of this statement are looked up once it has run
+# This marks a statement whose tables can be looked up only after it has run, in `Connection.after`.
+_PUT_OFF = Touched(frozenset({ALL}))
 
 
 class State(enum.Enum):
-    """Says who will tell of the end of a connection's transaction."""
+    """Says how peerage will learn that a connection's transaction has ended."""
 
-    IDLE = enum.auto()      # no transaction is known, so the driver is asked after a write
-    MANAGED = enum.auto()   # the library will report the end
-    MANUAL = enum.auto()    # nobody will report the end, so after a write, the driver is asked after each statement
+    IDLE = enum.auto()      # no transaction is known, so after a write, the driver is asked whether one is open
+    MANAGED = enum.auto()   # Django or SQLAlchemy will report the commit or rollback
+    # The application has begun the transaction by itself, so the library won't report its end. Once it has written, the
+    # driver is asked after each statement whether it is still open.
+    MANUAL = enum.auto()
 
 
 class Connection(Generic[Handle]):
@@ -64,13 +68,14 @@ class Connection(Generic[Handle]):
         self.database, self.writes = database, NO_WRITES
         self.slices = None if database.options.slices is None else database.options.slices.for_connection(database)
         self._state = State.IDLE
-        self._begun: Moments | None = None      # when a BEGIN statement has opened the transaction
-        self._transaction: Transaction | None = None        # the one that has been told of `writes`
-        self._last = NOTHING                    # the tables of the statement that runs
-        self._sent_at = 0.0                     # when that statement was sent, if `after` needs to know
-        self._prepared = "", NO_WRITES          # the name and the writes of the last transaction that it has prepared
-        self._retry_at = 0.0                    # when it may read the catalog again after a failure
-        # Whether the connection leads to a replica, and the reading of the catalog at which that was asked.
+        self._begun: Moments | None = None      # when the application's own BEGIN opened the transaction, if it did
+        self._transaction: Transaction | None = None        # the transaction to which `writes` were reported
+        self._last = NOTHING                    # the tables of the current statement
+        self._sent_at = 0.0                     # when the current statement was sent; `after` needs that after an error
+        # In a two-phase commit, this has the name and the writes of the transaction that the connection prepared last.
+        self._prepared = "", NO_WRITES
+        self._retry_at = 0.0                    # after a failure, this connection does not read the catalog before then
+        # Whether the server is a replica, with the `Reading` that was current when it was asked.
         self._server: tuple[Reading, bool] | None = None
 
     # -- what a library says of its connection -----------------------------------------------------
@@ -79,11 +84,11 @@ class Connection(Generic[Handle]):
         raise NotImplementedError
 
     def autocommits(self, connection: Handle) -> bool:
-        """Return whether the driver begins no transaction by itself."""
+        """Return whether the connection is in autocommit mode."""
         raise NotImplementedError
 
     def is_in_test(self, connection: Handle) -> bool:
-        """Return whether a test has wrapped all statements in a transaction, in which each write counts at once."""
+        """Return whether a test's transaction surrounds all statements. It never commits, so writes count at once."""
         return False
 
     def wait_for(self, function: Callable[[], object]) -> None:
@@ -91,14 +96,15 @@ class Connection(Generic[Handle]):
         greenlets.run_blocking(function)
 
     def note_reads(self, connection: Handle, tables: frozenset[str], reads: run_reads.Reads | None) -> None:
-        """Hear what a statement reads, with the run that it belongs to."""
+        """Let a subclass see the tables that a statement reads. `reads` is None outside of a cached function."""
 
     # -- before a statement ------------------------------------------------------------------------
 
     def before(self, connection: Handle, text: str, transaction: Transaction | None) -> bool:
-        """Note a statement that is about to run. Return whether `after` must follow it."""
-        # Outside of a run, most statements need nothing: a known query, and a further write to the same tables. The
-        # commit checks the catalog's age for that write.
+        """Note a statement that is about to run. Return whether the adapter must call `after` when it has run."""
+        # This is the fast path for a known statement outside of any cached function. A query needs no work there, and
+        # neither does a write to tables that the transaction has written already. The path does not check whether the
+        # catalog is still current, because the commit does that.
         if collecting.get() is None and (reading := self.database.reading) and (known := reading.plain.get(text)):
             state, written = self._state, self.writes.tables
             if known.writes:
@@ -122,12 +128,13 @@ class Connection(Generic[Handle]):
         return may_end_or_begin and (bool(self.writes.tables) or self._state is not State.IDLE or effects.begins(text))
 
     def _examine(self, connection: Handle, text: str, transaction: Transaction | None) -> Touched:
-        """Return the tables of a statement, and tell the caller's run of those that it reads."""
+        """Return the tables of a statement, and report those that it reads to the running cached function."""
         reads = run_reads.current()
         try:
             touched = self._look_up(connection, text, transaction)
             if touched.writes and not self.writes.tables and self.database.site.has_yet_to_join:
-                self.wait_for(self.database.site.join)      # only a member hears of migrations
+                # Join the other workers before the first write, so that this process is told of later migrations.
+                self.wait_for(self.database.site.join)
                 self.writes = NO_WRITES
                 touched = self._look_up(connection, text, transaction)
             if reads is not None and (touched.writes or touched.hides_clock):
@@ -159,7 +166,8 @@ class Connection(Generic[Handle]):
             return _WITHOUT_CATALOG[kind]
         is_due = not redefines and time.monotonic() > self._retry_at and database.is_due(text)
         if is_due and not effects.must_follow_closely(text, driver.database):
-            # SQLite does not wait for the write lock if its transaction has read before.
+            # Don't read the catalog before a write in an SQLite transaction. If a transaction has read before, SQLite
+            # fails at once on a busy write lock, and does not wait for it.
             if driver.database == "sqlite" and kind is not Kind.QUERY and not has_run and driver.is_inside():
                 return _PUT_OFF
             self._read_catalog(connection, driver, text, transaction)
@@ -169,7 +177,7 @@ class Connection(Generic[Handle]):
         return _without_catalog(text, kind, database.reading)
 
     def _committed_by(self, text: str) -> Touched:
-        """Return the tables of a prepared transaction, if this statement commits one. Remember those of a new one."""
+        """Remember the writes of a two-phase transaction at its PREPARE, and return them at its COMMIT."""
         phase, name = step_of(text)
         if phase == 1:
             self._prepared = name, self.writes
@@ -184,7 +192,9 @@ class Connection(Generic[Handle]):
         return touched
 
     def _read_catalog(self, connection: Handle, driver: Driver, text: str, transaction: Transaction | None) -> None:
-        """Read the catalog, or wait for the thread that does, unless this connection can't see the present one."""
+        """Read the catalog, or wait for the thread that is reading it.
+
+        Do nothing if this connection's transaction has failed, or began before the last change of the schema."""
         database, site, is_inside = self.database, self.database.site, driver.is_inside()
         moment = site.node.native.moment()
         if is_inside and (began := transaction.began if transaction else self._begun) is not None:
@@ -204,8 +214,8 @@ class Connection(Generic[Handle]):
     def _is_replica(self, connection: Handle, text: str, reading: Reading) -> bool | None:
         """Return whether this connection leads to a replica, or None if the server can't be asked now.
 
-        One address may lead to several servers, and a server may change its role. So each connection asks once for
-        each reading of the catalog."""
+        One address may lead to several servers, and a server may change its role. So each connection asks for itself,
+        and asks again whenever the catalog has been read anew."""
         if self._server is None or self._server[0] is not reading:
             driver = self.driver(connection)
             if effects.must_follow_closely(text, driver.database):
@@ -220,7 +230,7 @@ class Connection(Generic[Handle]):
 
     def _tell(self, reads: run_reads.Reads, connection: Handle, text: str, tables: frozenset[str],
               transaction: Transaction | None) -> None:
-        """Add the tables of a query to its run, or say why the run's result can't be shared."""
+        """Make the running function's result depend on the tables of a query, or else keep it from being shared."""
         reading = self.database.reading
         if self.database.site.node.native is not reads.node:
             reads.run.refuse(run_reads.OTHER_PEERS)
@@ -236,13 +246,13 @@ class Connection(Generic[Handle]):
                 reads.writers.add(transaction)
         elif self.is_in_test(connection):
             reads.add(tables, are_whole=self.slices is None)
-        else:       # the application may have begun a transaction by a statement
+        else:       # the library knows no transaction, but the application may have sent BEGIN itself
             reads.add(tables, self._begun, are_whole=self.slices is None)
             if self.writes.tables:
                 reads.run.withhold()
 
     def note_unseen(self, tables: frozenset[str], transaction: Transaction) -> None:
-        """Add tables that the application has written past its library."""
+        """Add tables that the application says it has written in a way that peerage can't see."""
         self._note_writes(Touched(writes=tables), transaction)
 
     def note_foreign_commit(self) -> None:
@@ -287,8 +297,10 @@ class Connection(Generic[Handle]):
                 self._invalidate(self.writes.tables)
 
     def _state_after(self, connection: Handle, text: str, is_inside: bool | None) -> State:
-        """Return the state after a statement. If the driver does not say whether it `is_inside` a transaction, as with
-        MySQL or after an error, the statements so far decide."""
+        """Return the connection's state after a statement.
+
+        `is_inside` is the driver's answer to whether a transaction is open. It is None with MySQL and after an error,
+        and then the BEGIN and COMMIT statements that were seen decide."""
         if is_inside is False:
             return State.IDLE
         if not self.autocommits(connection):
@@ -297,8 +309,10 @@ class Connection(Generic[Handle]):
         return State.MANUAL if has_begun else State.IDLE
 
     def _may_have_committed_unseen(self, text: str) -> bool:
-        """Return whether a statement may have committed, although the transaction seems open. MySQL commits before many
-        kinds of statement, and the application may have ended its own transaction through the driver."""
+        """Return whether a statement may have committed, although the transaction seems to be open.
+
+        MySQL commits implicitly before many kinds of statement. Also, an application that has sent its own BEGIN may
+        have committed through the driver since, so that this write took effect at once."""
         return effects.may_commit_implicitly(text) or (self._state is State.MANUAL and bool(self._last.writes))
 
     @guarded
@@ -312,7 +326,9 @@ class Connection(Generic[Handle]):
 
     @guarded
     def end(self, *, is_outcome_known: bool = True) -> None:
-        """Invalidate all writes. If the server may still be working on them, that is repeated for a while."""
+        """Invalidate all written tables, because the transaction has ended.
+
+        If its outcome is unknown, the server may still commit it later, so the invalidation is repeated for a while."""
         if self.writes.tables and not is_outcome_known:
             self.database.site.invalidate_repeatedly(self.writes)
         try:
@@ -341,8 +357,9 @@ def _foreign_commit() -> Touched:
 
 
 def _without_catalog(text: str, kind: Kind, older: Reading | None) -> Touched:
-    """Return what a statement may touch if the present catalog is unknown. An older one still tells whether a query or
-    a setting calls a routine that writes."""
+    """Return the tables that a statement may touch, when the current catalog is unknown.
+
+    An `older` catalog can still tell whether a SELECT or SET calls a routine that writes."""
     found = (older or Catalog(())).touched_by(text, kind)
     if not found.writes and (kind is Kind.QUERY or (older is not None and first_word(text) == "set")):
         return _UNKNOWN_QUERY

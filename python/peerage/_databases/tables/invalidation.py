@@ -1,8 +1,9 @@
 """Invalidates tables in all workers.
 
-Each table has a key without a value, and a writer deletes the keys of its tables. They share a channel, so that takes
-one message. Unlike marks, deletes leave the entries of other caches alone. Only a change of the schema is a mark, which
-nodes remember for good and pass on to new ones: it tells each process that its catalog is old.
+Each table has a cache key without a value, and a writer deletes the keys of its tables. All these keys share a channel,
+and so an owner, so that one message deletes them all. Tables are not invalidated by marks, as tags are, because a mark
+also affects the entries of other caches. Only a change of the schema is a mark, because nodes remember marks for good
+and pass them on to new nodes. That mark tells each process that its catalog is outdated.
 """
 
 from __future__ import annotations
@@ -30,20 +31,22 @@ log = logging.getLogger("peerage")
 
 PREFIX, SCHEMA = TABLE_SOURCE.encode(), SCHEMA_SOURCE.encode()
 CHANNEL = PREFIX.removesuffix(b"/")
-# Results depend on this name instead of SCHEMA if their process tracks reads and writes by row (slices/fleet.py).
+# Every result depends on SCHEMA, so that a migration invalidates it. In a process that tracks single rows, results
+# depend on this name instead (slices/fleet.py).
 ROWS_SCHEMA = SCHEMA + b".rows"
 
-UNKNOWN_OUTCOME_S = 300.0       # for so long, a write whose client has stopped waiting may yet take effect
+# If a client has timed out on a write, the server is assumed to commit it within this time or never.
+UNKNOWN_OUTCOME_S = 300.0
 
 _SCHEMA_PLACES = [(SCHEMA, MARKS)]
 
 
 class Member(Protocol):
-    """Has what the tables need of this process's member of the fleet (node.py)."""
+    """Declares what this package needs of the class `Node` in node.py, which it must not import."""
 
     native: Node
-    enabled: bool   # the peer layer is on
-    life: int       # how often the native node was replaced
+    enabled: bool   # false if the process runs alone, without other workers
+    life: int       # counts how often `native` was restarted, as after a fork
 
     @property
     def is_running(self) -> bool: ...
@@ -58,20 +61,24 @@ class Member(Protocol):
 
 class Writes(NamedTuple):
     tables: frozenset[str] = frozenset()
-    redefines: bool = False         # the catalog may have changed
-    known_at: int | None = None     # the moment of the oldest catalog by which the tables were found
-    slices: Mapping[str, Collection[str]] | None = None     # the names that replace a table whose rows are known
+    redefines: bool = False         # the transaction may have changed the schema
+    # The node's logical time at which the catalog was read that gave these tables. If the schema has changed since, a
+    # new trigger may have written others.
+    known_at: int | None = None
+    # If the written rows of a table are known, this has the names that are invalidated in place of the whole table.
+    slices: Mapping[str, Collection[str]] | None = None
 
 
 NO_WRITES, ANY_WRITES = Writes(), Writes(frozenset({ALL}), redefines=True)
 
-Sender = Callable[[Change], Outcome]        # carries out a change through a member, and blocks until it is confirmed
+# A sender carries out an invalidation through a node, and blocks until the workers have confirmed it.
+Sender = Callable[[Change], Outcome]
 
-sites: dict[Member, Site] = {}        # the site of each node for which a database is watched
+sites: dict[Member, Site] = {}        # one Site for each node for which a database is watched
 
 
 def name_of(table: str) -> bytes:
-    """Return the name that a table has in the ledger."""
+    """Return the cache key that stands for a table. Deleting it invalidates the results that have read the table."""
     return (PREFIX + table.encode(errors="replace"))[:KEY_BYTES_MAX]
 
 
@@ -90,7 +97,9 @@ def send(sender: Sender, writes: Writes) -> Report:
     tables, slices = frozenset({ALL}) if ALL in writes.tables else writes.tables, writes.slices or {}
     names = [name_of(name) for table in tables for name in slices.get(table, [table])]
     if not tables.isdisjoint(slices):
-        names.append(SCHEMA)        # for the results of the processes that follow no rows
+        # The results of a process that tracks only whole tables don't depend on the names of rows. They all depend on
+        # SCHEMA, so that name is deleted too.
+        names.append(SCHEMA)
     return sender(Change(DELETE, [(name, CHANNEL) for name in names])).report
 
 
@@ -100,24 +109,25 @@ class Site:
     def __init__(self, node: Member, sender: Sender) -> None:
         self.node, self.sender = node, sender
         self.databases: weakref.WeakSet[Database] = weakref.WeakSet()
-        self.slices: SiteSlices | None = None       # it is set once one of them follows rows
-        self._owed: list[Writes] = []       # the invalidations that the next tick sends
-        # The writes whose outcome is unknown: when the client stopped waiting, and when their invalidation is repeated
-        # next.
+        self.slices: SiteSlices | None = None       # set once one of these databases is tracked by row
+        self._owed: list[Writes] = []       # the invalidations that `catch_up` has yet to send
+        # The server may still commit these writes, although their client has stopped waiting. Each maps to the time
+        # when the client gave up, and to the time at which its tables are next invalidated again.
         self._unknown: dict[Writes, tuple[float, float]] = {}
-        self._lost = node.life, 0       # the node's life, and how many workers it had lost at the last tick
-        self._is_failing = False    # the last invalidation has failed, and the log has said so
+        # `catch_up` notices a lost worker by a change of this pair: the node's counts of restarts and of lost workers.
+        self._lost = node.life, 0
+        self._is_failing = False    # true after a failed invalidation, so that a series of failures is logged once
 
     def is_redefined_since(self, moment: int) -> bool:
-        """Return whether a schema may have changed. A node that has not started knows of no change."""
+        """Return whether a schema may have changed after `moment`. A node that has not started knows of no change."""
         return self.node.is_running and self.node.native.last_invalidations(_SCHEMA_PLACES)[0] > moment
 
     @property
     def membership(self) -> int | None:
-        """A number that changes each time this guest joins the fleet, or None if the process is no joined guest.
+        """A number that changes each time this process joins the fleet as a guest, or None if it is no running guest.
 
-        A guest does not hear of migrations from before it joined, so a catalog that it has read under another number is
-        outdated."""
+        A guest, such as a management command, is not told of migrations from before it joined. So a catalog that it has
+        read while this number was different is outdated."""
         node = self.node
         return node.life if node.enabled and node.is_running and node.is_guest else None
 
@@ -126,19 +136,19 @@ class Site:
         return self.node.enabled and not self.node.is_running
 
     def join(self) -> None:
-        """Start the node now, and block until it has joined. A failure is ignored, because the commit will report
-        it."""
+        """Start the node, and block until it has joined the fleet. Errors are ignored, because the commit logs them."""
         with contextlib.suppress(Error):
             self.node.ready()
 
     def invalidate(self, writes: Writes) -> bool:
-        """Invalidate tables after their commit, and return whether that worked. It blocks, and raises no `Error`."""
+        """Invalidate tables after their commit, and block until that is confirmed. Return False if it has failed."""
         try:
             if writes.slices and self.slices is not None:
                 writes = writes._replace(slices=self.slices.affordable(writes.slices))
             send(self.sender, writes)
             if writes.known_at is not None and ALL not in writes.tables and self.is_redefined_since(writes.known_at):
-                send(self.sender, Writes(frozenset({ALL})))     # a new trigger may have written any table
+                # The schema has changed since these tables were looked up, so a new trigger may have written any table.
+                send(self.sender, Writes(frozenset({ALL})))
             self._is_failing = False
         except Error as error:
             if not isinstance(error, ClosedError):
@@ -147,7 +157,7 @@ class Site:
                 self._is_failing = True
                 log.warning("The tables of a commit were not invalidated, so old results may stay: %s", error)
             return False
-        except BaseException:       # such as gevent's Timeout
+        except BaseException:       # the wait was interrupted, as by gevent's Timeout, so try again in the background
             self.invalidate_soon(writes)
             raise
         return True
@@ -160,12 +170,14 @@ class Site:
     def invalidate_repeatedly(self, writes: Writes) -> None:
         """Invalidate tables again and again, because the server may yet carry out a write.
 
-        The pauses grow, but none is longer than a second or a quarter of the time so far."""
+        The pause between two invalidations is a quarter of the time since the write, but at least a second."""
         now = time.monotonic()
         self._unknown[Writes(writes.tables, writes.redefines)] = now, now
 
     def catch_up(self) -> None:
-        """Send what is owed. A lost worker may have committed anything, so all tables are owed for it."""
+        """Send the invalidations that were put off or have failed. The node calls this each second.
+
+        If a worker has vanished, all tables are invalidated, because it may have died just after a commit."""
         try:
             lost = self.node.life, int(self.node.native.stats()["workers_lost"])
         except Error:

@@ -1,6 +1,7 @@
 """Tells an ASGI application that it lacks the middleware `Transactions`.
 
-Without it, a route does not know what its dependencies have written in other threads, and gets a result from before.
+Without it, a route does not know what its dependencies, as in FastAPI, have written in other threads. So it may get a
+cached result from before those writes.
 """
 
 from __future__ import annotations
@@ -15,14 +16,16 @@ from ...terms import Terms
 from ..transactions import callers
 from .unfollowed import report
 
-FIRST_RUNS = 16     # a search takes long, so after so many runs, only those at powers of two look for a request
+# Searching the stacks for an ASGI request is slow. So after this many runs, only every run whose number is a power of
+# two searches.
+FIRST_RUNS = 16
 
 _runs = itertools.count(1)
 _has_reported = False
 
 
 def check(terms: Terms) -> None:
-    """Report once that a run has begun during an ASGI request, although the process has no such middleware."""
+    """Warn once if a cached function runs during an ASGI request, and the process lacks the middleware."""
     global _has_reported
     if _has_reported or callers.has_middleware():
         return
@@ -36,7 +39,9 @@ def check(terms: Terms) -> None:
 
 
 def _serves_asgi() -> bool:
-    """Return whether an ASGI request is being handled. A route in a thread has it in a task that waits."""
+    """Return whether an ASGI request is being handled.
+
+    Suspended tasks are searched too, because a route that runs in a thread has no ASGI call on its own stack."""
     loops = running_loops()
     return bool(loops) and (bool(search(_has_request)) or any(_has_request(task_frames(loop)) for loop in loops))
 

@@ -1,4 +1,7 @@
-"""Adds the tables that a run reads to what it has used (_dependent/runs.py), or says why its result can't be stored."""
+"""Makes the result of a cached function depend on the tables that its run reads (see _dependent/runs.py).
+
+If those tables can't be followed, it gives the reason why the result is not stored.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,9 @@ from . import middleware, unfollowed
 from .invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, name_of, sites
 from .writers import Writers
 
-LABELS_MAX = 256        # a result names so many tables. Further ones count all the same, with PREFIX as their label
+# For the diagnosis, a result carries the names of at most this many tables. It still depends on further tables, but
+# they are all labelled PREFIX.
+LABELS_MAX = 256
 
 HOW_TO_WATCH = (
     'With Django, set PEERAGE_WATCH_TABLES = True, and add "peerage.integrations.django" to INSTALLED_APPS. '
@@ -50,13 +55,13 @@ def adapt() -> bool:
 
 
 def _may_miss_queries() -> bool:
-    """Return whether a patch has failed. A library that is too old counts only if it was meant to be watched."""
+    """Return whether some queries may go unseen, because a patch has failed or a watched library is too old."""
     return any(f"{name}.tables" in failures or f"{name}.transactions" in failures
                or (name in wanted and libraries.BY_NAME[name].tables is None) for name in list(_adapted))
 
 
 def current() -> Reads | None:
-    """Return the reads of the run that the caller works for, if that follows tables."""
+    """Return the `Reads` of the running cached function, or None if none with `tables=True` is running."""
     run = collecting.get()
     return run.tables if run is not None and run.is_open else None
 
@@ -68,7 +73,7 @@ def note_unwatched_query() -> None:
 
 @guarded
 def note_parameters(text: str, parameters: object) -> None:
-    """Show a statement to the caller's run, which reports a use of the present time."""
+    """Check a statement of the running cached function for uses of the present time, which get a warning."""
     if (reads := current()) is not None and (clock := reads.unfollowed.clock) is not None:
         clock.note_query(text, parameters)
 
@@ -90,13 +95,16 @@ class Reads:
         run.add_mark(_ALL_NAME, _ALL_NAME)
 
     def add(self, tables: frozenset[str], since: Moments | None = None, *, are_whole: bool = True) -> None:
-        """Add tables to the run before they are read. Their rows may be as old as `since`.
+        """Make the result depend on these tables. Call it before they are read.
 
-        If `are_whole` is false, `slices` has seen their query, and decides which of their rows count."""
+        `since` is given if the rows come from an older snapshot or session. If `are_whole` is false, `self.slices` has
+        seen the query, and decides on which of the tables' rows the result depends."""
         if are_whole and self.slices is not None:
             self.slices.add_whole(tables)
         if HIDDEN in tables and without(self._skipped, tables) != tables:
-            tables -= {HIDDEN}      # a write to a skipped table would invalidate this name too
+            # Every write invalidates the name HIDDEN. If the result depended on it, a write to a table in `skip_tables`
+            # would invalidate the result after all.
+            tables -= {HIDDEN}
         for table in without(self._skipped, tables - self._tables):
             name = name_of(table)
             self.run.add_mark(name, name if len(self._tables) < LABELS_MAX else PREFIX)
@@ -105,13 +113,13 @@ class Reads:
             self.run.note_age(since.get(weakref.ref(self.node), 0))
 
     def note_effects(self, touched: Touched) -> None:
-        """Note what the diagnosis and the log need of a statement: its writes, and a use of the clock behind it."""
+        """Record, for the diagnosis and the log, what a statement writes, and whether a view of it reads the clock."""
         self._written |= touched.writes
         if touched.hides_clock and self.unfollowed.clock is not None:
             self.unfollowed.clock.note_use()
 
     def behind(self, names: Iterable[str]) -> frozenset[str] | None:
-        """Return the tables behind the names in models, which may be views. Return None if a name is in no catalog."""
+        """Resolve the table names of models, which may name views, to real tables. Return None if one is unknown."""
         readings = [reading for site in list(sites.values()) if site.node.native is self.node
                     for database in list(site.databases) if (reading := database.current()) is not None]
         tables: frozenset[str] = frozenset()
@@ -124,19 +132,19 @@ class Reads:
         return tables
 
     def add_named(self, names: Iterable[str], since: Moments | None = None) -> None:
-        """Add the tables of rows that were loaded earlier."""
+        """Make the result depend on the tables with these model names, whose rows were loaded before the run."""
         if (tables := self.behind(names)) is None:
             self.run.withhold()
         else:
             self.add(tables, since)
 
     def add_rows(self, rows: Iterable[object]) -> None:
-        """Add the tables of the rows among the arguments that the key does not cover."""
+        """Make the result depend on the tables of these rows, which are arguments that its key does not cover."""
         adapters = [library.tables for library in libraries.BY_NAME.values() if library.tables is not None]
         self.add_named(name for row in rows for adapter in adapters for name in adapter.tables_of(row))
 
     def finish(self, results: int) -> None:
-        """Complete the record of what the run has read. Call it before the run's results are sealed."""
+        """Complete the record of what the run has read. Call it before the run's results are stored."""
         usage = self.run.terms.usage
         for table, names, description in self.slices.finish(list(self._tables), results) if self.slices else ():
             for name in names:
@@ -148,7 +156,7 @@ class Reads:
             unfollowed.note_tables(usage)
         for table in self._written & self._tables & usage.tables:
             usage.note(OWN_WRITE + shown(table))
-        if adapt():     # the run has imported a library, so its first queries were unseen
+        if adapt():     # the function has just imported a database library, so its first queries went unseen
             self.run.withhold()
         if _may_miss_queries():
             self.run.refuse(UNFOLLOWED)

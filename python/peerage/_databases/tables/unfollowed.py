@@ -1,9 +1,10 @@
-"""Reports the inputs of a run that can change without a write to its tables: cached values and the clock. It also
-shows for each function that an unwatched engine writes its tables.
+"""Warns if a function with `tables=True` uses data that can change without a watched write: a value from another cache,
+the present time, or a table that an unwatched engine writes.
 
-They are only reported, because each cure breaks ordinary programs. A value of Django's cache or Flask-Caching may be a
-token or a session, so it can't be computed again. It may spare the run a busy table, or live far shorter than the
-result, so following its key or its ttl would end all hits. tests/tables/test_unfollowed_inputs.py has these cases.
+These cases only get a warning, because each cure breaks ordinary programs. A value in Django's cache or Flask-Caching
+may be a token or a session, so it can't simply be computed again. It may also be cached to avoid a busy table, or
+expire far sooner than the result, so a result that depended on its key or its ttl would get no hits.
+tests/tables/test_unfollowed_inputs.py has these cases.
 """
 
 from __future__ import annotations
@@ -20,36 +21,39 @@ from ...terms import Terms
 from ...usage import Usage, shown
 from .clock import ClockUse
 
-SHORT_TTL_MS = 60_000       # with such a ttl, the application has accepted a late result
-KEYS_MAX = 1000             # the most values of one run that are looked at
+SHORT_TTL_MS = 60_000       # a result with at most this ttl gets no warning, as it can't stay outdated for long
+KEYS_MAX = 1000             # the most cache keys that are remembered for one run
 
-# The packages between the code that asks for a value and our backend.
+# A warning names the code that has asked for a cached value. These packages only pass such a call on, so their frames
+# are skipped.
 _PASSING_ON = "peerage.", "django.core.cache.", "flask_caching.", "cachelib."
 
-_followers: weakref.WeakSet[Usage] = weakref.WeakSet()      # the functions whose runs have read a table
-_unwatched: dict[frozenset[str], str] = {}      # the tables that an unwatched engine has written, with the log's line
+# The usage records of the cached functions that have read a table.
+_followers: weakref.WeakSet[Usage] = weakref.WeakSet()
+# This maps each set of tables that an unwatched engine has written to the warning about it.
+_unwatched: dict[frozenset[str], str] = {}
 
 
 class Unfollowed:
-    """Collects one run's uses of the clock and of cached values, unless its function has acknowledged them."""
+    """Collects one run's uses of the clock and of other caches, unless the option `acknowledge` allows them."""
 
     def __init__(self, terms: Terms) -> None:
         self._terms = terms
         self.clock = None if "clock" in terms.acknowledge else ClockUse()
-        self._readers: dict[bytes, str] = {}        # the code that has read each key
+        self._readers: dict[bytes, str] = {}        # for each cache key, the name of the function that has read it
         self._written: set[bytes] = set()
 
     def note_values(self, keys: Iterable[bytes]) -> None:
-        """Note values that the run has found in a framework's cache."""
+        """Note keys whose values the run has found in Django's cache or Flask-Caching."""
         if "cache" not in self._terms.acknowledge and len(self._readers) < KEYS_MAX:
             self._readers.update(dict.fromkeys(keys, calling_code(_PASSING_ON)))
 
     def note_own_values(self, keys: Iterable[bytes]) -> None:
-        """Note values that the run writes itself. It has computed them, or they count something, as in a rate limit."""
+        """Note keys that the run writes itself. They get no warning, because the run decides their values."""
         self._written.update(key for key in keys if key in self._readers or len(self._written) < KEYS_MAX)
 
     def report(self, ttl_ms: int) -> None:
-        """Log what a result can't follow, if it is stored for so long."""
+        """Warn of the run's uses of the clock and of other caches, unless the result's ttl is short."""
         if ttl_ms <= SHORT_TTL_MS:
             return
         name = self._terms.function_name
@@ -58,7 +62,7 @@ class Unfollowed:
                 f"{name} can't follow the clock: it has tables=True, and a query of it uses the present time. No write "
                 "ends such a result, so it may be late by its whole ttl. Pass the time, rounded, as an argument, or "
                 'use a ttl of at most a minute. If that is harmless, pass acknowledge=["clock"]'))
-        # A key must not reach the log, because it may be that of a session.
+        # The warning names the code that has read a key, and never the key, because that may be a secret session id.
         for reader in {reader for key, reader in self._readers.copy().items() if key not in self._written}:
             report(self._terms.usage, (
                 f"{name} can't follow a cached value: it has tables=True, and {reader} gets a value for it from an "
@@ -78,7 +82,7 @@ def _name_of(usage: Usage) -> str:
 
 
 def note_tables(usage: Usage) -> None:
-    """Hear that a function has read further tables."""
+    """Note that a function has read new tables, and attach to it any earlier warning about unwatched writes to them."""
     _followers.add(usage)
     for tables, line in _unwatched.copy().items():
         if not tables.isdisjoint(usage.tables):

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 def watch(library: str, node: Member, sender: Sender, skip_tables: Iterable[str], engine: object = None, *,
           rows: bool = False) -> None:
-    """Watch the databases of a library that the program has imported. With `rows`, follow those too."""
+    """Watch the databases of a library that the program has imported. With `rows`, track single rows too."""
     patterns = checks.table_names("skip_tables", skip_tables)
     site = site_of(node, sender)
     options = Options(site, pattern_of(patterns), _slices_of(site) if rows else None)

@@ -1,4 +1,4 @@
-"""Keeps a result from others until the transactions have committed whose uncommitted rows its run may have read."""
+"""Delays the sharing of a result that may contain uncommitted rows, until their transactions have committed."""
 
 from __future__ import annotations
 

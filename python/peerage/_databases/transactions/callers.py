@@ -1,9 +1,9 @@
 """Finds the transactions of a caller, and has them repeat its invalidations.
 
-A transaction belongs to each context in which it has run a statement. Threads of an ASGI request get copies of its
-context, so a middleware gives them a `RequestScope` in common. Without one, a session may have been used only in other
-threads or tasks than its invalidation. So an invalidation that finds no written transaction is *unclaimed*, and all
-sessions that are open at that time repeat it.
+A transaction belongs to each context (of `contextvars`) in which it has run a statement. The threads of an ASGI request
+get copies of its context, so a middleware gives them one `RequestScope` in common. Without that middleware, a session
+may have written in another thread or task than the one that invalidates. So an invalidation whose caller has no
+transaction with writes is *unclaimed*, and every session that is open at that time repeats it at its commit.
 """
 
 from __future__ import annotations
@@ -26,14 +26,18 @@ from ..moments import add_node
 from .invalidations import PastInvalidation
 from .transaction import RequestScope, Transaction, entered, invalidating, numbers, present_request, unclaimed, watchers
 
-followed: set[str] = set()      # the libraries whose transactions some cache follows. Others are watched for `stale`
+# These are the libraries for which some cache has asked to follow transactions. Other libraries are watched only so
+# that the option `stale` hides no error that has undone a write.
+followed: set[str] = set()
 
-_is_testing = False         # the program has called `peerage.testing.clean`
-_has_middleware = False     # it has made a middleware that gives its requests a `RequestScope`
+_is_testing = False         # true once the program has called `peerage.testing.clean`
+_has_middleware = False     # true once the program has made the ASGI middleware `Transactions`
 
 
 def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> set[Transaction]:
-    """Make a cache follow the transactions of these libraries. Return the set that its hits check as `detours`."""
+    """Make a cache follow the transactions of these libraries.
+
+    Return the set `invalidating`. While that set is not empty, a hit must first check its caller's transactions."""
     terms.transactions = of_libraries
     add_node(node)
     followed.update(of_libraries)
@@ -62,9 +66,10 @@ def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool =
 
 @contextlib.contextmanager
 def own_deletes(node: Node, transactions: list[Transaction], names: list[bytes]) -> Iterator[None]:
-    """Count the block's deletes as those of these transactions, so that they don't make their snapshots too old.
+    """Record that these transactions have made the block's invalidations themselves.
 
-    That is certain only while nobody else has invalidated anything."""
+    An invalidation by somebody else makes a transaction's snapshot outdated, but its own does not. The two can be told
+    apart only as long as nobody else has invalidated anything since the transaction began."""
     reference = weakref.ref(node)
     checked = {each: (each.began | each.sole_invalidator_until).get(reference, 0) for each in transactions}
     sole = [each for each, since in checked.items() if not node.invalidated_since(b"", b"", b"", since, 0)]
@@ -84,7 +89,7 @@ def current(of_libraries: frozenset[str]) -> list[Transaction]:
 
 
 def all_open(of_libraries: frozenset[str]) -> list[Transaction]:
-    """Return the caller's open transactions, with those of the threads that it works for."""
+    """Return all open transactions in the caller's context and request, even if they belong to other threads."""
     for library in libraries.BY_NAME.values() if of_libraries else ():
         if library.transactions is not None:
             library.transactions.enter_open()
@@ -100,13 +105,14 @@ def invalidators(terms: Terms) -> list[Transaction]:
     """Return the caller's transactions that have invalidated something. This is quick while the process has none."""
     if not (invalidating and (terms.transactions or terms.dependent)):
         return []
-    names = libraries.ALL if terms.dependent else terms.transactions        # it may use the results of any cache
+    # A function with dependent=True may call functions of any cache, so the transactions of all libraries count.
+    names = libraries.ALL if terms.dependent else terms.transactions
     invalidating.difference_update([transaction for transaction in list(invalidating) if not transaction.is_open()])
     return [transaction for transaction in current(names) if transaction.bypasses_anything]
 
 
 def written_tables() -> frozenset[str]:
-    """Return the watched tables that the caller's transactions have written. It is quick while there are none."""
+    """Return the tables that the caller's transactions have written. This is quick while the process has no writer."""
     if not (writers := [transaction for transaction in list(invalidating) if transaction.tables]):
         return frozenset()
     shared = [each for each in writers if _is_testing and each.library == libraries.SQLALCHEMY and each.is_open()]
@@ -116,13 +122,16 @@ def written_tables() -> frozenset[str]:
 def share_among_callers() -> None:
     """Let the written tables of each open SQLAlchemy transaction count for all callers from now on.
 
-    A test's fixture gives all requests one transaction, and a hit may come before a request has used that."""
+    A test's fixture often runs all requests in one transaction. A request could otherwise get an old result before its
+    first statement, because only a statement ties that transaction to the request's context."""
     global _is_testing
     _is_testing = True
 
 
 def renew(terms: Terms, key: bytes) -> None:
-    """After a refresh has invalidated the old result, let the caller's transactions go on using the new one."""
+    """Let the caller's transactions go on using the result that a `refresh` has just computed for them.
+
+    The refresh ends by invalidating the key, which would otherwise drop that new result too."""
     for transaction in current(terms.transactions):
         if (result := transaction.results.get(key)) is not None and result.is_refreshed:
             result.number, result.moment, result.is_refreshed = next(numbers), result.node.moment(), False
@@ -132,8 +141,8 @@ def renew(terms: Terms, key: bytes) -> None:
 def keep_from_new_threads() -> None:
     """Wrap `Thread.start`, so that a new thread begins outside of its starter's transactions.
 
-    Without the GIL, a thread begins with a copy of its starter's context. But it has a connection of its own, and in a
-    pool it serves others. Python has no hook for the start of a thread."""
+    In free-threaded Python, a thread begins with a copy of its starter's context. But the thread has a database
+    connection of its own, and in a pool it serves other callers. Python has no hook for the start of a thread."""
     if getattr(sys.flags, "thread_inherit_context", False):
         with install("python.threads", fall_back=_turn_cache_off) as patch:
             patch.wrap(threading.Thread, "start", _outside_of_transactions)

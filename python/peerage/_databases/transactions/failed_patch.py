@@ -1,8 +1,8 @@
-"""Keeps answers right when a patch for transactions has failed.
+"""Keeps answers right when a patch that watches a library's transactions has failed.
 
-peerage then can't see which callers have written. So it assumes the worst of each: a transaction that has written, has
-invalidated everything, can no longer commit, and never ends. Functions that follow the library run uncached, and
-`stale` hides no error.
+peerage then can't see which callers have written. So it gives every caller a `WorstCase`: a transaction that has
+written, has invalidated everything, can no longer commit, and never ends. Functions that follow the library's
+transactions then run uncached, and the option `stale` hides no error.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ class WorstCase(Transaction):
         return True
 
     def memory(self) -> Moments:
-        """Return the oldest possible time, so that every run counts as having read this transaction."""
+        """Return the oldest possible time, so that every run counts as having read old rows of this transaction."""
         return {}
 
     def enter(self) -> None:
-        self.invalidated.clear()        # it never ends, so it must not grow
+        self.invalidated.clear()        # this transaction never ends, so the dict would grow without limit
         super().enter()
 
     def note_invalidation(self, invalidation: PastInvalidation) -> None:

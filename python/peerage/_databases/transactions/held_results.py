@@ -1,7 +1,8 @@
-"""Holds a result that only some transactions may use, and shares it once they have committed.
+"""Holds a result that was computed from uncommitted rows, and shares it once their transactions have committed.
 
-Its load has ended, because those who wait may hold locks that a transaction needs. At the commit, the result finishes a
-new load of its key, unless that was invalidated meanwhile (native/core/cache/basis.c).
+Other callers don't wait for such a result, because they may hold database locks that its transaction needs. So the
+engine's load of the key is ended without a value. At the commit, the result is stored through a new load, unless the
+key was invalidated meanwhile (native/core/cache/basis.c).
 """
 
 from __future__ import annotations
@@ -24,19 +25,21 @@ class HeldResult:
     node: Node
     terms: Terms
     place: Place
-    items: dict[bytes, Item]        # the values by their keys, the call's own first
-    share: Share | None             # stores the result for all; None if it is never shared
+    items: dict[bytes, Item]        # the packed values by their keys; the first is that of the call itself
+    share: Share | None             # stores the result for all callers; None if it must never be shared
     holders: set[Transaction]       # the transactions that have yet to commit
     read: Reads
     has_queried: bool
     has_used_objects: bool          # the run has used a session's objects, which may have unflushed changes
-    sessions: frozenset[object]     # the sessions that its call was given. A call with others does not get it
-    number: int                     # the number that its run got when it began
-    moment: int                     # the node knows of no invalidation of the result up to this moment
-    is_refreshed: bool              # the invalidation of its own refresh is yet to come
+    # The sessions among the call's arguments; a call with other sessions can't use the result.
+    sessions: frozenset[object]
+    number: int                     # when the run began, as a value of the counter `transaction.numbers`
+    moment: int                     # the node's logical time up to which the result is known not to be invalidated
+    is_refreshed: bool              # a `refresh` made the result, and has yet to invalidate the key's older result
     made: float = dataclasses.field(default_factory=time.monotonic)
-    is_void: bool = False           # a rollback to a savepoint has undone what it read
-    conditions: list[Callable[[], bool]] = dataclasses.field(default_factory=list)      # it is good while they hold
+    is_void: bool = False           # a rollback to a savepoint has undone writes that the run may have read
+    # The result may be used only while each of these functions returns True.
+    conditions: list[Callable[[], bool]] = dataclasses.field(default_factory=list)
 
     def _aged(self) -> list[Item]:
         """Return the items with the TTL that they have left."""
@@ -52,7 +55,9 @@ class HeldResult:
             by.invalidated.get(name, 0) < self.number for name, _ in places_of(self.terms, place, item.tags))
 
     def recall(self, by: Transaction, place: Place) -> Hit | BaseException | None:
-        """Return the value or exception, if it is still good. The runs around this call inherit what it has read."""
+        """Return the cached value or exception, or None if it is no longer valid.
+
+        The cached functions that are running around this call are told which transactions the result has read."""
         item, moment = self.items[place[0]], self.node.moment()
         is_held = self._is_usable(by, place) and all(holder.is_open() for holder in self.holders)
         if not is_held or self.node.invalidated_since(*place, item.tags, self.moment, 0):
@@ -65,13 +70,15 @@ class HeldResult:
         except Exception:       # if the value can't be decoded, the function runs again
             return None
         if len(self.items) == 1:
-            self.moment = moment        # check from this moment next time, because the node forgets old invalidations
+            # The next check covers only the time from now on. A node forgets old invalidations, and would then have to
+            # assume that the result was invalidated.
+            self.moment = moment
         for watcher in watchers.get():
             watcher.note_reads(self.read, has_queried=self.has_queried, has_used_objects=self.has_used_objects)
         return answer
 
     def note_commit(self, transaction: Transaction) -> None:
-        """Share the result if this was the last of its holders to commit. It blocks."""
+        """Store the result for all callers if this was the last transaction that it waited for. This call blocks."""
         self.holders.discard(transaction)
         if self.share is not None and not self.holders and self._is_usable(transaction, self.place):
             self.share(self.place, self._aged())

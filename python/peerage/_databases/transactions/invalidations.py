@@ -13,14 +13,15 @@ from ...terms import Terms
 
 log = logging.getLogger("peerage")
 
-EVERYTHING = b""        # the name that stands for all results
+EVERYTHING = b""        # in a list of invalidated names, this one stands for all results
 
 
 class PastInvalidation(NamedTuple):
     node: Node
     changes: list[Change]
-    is_wide: bool       # it turns the cache off for all functions, and not only for what it deletes
-    number: int         # later ones have greater numbers
+    # Whether the transaction must bypass the cache for all functions until it ends, or only for the deleted keys.
+    is_wide: bool
+    number: int         # a serial number, which is greater for later invalidations
 
 
 def places_of(terms: Terms, place: Place, tags: bytes) -> list[Place]:
@@ -33,8 +34,8 @@ def places_of(terms: Terms, place: Place, tags: bytes) -> list[Place]:
 def repeat(invalidations: Iterable[PastInvalidation]) -> None:
     """Carry out invalidations again, and block until they are confirmed. A failure is logged, and stops no other.
 
-    They go one by one, each at the place of its last occurrence, so that an outer function is not rebuilt from an
-    inner one that is still old."""
+    They are sent one by one in their original order, and one that was made twice takes its later position. Otherwise a
+    function that calls another could be computed again from a result that is not yet invalidated."""
     ordered: dict[tuple[Node, Verb, tuple[Place, ...]], Change] = {}
     for node, changes, *_ in sorted(invalidations, key=lambda invalidation: invalidation.number):
         for change in changes:

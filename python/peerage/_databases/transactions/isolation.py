@@ -1,4 +1,4 @@
-"""Defines the interface through which a miss sees database transactions. `run_watcher.py` implements it."""
+"""Defines what the handling of a cache miss needs to know of database transactions. `run_watcher.py` implements it."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ from ..._changes import Place
 from ..._native import Hit, Node
 from ...terms import DATABASE_LIBRARIES, Item, Terms
 
-ERROR = -1      # the type of an item whose content is an exception for `negative_ttl`
+ERROR = -1      # the `value_type` of an item that holds an exception, which the option `negative_ttl` caches
 
-Share = Callable[[Place, list[Item]], None]     # stores a result after the commit
+Share = Callable[[Place, list[Item]], None]     # a function that stores a result for all callers after the commit
 
 
 class Calls(NamedTuple):
-    """The calls that one run may answer, each under a key of the caller's choice."""
+    """Describes the calls whose results one run of a function computes. A function for a list of ids has several."""
 
     terms: Terms
     places: Mapping[Hashable, Place]
     tags: Callable[[Hashable], Sequence[str]]
-    given: object       # the function and its arguments
+    given: object       # the function and its arguments, which are searched for database sessions
     is_refresh: bool = False
 
     def tagged(self, key: Hashable) -> bytes:
-        """Return the tags of a call as the engine takes them."""
-        # Invalid tags are reported later, when the result is packed.
+        """Return the tags of a call, encoded as the C engine expects them."""
+        # If the application's tags are invalid, don't raise here. That error is raised when the result is packed.
         with contextlib.suppress(TypeError, ValueError):
             return self.terms.names.tags(self.tags(key))
         return b""
@@ -44,25 +44,25 @@ class Isolation(contextlib.nullcontext[None]):
         return {}
 
     def bypassed(self, keys: Iterable[Hashable]) -> Collection[Hashable]:
-        """Return the keys for which a transaction has turned the cache off."""
+        """Return the keys for which the caller must bypass the cache, because of its transaction's invalidations."""
         return ()
 
     def would_hold(self, key: Hashable) -> bool:
-        """Return whether a transaction would keep this key's result, as far as that is known before the run."""
+        """Return whether it is known before the run that this key's result can't be shared until a commit."""
         return False
 
     @property
     def wants_results(self) -> bool:
-        """Whether the results of a run without loads are worth packing."""
+        """Whether the results must be packed for a transaction to keep, even if the cache won't store them."""
         return False
 
     def hold(self, made: Mapping[Hashable, list[Item]], loads: Mapping[Hashable, int],
              sharer: Callable[[Hashable], Share | None]) -> Collection[Hashable]:
-        """Keep the results that others must not get now, and return their keys."""
+        """Give the caller's transactions the results that other callers must not get yet, and return their keys."""
         return ()
 
     def oldest_moment(self) -> int | None:
-        """Return when the oldest snapshot or session began that the run has read, if one is older than the run."""
+        """Return when the oldest snapshot or session began that the run has read, or None if none predates the run."""
         return None
 
     def may_hide_error(self, keys: Collection[Hashable]) -> bool:
@@ -74,14 +74,14 @@ NO_ISOLATION = Isolation()
 
 
 def isolation_for(node: Node, calls: Calls) -> Isolation:
-    """Return the isolation for one run. A cache that needs no watching gets the one that does nothing."""
+    """Return the isolation for one run. If the cache needs no transactions watched, that is NO_ISOLATION."""
     terms = calls.terms
     if not (terms.transactions or (terms.stale_ms and not sys.modules.keys().isdisjoint(DATABASE_LIBRARIES))):
         return NO_ISOLATION
     return _watcher_class()(node, calls)
 
 
-@functools.cache        # so that no miss runs an import statement
+@functools.cache        # the cache spares each miss the cost of the import statement
 def _watcher_class() -> Callable[[Node, Calls], Isolation]:
     from .run_watcher import Watcher
 

@@ -26,9 +26,9 @@ class Watcher(Isolation):
         self._mine = [each for each in self._all if each.library in calls.terms.transactions and each.is_in_reach()]
         self._writers = {each for each in self._all if each.has_written()} if calls.terms.stale_ms else set()
         self._has_queried = self._has_used_objects = False
-        self._sessions: dict[str, frozenset[object]] = {}       # the sessions that the call was given, by library
+        self._sessions: dict[str, frozenset[object]] = {}       # the sessions among the call's arguments, by library
         self._read: Reads = {}
-        # The transactions because of which this run can't be shared with other callers.
+        # The run's result can't be shared with other callers until these transactions have committed.
         self._holders: set[Transaction] = set()
 
     # -- before the run ------------------------------------------------------------------------------
@@ -51,7 +51,9 @@ class Watcher(Isolation):
         return result.sessions == self._given_sessions(result.read)
 
     def _given_sessions(self, read: Reads) -> frozenset[object]:
-        """Return the sessions that the call was given. A thread of a pool may have served other sessions before."""
+        """Return the sessions among the call's arguments.
+
+        A kept result goes only to a call with the same sessions, because one thread of a pool serves many sessions."""
         for each in read:
             if each.library not in self._sessions:
                 self._sessions[each.library] = each.sessions_in(self._calls.given)
@@ -88,7 +90,8 @@ class Watcher(Isolation):
         self._read.update((each, since) for each in self._mine if (since := each.memory()) is not None)
         self._token = watchers.set((*watchers.get(), self))
         self._refreshing = [each for each in self._mine if each.has_changes()] if self._calls.is_refresh else []
-        # A refresh bypasses the cache for the functions that it calls, whose results may be from before the write.
+        # If the transaction has written, a refresh must not use the cached results of the functions that it calls,
+        # because those may be from before the write.
         for each in self._refreshing:
             each.refreshes += 1
             invalidating.add(each)
@@ -102,7 +105,8 @@ class Watcher(Isolation):
         self._has_queried = True
         if transaction is None or transaction in self._read:
             return
-        if self._is_first_watch:      # the transaction may have written before its library was watched
+        # If watching has only just begun, assume that the transaction is older than the run, and has written.
+        if self._is_first_watch:
             transaction.number, transaction.writes = 0, max(transaction.writes, 1)
         is_older = transaction.number < self._number
         if is_older and self._terms.stale_ms and transaction.has_written():
@@ -111,7 +115,7 @@ class Watcher(Isolation):
         self._read[transaction] = transaction.snapshot() if is_older and is_followed else None
 
     def note_reads(self, reads: Reads, *, has_queried: bool, has_used_objects: bool) -> None:
-        """Note what a remembered result has read, or that the run has used a session's objects."""
+        """Add reads that the run has made without a query: through a kept result, or through a session's objects."""
         self._has_queried |= has_queried
         self._has_used_objects |= has_used_objects
         self._read = reads | self._read
@@ -119,7 +123,9 @@ class Watcher(Isolation):
     # -- after the run -------------------------------------------------------------------------------
 
     def _note_unseen_queries(self) -> None:
-        """Note the queries that the run has sent through a pool of threads, where it has no context."""
+        """Note the queries that the run has sent from other threads, whose context does not know this watcher.
+
+        They are found through the sessions among the call's arguments."""
         for library in libraries.BY_NAME.values() if latest.statement > self._number else ():
             for transaction in (library.transactions and library.transactions.transactions_in(self._calls.given)) or ():
                 if transaction.last_statement > self._number:
@@ -139,7 +145,7 @@ class Watcher(Isolation):
         return not (has_lost_write or (self._has_queried and self.bypassed(keys)))
 
     def _is_callers(self, transaction: Transaction) -> bool:
-        """Return False for a transaction that began and ended within the run, which is the function's own business."""
+        """Return whether a transaction belongs to the caller. One that began and ended within the run does not."""
         return transaction.is_open() or transaction.number < self._number
 
     @property
@@ -153,7 +159,7 @@ class Watcher(Isolation):
         read = {each: since for each, since in self._read.copy().items() if each.library in self._terms.transactions}
         writers = {each for each in read if each.has_changes() and not each.has_committed and self._is_callers(each)}
         kept = []
-        self._sessions.clear()      # the run may have opened one
+        self._sessions.clear()      # search the arguments again, because the run may have opened a session
         for key, items in made.items() if read or self._holders else ():
             place, load_id = self._calls.places[key], loads.get(key, 0)
             outdated = {each for each, since in read.items()
@@ -175,7 +181,7 @@ class Watcher(Isolation):
                         self._calls.is_refresh)
         for holder in holders:
             if holder.is_open():
-                holder.enter()      # the run may have queried it from another thread
+                holder.enter()    # the run may have used this transaction in another thread, so add it to this context
                 holder.keep(result, is_dependent=holder in self._read)
 
     def _is_outdated(self, reader: Transaction, since: Moments | None, place: Place, tags: bytes, load_id: int) -> bool:

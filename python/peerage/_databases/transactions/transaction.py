@@ -24,25 +24,27 @@ if TYPE_CHECKING:
     from .run_watcher import Watcher
 
 RESULTS_MAX = 10_000            # the most results that one transaction keeps
-RESULT_BYTES_MAX = 64 << 20     # the most bytes of those results, not counting the last one
-UNCLAIMED_MAX = 1000            # the most invalidations that wait for a transaction, in the process or in one request
+RESULT_BYTES_MAX = 64 << 20     # the most bytes of results that one transaction keeps, apart from the last result
+# The process, and each request, remembers at most this many invalidations that were made outside of a transaction.
+UNCLAIMED_MAX = 1000
 
-numbers = itertools.count(1)        # orders the beginnings of transactions and runs, and the invalidations
+# This counter gives serial numbers to transactions, runs, statements and invalidations, to tell which came first.
+numbers = itertools.count(1)
 
-# The transactions that have invalidated something, or written a watched table. While there is one, even a hit checks
-# its caller's transactions.
+# These transactions have invalidated something, or have written a watched table. While the set is not empty, even a
+# cache hit must check whether its caller is inside one of them.
 invalidating: set[Transaction] = set()
 
 unclaimed: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
 
-# The transactions of this context, and the request that it belongs to.
+# `entered` has the transactions that the current context has used, and `present_request` its ASGI request, if any.
 entered: ContextVar[tuple[Transaction, ...]] = ContextVar("peerage.transactions", default=())
 present_request: ContextVar[RequestScope | None] = ContextVar("peerage.request", default=None)
-# The runs of cached functions within which the present code executes.
+# This has one watcher for each cached function that is running in this context, the outermost first.
 watchers: ContextVar[tuple[Watcher, ...]] = ContextVar("peerage.watchers", default=())
 
-# The greatest `last_statement` of all transactions. As an attribute of their class, each new value would make Python
-# look up all their methods again.
+# `latest.statement` is the greatest `last_statement` of all transactions. It is not a class attribute of Transaction,
+# because assigning to a class makes Python drop its cache of that class's methods.
 latest = types.SimpleNamespace(statement=0)
 
 
@@ -56,14 +58,15 @@ class RequestScope:
     """Holds the transactions and invalidations that the threads and tasks of one request have in common."""
 
     def __init__(self) -> None:
-        self.is_open = True     # a task that outlives the request no longer belongs to it
+        self.is_open = True     # false after the request has ended, for the sake of tasks that outlive it
         self.transactions: list[Transaction] = []
-        # Invalidations outside a transaction. A session has none before its first use, but its write may follow.
+        # These invalidations came before the request had written anything. The transaction that writes next takes them
+        # over, and repeats them at its commit.
         self.early: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
 
     def add(self, transaction: Transaction) -> None:
         for ended in [earlier for earlier in self.transactions if not earlier.is_open()]:
-            with contextlib.suppress(ValueError):       # another thread was faster
+            with contextlib.suppress(ValueError):       # another thread has removed it already
                 self.transactions.remove(ended)
         self.transactions.append(transaction)
 
@@ -79,30 +82,36 @@ class Transaction:
     or `end`."""
 
     library: str
-    refreshes = 0       # how many refreshes run in it after a write. They turn the cache off for what they call
-    autocommitted = 0   # the number of its last write that took effect at once
-    last_statement = 0  # the number of its last statement, once it has written
-    tables: frozenset[str] = frozenset()        # the watched tables that it has written (tables/connection.py)
+    # This counts the calls of `refresh` that are running in the transaction after it has written. The cached functions
+    # that they call must bypass the cache.
+    refreshes = 0
+    autocommitted = 0   # the serial number of this transaction's last write in autocommit mode
+    last_statement = 0  # the serial number of this transaction's last statement, once it has written
+    tables: frozenset[str] = frozenset()        # the watched tables that this transaction has written
     _has_changed_rows = False
-    _fate = Fate.INTACT     # what the last error has done to its writes
+    _fate = Fate.INTACT     # what the last database error has done to the transaction's writes
 
     def __init__(self, *, isolates: bool = True) -> None:
-        """Begin a transaction. If it `isolates`, others see its writes only after a commit."""
+        """Begin a transaction. If it `isolates`, others see its writes only after a commit; not so in a TestCase."""
         self.number, self.isolates = next(numbers), isolates
         self.began = moments()
-        self.writes = 0         # how many writes no rollback has undone
+        self.writes = 0         # the number of writes that no rollback has undone
         self.is_aborted = self.has_ended = self.has_committed = self.reads_snapshot = False
-        # What restores the state if the last statement fails: `writes` and `is_aborted` from before it, and for a
-        # rollback, the invalidations that it drops.
+        # `note_failed_statement` uses this to undo the bookkeeping of a statement that has failed. It has `writes` and
+        # `is_aborted` from before the statement and, if that was a rollback, the invalidations that were dropped.
         self._before: tuple[int, bool, list[PastInvalidation] | None] = 0, False, None
         self._savepoints: dict[str, Savepoint] = {}
         self.invalidations: list[PastInvalidation] = []
-        # The names that these invalidations cover, each with the index of its first one.
+        # The transaction bypasses the cache for these keys and tags. Each maps to the index in `invalidations` of the
+        # first entry that covers it, so that a rollback to a savepoint can remove it.
         self._off: dict[bytes, int] = {}
-        self.invalidated: dict[bytes, int] = {}         # by name, the number of the last one, also if it was undone
-        self.sole_invalidator_until: Moments = {}       # up to then, nobody else has invalidated anything
+        # This has the serial number of the last invalidation of each key or tag. A rollback removes nothing from it.
+        self.invalidated: dict[bytes, int] = {}
+        # From the transaction's start up to this time, all invalidations were its own.
+        self.sole_invalidator_until: Moments = {}
         self.results: dict[bytes, HeldResult] = {}
-        # The dependent results, each with the number of writes that it may have read.
+        # These kept results may have read the transaction's writes. Each comes with the value of `writes` at that time,
+        # so that a rollback to a savepoint can drop the later ones.
         self._dependent: list[tuple[int, HeldResult]] = []
         self._result_bytes = 0
 
@@ -113,12 +122,12 @@ class Transaction:
         return None
 
     def is_in_reach(self) -> bool:
-        """Return whether the caller's queries can be part of it."""
+        """Return whether the calling thread or task can send its queries through this transaction."""
         return True
 
     @staticmethod
     def sessions_in(given: object) -> frozenset[weakref.ref[Any]]:
-        """Return the objects in a call's arguments through which it can query a transaction of this library."""
+        """Return the sessions and connections of this library that a call's arguments refer to."""
         return frozenset()
 
     def has_written(self) -> bool:
@@ -129,24 +138,24 @@ class Transaction:
         return self.isolates and self.has_written()
 
     def is_lost(self) -> bool:
-        """Return whether it can no longer commit."""
+        """Return whether the transaction has failed or was rolled back, so that its writes will never commit."""
         if not self.is_open():
             return not self.has_committed
         self.read_status()
         return self.is_aborted
 
     def snapshot(self) -> Moments | None:
-        """Return since when its queries may miss the commits of others, or None if they miss none."""
+        """Return when the transaction took its snapshot, or None if its queries see all that others have committed."""
         return self.began if self.reads_snapshot else None
 
     def memory(self) -> Moments | None:
-        """Return since when it holds rows that it gives out without a query, or None if it holds none."""
+        """Return since when the transaction's session has held rows that it returns without a query, or else None."""
         return None
 
     # -- statements ------------------------------------------------------------------------------
 
     def enter(self) -> None:
-        """Add this transaction to those of the caller."""
+        """Add this transaction to the caller's context, and to its request."""
         if self not in (mine := entered.get()):
             entered.set((*[other for other in mine if not other.has_ended and other.is_open()], self))
             if (request := present_request.get()) is not None and request.is_open:
@@ -160,7 +169,8 @@ class Transaction:
             watcher.note_query(self)
         self._before = self.writes, self.is_aborted, None
         if (found := effect_of(sql)) is WRITE and (driver := self.driver()) is not None:
-            found = effect_of(sql, driver.database)     # in this dialect, the verb may be part of a comment or string
+            # Read the text again in this database's dialect, where the verb may be part of a comment or string.
+            found = effect_of(sql, driver.database)
         if found is CHANGE_ROWS:
             self.note_write()
             self._has_changed_rows = True
@@ -175,17 +185,17 @@ class Transaction:
             request.hand_over(self)
 
     def note_tables(self, tables: frozenset[str]) -> None:
-        """Record all tables whose writes are yet to be invalidated. A rollback to a savepoint takes none back."""
+        """Record all tables that the transaction has written so far. A rollback to a savepoint removes none of them."""
         self.tables = tables
         if tables:
             invalidating.add(self)
-            if not self.writes:     # a SELECT has called a routine
+            if not self.writes:     # the statement looked like a read, but it calls a stored routine that writes
                 self.note_write()
         elif not self.bypasses_anything:
             invalidating.discard(self)
 
     def note_unseen_writes(self, tables: frozenset[str], /) -> None:
-        """Have these tables invalidated at its end, if its connection is watched for them."""
+        """Have these tables invalidated when the transaction ends, if the tables of its database are watched."""
 
     def _apply(self, effect: Effect, name: str) -> None:
         if effect is Effect.WRITE:
@@ -194,12 +204,16 @@ class Transaction:
             self.reads_snapshot = True
         elif effect is Effect.SAVEPOINT:
             self._savepoints[name] = self.savepoint()
-        elif effect is Effect.RELEASE:      # SQLite commits here if the savepoint has begun the transaction
+        elif effect is Effect.RELEASE:
+            # If the savepoint has begun the transaction, SQLite commits at its RELEASE. `read_status` must not take the
+            # end of that transaction for a rollback.
             self._has_changed_rows = False
             self._savepoints.pop(name, None)
         else:
             savepoint = self._savepoints.get(name) if name else Savepoint(0, 0, False)
-            if savepoint is None:       # it was not seen, so any write may be gone, or stay
+            # If the SAVEPOINT statement was not seen, it is unknown which writes are undone. So drop all results that
+            # may have read a write, and go on assuming that all writes stand.
+            if savepoint is None:
                 self._drop_results(beyond=0)
                 savepoint = self.savepoint()._replace(is_aborted=False)
             self._before = self.writes, self.is_aborted, self.invalidations[savepoint.invalidations :]
@@ -212,7 +226,7 @@ class Transaction:
             self._note_fate(fate or (Fate.UNKNOWN if driver is None else driver.fate_after_error()))
 
     def read_status(self) -> None:
-        """Ask the driver for an error that has come unseen, as on a cursor of its own."""
+        """Ask the driver whether the transaction has failed, as it may on a raw cursor that peerage does not see."""
         driver = self.driver() if self.writes else None
         if driver is not None and (self._has_changed_rows or driver.database != "sqlite"):
             if (fate := driver.reported_fate()) is not Fate.UNKNOWN:
@@ -225,16 +239,18 @@ class Transaction:
             self._drop_results(beyond=0)
 
     def note_failed_statement(self) -> None:
-        """Take back what the last statement has not done. Call it after `note_error`."""
+        """Undo what `note_statement` has recorded for a statement that has failed. Call it after `note_error`."""
         writes, was_aborted, dropped = self._before
-        if dropped is not None:     # a rollback fails if an unseen commit has removed its savepoint
+        # `dropped` is set if the failed statement was a rollback, as when an unseen commit has removed its savepoint.
+        if dropped is not None:
             self.writes, self.is_aborted = writes, was_aborted
             for invalidation in dropped:
                 Transaction.note_invalidation(self, invalidation)
             self.note_error()
         elif self.is_aborted:
             self.is_aborted = was_aborted or writes > 0
-            if self._fate in (Fate.ABORTED, Fate.UNDONE):       # otherwise a part of a failed write may stand
+            # Stop counting the failed statement as a write only if it can't have left some of its rows behind.
+            if self._fate in (Fate.ABORTED, Fate.UNDONE):
                 self.writes = min(self.writes, writes)
 
     def savepoint(self) -> Savepoint:
@@ -268,13 +284,13 @@ class Transaction:
         return EVERYTHING in self._off or self.refreshes > 0
 
     def runs_itself(self, places: list[Place]) -> bool:
-        """Return whether a call with these names must run its function, and not use the results of others."""
+        """Return whether a call with these keys and tags must run its function, and not use a shared result."""
         return self.runs_everything or (any(name in self._off for name, _ in places) and self.has_changes())
 
     # -- results -----------------------------------------------------------------------------------
 
     def keep(self, result: HeldResult, *, is_dependent: bool) -> None:
-        """Hold a result until the end. If it `is_dependent` on the writes so far, a rollback of these drops it."""
+        """Keep a result until the transaction ends. If it `is_dependent` on past writes, their rollback drops it."""
         if len(self.results) >= RESULTS_MAX or self._result_bytes > RESULT_BYTES_MAX:
             self._forget()
         self.results.update(dict.fromkeys(result.items, result))
@@ -292,8 +308,10 @@ class Transaction:
     # -- the end -----------------------------------------------------------------------------------
 
     def adopt_unclaimed(self) -> None:
-        """Take on the invalidations that no written transaction has claimed while this one was open. With AUTOCOMMIT,
-        only those that came before one of its writes need to be repeated."""
+        """Take over the invalidations whose callers had no writing transaction, if they came while this one was open.
+
+        They may be meant for this transaction's writes, so its commit repeats them. In autocommit mode, only those that
+        came before its last write need to be repeated."""
         if (self.writes or self.autocommitted) and unclaimed and unclaimed[-1].number > self.number:
             since_begin = [invalidation for invalidation in unclaimed.copy() if invalidation.number > self.number]
             self.invalidations += [invalidation for invalidation in since_begin
@@ -305,7 +323,8 @@ class Transaction:
         """End the transaction after its COMMIT, and block while it repeats its invalidations and shares its results.
 
         `is_certain` is False if the COMMIT has raised, so that it may or may not have taken effect."""
-        self.has_committed = is_certain and not self.is_aborted       # PostgreSQL takes it for a ROLLBACK then
+        # PostgreSQL turns the COMMIT of a failed transaction into a ROLLBACK.
+        self.has_committed = is_certain and not self.is_aborted
         invalidations = self.invalidations if self.writes or self.autocommitted or EVERYTHING in self._off else []
         results = list(dict.fromkeys(self.results.values())) if self.has_committed else []
         self.end()
@@ -321,9 +340,9 @@ class Transaction:
                 result.note_commit(self)
 
     def roll_back(self) -> None:
-        """End the transaction after its ROLLBACK, and block while a writer repeats its invalidations.
+        """End the transaction after its ROLLBACK. If it has written, block while it repeats its invalidations.
 
-        Its writes may stand, because MySQL commits before a TRUNCATE."""
+        They are repeated because writes can survive a rollback: MySQL, for example, commits before a TRUNCATE."""
         if self.isolates and (self.writes or self.autocommitted):
             self.commit(is_certain=False)
         self.end()
@@ -336,10 +355,11 @@ class Transaction:
         invalidating.discard(self)
 
 
-Reads = dict[Transaction, Moments | None]       # the transactions that a run has read, each with the age of its rows
+# For each transaction that a run has read: since when its rows may be outdated, or None if they are current.
+Reads = dict[Transaction, Moments | None]
 
 
 def note_query(transaction: Transaction | None) -> None:
-    """Report a query to the runs around this call. `transaction` is None if the query is part of none."""
+    """Report a query to the cached functions that are running. `transaction` is None if the query is part of none."""
     for watcher in watchers.get():
         watcher.note_query(transaction)
