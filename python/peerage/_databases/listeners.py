@@ -18,13 +18,13 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def calling(*, before: Callable[..., object] | None = None,
+def calling(*, before: Callable[..., object] | None = None, only_if: Callable[[], object] = lambda: True,
             after: Callable[..., object] | None = None) -> Callable[[Callable[P, T]], Callable[P, T]]:
-    """Return a decorator that calls a listener before or after a method, with the method's arguments."""
+    """Return a decorator that calls listeners around a method, with its arguments. `only_if` can skip `before`."""
     def decorate(method: Callable[P, T]) -> Callable[P, T]:
         @functools.wraps(method)
         def watched(*args: P.args, **kwargs: P.kwargs) -> T:
-            if before is not None:
+            if before is not None and only_if():
                 before(*args, **kwargs)
             result = method(*args, **kwargs)
             if after is not None:

@@ -230,7 +230,7 @@ def _on_lookup(session: Session, /, mapper: Mapper[object], *_: object, **__: ob
 
 
 with install("sqlalchemy.tables") as _patch:
-    _patch.wrap(Session, "_identity_lookup", calling(before=_on_lookup), takes=("mapper",))
+    _patch.wrap(Session, "_identity_lookup", calling(before=_on_lookup, only_if=collecting.get), takes=("mapper",))
     event.listen(Session, "after_begin", guarded(_on_session_connect))
     event.listen(Session, "after_transaction_end", guarded(_on_session_end))
     event.listen(Session, "detached_to_persistent", guarded(_on_attach))

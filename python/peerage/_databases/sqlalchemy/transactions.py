@@ -397,7 +397,7 @@ def snapshot_of(session: Session) -> Moments | None:
 
 @guarded
 def _on_get(session: Session, /, *_: object, **__: object) -> None:
-    if watchers.get() and (own := record_of_session(session).transaction) and (since := own.memory()) is not None:
+    if (own := record_of_session(session).transaction) is not None and (since := own.memory()) is not None:
         for watcher in watchers.get():
             watcher.note_reads({own: since}, has_queried=False, has_used_objects=True)
 
@@ -406,7 +406,7 @@ def _on_get(session: Session, /, *_: object, **__: object) -> None:
 def watch_get() -> None:
     """Wrap `Session.get`, because it may return an object that the session already holds, without a query or event."""
     with install("sqlalchemy.get", fall_back=LIBRARY.turn_cache_off) as patch:
-        patch.wrap(Session, "get", calling(before=_on_get))
+        patch.wrap(Session, "get", calling(before=_on_get, only_if=watchers.get))
 
 
 def _listen(target: Any, name: str, listener: Callable[..., None]) -> None:
