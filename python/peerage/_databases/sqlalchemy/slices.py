@@ -219,7 +219,8 @@ def _is_unchanged(context: Any, text: str, parameters: Sequence[object]) -> bool
     """Return whether this is the context's own statement, and no listener has replaced it or its parameters."""
     if not hasattr(context, "statement"):       # SQLAlchemy is fetching a column's default before the statement
         return False
-    if context.execute_style.name == "INSERTMANYVALUES":        # each batch gets its own SQL and parameters
+    # SQLAlchemy itself makes new SQL and parameters for each batch of a bulk insert, so a difference proves nothing.
+    if context.execute_style.name == "INSERTMANYVALUES":
         return True
     return restrictions.only_adds_comments(text, context.statement) and all(
         each is context.parameters or each is context.parameters[0] for each in parameters)

@@ -97,8 +97,8 @@ def send(sender: Sender, writes: Writes) -> Report:
     tables, slices = frozenset({ALL}) if ALL in writes.tables else writes.tables, writes.slices or {}
     names = [name_of(name) for table in tables for name in slices.get(table, [table])]
     if not tables.isdisjoint(slices):
-        # The results of a process that tracks only whole tables don't depend on the names of rows. They all depend on
-        # SCHEMA, so that name is deleted too.
+        # This write deletes the keys of some rows in place of their table's key. A process that follows only whole
+        # tables would miss that. All its results depend on the key SCHEMA, so they are all dropped, to be safe.
         names.append(SCHEMA)
     return sender(Change(DELETE, [(name, CHANNEL) for name in names])).report
 

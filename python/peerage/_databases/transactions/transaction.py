@@ -205,8 +205,8 @@ class Transaction:
         elif effect is Effect.SAVEPOINT:
             self._savepoints[name] = self.savepoint()
         elif effect is Effect.RELEASE:
-            # If the savepoint has begun the transaction, SQLite commits at its RELEASE. `read_status` must not take the
-            # end of that transaction for a rollback.
+            # If the savepoint has begun the transaction, SQLite commits at its RELEASE, which `read_status` would take
+            # for a rollback. Without this flag, that method does not ask SQLite. Other databases ignore the flag.
             self._has_changed_rows = False
             self._savepoints.pop(name, None)
         else:
