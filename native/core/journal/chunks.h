@@ -31,7 +31,7 @@ enum chunk_kind {
 struct chunk {
     enum chunk_kind kind;
     struct moment at;           /* the moment from which the page's times count */
-    uint64_t clock;             /* the writer's clock of versions */
+    uint64_t clock;             /* the writer's clock of versions, as of the `at` of its batch's first chunk */
     uint64_t away_ms;           /* how long before `at` a fleet of workers last ran on these files */
     struct span page;
 };

@@ -1,4 +1,4 @@
-/* Tests of restores after the wall clock was set back, so that the versions in the files are ahead of it. */
+/* Tests of the clock that a node takes from files. After the wall clock was set back, their versions are ahead of it. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,6 +8,7 @@
 
 #include "core/replication/outside_clock.h"
 #include "sim/fleet_gossip.h"
+#include "sim/fleet_journal.h"
 #include "sim/fleet_snapshot.h"
 
 #define NODES 4u
@@ -152,6 +153,79 @@ static void an_old_restore_loses_against_the_host_that_kept_running(void **state
     assert_ends_with(f, "new");
 }
 
+/* Return a fleet of one worker with a journal, which has appended one write. */
+static struct fleet *one_worker(uint32_t log_bytes_max, struct fleet_journal_config **journal)
+{
+    static const unsigned hosts[] = {0};
+    static const struct fleet_config config = {.nodes = 1, .latency_ms = 1, .timeout_ms = 250, .seed = 1,
+                                               .load_timeout_ms = 10000, .horizon_ms = SHORT_HORIZON_MS};
+    struct fleet *f = fleet_on_hosts(&config, hosts, NULL);
+
+    *journal = fleet_journal_enable(f, &(struct fleet_journal_config){.nodes = 1, .log_bytes_max = log_bytes_max});
+    fleet_boot(f, 1);
+    fleet_run(f, SETTLE_MS);
+    set(f, 0, "old");
+    return f;
+}
+
+/* Kill the worker, and require that its successor goes on with the same clock. */
+static void assert_recovers_its_clock(struct fleet *f, const char *value)
+{
+    uint64_t ahead_ms = replication_ahead_ms(node_replication(fleet_node(f, 0)));
+
+    fleet_crash(f, 1);
+    fleet_boot(f, 1);
+    fleet_run(f, SETTLE_MS);
+    assert_true(fleet_holds_value(f, 0, KEY, value));
+    assert_int_equal(replication_ahead_ms(node_replication(fleet_node(f, 0))), ahead_ms);
+    fleet_free(f);
+}
+
+/* The last record waits for the append before its own. */
+static void a_record_that_has_waited_does_not_set_the_clock_ahead(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = one_worker(0, &journal);
+
+    (void)state;
+    journal->slow_ms = 1000;
+    fleet_set(f, 0, KEY, "first", HOUR_MS);
+    fleet_run(f, 1);
+    fleet_set(f, 0, KEY, "second", HOUR_MS);
+    fleet_run(f, SETTLE_MS);
+    journal->slow_ms = 0;
+    assert_recovers_its_clock(f, "second");
+}
+
+static void a_slow_recovery_does_not_leave_the_clock_behind(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = one_worker(0, &journal);
+
+    (void)state;
+    fleet_step_clocks(f, 1, -HOUR_MS);
+    journal->read_ms = 200;
+    assert_recovers_its_clock(f, "old");
+}
+
+static void a_compaction_does_not_leave_the_clock_behind(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = one_worker(256, &journal);
+
+    (void)state;
+    fleet_step_clocks(f, 1, -HOUR_MS);
+    journal->slow_ms = 100;
+    uint64_t compactions = fleet_journal_stats(f, 0).compactions;
+    for (unsigned i = 0; i < 20 && fleet_journal_stats(f, 0).compactions == compactions; i++) {
+        set(f, 0, "new");
+        fleet_run(f, SETTLE_MS);
+    }
+    assert_true(fleet_journal_stats(f, 0).compactions > compactions);
+    journal->slow_ms = 0;
+    assert_recovers_its_clock(f, "new");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -159,6 +233,9 @@ int main(void)
         cmocka_unit_test(the_later_write_wins_between_hosts_that_restore_apart),
         cmocka_unit_test(a_restore_and_a_chain_of_workers_lose_no_more_time_than_their_trips),
         cmocka_unit_test(an_old_restore_loses_against_the_host_that_kept_running),
+        cmocka_unit_test(a_record_that_has_waited_does_not_set_the_clock_ahead),
+        cmocka_unit_test(a_slow_recovery_does_not_leave_the_clock_behind),
+        cmocka_unit_test(a_compaction_does_not_leave_the_clock_behind),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
