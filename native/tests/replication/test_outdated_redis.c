@@ -212,6 +212,33 @@ static void a_mark_from_before_a_restart_hides_no_later_value(void **state)
     fleet_free(f);
 }
 
+/* A worker reads a count from Redis while both replicas are silent, and then becomes its owner. */
+static void an_increment_keeps_the_expiry_of_a_value_that_was_read_without_its_replicas(void **state)
+{
+    struct fleet *f = fleet_new(&(struct fleet_config){.nodes = NODES, .latency_ms = 1, .timeout_ms = 250,
+                                                       .load_timeout_ms = 10000, .tier = true, .seed = 1});
+    unsigned owner = fleet_rank(f, KEY, 0), backup = fleet_rank(f, KEY, 1), reader = fleet_rank(f, KEY, 2);
+    struct store_hit hit;
+
+    (void)state;
+    fleet_write(f, owner, &(struct fleet_write){WRITE_SET, KEY, .number = 7, .ttl_ms = TTL_MS});
+    fleet_run(f, SETTLED_MS);
+    assert_true(fleet_find(f, owner, KEY, &hit));
+    uint64_t expires_ms = hit.expires_ms;
+    fleet_silence(f, owner, true);
+    fleet_silence(f, backup, true);
+    const struct fleet_ask *read = fleet_ask(f, reader, KEY, 0, 0, 0);
+    fleet_run(f, SETTLED_MS);
+    assert_true(read->done && read->tier == TIER_REDIS);
+    fleet_set_members(f, reader, 1u << reader, 0);
+    const struct fleet_change *incr = fleet_update(f, reader, KEY, WRITE_INCR, 1, 0, TTL_MS);
+    fleet_run(f, 100);
+    assert_int_equal(incr->sum, 8);
+    assert_true(fleet_find(f, reader, KEY, &hit));
+    assert_in_range(hit.expires_ms, expires_ms - 10, expires_ms + 10);
+    fleet_free(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -221,6 +248,7 @@ int main(void)
         cmocka_unit_test(a_write_that_stalls_in_the_journal_removes_the_older_value),
         cmocka_unit_test(an_increment_in_an_outage_outranks_the_swap_before_it),
         cmocka_unit_test(a_mark_from_before_a_restart_hides_no_later_value),
+        cmocka_unit_test(an_increment_keeps_the_expiry_of_a_value_that_was_read_without_its_replicas),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
