@@ -63,7 +63,12 @@ void unconfirmed_add(struct replication *r, const struct run *w)
     map_add(&r->unconfirmed, &n->link, id);
 }
 
-void unconfirmed_remove(struct replication *r, const struct run *w) { forget(r, find(r, id_of_run(r, w))); }
+void unconfirmed_remove(struct replication *r, const struct run *w)
+{
+    forget(r, find(r, id_of_run(r, w)));
+    if (run_is_atomic(w))
+        retraction_release(r, w->given.item.key, w->version);
+}
 
 bool unconfirmed_has(const struct replication *r, const struct replica *e)
 {

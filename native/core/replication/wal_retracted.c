@@ -1,4 +1,4 @@
-/* An owner that was declared dead retracts its unconfirmed atomic writes (spread.c). A file may have them already.
+/* An owner that was declared dead retracts its unconfirmed atomic writes (retraction.c). A file may have them already.
  *
  * Mostly such a write got its version before a stall. It is then like the last write of an owner that has died, and
  * loses against all that the next owner has confirmed. But an owner that was only cut off may have given a greater

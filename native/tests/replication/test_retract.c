@@ -41,31 +41,55 @@ static void a_delete_outlasts_the_retraction_of_the_writes_that_followed_it(void
     }
 }
 
-/* The caller has sent its write again by the time that the backup answers. */
-static void a_delete_outlasts_the_retraction_of_a_retry(void **state)
+/* Return a fleet whose backup has missed a write of `value`, or a delete if that is NULL. Then the owner has retracted
+ * so many atomic writes, which their callers had sent again by then. */
+static struct fleet *after_retracted_retries(const char *key, const char *value, unsigned writes)
 {
-    const char *key = "(without";
     struct fleet *f = fleet_new(&(struct fleet_config){.nodes = 2, .latency_ms = 1, .timeout_ms = 250,
                                                        .load_timeout_ms = 10000, .seed = 1});
     unsigned owner = fleet_rank(f, key, 0), backup = 1 - owner;
+    struct store_hit hit;
 
-    (void)state;
-    fleet_set(f, owner, key, "logged in", TTL_MS);
+    fleet_set(f, owner, key, "old", TTL_MS);
     fleet_run(f, 100);
     fleet_silence(f, backup, true);
-    const struct fleet_change *logout = fleet_delete(f, owner, key);
+    const struct fleet_change *missed = value ? fleet_set(f, owner, key, value, TTL_MS) : fleet_delete(f, owner, key);
     fleet_run(f, 5000);
-    assert_true(logout->done);
-    fleet_update(f, owner, key, WRITE_ADD, 0, 1, TTL_MS);
+    assert_true(missed->done);
+    for (unsigned i = 0; i < writes; i++)
+        fleet_update(f, owner, key, value || i ? WRITE_TOUCH : WRITE_ADD, 0, value || i ? 0 : 1, TTL_MS);
     fleet_run(f, 3000);
-    assert_true(fleet_holds(f, owner, key));
+    assert_true(fleet_find(f, owner, key, &hit) && hit.updated);
     fleet_set_members(f, backup, 1u << backup, 0);
     fleet_silence(f, backup, false);
     fleet_run(f, 15000);
     fleet_set_all_members(f, 3);
     fleet_run(f, 5000);
-    assert_false(fleet_holds(f, owner, key) || fleet_holds(f, backup, key));
-    fleet_free(f);
+    return f;
+}
+
+static void a_delete_outlasts_the_retraction_of_a_retry(void **state)
+{
+    static const char *const keys[] = {"with copies", "(without"};
+
+    (void)state;
+    for (unsigned i = 0; i < 2 * ARRAY_COUNT(keys); i++) {
+        struct fleet *f = after_retracted_retries(keys[i % 2], NULL, 1 + i / 2);
+        assert_false(fleet_holds(f, 0, keys[i % 2]) || fleet_holds(f, 1, keys[i % 2]));
+        fleet_free(f);
+    }
+}
+
+static void a_set_outlasts_the_retraction_of_a_retry(void **state)
+{
+    static const char *const keys[] = {"with copies", "(without"};
+
+    (void)state;
+    for (unsigned i = 0; i < 2 * ARRAY_COUNT(keys); i++) {
+        struct fleet *f = after_retracted_retries(keys[i % 2], "new", 1 + i / 2);
+        assert_true(fleet_holds_value(f, 0, keys[i % 2], "new") && fleet_holds_value(f, 1, keys[i % 2], "new"));
+        fleet_free(f);
+    }
 }
 
 static void a_set_outlasts_the_retraction_of_the_writes_that_followed_it(void **state)
@@ -175,6 +199,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_delete_outlasts_the_retraction_of_a_retry),
+        cmocka_unit_test(a_set_outlasts_the_retraction_of_a_retry),
         cmocka_unit_test(a_set_outlasts_the_retraction_of_the_writes_that_followed_it),
         cmocka_unit_test(a_delete_outlasts_the_retraction_of_the_writes_that_followed_it),
         cmocka_unit_test(a_retracted_write_neither_voids_the_journal_nor_wins_in_it),
