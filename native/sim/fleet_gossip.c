@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "core/replication/tier.h"
 #include "sim/fleet_roster.h"
 #include "sim/fleet_state.h"
 #include "sim/sim.h"
@@ -107,9 +108,30 @@ void fleet_step_clocks(struct fleet *f, uint32_t nodes, int64_t by_ms)
     struct sim *sim = &f->gossip->sim;
 
     FLEET_EACH(i, nodes) {
+        int64_t set_back_ms = (int64_t)f->stations[i].set_back_ms - by_ms;
+        f->stations[i].set_back_ms = set_back_ms > 0 ? (uint64_t)set_back_ms : 0;
         f->stations[i].skew_ms += (uint64_t)by_ms;
         sim->steps_ms[sim->nodes[i].host] = (int64_t)f->stations[i].skew_ms - sim->nodes[i].skew_ms;
     }
+}
+
+void fleet_hear_time(struct fleet *f, const struct event *e)
+{
+    struct station *at = &f->stations[e->node];
+
+    if (!at->unheard_ms || (e->kind != EVENT_REQUEST && e->kind != EVENT_REPLY) || !e->frame.message.clock)
+        return;
+    const struct sim_connection *c = fleet_conn(f, e->conn);
+    unsigned sender = e->kind == EVENT_REQUEST ? c->from : c->to;
+    if (sender < f->config.nodes && !f->stations[sender].dead)
+        at->unheard_ms = min_u64(at->unheard_ms, fleet_unheard_step_ms(f, sender));
+}
+
+uint64_t fleet_unheard_step_ms(struct fleet *f, unsigned i)
+{
+    bool has_read_files = tier_news(node_replication(fleet_node(f, i))).restores > 0;
+
+    return has_read_files ? 0 : min_u64(f->stations[i].unheard_ms, f->stations[i].set_back_ms);
 }
 
 void fleet_shut_down(struct fleet *f, uint32_t nodes)

@@ -53,6 +53,9 @@ void fleet_heal(struct fleet *);
 void fleet_boot_new_hosts(struct fleet *, uint32_t nodes);
 /* Step the wall clocks of these nodes, which must be whole hosts. */
 void fleet_step_clocks(struct fleet *, uint32_t nodes, int64_t by_ms);
+/* Return how far node i's wall clock was set back before its start. That is 0 once it has read a file, or heard from a
+ * node that has the earlier time. */
+uint64_t fleet_unheard_step_ms(struct fleet *, unsigned i);
 
 /* Return the nodes that have started and not ended. */
 uint32_t fleet_running(const struct fleet *);

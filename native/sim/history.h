@@ -66,8 +66,9 @@ struct op {
     uint64_t begin_ms, end_ms;  /* a load ends when its function begins; a call with an unknown
                                    result when it can have no more effect */
     uint64_t deadline_ms;       /* if its caller has died: the time after which no owner runs it; else 0 */
-    /* How far its node's clock was behind, because the wall clock was set back and the node had met no other since. */
-    uint64_t lag_ms;
+    /* How far its node's clock was behind when the call began, and after its end. That happens if the wall clock was set
+     * back before the node's start, and the node has yet to learn the earlier time. */
+    uint64_t lag_ms, end_lag_ms;
     uint64_t undone_ms;         /* when a power loss may have taken it back; or 0 */
     int64_t value;              /* read or written; 0: none */
     int64_t offered;            /* what an add or incr stores if there is no value */
