@@ -6,6 +6,9 @@
  *
  * The remote one does not replace the first, because the replica may be silent for the reason that its whole host is lost.
  * A write would then wait for one dead node after the other.
+ *
+ * If a stand-in is silent too, this host may be cut off from all others. A write has no time to try each of their workers,
+ * so in its last round the *nearest* worker stands in.
  */
 #include "core/replication/replication_state.h"
 
@@ -24,6 +27,17 @@ const struct listed_member *stand_ins_first(const struct member_list *list, cons
             return m;
     }
     return NULL;
+}
+
+const struct listed_member *stand_ins_nearest(const struct member_list *list, const struct listed_member *first)
+{
+    const struct listed_member *self = &list->members[list->self], *nearest = first;
+
+    for (const struct listed_member *m = list->members; m < list->members + list->count; m++) {
+        if (can_stand_in(m) && member_distance(self, m) < member_distance(self, nearest))
+            nearest = m;
+    }
+    return nearest;
 }
 
 const struct listed_member *stand_ins_remote(const struct member_list *list, uint64_t channel_hash,

@@ -156,6 +156,28 @@ static void a_leaving_worker_hands_its_values_to_two_hosts_while_a_replica_stall
     lose_first_host(f, (1ull << KEYS) - 1, 1);
 }
 
+/* The other host has more workers than a write has rounds. */
+static void a_neighbour_stands_in_when_the_host_is_cut_off(void **state)
+{
+    (void)state;
+    for (unsigned k = 0; k < KEYS / 2; k++) {
+        struct fleet *f = fleet_with_values(1);
+        unsigned owner = rank_of(f, keys[k], 0);
+        if (FIRST_HOST >> owner & 1) {
+            fleet_cut(f, FIRST_HOST, 31 & ~FIRST_HOST);
+            fleet_cut(f, 31 & ~FIRST_HOST, FIRST_HOST);
+            const struct fleet_change *set = fleet_write(f, owner, &(struct fleet_write){WRITE_SET, keys[k], .number = 2, .ttl_ms = TTL_MS});
+            while (!set->done)
+                fleet_run(f, 1);
+            fleet_crash(f, 1u << owner);
+            fleet_heal(f);
+            fleet_run(f, REPAIR_MS);
+            assert_int_equal(read_at(f, AWAKE, keys[k]), 2);
+        }
+        fleet_free(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -163,6 +185,7 @@ int main(void)
         cmocka_unit_test(other_hosts_get_no_notice_of_a_write_that_only_one_host_has),
         cmocka_unit_test(a_write_without_copies_does_not_wait_for_a_remote_stand_in),
         cmocka_unit_test(a_leaving_worker_hands_its_values_to_two_hosts_while_a_replica_stalls),
+        cmocka_unit_test(a_neighbour_stands_in_when_the_host_is_cut_off),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
