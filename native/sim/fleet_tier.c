@@ -208,7 +208,12 @@ static void read_marks(struct fleet *f, unsigned i)
     struct blob *all = marks_write(marks, true);
     if (!all)
         abort();
-    store_read_marks(cache_store(fleet_cache(f, i)), blob_span(all), true);
+    for (struct reader in = reader_of(blob_span(all)); reader_left(&in);) {
+        struct mark mark = {.tag = take_u64(&in)};
+        mark.id = take_u64(&in);
+        mark.cache = take_u64(&in);
+        tier_take_mark(node_replication(fleet_node(f, i)), mark, f->now_ms);
+    }
     blob_unref(all);
 }
 

@@ -35,8 +35,6 @@ void fleet_waits_free(struct fleet *f)
     free(f->file_waits.at_ms);
 }
 
-uint64_t fleet_started_ms(const struct fleet *f, unsigned i) { return f->stations[i].started_ms; }
-
 uint64_t fleet_stalled_ms(const struct fleet *f, unsigned i)
 {
     const struct station *at = &f->stations[i];

@@ -125,9 +125,6 @@ struct violation history_check(struct history *, const struct timeline *);
 bool history_may_rest_on_tier(const struct history *, const struct timeline *, int64_t value);
 /* Return whether this value is that of a set which may have reached only the second tier. */
 bool history_may_show_late(const struct history *, const struct timeline *, int64_t value);
-/* Return whether a worker that has started at this time may have a mark that reached only the second tier during the
- * last fault. Call it after history_check. */
-bool history_may_mark_late(const struct history *, const struct timeline *, uint64_t started_ms);
 
 /* history_text.c */
 

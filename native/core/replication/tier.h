@@ -54,6 +54,8 @@ static inline bool tier_may_lack_writes(struct tier_outage outage, uint64_t vani
 
 /* Note that another process has used the tier since this node's last heartbeat. */
 void tier_note_shared(struct replication *, uint64_t now_ms);
+/* Add a mark that the tier has. If its writer has died before it told any worker, the others are made to fetch it. */
+void tier_take_mark(struct replication *, struct mark, uint64_t now_ms);
 /* Note that this node reads files that were last written `idle_ms` ago. */
 void tier_note_files(struct replication *, uint64_t idle_ms, uint64_t now_ms);
 

@@ -18,6 +18,7 @@
 #include "core/base/limits.h"
 #include "core/base/memory.h"
 #include "core/cache/second_tier.h"
+#include "core/replication/tier.h"
 #include "shell/redis/redis_scripts.h"
 #include "shell/redis/redis_state.h"
 #include "shell/runtime/locked.h"
@@ -203,7 +204,7 @@ static void read_marks(struct redis *r, uint64_t token, const redisReply *got)
         struct mark mark = {.tag = tag ? tag : UNUSED_TAG, .id = id,
                             .cache = ids->len > 16 ? strtoull(ids->str + 16, NULL, 16) : 0};
         locked_begin(p, &t);
-        store_mark(cache_store(node_cache(p->node)), mark);
+        tier_take_mark(node_replication(p->node), mark, t.now_ms);
         locked_end(p, &t);
     }
 }

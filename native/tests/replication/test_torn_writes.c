@@ -373,6 +373,41 @@ static void a_node_that_was_absent_passes_a_handoff_on_to_the_other_replica(void
     fleet_free(f);
 }
 
+static uint64_t last_mark_at(struct fleet *f, unsigned node)
+{
+    return store_marks(cache_store(node_cache(fleet_node(f, node))))->last_id;
+}
+
+/* The writer is cut off from its peers, and dies. Redis answers its successor only after that has joined. */
+static void all_workers_get_a_mark_that_only_redis_had(void **state)
+{
+    struct fleet_config config = config_without(0);
+
+    (void)state;
+    config.nodes = 3;
+    config.tier = true;
+    struct fleet *f = fleet_on_hosts(&config, (const unsigned[]){0, 1, 2}, NULL);
+    fleet_boot(f, 7);
+    fleet_run(f, 10000);
+    fleet_cut(f, 1, 6);
+    const struct fleet_change *clear = fleet_mark(f, 0, "pages");
+    while (!clear->done)
+        fleet_run(f, 1);
+    uint64_t mark = last_mark_at(f, 0);
+    fleet_vanish(f, 1);
+    fleet_run(f, SETTLE_MS);
+    fleet_tier_fail(f, true);
+    fleet_heal(f);
+    fleet_boot(f, 1);
+    fleet_run(f, 10000);
+    assert_true(last_mark_at(f, 1) < mark);
+    fleet_tier_fail(f, false);
+    fleet_run(f, SETTLE_MS);
+    FLEET_EACH(i, 7u)
+        assert_int_equal(last_mark_at(f, i), mark);
+    fleet_free(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -387,6 +422,7 @@ int main(void)
         cmocka_unit_test(a_copy_carries_no_receipts),
         cmocka_unit_test(a_known_delete_takes_no_receipt_away),
         cmocka_unit_test(a_node_that_was_absent_passes_a_handoff_on_to_the_other_replica),
+        cmocka_unit_test(all_workers_get_a_mark_that_only_redis_had),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
