@@ -1,29 +1,18 @@
 #!/usr/bin/env bash
 # Django's tests of queries, updates, deletes and transactions on PostgreSQL must have the same outcomes while peerage
-# follows rows as without it. VERSION picks another Django than the newest, and APPS other folders of its tests. See
+# follows rows as without it. VERSION picks another Django than the newest, and FILES other folders of its tests. See
 # scripts/suites.sh.
 # starts its own fleet
 set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=watching/setup.sh
+. scripts/suites/watching/setup.sh
 
-root=$PWD
-export APPS=${APPS:-queries update update_only_fields bulk_create delete delete_regress get_or_create transactions}
-cd "$WORK"
-"$PYTHON" -m pip install "django${VERSION:+==$VERSION}" pytest-django 'psycopg[binary]'
-"$PYTHON" -m pip download --no-deps --no-binary django "$("$PYTHON" -m pip freeze | grep -i '^django==')"
-tar -xzf ./[Dd]jango-*.tar.gz --strip-components=1
-cd tests
-
-cat >peerage_settings.py <<'SETTINGS'
-import os
-from urllib.parse import urlsplit
-
-from test_sqlite import *
-
-INSTALLED_APPS = sorted({"django.contrib.contenttypes", "transactions", *os.environ["APPS"].split()})
-url = urlsplit(os.environ["DATABASE_URL"])
-DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": url.path[1:], "USER": url.username,
-                         "HOST": url.hostname, "PORT": url.port}}
-SETTINGS
+apps=(aggregation annotations basic bulk_create composite_pk custom_pk delete delete_regress expressions
+      expressions_window extra_regress field_defaults force_insert_update foreign_object get_or_create lookup
+      many_to_many many_to_one model_inheritance model_inheritance_regress one_to_one or_lookups prefetch_related
+      queries select_for_update select_related transaction_hooks update update_only_fields)
+[ -z "${FILES:-}" ] || read -ra apps <<<"$FILES"
+set_up_django transactions "${apps[@]}"
 
 cat >test_peerage_canary.py <<'TESTS'
 from django.test import TransactionTestCase
@@ -45,6 +34,4 @@ class CanaryTests(TransactionTestCase):
         self.assertEqual((name.lookup(bob).tier, name(ann), _patches.failures), ("local", "Eve", {}))
 TESTS
 
-read -ra apps <<<"$APPS"
-WATCH=slices DJANGO_SETTINGS_MODULE=peerage_settings "$PYTHON" "$root/scripts/suites/watching/compare.py" \
-    test_peerage_canary.py -o 'python_files=test*.py' "${apps[@]}"
+WATCH=slices compare test_peerage_canary.py -o 'python_files=test*.py' "${APPS[@]}"

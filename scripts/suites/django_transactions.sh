@@ -3,26 +3,10 @@
 # it. See scripts/suites.sh.
 # starts its own fleet
 set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=watching/setup.sh
+. scripts/suites/watching/setup.sh
 
-root=$PWD
-cd "$WORK"
-"$PYTHON" -m pip install 'django>=5.2,<5.3' pytest-django 'psycopg[binary]'
-"$PYTHON" -m pip download --no-deps --no-binary django "$("$PYTHON" -m pip freeze | grep -i '^django==')"
-tar -xzf ./[Dd]jango-*.tar.gz --strip-components=1
-cd tests
-
-cat >peerage_settings.py <<'SETTINGS'
-import os
-from urllib.parse import urlsplit
-
-from test_sqlite import *
-
-INSTALLED_APPS = ["transactions", "transaction_hooks"]
-url = urlsplit(os.environ["DATABASE_URL"])
-if url.scheme == "postgresql":
-    DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": url.path[1:], "USER": url.username,
-                             "HOST": url.hostname, "PORT": url.port}}
-SETTINGS
+VERSION='5.2.*' set_up_django transactions transaction_hooks
 
 cat >test_peerage_canary.py <<'TESTS'
 from django.db import transaction
@@ -51,5 +35,4 @@ class CanaryTests(TransactionTestCase):
         self.assertEqual(count(), 1)
 TESTS
 
-DJANGO_SETTINGS_MODULE=peerage_settings "$PYTHON" "$root/scripts/suites/watching/compare.py" test_peerage_canary.py \
-    transactions/tests.py transaction_hooks/tests.py
+compare test_peerage_canary.py transactions/tests.py transaction_hooks/tests.py

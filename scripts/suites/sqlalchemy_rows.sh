@@ -4,6 +4,8 @@
 # SQLAlchemy 1.4. VERSION picks another SQLAlchemy than the newest. See scripts/suites.sh.
 # starts its own fleet
 set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=watching/setup.sh
+. scripts/suites/watching/setup.sh
 
 root=$PWD
 cd "$WORK"
@@ -18,15 +20,9 @@ if [ -z "${VERSION:-}" ]; then
     "$PYTHON" -m pip install 'sqlalchemy[asyncio]<2'
     random_programs
     "$PYTHON" -m pip install --upgrade 'sqlalchemy[asyncio]' sqlmodel
-else
-    "$PYTHON" -m pip install "sqlalchemy[asyncio]==$VERSION" 'pytest<8'
 fi
+set_up_sqlalchemy asyncpg psycopg2-binary
 random_programs
-
-"$PYTHON" -m pip download --no-deps --no-binary sqlalchemy "$("$PYTHON" -m pip freeze | grep -i '^sqlalchemy==')"
-tar -xzf ./*.tar.gz --strip-components=1
-rm -r lib
-ln -s "$("$PYTHON" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')" lib      # the tests get the installed one
 
 cat >test/test_peerage_canary.py <<'TESTS'
 import contextvars
@@ -56,5 +52,5 @@ class CanaryTest(fixtures.TestBase):
         assert not _patches.failures
 TESTS
 
-WATCH=rows "$PYTHON" "$root/scripts/suites/watching/compare.py" test/test_peerage_canary.py --dburi '{url}' --maxfail 0 \
+WATCH=rows compare test/test_peerage_canary.py --dburi '{url}' --maxfail 0 \
     test/orm/test_{events,loading,session,session_state_change,scoping,expire,merge,pickled,selectin_relations}.py

@@ -4,15 +4,10 @@
 # tests. See scripts/suites.sh.
 # starts its own fleet
 set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=watching/setup.sh
+. scripts/suites/watching/setup.sh
 
-root=$PWD
-cd "$WORK"
-"$PYTHON" -m pip install "sqlalchemy[asyncio]${VERSION:+==$VERSION}" ${VERSION:+'pytest<8'} asyncpg psycopg2-binary \
-    'psycopg[binary]'
-"$PYTHON" -m pip download --no-deps --no-binary sqlalchemy "$("$PYTHON" -m pip freeze | grep -i '^sqlalchemy==')"
-tar -xzf ./*.tar.gz --strip-components=1
-rm -r lib
-ln -s "$("$PYTHON" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')" lib      # the tests get the installed one
+set_up_sqlalchemy asyncpg psycopg2-binary
 
 cat >test/test_peerage_canary.py <<'TESTS'
 import os
@@ -49,5 +44,5 @@ files=(test/orm/test_{query,unitofwork,unitofworkv2,naturalpks,versioning,cascad
        test/sql/test_{query,insert_exec,update,delete,returning}.py test/engine/test_transaction.py
        test/ext/asyncio/test_session*.py)
 [ -z "${FILES:-}" ] || read -ra files <<<"$FILES"
-WATCH=slices "$PYTHON" "$root/scripts/suites/watching/compare.py" test/test_peerage_canary.py --dburi '{url}' \
-    --maxfail 0 --dbdriver psycopg --dbdriver asyncpg "${files[@]}"
+WATCH=slices compare test/test_peerage_canary.py --dburi '{url}' --maxfail 0 --dbdriver psycopg --dbdriver asyncpg \
+    "${files[@]}"

@@ -3,14 +3,10 @@
 # as without it. See scripts/suites.sh.
 # starts its own fleet
 set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=watching/setup.sh
+. scripts/suites/watching/setup.sh
 
-root=$PWD
-cd "$WORK"
-"$PYTHON" -m pip install 'sqlalchemy[asyncio]' aiosqlite asyncpg 'psycopg[binary]'
-"$PYTHON" -m pip download --no-deps --no-binary sqlalchemy "$("$PYTHON" -m pip freeze | grep -i '^sqlalchemy==')"
-tar -xzf ./*.tar.gz --strip-components=1
-rm -r lib
-ln -s "$("$PYTHON" -c 'import sysconfig; print(sysconfig.get_path("purelib"))')" lib      # the tests get the installed one
+set_up_sqlalchemy aiosqlite asyncpg
 
 cat >test/test_peerage_canary.py <<'TESTS'
 from sqlalchemy import create_engine, text
@@ -43,7 +39,7 @@ class CanaryTest(fixtures.TestBase):
         engine.dispose()
 TESTS
 
-"$PYTHON" "$root/scripts/suites/watching/compare.py" test/test_peerage_canary.py --dburi '{url}' --maxfail 0 \
+compare test/test_peerage_canary.py --dburi '{url}' --maxfail 0 \
     --dbdriver pysqlite --dbdriver aiosqlite --dbdriver psycopg --dbdriver asyncpg \
     test/engine/test_{transaction,reconnect}.py test/orm/test_{session,session_state_change,scoping,transaction}.py \
     test/ext/asyncio/test_{engine,session}.py
