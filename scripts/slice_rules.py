@@ -68,6 +68,9 @@ REMOVALS = {
     "3: Django, the test of xmax": Removal(DJANGO, "AND peerage_old.xmax = {table}.xmin ", ""),
     "3: SQLAlchemy, only unassigned keys": Removal(SQLALCHEMY, " if column not in change.assigned}", "}"),
     "3: SQLAlchemy, the lock before a delete": Removal(SQLALCHEMY, "{order} FOR UPDATE", "{order}"),
+    "3: SQLAlchemy, no query in autocommit mode": Removal(
+        SQLALCHEMY, "in _STYLES and not has_autocommit_on(context.root_connection)", "in _STYLES"),
+    "3: SQLAlchemy, a missing row": Removal(SQLALCHEMY, "if len(rows) == len(set(ids)):", "if True:"),
     "3: SQLAlchemy, the tenant's table": Removal(
         SQLALCHEMY, "table = restrictions.target_of(context.statement)", "table = write.table.name"),
     "5: unexplained statements": Removal(WRITES, "if not self._unexplained[name]}", "}"),
@@ -75,6 +78,7 @@ REMOVALS = {
                                                "            self.slices or self.run.add_mark(name, name if"),
     "5: upserts": Removal(TEXT, '_UPSERT.search(text.lower())', "False"),
     "5: a write's bare OR": Removal(TEXT, "return not doubt_about(text) and not", "return not"),
+    "5: a write's further mention": Removal(TEXT, " or count_mentions(text, table) != 1", ""),
     "5: cascades": Removal(CONNECTION, " - write[1].indirect", ""),
     "5: triggers": Removal("slices/keys.py", "WHERE NOT tgisinternal", "WHERE false"),
     "5: a column that has become a key": Removal(NAMES, "for column in table.candidates:", "for column in table.keys:"),

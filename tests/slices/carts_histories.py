@@ -105,7 +105,8 @@ SQLALCHEMY_WRITES = """
     db(lambda s: s.add(T(person_id={p}, n={n})))"""
 # These wait for a transaction that moves cart {c}.
 WAITING_WRITES = {
-    "django": ["Cart({c}, {p}, S[{s}], {n}).save()", "carts.filter(pk={c}).update(n={n})", "Cart({c}, {p}).delete()"],
+    "django": ["Cart({c}, {p}, S[{s}], {n}).save()", "carts.filter(pk={c}).update(n={n})", "Cart({c}, {p}).delete()",
+               "carts.filter(person={c}, line__n__gt=0).delete()"],     # the join moves the condition into a subquery
     "sqlalchemy": ["run(sa.update(C).where(C.id == {c}).values(n={n}))", "run(sa.delete(C).where(C.id == {c}))"]}
 
 READS = {"django": DJANGO_READS, "sqlalchemy": SQLALCHEMY_READS}
@@ -209,6 +210,22 @@ class History:
         self.do(waiter, f"attempt('end(commits={not error})')")
         self.check(mover, reads)
 
+    def overtake(self):
+        """Between peerage's query for a cart's keys and the DELETE of that cart, another worker moves or adds it."""
+        saver, deleter = self.random.sample(self.workers[:2], 2)
+        cart, owner = self.random.choice((self.random.randint(1, 4), 1000)), self.random.randint(1, 3)
+        delete, driver = f"run_late(sa.delete(C).where(C.id == {cart}))", self.random.choice(("psycopg", "autocommit"))
+        line, reads = f"attempt({delete!r}, {self.tenant!r}, {driver!r})", [(f"own({owner})", self.tenant)]
+        self.log.append(f"{self.workers.index(deleter)}: begins {line}")
+        with self.connection.transaction():
+            self.connection.execute("SELECT pg_advisory_xact_lock(1)")
+            deleting = deleter.ask(line)
+            until(lambda: deleting.done() or has_waiter(self.connection))
+            self.do(saver, f"attempt('save_unless_locked(Cart({cart}, {owner}))', {self.tenant!r})")
+            self.check(saver, reads)
+        self.log.append(f"the DELETE ends -> {deleting.result(DEADLINE_S)}")
+        self.check(saver, reads)
+
     def refill(self):
         """Bring back the rows, because writes to deleted ones show nothing."""
         self.log.append("the first rows are back")
@@ -218,7 +235,7 @@ class History:
 
     def run(self):
         steps = [self.write] * 6 + [self.transaction, self.transaction, self.race, self.race]
-        steps.append(self.write_beside_whole_tables)
+        steps += [self.overtake, self.write_beside_whole_tables]
         for step in range(STEPS):
             if step % REFILL_STEPS == 0:
                 self.refill()

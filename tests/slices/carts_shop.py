@@ -150,6 +150,24 @@ def mine(person):
     return CARTS.where(C.person_id == person)
 
 
+def run_late(statement):
+    """Run a statement of SQLAlchemy. After peerage's own query, and before the statement, wait for advisory lock 1."""
+    def wait(cursor, *_):
+        cursor.execute("SELECT pg_advisory_xact_lock_shared(1)")
+
+    sa.event.listen(engines["psycopg"], "do_execute", wait)
+    try:
+        run(statement)
+    finally:
+        sa.event.remove(engines["psycopg"], "do_execute", wait)
+
+
+def save_unless_locked(row):
+    with transaction.atomic():
+        sql("SET LOCAL lock_timeout = 1")
+        row.save()
+
+
 def stale(session, cls, **values):
     """Return an object of the session that holds these values, whatever its row has by now."""
     orm.make_transient_to_detached(row := cls(**values))

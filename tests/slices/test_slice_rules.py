@@ -163,6 +163,7 @@ def test_every_other_write_ends_all_results_of_its_table(start):
     # Unknown values, or too many, stand for all slices of their key alone.
     check(worker, "carts.bulk_create([Cart(person_id=1) for _ in range(300)])", by_id(4), ["own(4)"])
     check(worker, "db(lambda s: s.add(C(shop_id=None)))", ["own(4)"], by_id(4))
+    check(worker, "db(lambda s: s.add(C(person_id=1)))", ["own(1)", *by_id(4)], ["own(4)"], driver="autocommit")
 
     # A transaction bypasses the results of a table that it has written, and its own are for the whole table.
     warm(worker, ["own(3)"])
