@@ -7,7 +7,7 @@ It must not pass for one where a real function would then take its place, since 
 
 - A method in its class is no function, as with `functools.lru_cache`. Class decorators and metaclasses wrap each
   function that they find, and `shop.price.invalidate` would no longer get `shop`. Below another decorator, such as
-  `property` or `staticmethod`, it is no member itself, and so is a function.
+  `property` or `staticmethod`, it is no member itself, and so is a function once the class body has ended.
 - Two interfaces of the standard library build a new function from the attributes: the `reducer_override` of a pickler,
   and `create_autospec`. They use the same `isinstance` as other tools, so only the code that asks tells them apart.
   A bound method needs no such exception, and always passes for one (members.py).
@@ -68,15 +68,15 @@ def running_class_body() -> Mapping[str, object] | None:
 def _is_method(cached: Any, asker: FrameType | None) -> bool:
     """Return whether a cached function is a member of the class in whose body it was made.
 
-    While that body runs, or if there was none, a first parameter named `self` says so. For a function that can't
-    take an object of the class, the class is only a namespace."""
+    While that body runs, or if there was none, the function is a method if its first parameter is named `self`.
+    It is no method if it has no parameter, or if the first has another name and a built-in type."""
     if (definition := vars(cached).get("definition")) is None or not definition.signature.parameters:
         return False
     takes_self = bool(definition.signature.parameter_names[:1] == ["self"])
     if definition.class_body is None:
         return takes_self
     if definition.class_body is running_class_body():
-        # A decorator that makes properties, as Pydantic's `computed_field` does, skips what it takes for a descriptor.
+        # Pydantic's `computed_field` asks `ismethoddescriptor`, and makes a property only if the answer is no.
         caller = asker.f_back if asker else None
         return takes_self and not (caller and caller.f_code is inspect.ismethoddescriptor.__code__)
     is_member = any(member is cached for member in list(definition.class_body.values()))
