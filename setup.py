@@ -6,6 +6,7 @@ would silence the asserts of the core, and two lists of sources grow apart.
 
 PEERAGE_BUILD=dir keeps the native objects for the next build (the scripts do);
 PEERAGE_WERROR=1 makes warnings errors (our checks do, installations never).
+PEERAGE_NO_EXTENSION=1 builds nothing, for a checkout in which `make extension` does.
 
 The extension is optimized at link time, unless CFLAGS is set or the tools can't do it.
 """
@@ -101,4 +102,4 @@ native = Extension(
     ),
 )
 
-setup(ext_modules=[native], cmdclass={"build_ext": BuildNative})
+setup(ext_modules=[] if os.environ.get("PEERAGE_NO_EXTENSION") else [native], cmdclass={"build_ext": BuildNative})

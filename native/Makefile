@@ -4,6 +4,7 @@
 #
 #   make                 libpeerage.a and libpeerage.so
 #   make check           unit tests (cmocka), warnings are errors
+#   make extension       the Python extension for development, from the objects of `make check`
 #   make check-small     the same with shrunken limits
 #   make sim SEED=7      the simulator, a bounded run
 #   make sanitize        check and sim under ASan + UBSan, with shrunken limits to give bugs a
@@ -24,9 +25,11 @@ FUZZ_CFLAGS ?= -O1 -g -fsanitize=address,undefined -fno-sanitize-recover=all
 FUZZ_SECONDS ?= 30
 TEST_SECONDS ?= 300
 SEED ?=
+PYTHON ?= python3
 
 SYSTEM := $(shell uname -s)
 CORE := $(wildcard core/*/*.c)
+BINDING := $(wildcard binding/*.c)
 SIM := $(wildcard sim/*.c)
 TESTS := $(wildcard tests/*/test_*.c)
 TEST_SUPPORT := $(wildcard tests/support/*.c)
@@ -74,8 +77,10 @@ LIBS = $(DEPS_LIBS) -lm
 
 ifeq ($(SYSTEM),Darwin)
 SHARED = -dynamiclib -Wl,-exported_symbol,_peerage_*
+MODULE = -bundle -undefined dynamic_lookup -Wl,-exported_symbol,_PyInit__native
 else
 SHARED = -shared -Wl,--version-script=libpeerage.map -Wl,-soname,libpeerage.so -Wl,-z,defs
+MODULE = -shared -Wl,--version-script=binding/exports.map
 endif
 
 object = $(patsubst %.c,$(BUILD)/%.o,$(1))
@@ -83,7 +88,7 @@ program = $(patsubst %.c,$(BUILD)/%,$(1))
 LIB_OBJECTS := $(call object,$(CORE) $(SHELL_SOURCES))
 
 .PHONY: all libpeerage.a libpeerage.so check check-small run-tests tests corpora sim run-sim \
-    sanitize fuzz run-fuzz benches bench example clean print-cflags print-libs FORCE
+    sanitize fuzz run-fuzz benches bench example clean print-cflags print-libs extension place-extension FORCE
 
 all: libpeerage.a libpeerage.so
 libpeerage.a: $(BUILD)/libpeerage.a
@@ -97,10 +102,11 @@ $(BUILD)/command: FORCE
 	@printf '%s\n' '$(subst ','\'',$(COMPILE)) $(BUILD)' | cmp -s - $@ || \
 	    printf '%s\n' '$(subst ','\'',$(COMPILE)) $(BUILD)' >$@
 
+# The code of a test is not optimized, because that takes longer than to run it.
 $(BUILD)/%.o: %.c $(BUILD)/command
 	$(call say,cc   $@)
 	@mkdir -p $(@D)
-	$(Q)$(COMPILE) -MMD -MP -MT $@ -c $< -o $@
+	$(Q)$(COMPILE) $(if $(filter tests/%,$<),-O0) -MMD -MP -MT $@ -c $< -o $@
 
 # An archive is made afresh: `ar r` would keep the objects of deleted sources.
 $(BUILD)/libpeerage.a: $(LIB_OBJECTS)
@@ -228,6 +234,27 @@ example: $(call program,$(EXAMPLES))
 clean:
 	rm -rf $(BUILD)
 
+# The extension for development shares the objects of `make check`, so an edit costs one file and one link.
+extension: | $(filter check sim build-check,$(MAKECMDGOALS))
+	$(call in,check) place-extension $(shell $(PYTHON) -S -c 'from sysconfig import *; \
+	    print("PYTHON_INCLUDE=" + get_config_var("INCLUDEPY"), "PYTHON_ABI=" + get_config_var("SOABI"))')
+
+BINDING_OBJECTS := $(patsubst binding/%.c,$(BUILD)/binding-$(PYTHON_ABI)/%.o,$(BINDING))
+
+$(BINDING_OBJECTS): $(BUILD)/binding-$(PYTHON_ABI)/%.o: binding/%.c $(BUILD)/command
+	$(call say,cc   $@)
+	@mkdir -p $(@D)
+	$(Q)$(COMPILE) -isystem $(PYTHON_INCLUDE) -DPEERAGE_NO_DEPRECATED -DPEERAGE_DEVELOPMENT \
+	    -MMD -MP -MT $@ -c $< -o $@
+
+$(BUILD)/_native.$(PYTHON_ABI).so: $(BINDING_OBJECTS) $(LIB_OBJECTS) binding/exports.map
+	$(call say,link $@)
+	$(Q)$(LINK) $(MODULE) $(filter %.o,$^) $(LIBS) -o $@
+
+# pip puts the optimized extension in the same place. Renaming leaves running processes the file that they have mapped.
+place-extension: $(BUILD)/_native.$(PYTHON_ABI).so
+	@cmp -s $< ../python/peerage/$(<F) || { cp $< $<.new && mv $<.new ../python/peerage/$(<F); }
+
 # For setup.py, to compile the binding and to link the extension.
 print-cflags:
 	@echo $(FOUND_CPPFLAGS)
@@ -235,5 +262,5 @@ print-cflags:
 print-libs:
 	@echo $(LIBS)
 
--include $(patsubst %.o,%.d,$(LIB_OBJECTS) \
+-include $(patsubst %.o,%.d,$(LIB_OBJECTS) $(BINDING_OBJECTS) \
     $(call object,$(SIM) $(TESTS) $(TEST_SUPPORT) $(FUZZERS) fuzz/replay.c $(BENCHES)))
