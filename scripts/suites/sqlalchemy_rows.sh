@@ -13,7 +13,7 @@ cd "$WORK"
 
 random_programs()
 {
-    PYTHONPATH=$root/tests/support "$PYTHON" "$root/tests/integrations/random_sessions.py" "${PEERAGE_TEST_SEEDS:-20}"
+    PYTHONPATH=$root/tests/support "$PYTHON" "$root/tests/rows/random_sessions.py" "${PEERAGE_TEST_SEEDS:-20}"
 }
 
 if [ -z "${VERSION:-}" ]; then

@@ -6,7 +6,7 @@ import gc
 import weakref
 
 import pytest
-from test_async_get import Loading, a_child_asks_anew, waiting, with_a_client
+from rig.async_loads import Loading, a_child_asks_anew, waiting, with_a_client
 
 
 pytestmark = pytest.mark.quick

@@ -10,54 +10,11 @@ import threading
 import weakref
 
 import pytest
+from rig.async_loads import Loading, a_child_asks_anew, waiting, with_a_client
 
 import peerage
 
 pytestmark = pytest.mark.quick
-
-
-class Loading:
-    """A load in another thread. It ends when `go` is set."""
-
-    def __init__(self, cache, made, key="k"):
-        self.key = key
-        self.begun, self.go, self.made = threading.Event(), threading.Event(), made
-        self.thread = threading.Thread(target=self.run, args=(cache,))
-
-    def load(self):
-        self.begun.set()
-        assert self.go.wait(10)
-        if isinstance(self.made, Exception):
-            raise self.made
-        return self.made
-
-    def run(self, cache):
-        try:
-            cache.get_or_load(self.key, self.load)
-        except Exception as error:
-            assert error is self.made
-
-    def __enter__(self):
-        self.thread.start()
-        assert self.begun.wait(5)
-        return self
-
-    def __exit__(self, *error):
-        self.go.set()
-        self.thread.join(10)
-
-
-async def with_a_client(cache):
-    """Ask once: the first question of an event loop takes the slow way, and creates the client of the
-    loop."""
-    assert await cache.aget("first") is None
-
-
-async def waiting(question):
-    task = asyncio.ensure_future(question)
-    await asyncio.sleep(0.05)
-    assert not task.done()
-    return task
 
 
 @pytest.mark.parametrize("made", [b"x" * 2000, b"", "text", None, {"a": [1]}], ids=repr)
@@ -205,7 +162,6 @@ def test_giving_up_ends_only_the_callers_own_wait(cache, slowly):
     asyncio.run(main())
 
 
-
 def test_wrong_arguments_raise_when_the_call_is_awaited(cache):
     async def main():
         await with_a_client(cache)
@@ -250,20 +206,6 @@ def test_each_event_loop_has_its_own_client(cache, peers):
         second.close()
     del loop, first, second, clients
     gc.collect()
-
-
-def a_child_asks_anew(cache):
-    """Fork while an event loop runs. The child finds nothing in the cache."""
-    pid = os.fork()
-    if pid == 0:
-        status = 1
-        try:
-            asyncio._set_running_loop(None)
-            assert asyncio.run(cache.aget("k", 5)) == 5
-            status = 0
-        finally:
-            os._exit(status)
-    assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0
 
 
 def test_a_forked_child_starts_with_an_empty_cache(cache):
@@ -349,7 +291,6 @@ def test_the_second_failure_of_a_function_goes_to_all_who_wait(cache):
         assert f.cache_info().error == 4 and f.cache_info().load == 0
 
     asyncio.run(main())
-
 
 
 def test_a_finished_load_releases_its_arguments(cache):
@@ -456,7 +397,6 @@ def test_a_dropped_call_does_not_load(cache):
         assert ran == ["first"], "nobody waits for it"
 
     asyncio.run(main())
-
 
 
 def test_a_finished_call_releases_its_arguments(cache):

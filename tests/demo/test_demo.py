@@ -1,7 +1,6 @@
 """The demo: the recorded pages, the upstream that serves them, and the reader."""
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import subprocess
@@ -20,7 +19,8 @@ import pytest
 
 from peerage_demo import reader, recorded, render
 from peerage_demo.load.fleet import free_ports
-from rig import Server, until
+from rig import until
+from rig.demo_site import get, log_of, serving
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -129,26 +129,6 @@ def test_an_unknown_page_is_an_error_and_not_an_empty_channel():
         reader.parse("<html><body>Please try again later</body></html>", "gartenpost")
 
 
-@contextlib.contextmanager
-def serving(module: str, port: int, path: str, *arguments: str, **env: str) -> Iterator[str]:
-    """Run a process of the demo during the block. Yields its address when it answers."""
-    own = {k: v for k, v in os.environ.items() if not k.startswith(("PEER_", "PEERS", "DEMO_"))}
-    with Server([module, "--port", port, "--with-parent", *arguments], port, own | {"ENABLE_PEERS": "false"} | env,
-                stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as server:
-        server.await_page(path)
-        yield server.url
-        server.shut_down()
-
-
-def get(url: str, timeout: float = 10, **headers: str) -> tuple[int, Any, bytes]:
-    asked = urllib.request.Request(url, headers={k.replace("_", "-"): v for k, v in headers.items()})
-    try:
-        with urllib.request.urlopen(asked, timeout=timeout) as answer:
-            return answer.status, answer.headers, answer.read()
-    except urllib.error.HTTPError as error:
-        return error.code, error.headers, error.read()
-
-
 def control(base: str, **asked: Any) -> int:
     request = urllib.request.Request(f"{base}/_control", json.dumps(asked).encode(), method="POST")
     try:
@@ -156,10 +136,6 @@ def control(base: str, **asked: Any) -> int:
             return answer.status
     except urllib.error.HTTPError as error:
         return error.code
-
-
-def log_of(base: str) -> list[dict[str, Any]]:
-    return json.loads(get(f"{base}/_log")[2])
 
 
 @pytest.fixture(scope="module")

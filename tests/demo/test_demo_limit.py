@@ -1,42 +1,21 @@
 """The limit that the demo has for each client."""
 from __future__ import annotations
 
-import contextlib
 import json
 import time
 from collections.abc import Iterator
-from typing import Any
 
 import pytest
-from test_demo import get, serving
+from rig.demo_site import get, serving
 
 from peerage_demo.load.fleet import free_ports
-from rig import Ports, new_fleet, until
+from rig.demo_site import fleet, stats
 
 
 @pytest.fixture(scope="module")
 def upstream() -> Iterator[str]:
     with serving("peerage_demo.upstream", free_ports(1), "/_control") as base:
         yield base
-
-
-@contextlib.contextmanager
-def fleet(count: int, upstream: str, **env: str) -> Iterator[list[str]]:
-    """Workers that see each other."""
-    with contextlib.closing(Ports()) as ports, contextlib.ExitStack() as stack:
-        own = new_fleet(ports.base, PEER_TIMEOUT=2, DEMO_UPSTREAM=upstream, **env)
-        bases = [stack.enter_context(serving(
-            "peerage_demo", ports.base + 20 + i, "/readyz", "--log-level", "warning", **own)) for i in range(count)]
-        until(lambda: all(ready(b)["settled"] and ready(b)["members"] == count for b in bases))
-        yield bases
-
-
-def ready(base: str) -> dict[str, Any]:
-    return json.loads(get(f"{base}/readyz")[2])
-
-
-def stats(base: str) -> dict[str, Any]:
-    return json.loads(get(f"{base}/stats")[2])
 
 
 @pytest.mark.alone      # 90 requests must fit into one window

@@ -4,8 +4,7 @@ import os
 import signal
 
 from rig import until
-from test_demo import get, log_of, serving
-from test_demo_limit import fleet, ready, stats
+from rig.demo_site import fleet, get, log_of, ready, serving, stats
 
 from peerage_demo.load.fleet import free_ports
 

@@ -1,14 +1,14 @@
 """Dependent results on real workers. PEERAGE_TEST_SEEDS=20 runs more races."""
 
-import os
 
 import pytest
 from rig import DEADLINE_S, settled, started, until
 from rig.cluster import stalled
 from rig.releases import LAST, PRESENT, V0_6, python
+from rig.seeds import seeds
 
 ROWS, PAGES = 24, 6
-SEEDS = range(int(os.environ.get("PEERAGE_TEST_SEEDS", 1)))
+SEEDS = seeds(1)
 
 
 @pytest.fixture

@@ -1,12 +1,12 @@
 """Values in pieces, between real processes: readers get one whole version or a miss."""
 
-import os
 import random
 import time
 
 import pytest
 from rig import output_of, settled, started
 from rig.releases import PRESENT, V0_2, V0_5, python
+from rig.seeds import one_seed
 
 SIZE = 30_000_000
 
@@ -19,7 +19,7 @@ def start(worker):
 
 
 def test_no_reader_gets_a_mix_while_a_value_is_overwritten_and_a_worker_is_killed(start):
-    chance = random.Random(int(os.environ.get("PEERAGE_TEST_SEED", "1")))
+    chance = random.Random(one_seed())
     workers = start(*[PRESENT] * 4)
     chance.shuffle(workers)
     victim, *others = workers
@@ -45,7 +45,7 @@ def test_no_reader_gets_a_mix_while_a_value_is_overwritten_and_a_worker_is_kille
 @pytest.mark.timeout(600)       # the first run builds the release
 def test_joined_copies_are_never_old_or_mixed_after_rewrites_deletes_expiry_and_kills(start):
     """Every worker reads twice after each step, so it has a copy of the version before. One is of 0.5.0."""
-    chance = random.Random(int(os.environ.get("PEERAGE_TEST_SEED", "1")))
+    chance = random.Random(one_seed())
     workers, size = start(V0_5, *[PRESENT] * 3), (8 << 20) + 1
     steps = ["rewrite"] * 8 + ["delete", "expire", "kill"] * 2
     chance.shuffle(steps)

@@ -6,7 +6,7 @@ import tarfile
 
 import pytest
 from rig import clean_environment, releases
-from test_leases import run
+from rig.lease_programs import run
 
 import peerage
 from peerage.leases import host

@@ -23,7 +23,7 @@ from peerage.leases.postgresql import PostgresArbiter
 from peerage.leases.redis import RedisArbiter
 from peerage.leases.rules import Session
 from rounds import open_arbiter
-from test_leases import LONG_TTL, STEADY_TTL, TTL, run
+from rig.lease_programs import LONG_TTL, STEADY_TTL, TTL, run
 from rig.workers import stop
 
 ROOT = Path(__file__).resolve().parents[2]

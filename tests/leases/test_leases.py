@@ -3,24 +3,17 @@ of its own is run by a short program."""
 
 import asyncio
 import contextlib
-import os
-import signal
 import subprocess
 import sys
-import textwrap
 import threading
 import time
 
 import peerage
 import pytest
-from rig import clean_environment, until
+from rig import until
 from rig.arbiters import SERVERS
 from rounds import open_arbiter
-
-# A holder loses its lease if it stalls for 7/15 of the ttl.
-TTL = 3             # for a lease that may be lost
-STEADY_TTL = 8      # for one that must last, in a test that waits for a ttl
-LONG_TTL = 100      # for one that must last, in any other test
+from rig.lease_programs import LONG_TTL, STEADY_TTL, run
 
 
 @pytest.fixture(params=["host", *SERVERS])
@@ -42,13 +35,6 @@ def workers(arbiter, label):
     yield make
     for worker in made:
         worker.close(0)
-
-
-def run(program, arbiter, label, before="", ttl=LONG_TTL, **options):
-    """A Python program that has `peers`."""
-    source = before + "import os, time, peerage\npeers = peerage.Peers.from_env()\n" + textwrap.dedent(program)
-    env = clean_environment() | {"PEER_ARBITER": arbiter, "PEER_LEASE_TTL": str(ttl), "PEER_LABEL": label}
-    return subprocess.Popen([sys.executable, "-c", source], env=env, text=True, stdout=subprocess.PIPE, **options)
 
 
 @pytest.mark.parametrize("url, driver", [("redis://nowhere", "redis"), ("postgresql://nowhere", "psycopg")])

@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 from rig import until
-from test_leases import TTL, run
+from rig.lease_programs import TTL, run
 
 import peerage
 from peerage.leases import keeper

@@ -10,15 +10,15 @@ PEERAGE_TEST_SEEDS sets the number of runs.
 import copy
 import heapq
 import itertools
-import os
 import random
 
 import pytest
+from rig.seeds import seeds
 from peerage.leases.rules import Pace, Session
 from simple_arbiter import SimpleArbiter, State
 
 pytestmark = pytest.mark.quick
-SEEDS = int(os.environ.get("PEERAGE_TEST_SEEDS", "200"))
+SEEDS = seeds(200)
 TTL = 15.0
 PACE = Pace.of(TTL)._replace(poll=2.0)
 NAMES = ("leader", "migrate")
@@ -193,8 +193,8 @@ class World:
 
 
 def test_no_two_nodes_hold_a_lease():
-    grants = [World(seed).run() for seed in range(SEEDS)]
-    assert sum(grants) > 8 * SEEDS
+    grants = [World(seed).run() for seed in SEEDS]
+    assert sum(grants) > 8 * len(SEEDS)
 
 
 def recovers(seed, **change):
@@ -206,7 +206,7 @@ def recovers(seed, **change):
 
 @pytest.mark.parametrize("habit", HABITS)
 def test_each_lease_is_granted_again_when_the_faults_end(habit):
-    assert [seed for seed in range(SEEDS // 5) if not recovers(seed, habit=habit)] == []
+    assert [seed for seed in SEEDS[:max(1, len(SEEDS) // 5)] if not recovers(seed, habit=habit)] == []
 
 
 def turn(session, arbiter, now, wall_ms=0):

@@ -7,8 +7,8 @@ import runpy
 import pytest
 from asgiref.sync import async_to_sync
 from rig import until
+from rig.lease_programs import run
 from rounds import open_arbiter
-from test_leases import run
 
 import peerage
 from peerage.leases._job_names import name_of

@@ -6,7 +6,6 @@ PEERAGE_TEST_SEEDS=20 runs more seeds.
 import contextlib
 import http.client
 import itertools
-import os
 import random
 import re
 import sqlite3
@@ -15,6 +14,7 @@ import time
 
 import pytest
 from rig import try_fetch, until
+from rig.seeds import seeds
 
 pytest.importorskip("daphne")
 
@@ -51,7 +51,7 @@ def get(port, path):
     return try_fetch(port, path) or (0,)
 
 
-@pytest.mark.parametrize("seed", range(int(os.environ.get("PEERAGE_TEST_SEEDS", 1))))
+@pytest.mark.parametrize("seed", seeds(1))
 def test_no_confirmed_line_is_lost(seed, serve, ports, root, tmp_path):
     section = (root / "docs/OWNED.md").read_text().split("\n## Documents")[1]
     example = re.search(r"```python\n(.*?)```", section, re.DOTALL)[1]

@@ -5,7 +5,7 @@ import contextlib
 import time
 
 import pytest
-from test_owned import until
+from rig.owned_calls import until
 
 from peerage.owned import owned, work
 

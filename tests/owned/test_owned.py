@@ -3,21 +3,14 @@
 import asyncio
 import gc
 import sys
-import time
 
 import pytest
+from rig.owned_calls import until
 
 import peerage
 from peerage.fleet import Fleet
 from peerage.owned import placement, work
 from peerage.testing import fleet
-
-
-async def until(condition, seconds=60.0):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it did not come true"
-        await asyncio.sleep(0.001)
 
 
 def test_each_name_has_one_task_until_it_goes(peers):

@@ -6,15 +6,12 @@ import uuid
 
 import pytest
 from rig.workers import a_name_of
+from rig.owned_calls import SCOPE
 
 from peerage import UnreachableError
 from peerage.testing import advance, fleet
 
 LARGE = bytes(3 << 20)
-
-
-SCOPE = {"type": "http", "asgi": {"version": "3.0"}, "http_version": "1.1", "method": "GET", "scheme": "http", "path": "/",
-         "query_string": b"", "headers": []}  # fmt: skip
 
 
 @pytest.fixture

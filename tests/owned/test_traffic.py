@@ -3,9 +3,8 @@
 import asyncio
 
 import pytest
+from rig.owned_calls import SCOPE, until
 from rig.workers import a_name_of
-from test_owned import until
-from test_relays import SCOPE
 
 from peerage.owned import placement, relays
 from peerage.processes._shutdown import shutdown

@@ -1,7 +1,7 @@
 """The code of docs/DJANGO.md, as it stands there, gives right answers in a small site while its data is edited."""
 
 from rig import output_of
-from test_docs import ROOT, blocks
+from rig.manual import ROOT, blocks
 
 SETTINGS, _, *MODELS, _ = (source for _, source in blocks(ROOT / "docs/DJANGO.md", "python"))
 SITE = """

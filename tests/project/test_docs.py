@@ -3,20 +3,15 @@ make targets must exist."""
 
 import json
 import os
-import pathlib
 import re
 import shlex
 import subprocess
 import sys
 
 import pytest
+from rig.manual import BLOCK, FASTAPI_GUIDE, PAGES, ROOT, TUTORIAL, blocks
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
-TUTORIAL = ROOT / "docs/TUTORIAL.md"       # test_tutorial.py runs its files and commands
-FASTAPI_GUIDE = ROOT / "docs/FASTAPI.md"   # test_fastapi_guide.py saves its blocks of Python as files, and runs them
 EXAMPLE_PAGES = [page for page in PAGES if page != TUTORIAL]
-BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 # Runs the blocks of a page as one program, on the lines where they stand. Django takes its settings from there,
 # and the program is the application of the page's models.
@@ -45,13 +40,6 @@ FOREIGN = {
     "ip", "journalctl", "kubectl", "make", "nft", "openssl", "pip", "pytest", "python", "python3",
     "ssh", "sudo", "systemctl", "ufw", "usermod", "uvicorn", "pwd", "wait",
 }
-
-
-def blocks(page, language):
-    """[(line of the fence, source)]"""
-    text = page.read_text()
-    return [(text.count("\n", 0, match.start()) + 1, match[2])
-            for match in BLOCK.finditer(text) if match[1] == language]
 
 
 def test_every_code_block_names_its_language():

@@ -5,8 +5,8 @@ tests/tables/test_table_recipes.py runs its recipe for Alembic.
 
 import pytest
 from rig import clean_environment, output_of
+from rig.manual import FASTAPI_GUIDE, blocks
 from rig.servers import make_server, server_ports, servers  # noqa: F401
-from test_docs import FASTAPI_GUIDE, blocks
 
 *APPLICATION, ASYNC, CONFTEST, TEST = (source for _, source in blocks(FASTAPI_GUIDE, "python"))
 CREATE = "import app; app.Base.metadata.drop_all(app.engine); app.Base.metadata.create_all(app.engine)"

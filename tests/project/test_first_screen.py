@@ -16,7 +16,7 @@ import zipfile
 import pytest
 from packaging.requirements import Requirement
 from rig import PATIENT_S, until
-from test_docs import ROOT, blocks
+from rig.manual import ROOT, blocks
 
 pytestmark = pytest.mark.timeout(900)
 

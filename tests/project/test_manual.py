@@ -4,8 +4,8 @@ import ast
 import re
 
 import pytest
+from rig.manual import BLOCK, PAGES, ROOT
 from rig.releases import LAST, source
-from test_docs import BLOCK, PAGES, ROOT
 
 from peerage import settings
 from peerage._compat.renamed import STATISTICS

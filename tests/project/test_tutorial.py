@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 import pytest
 from rig import PATIENT_S, await_port, until
-from test_docs import BLOCK, ROOT, TUTORIAL
+from rig.manual import BLOCK, ROOT, TUTORIAL
 
 pytestmark = pytest.mark.timeout(600)
 

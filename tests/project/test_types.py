@@ -10,7 +10,7 @@ import textwrap
 from pathlib import Path
 
 import pytest
-from test_docs import ROOT, blocks
+from rig.manual import ROOT, blocks
 
 TYPED = Path(__file__).parent / "typed"
 

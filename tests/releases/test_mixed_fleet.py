@@ -3,7 +3,6 @@
 import concurrent.futures
 import contextlib
 import itertools
-import os
 import random
 import secrets
 import threading
@@ -12,6 +11,7 @@ import pytest
 from releases import LAST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, V0_5, V0_6, python
 from rig import Worker, joined, until
 from rig.hosts import Hosts, why_not
+from rig.seeds import one_seed
 
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
 
@@ -26,7 +26,7 @@ class Traffic:
         self.serving = serving
         self.pause = threading.Lock()
         self.stop = threading.Event()
-        self.random = random.Random(int(os.environ.get("PEERAGE_TEST_SEED", "1")))
+        self.random = random.Random(one_seed())
         self.expected = {cache: {} for cache in CACHES}
         self.history = {}
         self.writes = 0

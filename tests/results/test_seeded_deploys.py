@@ -4,17 +4,17 @@ Each answer must be what the caller's own code makes of the present row. Odd see
 docs/CHANGED_CODE.md are left out: all releases have the same keys and tags for a row that is edited, at most four
 versions occur, and a body under `version=` or `name=` changes only with the version or with PEER_RELEASE.
 
-    DEPLOY_SEEDS=0:200 pytest tests/results/test_seeded_deploys.py -n 6
+    PEERAGE_TEST_SEEDS=200 pytest tests/results/test_seeded_deploys.py -n 6
 """
 
-import os
 import random
 from typing import NamedTuple
 
 import pytest
 from rig.releases import PRESENT, V0_3
+from rig.seeds import seeds
 
-SEEDS = range(*map(int, os.environ.get("DEPLOY_SEEDS", "0:2").split(":")))
+SEEDS = seeds(2)
 ROWS, ROUNDS = range(6), 5
 SOURCE = """
 @cache.cached(tags=["row:{{n}}"])

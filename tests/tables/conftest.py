@@ -10,6 +10,7 @@ import schemas
 from rig import DEADLINE_S, until
 from rig.mariadb import MYSQLD
 from rig.servers import make_server, server_ports, servers  # noqa: F401
+from rig.table_rules import Shop
 
 SHOP = [sys.executable, str(Path(__file__).with_name("tables_shop.py"))]
 
@@ -56,3 +57,17 @@ def shops(peer_env, launch):
         return made
 
     return start
+
+
+@pytest.fixture
+def shop(database, shops):
+    def start(library, kind, **changes):
+        place = database(kind)
+        made.append(Shop(*shops(library, place, ENABLE_PEERS="false", **changes), place, library))
+        return made[-1]
+
+    made = []
+    yield start
+    for each in made:
+        assert "was skipped" not in each.log
+        assert "watching it raised" not in each.log

@@ -1,7 +1,7 @@
 """An engine that is not watched, beside a watched one of the same database."""
 
 import pytest
-from test_table_rules import BUMP, READ, shop  # noqa: F401
+from rig.table_rules import BUMP, READ
 
 OTHER = """
 def through(other, *statements):
@@ -28,11 +28,11 @@ def in_autocommit(op):
 """
 
 
-def lines_of(shop):  # noqa: F811
+def lines_of(shop):
     return [line for line in shop.log.splitlines() if "another engine" in line]
 
 
-def test_its_first_write_is_logged_and_costs_no_hit(shop):  # noqa: F811
+def test_its_first_write_is_logged_and_costs_no_hit(shop):
     """Watching it would end all hits beside its temporary tables and counters."""
     shop = shop("sqlalchemy", "sqlite", TEST_SKIP="note")
     shop.define(OTHER + "other, statements = make_engine(), []\n"
@@ -62,7 +62,7 @@ def test_its_first_write_is_logged_and_costs_no_hit(shop):  # noqa: F811
 
 
 @pytest.mark.parametrize(("library", "kind"), [("sqlalchemy", "mariadb"), ("async", "postgresql")])
-def test_a_step_of_alembic_invalidates_everything(shop, library, kind):  # noqa: F811
+def test_a_step_of_alembic_invalidates_everything(shop, library, kind):
     shop = shop(library, kind)
     shop.define(MIGRATE)
     shop.cache()

@@ -2,7 +2,7 @@
 
 import pytest
 from rig import until
-from test_table_rules import AUDIT, BUMP, READ, SUM, shop  # noqa: F401
+from rig.table_rules import AUDIT, BUMP, READ, SUM
 
 VISIT, SKIPPED = "UPDATE other SET n = n + 1", "UPDATE note SET n = n + 1"
 BOTH = "SELECT sum(item.n), sum(note.n) FROM item, note"
@@ -38,7 +38,7 @@ FOLLOWING = ("import with_sqlalchemy\n"
              "query = cached(ttl='1h', tables=True, name='query')(lambda text: ran(sql(text)))")
 
 
-def runs_in_visits(shop, line, write=VISIT):  # noqa: F811
+def runs_in_visits(shop, line, write=VISIT):
     runs = []
     for _ in range(3):
         with shop.transaction():
@@ -47,7 +47,7 @@ def runs_in_visits(shop, line, write=VISIT):  # noqa: F811
     return runs
 
 
-def check_sharing(shop):  # noqa: F811
+def check_sharing(shop):
     assert runs_in_visits(shop, READ) == [1, 0, 0]
     assert runs_in_visits(shop, f"many({AUDIT!r})") == [1, 0, 0]
     assert runs_in_visits(shop, f"query({AUDIT!r})", SKIPPED) == [1, 0, 0]
@@ -57,7 +57,7 @@ def check_sharing(shop):  # noqa: F811
     assert shop.ask() == ([[1]], 1)
 
 
-def check_nothing_is_stored_before_the_commit(shop):  # noqa: F811
+def check_nothing_is_stored_before_the_commit(shop):
     """Storing at once if the written tables differ would serve the rolled-back rows of a skipped table."""
     both = f"query({BOTH!r})"
     right = shop.sql(BOTH)
@@ -73,7 +73,7 @@ def check_nothing_is_stored_before_the_commit(shop):  # noqa: F811
     assert shop.ask(both) == (right, 1)
 
 
-def check_later_changes(shop):  # noqa: F811
+def check_later_changes(shop):
     for line in READ, f"many({SUM!r})":
         for before in VISIT, BUMP:
             shop.sql(BUMP)
@@ -89,7 +89,7 @@ def check_later_changes(shop):  # noqa: F811
     assert shop.ask("price('invalidated')") == (4, 1)
 
 
-def check_lifetime(shop):  # noqa: F811
+def check_lifetime(shop):
     """It must end with the result that it has used."""
     assert runs_in_visits(shop, "price('expired')") == [1, 0, 0]
     shop.define("import peerage.testing\nrate[0] = 5\npeerage.testing.advance('2m')")
@@ -98,7 +98,7 @@ def check_lifetime(shop):  # noqa: F811
 
 @pytest.mark.parametrize(("library", "setup"), [
     ("django", ""), ("sqlalchemy", ""), ("async", FOLLOWING)], ids=["django", "sqlalchemy", "async and following"])
-def test_the_commit_shares_only_what_is_still_right(shop, library, setup):  # noqa: F811
+def test_the_commit_shares_only_what_is_still_right(shop, library, setup):
     started = shop(library, "sqlite", TEST_SKIP="note")
     started.define(setup + FUNCTIONS + "invalidate_exchange = getattr(exchange, 'cached', exchange).invalidate\n")
     started.do("exchange()")
@@ -106,7 +106,7 @@ def test_the_commit_shares_only_what_is_still_right(shop, library, setup):  # no
         check(started)
 
 
-def test_pages_outer_functions_and_those_without_tables_or_queries_are_shared_too(shop):  # noqa: F811
+def test_pages_outer_functions_and_those_without_tables_or_queries_are_shared_too(shop):
     shop = shop("django", "sqlite")
     shop.define(FUNCTIONS)
     assert runs_in_visits(shop, "without_tables()") == runs_in_visits(shop, "without_queries()") == [1, 0, 0]
@@ -116,7 +116,7 @@ def test_pages_outer_functions_and_those_without_tables_or_queries_are_shared_to
     assert runs_in_visits(shop, "counting(RequestFactory().get('/')).status_code") == [1, 0, 0]
 
 
-def test_a_function_at_the_owner_keeps_no_result_with_its_callers_language(shop):  # noqa: F811
+def test_a_function_at_the_owner_keeps_no_result_with_its_callers_language(shop):
     shop = shop("django", "sqlite")
     shop.define("from django.utils import translation\n"
                 "@cached(ttl='1h', tables=True, at_owner=True, localized=False, name='language')\n"
@@ -128,7 +128,7 @@ def test_a_function_at_the_owner_keeps_no_result_with_its_callers_language(shop)
     assert shop.do("in_thread(language)")[0] != "de"
 
 
-def test_an_uncommitted_write_leaves_other_threads_their_hits(shop):  # noqa: F811
+def test_an_uncommitted_write_leaves_other_threads_their_hits(shop):
     """Invalidating at each write would serve a test's fixture, and cost production its hits."""
     shop = shop("sqlalchemy", "sqlite")
     shop.cache()

@@ -1,10 +1,10 @@
 """What the text of a statement shows without a database. PEERAGE_TEST_SEEDS=100 draws more texts."""
 
-import os
 import random
 import time
 
 import pytest
+from rig.seeds import seeds
 
 from peerage._databases.catalog.touched_tables import ALL, Catalog
 from peerage._databases.sql import transaction_effects as effects
@@ -16,7 +16,7 @@ from peerage._databases.sql.two_phase import step_of
 
 pytestmark = pytest.mark.quick
 
-SEEDS = int(os.environ.get("PEERAGE_TEST_SEEDS", 1))
+SEEDS = seeds(1)
 DIALECTS = "postgresql", "mysql", "sqlite", ""
 
 
@@ -136,7 +136,7 @@ PIECES = ["'", "''", '"', "`", "[", "]", "\\", "--", "-- ", "#", "/*", "*/", "/*
 
 
 def test_drawn_texts_raise_nothing_and_keep_their_length_and_their_first_write():
-    for seed in range(SEEDS):
+    for seed in SEEDS:
         draw = random.Random(seed)
         for _ in range(1500):
             text, dialect = "".join(draw.choices(PIECES, k=draw.randrange(12))), draw.choice(DIALECTS)

@@ -1,12 +1,13 @@
 """Which tables a statement reads and writes, by the catalogs of real databases."""
 
-import os
 import sys
 
 import pytest
 import schemas
 from drawn_statements import SETTINGS, Drawer
+from rig.catalogs import catalog_of, touched
 from rig.mariadb import MYSQLD
+from rig.seeds import seeds
 
 from peerage._databases.catalog.refresh import read_facts
 from peerage._databases.catalog.touched_tables import ALL, Catalog
@@ -14,7 +15,7 @@ from peerage._databases.drivers import Driver
 from peerage._databases.sql.statement_kinds import Kind, kind_of
 from peerage._databases.sql.transaction_effects import Effect, effect_of
 
-SEEDS = int(os.environ.get("PEERAGE_TEST_SEEDS", 1))
+SEEDS = seeds(1)
 KINDS = "sqlite", "postgresql", "mariadb"
 BUMP = "UPDATE item SET n = n + 1"
 
@@ -86,14 +87,6 @@ OWN_WRITES = {
         'INSERT INTO "Order Lines" VALUES (1)': "order+lines",
     },
 }
-
-
-def catalog_of(place):
-    return Catalog(read_facts(Driver(place.kind, place.connection, place.connection.cursor), is_in_transaction=False))
-
-
-def touched(catalog, sql):
-    return catalog.touched_by(sql, kind_of(sql, catalog.dialect))
 
 
 def contents(place, tables):
@@ -170,7 +163,7 @@ def check_drawn(catalog, drawn, written):
 def test_drawn_strings_comments_and_names_hide_no_write_that_postgresql_locks(database, setting):
     place = database("postgresql")
     place.execute(setting, "SET escape_string_warning = off")
-    for seed in range(SEEDS):
+    for seed in SEEDS:
         statements = Drawer(seed, "postgresql", setting).draw(place, 150)
         catalog = catalog_of(place)
         for drawn in statements:
@@ -184,7 +177,7 @@ def test_drawn_strings_comments_and_names_hide_no_write_that_postgresql_locks(da
 def test_drawn_strings_comments_and_names_hide_no_row_that_changes(database, kind, setting):
     place = database(kind, has_users=True)
     place.execute(setting)
-    for seed in range(SEEDS):
+    for seed in SEEDS:
         statements = Drawer(seed, kind, setting).draw(place, 100)
         catalog = catalog_of(place)
         before = contents(place, Drawer.TABLES)

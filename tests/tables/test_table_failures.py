@@ -2,7 +2,7 @@
 
 import pytest
 from rig import until
-from test_table_rules import BUMP, COUNT, READ, SUM, shop  # noqa: F401
+from rig.table_rules import BUMP, COUNT, READ, SUM
 
 from peerage._databases.catalog import refresh
 from peerage._databases.catalog.touched_tables import Catalog
@@ -22,7 +22,7 @@ refresh.read_facts, before_reading = counted_facts, bool
 
 @pytest.mark.parametrize(("library", "kind"), [
     ("django", "mariadb"), ("sqlalchemy", "mariadb"), ("django", "postgresql")])
-def test_a_reading_on_a_lost_connection_raises_the_drivers_error_and_delays_nothing(shop, library, kind):  # noqa: F811
+def test_a_reading_on_a_lost_connection_raises_the_drivers_error_and_delays_nothing(shop, library, kind):
     shop = shop(library, kind)
     for line in f"sql({BUMP!r})", READ:
         [[number]] = shop.sql("SELECT connection_id()" if kind == "mariadb" else "SELECT pg_backend_pid()")
@@ -35,7 +35,7 @@ def test_a_reading_on_a_lost_connection_raises_the_drivers_error_and_delays_noth
     assert "can't be read" not in shop.log
 
 
-def test_one_thread_reads_the_catalog_and_its_failure_delays_no_other_connection(shop):  # noqa: F811
+def test_one_thread_reads_the_catalog_and_its_failure_delays_no_other_connection(shop):
     shop = shop("django", "postgresql")
     shop.define(COUNT_READINGS + f"""
 from concurrent.futures import ThreadPoolExecutor
@@ -70,7 +70,7 @@ def test_a_command_that_has_only_read_hears_of_a_migration(database, shops):
     assert worker(f"is_stored({'SELECT count(*) FROM shop'!r})")
 
 
-def test_a_write_counts_that_the_server_carries_out_after_the_clients_timeout(shop):  # noqa: F811
+def test_a_write_counts_that_the_server_carries_out_after_the_clients_timeout(shop):
     shop = shop("sqlalchemy", "mariadb")
     shop.define("from peerage._databases.tables import invalidation\nsent, send = [], invalidation.send\n"
                 "invalidation.send = lambda *args: sent.append(args) or send(*args)\n"
@@ -89,7 +89,7 @@ def test_a_write_counts_that_the_server_carries_out_after_the_clients_timeout(sh
 
 @pytest.mark.parametrize(("library", "kind"), [
     ("async", "postgresql"), ("sqlalchemy", "postgresql"), ("sqlalchemy", "mariadb")])
-def test_a_prepared_transaction_invalidates_at_its_second_phase(shop, library, kind):  # noqa: F811
+def test_a_prepared_transaction_invalidates_at_its_second_phase(shop, library, kind):
     shop, other = shop(library, kind), f"query({COUNT!r})"
     shop.cache(other)
     shop.define(f"db = Session(engine, twophase=True)\ndb.execute(sa.text({BUMP!r}))\ndb.prepare()")
@@ -107,7 +107,7 @@ def test_a_prepared_transaction_invalidates_at_its_second_phase(shop, library, k
         assert "that another connection has prepared" in shop.log
 
 
-def test_each_connection_says_whether_it_leads_to_a_replica(shop):  # noqa: F811
+def test_each_connection_says_whether_it_leads_to_a_replica(shop):
     shop, other = shop("django", "mariadb"), f"query({COUNT!r})"
     shop.cache()
     shop.place.execute("SET GLOBAL read_only = 1")
@@ -121,7 +121,7 @@ def test_each_connection_says_whether_it_leads_to_a_replica(shop):  # noqa: F811
     shop.cache(f"query({COUNT + ' WHERE n = 0'!r})")
 
 
-def test_a_statement_that_is_no_str_is_followed(shop):  # noqa: F811
+def test_a_statement_that_is_no_str_is_followed(shop):
     shop = shop("sqlalchemy", "postgresql")
     shop.define("from psycopg.sql import SQL, Identifier\nITEM = Identifier('item')\n"
                 "@cached(ttl='1h', tables=True)\n"
@@ -133,7 +133,7 @@ def test_a_statement_that_is_no_str_is_followed(shop):  # noqa: F811
         assert [shop.ask("composed()"), shop.ask(f"query({COUNT!r})")[1]] == [(count, 1), 0]
 
 
-def test_watching_tables_does_not_change_a_record_that_holds_its_session(shop):  # noqa: F811
+def test_watching_tables_does_not_change_a_record_that_holds_its_session(shop):
     shop = shop("sqlalchemy", "sqlite")
     shop.define("import dataclasses\n@dataclasses.dataclass\nclass Store:\n    name: str\n"
                 "    def __post_init__(self): self.db = Session(engine)\n"

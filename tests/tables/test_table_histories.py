@@ -5,7 +5,6 @@ PEERAGE_TEST_SEEDS=20 draws more histories, for each library with each database.
 """
 
 import itertools
-import os
 import random
 import sys
 from pathlib import Path
@@ -13,10 +12,11 @@ from pathlib import Path
 import pytest
 from queues import application
 from rig import DEADLINE_S, releases, until
+from rig.seeds import ARE_CHOSEN, seeds
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
 
-SEEDS = int(os.environ.get("PEERAGE_TEST_SEEDS", 1))
+SEEDS = seeds(1)
 STEPS = 150
 SOME = [("django", "postgresql"), ("async", "mariadb"), ("sqlalchemy", "sqlite")]
 ALL = list(itertools.product(("django", "sqlalchemy", "async"), ("postgresql", "mariadb", "sqlite")))
@@ -178,7 +178,7 @@ def celery_worker(spawn, peer_env, tmp_path):
 
 def run_histories(kind, workers, others, gate):
     shared_at_commit = 0
-    for seed in range(SEEDS):
+    for seed in SEEDS:
         history = History(seed, kind, workers, others, gate)
         history.run()
         assert history.hits > 10
@@ -186,7 +186,7 @@ def run_histories(kind, workers, others, gate):
     assert shared_at_commit
 
 
-@pytest.mark.parametrize(("library", "kind"), ALL if SEEDS > 1 else [("django", "sqlite")])
+@pytest.mark.parametrize(("library", "kind"), ALL if ARE_CHOSEN else [("django", "sqlite")])
 def test_no_answer_is_wrong_beside_a_worker_of_0_7(database, shops, launch, peer_env, tmp_path, library, kind):
     place = database(kind)
     place.execute(*TALLY)
@@ -200,7 +200,7 @@ def test_no_answer_is_wrong_beside_a_worker_of_0_7(database, shops, launch, peer
     run_histories(kind, [*workers, old], [], tmp_path / "gate")
 
 
-@pytest.mark.parametrize(("library", "kind"), ALL if SEEDS > 1 else SOME)
+@pytest.mark.parametrize(("library", "kind"), ALL if ARE_CHOSEN else SOME)
 def test_no_call_after_a_commit_gets_an_older_answer(database, shops, celery_worker, tmp_path, library, kind):
     place = database(kind)
     place.execute(*TALLY)

@@ -4,8 +4,7 @@ import re
 from pathlib import Path
 
 from rig import clean_environment, output_of
-from test_table_rules import READ, shop  # noqa: F401
-from test_tables_in_a_fleet import cache
+from rig.table_rules import READ, cache
 
 from peerage.leases._postgres_server import TABLES
 
@@ -119,7 +118,7 @@ def test_a_test_in_a_rolled_back_transaction_sees_its_own_rows(database, tmp_pat
     assert place.execute("SELECT count(*) FROM item") == [[2]]
 
 
-def test_an_offer_ends_on_time_without_a_further_run_or_a_warning(shop):  # noqa: F811
+def test_an_offer_ends_on_time_without_a_further_run_or_a_warning(shop):
     shop = shop("django", "sqlite")
     shop.define("class Offer(models.Model):\n"
                 "    name, end = models.TextField(), models.DateTimeField()\n"

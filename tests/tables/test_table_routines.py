@@ -4,9 +4,9 @@ import contextlib
 
 import pytest
 import schemas
+from rig.catalogs import catalog_of, touched
 from rig.mariadb import MYSQLD
-from test_table_catalog import catalog_of, touched
-from test_table_rules import Shop
+from rig.table_rules import Shop
 
 from peerage._databases.catalog.mysql import lacks_trigger_privilege
 from peerage._databases.catalog.touched_tables import ALL, HIDDEN

@@ -1,66 +1,12 @@
 """The rules of docs/TABLES.md, one by one, in a single process for each library."""
 
-import contextlib
 
 import pytest
 from rig import until
 from rig.mariadb import MYSQLD
+from rig.table_rules import AUDIT, BUMP, COUNT, READ, SUM
 
-SUM, COUNT, AUDIT = "SELECT sum(n) FROM item", "SELECT count(*) FROM other", "SELECT sum(n) FROM audit"
-BUMP = "UPDATE item SET n = n + 1 WHERE id = 1"
-READ = f"query({SUM!r})"
 BLOCK = "DO 1" if MYSQLD else "BEGIN NOT ATOMIC DO 1; END"      # MySQL has no such blocks
-
-
-class Shop:
-    """Talks to one worker of tables_shop.py."""
-
-    def __init__(self, worker, place, library):
-        self.do, self.place, self.library = worker, place, library
-
-    def sql(self, *statements, how="sql"):
-        return [self.do(f"{how}({statement!r})") for statement in statements][-1]
-
-    def define(self, code):
-        self.do(code, "exec")
-
-    def ask(self, line=READ):
-        """Return the value of a line, and how many functions have run."""
-        return tuple(self.do(f"counted({line!r})"))
-
-    def cache(self, *lines):
-        for line in lines or [READ]:
-            self.do(line)
-            assert self.ask(line)[1] == 0, line
-
-    def write_unseen(self, statement, table):
-        """Commit as another process does."""
-        self.place.execute(statement)
-        self.do(f"in_thread(peerage.invalidate_tables, {table!r})")
-
-    @contextlib.contextmanager
-    def transaction(self, end="commit", **options):
-        self.do(f"begin(**{options})")
-        yield
-        self.do(f"{end}()")
-
-    @property
-    def log(self):
-        return self.do.log.read_text()
-
-
-@pytest.fixture
-def shop(database, shops):
-    def start(library, kind, **changes):
-        place = database(kind)
-        made.append(Shop(*shops(library, place, ENABLE_PEERS="false", **changes), place, library))
-        return made[-1]
-
-    made = []
-    yield start
-    for each in made:
-        assert "was skipped" not in each.log
-        assert "watching it raised" not in each.log
 
 
 def check_transactions(shop):

@@ -8,14 +8,11 @@ from pathlib import Path
 import pytest
 import schemas
 from rig import DEADLINE_S, output_of, releases, until
+from rig.table_rules import BUMP, SUM, cache
 
-SUM, BUMP = "SELECT sum(n) FROM item", "UPDATE item SET n = n + 1 WHERE id = 1"
 READ = f"counted({f'query({SUM!r})'!r})"
+
 TABLES = "shop", "item", "note", "audit", "other"
-
-
-def cache(*workers, line=READ):
-    until(lambda: [worker(line)[1] for worker in workers] == [0] * len(workers), what="the result is not shared")
 
 
 def test_a_commit_sends_one_invalidation_and_a_crash_invalidates_all(database, shops):

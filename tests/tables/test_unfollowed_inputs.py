@@ -5,7 +5,7 @@ import re
 
 import pytest
 from rig import output_of
-from test_table_rules import BUMP, SUM, shop  # noqa: F401
+from rig.table_rules import BUMP, SUM
 
 PRELUDE = f"""
 import datetime, itertools, random, secrets
@@ -45,7 +45,7 @@ def fragment():
 
 
 class Site:
-    def __init__(self, shop):  # noqa: F811
+    def __init__(self, shop):
         self.shop, self.do = shop, shop.do
         shop.define(PRELUDE)
 
@@ -58,7 +58,7 @@ class Site:
 
 
 @pytest.fixture
-def site(shop):  # noqa: F811
+def site(shop):
     return Site(shop("django", "sqlite", TZ="Asia/Tokyo"))
 
 
@@ -152,7 +152,7 @@ def test_the_query_with_which_django_loads_a_session_is_no_use_of_the_clock(site
 
 
 @pytest.mark.parametrize(("library", "kind"), [("async", "postgresql"), ("sqlalchemy", "sqlite")])
-def test_sqlalchemy_shows_the_present_time_too(shop, library, kind):  # noqa: F811
+def test_sqlalchemy_shows_the_present_time_too(shop, library, kind):
     shop = shop(library, kind)
     shop.define("import datetime\n"
                 "def later_than(time):\n"

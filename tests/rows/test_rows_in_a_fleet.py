@@ -14,17 +14,18 @@ import psycopg
 import pytest
 from django_rows import Declared, django_tables  # noqa: F401
 from rig import PATIENT_S, Server, releases, until
+from rig.seeds import seeds
 
 import peerage.testing
 
 pytestmark = pytest.mark.slow
 
-SEEDS = int(os.environ.get("PEERAGE_TEST_SEEDS", "12"))
+SEEDS = seeds(12)
 CANDIDATE = os.environ.get("PEERAGE_TEST_CANDIDATE", releases.PRESENT)
 KINDS = "declared ignored" + " undeclared" * (CANDIDATE == releases.PRESENT)
 WORKERS = READERS = 3
 TABLES = f"""DROP TABLE IF EXISTS race_product, race_stock;
-    CREATE TABLE race_product AS SELECT generate_series(0, {SEEDS}) AS id, 1 AS price;
+    CREATE TABLE race_product AS SELECT generate_series(0, {SEEDS.stop}) AS id, 1 AS price;
     CREATE TABLE race_stock AS SELECT id, 1 AS amount FROM race_product"""
 
 
@@ -53,7 +54,7 @@ def test_after_the_last_edit_each_answer_is_right(application, peer_env, servers
     site.await_page()
     until(lambda: all(get()["settled"] for _ in range(6)))
     wrong, reloaded, threads = [], [], stack.enter_context(ThreadPoolExecutor(READERS + 2))
-    for seed in range(SEEDS):
+    for seed in SEEDS:
         draw = random.Random(seed)
         if seed % 3:
             readers = [threads.submit(get, seed, draw.randrange(80), 0) for _ in range(READERS)]
@@ -77,7 +78,7 @@ def test_after_the_last_edit_each_answer_is_right(application, peer_env, servers
         reloaded += [name for name, (_, tier) in second.items() if tier == "load"]
     assert wrong == []
 
-    edited, read = get(SEEDS, 1, 4), get(SEEDS, 0, 0)       # an editor that is alone stores its results
+    edited, read = get(SEEDS.stop, 1, 4), get(SEEDS.stop, 0, 0)       # an editor that is alone stores its results
     assert [value for value, _ in (*edited.values(), *read.values())] == [[4, 4]] * 2 * len(read)
     reloaded += [name for name, (_, tier) in read.items() if tier == "load"]
     # A worker's first ignored row has no age, so its result is withheld. A busy worker may get that row at any time.

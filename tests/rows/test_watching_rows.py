@@ -13,9 +13,9 @@ import pytest
 import sqlalchemy as sa
 from django_rows import django_tables  # noqa: F401
 from rig import output_of
+from rig.aged_rows import AlchemyRows, Case, DjangoRows, in_celery, in_flask, other
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
-from test_row_ages import AlchemyRows, Case, DjangoRows, in_celery, in_flask, other
 
 from peerage._databases.ages import ignored_arguments
 from peerage._warnings import warn_once

@@ -6,7 +6,7 @@ import secrets
 import pytest
 from fastapi import FastAPI, Request, Response
 from rig import PATIENT_S
-from test_response_changes import aask
+from rig.response_app import aask
 
 from peerage import testing
 from peerage.integrations._responses import writes

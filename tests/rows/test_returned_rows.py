@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import fastapi
 import pytest
 import sqlalchemy as sa
+from rig.aged_rows import other
 from rig.workers import until_waiting
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
@@ -18,7 +19,6 @@ from sqlalchemy.ext.mutable import MutableComposite
 from sqlalchemy.ext.orderinglist import ordering_list
 from sqlalchemy.orm import Mapped, Session, mapped_column
 from sqlalchemy_rows import Base, Book, Product, Shop
-from test_row_ages import other
 
 import peerage.testing
 from peerage._warnings import warn_once

@@ -1,6 +1,6 @@
 """Runs random programs on SQLAlchemy twice: with functions that have `session=`, and with the same ones uncached.
 
-    PYTHONPATH=tests/support python tests/integrations/random_sessions.py SEEDS
+    PYTHONPATH=tests/support python tests/rows/random_sessions.py SEEDS
 
 It works with SQLAlchemy 1.4 too, and exits with 1 if an answer or the database differs.
 """

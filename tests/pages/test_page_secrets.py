@@ -19,8 +19,8 @@ from django.utils.html import escapejs
 from django.views.decorators.gzip import gzip_page
 from django.views.decorators.vary import vary_on_cookie
 from rest_framework.request import Request
-from test_page_options import clean, decorated, renders, showing, visit  # noqa: F401
-from test_page_tokens import by_asgi
+from rig.page_api import by_asgi
+from rig.page_visits import clean, decorated, renders, showing, shown, visit  # noqa: F401
 
 from peerage.integrations.django import cache_page
 
@@ -34,10 +34,6 @@ def with_secret(secret):
     CsrfViewMiddleware(HttpResponse).process_request(request)
     request.early = request.META        # as a helper of middleware holds it
     return request
-
-
-def shown(response):
-    return response.content.decode().rpartition(" #")[0]
 
 
 def printed(source):

@@ -1,6 +1,6 @@
 """Hot results stay unpacked, and each caller still gets its own.
 
-KEPT_SEEDS=20000 and KEPT_HITS=1000000 make long runs.
+PEERAGE_TEST_SEEDS=20000 and KEPT_HITS=1000000 make long runs.
 """
 
 import asyncio
@@ -18,6 +18,7 @@ import pytest
 import random_results
 from random_results import Access, Colour, Frozen, Model, Pair, Point, Record, described, spoil
 from rig.environment import IS_FREE_THREADED
+from rig.seeds import seeds
 
 import peerage
 from peerage._databases import own_invalidations
@@ -43,7 +44,7 @@ def kept_bytes(peers):
 
 def test_no_hit_shows_what_another_caller_has_changed(peers, cache):
     cached = cache.cached(random_results.result_of)
-    for seed in range(int(os.environ.get("KEPT_SEEDS", "200"))):
+    for seed in seeds(200):
         made = cached(seed)
         expected = described(decode(*encode(made, False, cached.definition.terms.classes), False))
         for _ in range(HOT):

@@ -1,5 +1,6 @@
 """`cache_page` with `anonymous`, `max_age` and `ignore_query`, visitors who take turns, and `delete_pattern`.
 test_members_site.py has the users, a browser and a proxy."""
+# ruff: noqa: F811
 
 import hashlib
 import io
@@ -10,69 +11,26 @@ from concurrent.futures import ThreadPoolExecutor
 
 import django_site  # noqa: F401
 import pytest
-from asgiref.sync import async_to_sync
 from django.contrib import messages
-from django.contrib.messages.storage.cookie import CookieStorage
-from django.contrib.sessions.backends.signed_cookies import SessionStore
 from django.core.cache import cache
 from django.core.handlers.asgi import ASGIRequest
 from django.http import HttpResponse
 from django.middleware.csrf import get_token
-from django.test import AsyncRequestFactory, RequestFactory
+from django.test import AsyncRequestFactory
 from django.utils import translation
 from django.utils.http import parse_http_date
 from django.views.decorators.cache import cache_control
 from django.views.decorators.clickjacking import xframe_options_exempt
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from rig.page_visits import cart, clean, decorated, renders, showing, visit  # noqa: F401
 
-import peerage.testing
 from peerage._diagnosis.unhit import STREAK
 from peerage.integrations.django import cache_page, cached, invalidate_tag
 from peerage.integrations.django.results import results
 
 pytestmark = pytest.mark.quick
 TRACKING = ["utm_*", "gclid"]
-
-
-@pytest.fixture(autouse=True)
-def clean():
-    peerage.testing.clean()
-
-
-def showing(show=lambda request: ""):
-    return lambda request: HttpResponse(f"{show(request)} #{secrets.token_hex(8)}")
-
-
-def as_async(view):
-    async def respond(request):
-        return view(request)
-
-    return respond
-
-
-@pytest.fixture(params=["sync", "async"])
-def decorated(request):
-    """decorated(view, **options) -> a sync function that calls the cached view of either kind."""
-    if request.param == "sync":
-        return lambda view, **options: cache_page(600, **options)(view)
-    return lambda view, **options: async_to_sync(cache_page(600, **options)(as_async(view)))
-
-
-def visit(url="/", cart=None, **meta):
-    request = RequestFactory().get(url, **meta)
-    request.session, request._messages = SessionStore(), CookieStorage(request)
-    if cart:
-        request.session["cart"] = cart
-    return request
-
-
-def renders(responses):
-    return len({response.content for response in responses})
-
-
-def cart(request):
-    return request.session.get("cart")
 
 
 # -- anonymous ---------------------------------------------------------------------------------

@@ -6,7 +6,7 @@ import contextvars
 
 import pytest
 from fastapi import BackgroundTasks, Depends, FastAPI, HTTPException, Request, Response
-from test_response_changes import SHARED, aask, app, ask, price  # noqa: F401
+from rig.response_app import SHARED, aask, app, ask, price  # noqa: F401
 
 import peerage
 from peerage import _integration_api

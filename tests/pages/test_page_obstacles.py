@@ -16,7 +16,7 @@ from django.template.response import TemplateResponse
 from django.urls import ResolverMatch, path, re_path
 from django.utils.functional import SimpleLazyObject
 from django.views import View
-from test_page_options import cart, clean, decorated, renders, showing, visit  # noqa: F401
+from rig.page_visits import cart, clean, decorated, renders, showing, visit  # noqa: F401
 
 import peerage
 from peerage._diagnosis import inquiry

@@ -11,11 +11,12 @@ from pathlib import Path
 
 import pytest
 from rig import Failed, releases, until
+from rig.seeds import seeds
 from shops import SHOPS
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
 
-SEEDS = int(os.environ.get("PEERAGE_TEST_SEEDS", 3))
+SEEDS = seeds(3)
 STEPS = 80
 PRODUCTS = 1, 2, 3
 KINDS = "price", "prices", "aprice", "nested", "total"
@@ -190,7 +191,7 @@ class History:
 @pytest.mark.parametrize("database", ["postgresql", "mariadb"])
 def test_seeded_requests_lose_and_leak_nothing(start, library, database):
     workers = start(library, database)
-    for seed, isolation in itertools.product(range(SEEDS), ["READ COMMITTED", "REPEATABLE READ"]):
+    for seed, isolation in itertools.product(SEEDS, ["READ COMMITTED", "REPEATABLE READ"]):
         history = History(workers, seed, isolation, database)
         for _ in range(STEPS):
             history.step()

@@ -18,9 +18,8 @@ from django.utils.functional import SimpleLazyObject
 from django.views import View
 from django.views.decorators.cache import cache_control
 from rest_framework import permissions, renderers
-from test_page_options import clean, decorated, renders, showing, visit  # noqa: F401
-from test_page_secrets import shown
-from test_page_tokens import api, ask
+from rig.page_api import api, ask
+from rig.page_visits import clean, decorated, renders, showing, shown, visit  # noqa: F401
 
 from peerage._warnings import warn_once
 from peerage.integrations.django import cache_page

@@ -1,40 +1,23 @@
 """`ResponseCache` when the application fails, after writes, with `ignore_query`, and for visitors who take turns."""
+# ruff: noqa: F811
 
 import asyncio
 import contextlib
 import secrets
 import sys
 
-import httpx
 import pytest
-from fastapi import BackgroundTasks, Depends, FastAPI, HTTPException, Request, Response
+from fastapi import BackgroundTasks, FastAPI, HTTPException, Request, Response
 from fastapi.responses import RedirectResponse, StreamingResponse
+from rig.response_app import SHARED, aask, app, ask, price  # noqa: F401
 
 import peerage
 import peerage.testing
 from peerage import asking
 from peerage.integrations._responses import writes
-from peerage.integrations.fastapi import shared
 from peerage.integrations.responses import ResponseCache
 
 pytestmark = pytest.mark.quick
-SHARED = [Depends(shared("10m"))]
-
-
-@pytest.fixture
-def app(cache):
-    made = FastAPI()
-    made.add_middleware(ResponseCache, cache=cache, ignore_query=["utm_*", "gclid"])
-    return made
-
-
-async def aask(app, url, method="GET", **headers):
-    transport = httpx.ASGITransport(app, raise_app_exceptions=False)
-    return await httpx.AsyncClient(transport=transport, base_url="http://shop").request(method, url, headers=headers)
-
-
-def ask(*args, **headers):
-    return asyncio.run(aask(*args, **headers))
 
 
 # -- failures ----------------------------------------------------------------------------------
@@ -88,15 +71,6 @@ def test_a_stale_response_is_served_and_stays_while_the_application_fails(cache,
 
 
 # -- writes ------------------------------------------------------------------------------------
-
-
-@pytest.fixture
-def price(app):
-    """The price that `/price` shows, and that a PUT raises."""
-    held = [1]
-    app.get("/price", dependencies=SHARED)(lambda: held[0])
-    app.put("/price")(lambda: held.append(held.pop() + 1))
-    return held
 
 
 @pytest.mark.parametrize("read", ["/price", "/price?page=2", "http://other/price", "https://shop/price?page=2"])

@@ -144,5 +144,5 @@ def near(value):
 if __name__ == "__main__":
     django_rows.create_tables()
     key = peerage.cache().cached(name="key")(lambda row: None).key
-    for seed in range(int(sys.argv[1])):
+    for seed in map(int, sys.argv[1:]):
         print(key(make(seed)))

@@ -1,4 +1,4 @@
-"""The keys of seeded rows. ROW_SEEDS=2000 draws more."""
+"""The keys of seeded rows. PEERAGE_TEST_SEEDS=2000 draws more."""
 
 import os
 import random
@@ -8,10 +8,11 @@ import pytest
 import random_rows
 from django_rows import Product, Shop, django_tables  # noqa: F401
 from rig import clean_environment, output_of
+from rig.seeds import seeds
 
 pytestmark = pytest.mark.usefixtures("django_tables")
 
-SEEDS = int(os.environ.get("ROW_SEEDS", "60"))
+SEEDS = seeds(60)
 
 
 @pytest.fixture
@@ -25,7 +26,7 @@ def test_a_change_of_any_loaded_part_gives_another_key(peers):
     (shop := Shop(pk=1))._prefetched_objects_cache = {"product_set": Product.objects.none()}
     siblings(Product(pk=1, shop=shop))
     key = siblings.key
-    for seed in range(SEEDS):
+    for seed in SEEDS:
         row = random_rows.make(seed)
         before, changes = key(row), list(random_rows.changes(row, set()))
         # A later change may belong to a part that an earlier one has removed, so each begins with a new row.
@@ -38,5 +39,5 @@ def test_a_change_of_any_loaded_part_gives_another_key(peers):
 
 def test_an_equal_row_has_the_same_key_in_another_process(key):
     env = clean_environment() | {"PYTHONHASHSEED": "1", "PYTHONPATH": os.pathsep.join(sys.path)}
-    there = output_of(random_rows.__file__, SEEDS, env=env).split()
-    assert there == [str(key(random_rows.make(seed))) for seed in range(SEEDS)] and len(set(there)) > 0.9 * SEEDS
+    there = output_of(random_rows.__file__, *SEEDS, env=env).split()
+    assert there == [str(key(random_rows.make(seed))) for seed in SEEDS] and len(set(there)) > 0.9 * len(SEEDS)
