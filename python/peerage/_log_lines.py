@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 import logging
 import re
 import time
 import traceback
 from typing import Any
+
+from ._interruptions import expected, ignoring
 
 # Matches the start of a frame's lines in a traceback, also within a group of exceptions.
 _FRAME = re.compile(r'[ |]*  File "')
@@ -64,7 +65,7 @@ def _hash_of_texts(error: BaseException | None) -> int:
         if error is None:
             break
         parts.append(type(error).__qualname__)
-        with contextlib.suppress(Exception):
+        with ignoring(Exception):
             parts.append(str(error))
         error = error.__cause__ or error.__context__
     return hash(tuple(parts))
@@ -84,7 +85,7 @@ def escape_record(record: logging.LogRecord) -> bool:
         record.exc_text = _escaped_traceback(record.exc_info[1])
     try:
         message = record.getMessage()
-    except Exception:       # the handler reports that, and the caller goes on
+    except expected(Exception):       # the handler reports that, and the caller goes on
         return True
     if not message.isprintable():
         record.msg, record.args = printable(message), ()

@@ -22,6 +22,7 @@ from typing import Any, NamedTuple
 
 from . import errors
 from ._changes import Change, Outcome, Place, Verb
+from ._interruptions import expected
 from ._native import (
     FRESH,
     LOADS,
@@ -290,7 +291,7 @@ def _keep(node: Node, terms: Terms, key: bytes, hit: Hit, pieces: Pieces, conten
         return Hit(fields)
     except (MemoryError, ClosedError):
         raise
-    except Exception as error:
+    except expected(Exception) as error:
         errors.log_unreadable(key, error)
         return MISS
 

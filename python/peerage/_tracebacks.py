@@ -13,6 +13,8 @@ import traceback
 from collections.abc import Iterator
 from types import TracebackType
 
+from ._interruptions import expected
+
 FRAMES_MAX = 2000       # whose text is remembered
 REPEATS_SHOWN = 3       # of one frame in a row
 GROUP = getattr(builtins, "BaseExceptionGroup", ())     # since Python 3.11
@@ -55,7 +57,7 @@ def _last_lines(error: BaseException) -> str:
     name = cls.__qualname__ if cls.__module__ in ("builtins", "__main__") else f"{cls.__module__}.{cls.__qualname__}"
     try:
         text = str(error)
-    except Exception:
+    except expected(Exception):
         text = "(its text could not be made)"
     return "".join(f"{line}\n" for line in (f"{name}: {text}" if text else name, *getattr(error, "__notes__", ())))
 

@@ -25,6 +25,7 @@ from uuid import UUID
 
 from ._functions.arguments import without_warnings
 from ._functions.descriptions import UNIONS
+from ._interruptions import expected, ignoring
 from ._keys.hints import evaluate
 from ._keys.layouts import OTHER, layout_of
 from ._keys.rows.models import model_of
@@ -132,7 +133,7 @@ def _hints(function: Definition) -> dict[str, Any]:
     names, hints = getattr(inspect.unwrap(function.function), "__globals__", {}), {}
     for parameter in function.signature.parameters:
         if parameter.annotation is not parameter.empty:
-            with contextlib.suppress(Exception):        # a name that only type checkers know
+            with ignoring(Exception):        # a name that only type checkers know
                 hint = evaluate(parameter.annotation, names, {})
                 is_list = parameter.name == function.readings.list_parameter
                 hints[parameter.name] = typing.get_args(hint)[0] if is_list else hint
@@ -185,7 +186,7 @@ def answer(node: Node, question: str) -> bytes:
         words, others = (asked["words"], asked["others"]) if isinstance(asked, dict) else (asked, ())
         found = _as_answer(make_key(node, words, [one.encode("latin-1") for one in others]))
         found["kinds"] = kinds_of(node, words)
-    except Exception as error:      # `vary` functions are the application's
+    except expected(Exception) as error:      # `vary` functions are the application's
         found = {"error": str(error)}
     return json.dumps(found).encode()
 

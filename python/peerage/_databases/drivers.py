@@ -17,6 +17,8 @@ import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
+from .._interruptions import expected, ignoring
+
 LIBPQ_IDLE, LIBPQ_ACTIVE, LIBPQ_FAILED, LIBPQ_BROKEN = 0, 1, 3, 4
 PG_TERMINATED = "57P"       # PostgreSQL's error codes with this prefix say that the server has ended the session
 # If a statement finds its connection lost within this time, the connection was closed before the statement was sent.
@@ -36,7 +38,7 @@ REPLICA_PROBES = {"postgresql": "SELECT pg_catalog.pg_is_in_recovery()", "mysql"
 class LostConnection(BaseException):
     """Wraps the driver's error if one of peerage's own queries finds the connection lost.
 
-    It is a BaseException, so that peerage's own `except Exception` lets it through. The adapter then raises the
+    It is a BaseException, so that the hooks around that query let it through. The adapter then raises the
     driver's error from the application's statement. If that statement were sent on the closed connection, the
     application would get a different error than it does without peerage."""
 
@@ -100,10 +102,10 @@ class Driver(NamedTuple):
 
     def is_lost(self, error: Exception) -> bool:
         """Return whether this error has left the connection unusable."""
-        with contextlib.suppress(Exception):
+        with ignoring():
             if self.is_disconnect is not None and self.is_disconnect(error):
                 return True
-        with contextlib.suppress(Exception):
+        with ignoring():
             if self.database == "postgresql":
                 return self.connection.info.transaction_status in (LIBPQ_ACTIVE, LIBPQ_BROKEN)
             return any(_has_code(error, code) for code in MYSQL_LOST) or not self.connection.open
@@ -127,7 +129,7 @@ class Driver(NamedTuple):
 
     def is_inside(self) -> bool | None:
         """Return whether a transaction has begun on the server, or None if the driver does not report that."""
-        with contextlib.suppress(Exception):
+        with ignoring():
             if self.database == "sqlite":
                 return bool(self.connection.in_transaction)
             if self.database == "postgresql" and not hasattr(self.connection, "info"):
@@ -137,7 +139,7 @@ class Driver(NamedTuple):
 
     def reported_fate(self) -> Fate:
         """Return the state of a transaction that has changed rows, as the driver reports it. Any thread may ask."""
-        with contextlib.suppress(Exception):
+        with ignoring():
             if self.database == "sqlite":
                 return Fate.INTACT if self.connection.in_transaction else Fate.UNDONE
             is_failed = self.connection.info.transaction_status in (LIBPQ_FAILED, LIBPQ_BROKEN)
@@ -159,13 +161,13 @@ class Driver(NamedTuple):
         try:
             try:
                 return Fate.INTACT if int(self._ask(MARIADB_PROBE)) else Fate.UNDONE
-            except Exception as error:
+            except expected() as error:
                 if not _has_code(error, ER_UNKNOWN_SYSTEM_VARIABLE):
                     raise
             with contextlib.closing(self.cursor()) as cursor:
                 cursor.execute(MYSQL_PROBE)
             return Fate.UNDONE
-        except Exception as error:
+        except expected() as error:
             return Fate.INTACT if _has_code(error, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION) else Fate.UNKNOWN
 
     def _ask(self, query: str) -> Any:
@@ -179,7 +181,7 @@ class Driver(NamedTuple):
 
 def text_of(statement: object, connection: object) -> str:
     """Return the text of a statement that is given as bytes, or that psycopg has composed for this connection."""
-    with contextlib.suppress(Exception):
+    with ignoring():
         if isinstance(statement, bytes):
             return statement.decode()
         return str(statement.as_string(connection))  # type: ignore[attr-defined]

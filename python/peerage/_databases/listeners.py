@@ -6,6 +6,7 @@ import functools
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
+from .._interruptions import expected
 from .._patches import note_failure
 from .._warnings import warn_once
 from . import libraries
@@ -59,7 +60,7 @@ def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:
             return listener(*args, **kwargs)
         except LostConnection as lost:
             raise lost.error from None
-        except Exception as error:
+        except expected() as error:
             _report(listener.__module__, listener.__qualname__, error)
             return None
 

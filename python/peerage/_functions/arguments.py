@@ -16,6 +16,7 @@ from typing import Any
 from uuid import UUID
 
 from .. import key_values
+from .._interruptions import ignoring
 from .._keys import responses
 from .._keys.hints import evaluate
 from .._keys.markers import is_marker
@@ -196,7 +197,7 @@ class Readings:
         for at, p in enumerate(self._parameters):
             if p.annotation is p.empty or p.name in self._signature.ignored:
                 continue
-            with contextlib.suppress(Exception):        # the annotation may have a name that only type checkers know
+            with ignoring(Exception):        # the annotation may have a name that only type checkers know
                 hint = evaluate(p.annotation, names, {} if "UUID" in names else {"UUID": UUID})
                 if p.name == self.list_parameter:
                     hint = typing.get_args(hint)[0]
@@ -222,7 +223,7 @@ def _declared_default(default: Any) -> Any:
     """Return the default inside a FieldInfo of Pydantic if it can be part of a key, and else `Parameter.empty`."""
     fields = sys.modules.get("pydantic.fields")
     if fields is not None and isinstance(default, fields.FieldInfo):
-        with contextlib.suppress(Exception):        # a factory may need a request
+        with ignoring(Exception):        # a factory may need a request
             value = default.default if default.default_factory is None else default.default_factory()
             key_values.text(value)
             return value

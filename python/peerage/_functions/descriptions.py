@@ -17,6 +17,7 @@ from enum import Enum
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
+from .._interruptions import expected
 from .._keys.hints import evaluate
 from .._keys.signatures import annotations_of
 from ..shapes import fields_of
@@ -36,7 +37,7 @@ def describe_source(function: Callable[..., Any]) -> str | None:
     if not known and code is not None:
         try:
             known.append(blake2b(inspect.getsource(inner).encode(), digest_size=16).hexdigest())
-        except Exception:  # noqa: BLE001  (no file, or one that no longer parses)
+        except expected(Exception):  # no file, or one that no longer parses
             known.append(None)
     return known[0] if known else None
 
@@ -90,7 +91,7 @@ def _describe_class(hint: Any, is_early: bool) -> _Description:
         return known[1]
     try:
         inside = {label: _read(field, names, is_early) for label, field, names in _inside(hint)}
-    except Exception:  # noqa: BLE001  (the value of an alias is any expression)
+    except expected(Exception):  # the value of an alias is any expression
         return _Description("", is_complete=False)
     fields = ",".join(label + part.text for label, part in inside.items())
     made = _Description(f"{_plain_name(hint)}({fields})" if inside else "",
@@ -122,7 +123,7 @@ def _read(hint: Any, names: dict[str, Any], is_early: bool) -> _Description:
             named: list[Any] = []
             text = _name(evaluate(hint, names, undefined, is_passive=is_early), named)
             return _Description(text, tuple(named), not undefined)
-        except Exception as error:  # noqa: BLE001, PERF203  (an annotation is any expression)
+        except expected(Exception) as error:  # noqa: PERF203  (an annotation is any expression)
             name = error.name if isinstance(error, NameError) else None
             if is_early or not name or name in undefined:
                 return _Description(hint if issubclass(type(hint), str) else "", is_complete=False)

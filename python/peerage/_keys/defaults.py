@@ -7,7 +7,6 @@ same. Only the first such object of a process does, because any further one may 
 
 from __future__ import annotations
 
-import contextlib
 import inspect
 import operator
 import os
@@ -15,6 +14,7 @@ import secrets
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from .._interruptions import ignoring
 from .._warnings import warn_once
 from .rows.arguments import has_members, members_of
 from .rows.models import is_lazy
@@ -41,7 +41,7 @@ class ProxyDefault:
 
     def may_differ(self) -> bool:
         """Return whether each caller may have another object behind it. A wrapped function is the same for all."""
-        with contextlib.suppress(Exception):
+        with ignoring(Exception):
             return not all(map(inspect.isroutine, self.proxies))
         return True
 
@@ -51,7 +51,7 @@ class ProxyDefault:
         `fixed` is the text for a default that is the same for all callers. Without `is_certain`, a decorator may pass
         something else in the default's place.
         """
-        with contextlib.suppress(Exception):        # the function may never read the proxy, so the call must not fail
+        with ignoring(Exception):        # the function may never read the proxy, so the call must not fail
             if all(proxy.__class__ is type(proxy) or inspect.isroutine(proxy) for proxy in self.proxies):
                 return fixed        # each is unbound, or wraps a function
             try:

@@ -19,6 +19,7 @@ import logging
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from .._interruptions import expected, ignoring
 from .catalog import CATALOG
 
 log = logging.getLogger("peerage")
@@ -77,7 +78,7 @@ class Changes:
 
     def undo(self) -> None:
         while self._undo_steps:
-            with contextlib.suppress(Exception):
+            with ignoring(Exception):
                 self._undo_steps.pop()()
 
 
@@ -103,11 +104,14 @@ def install(name: str, *, fall_back: Callable[[], object] | None = None) -> Iter
     changes = Changes()
     try:
         yield changes
-    except Exception as error:
+    except expected(Exception) as error:
         changes.undo()
         if fall_back is not None:
             fall_back()
         note_failure(name, error)
+    except BaseException:       # an interruption. The next attempt must not find half of the patch
+        changes.undo()
+        raise
     else:
         installed.add(name)
 

@@ -12,12 +12,12 @@ the `runid` of the row's state. So a joined row has a `_Renewal` there:
 
 from __future__ import annotations
 
-import contextlib
 import pickle
 import threading
 import weakref
 from typing import Any
 
+from .._interruptions import ignoring
 from .._keys.rows.versions import ATOMS
 from .._patches import install
 
@@ -117,12 +117,12 @@ class _Renewal:
 
 def _content(value: Any) -> bytes | None:
     """Return a value's pickle, by which an edit in place shows."""
-    with contextlib.suppress(Exception):
+    with ignoring(Exception):
         return pickle.dumps(value, 5)
     return None
 
 
 def _are_equal(one: Any, other: Any) -> bool:
-    with contextlib.suppress(Exception):        # arrays
+    with ignoring(Exception):        # arrays
         return bool(one == other)
     return False

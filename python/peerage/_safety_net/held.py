@@ -7,7 +7,6 @@ them. A connection counts by its address, because its state is at the server.
 
 from __future__ import annotations
 
-import contextlib
 import enum
 import functools
 import hashlib
@@ -22,6 +21,7 @@ from collections.abc import Collection, Iterable
 from types import FunctionType, SimpleNamespace
 from typing import Any, NamedTuple
 
+from .._interruptions import expected, ignoring
 from .._keys import variants
 from .._keys.arguments import Record
 from .._native import TooBigError, encode
@@ -108,7 +108,7 @@ class HeldReader:
             self._failure = f"{error}, which has no key. {advice}"
         except (_TooLarge, RecursionError):
             self._failure = f"a {name} keeps too much beside its fields for a key. {advice}"
-        except Exception as error:      # another thread may be changing the object, and the call must not fail for that
+        except expected(Exception) as error:  # another thread may be changing the object
             self._failure = f"a {name} holds an object, which has no key ({type(error).__name__}). {advice}"
         else:
             if self._cost:
@@ -253,7 +253,7 @@ class HeldReader:
                 parts = parts, added
         except _TooLarge:
             raise
-        except Exception:       # such as a generator, or a lazy object that may not ask the database from an event loop
+        except expected(Exception):  # such as a generator, or a lazy object that may not query from an event loop
             if place.is_shared:
                 return []
             raise _Unreadable(_holding(place, cls)) from None
@@ -326,7 +326,7 @@ def class_digest(cls: Any) -> bytes:
 
     It is random if the class can't be read, or if an earlier class had the same digest and their closures may change.
     """
-    with contextlib.suppress(Exception):
+    with ignoring(Exception):
         found = HeldReader(SLOW_VALUES, is_of_class=True)._read(cls, _Place(cls, "__class__"))[1:].hex().encode()
         if not may_change(cls):
             return found
@@ -341,7 +341,7 @@ def readable_digest(value: Any) -> str | None:
 
     Return None if the object is too large, or if another thread changes it.
     """
-    with contextlib.suppress(Exception):
+    with ignoring(Exception):
         return HeldReader(SLOW_VALUES)._read(value, _Place(type(value), "", is_shared=True)).hex()
     return None
 

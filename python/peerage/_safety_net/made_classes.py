@@ -12,6 +12,7 @@ import re
 from types import FunctionType, MemberDescriptorType
 from typing import Any
 
+from .._interruptions import expected
 from .._native import CachedFunction, CacheMethod
 from .._values.modules import is_made, package_of
 from .._values.plain import DATA
@@ -51,7 +52,7 @@ def has_variables(cls: Any) -> bool:
     try:
         return is_derived or any(_options(cls)) or not all(
             _is_constant(cls, _function_of(member)) for name, member in _own(cls).items() if name not in fields)
-    except Exception:       # a descriptor has raised
+    except expected(Exception):       # a descriptor has raised
         return True
 
 

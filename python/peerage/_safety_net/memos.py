@@ -8,6 +8,7 @@ import functools
 from types import CodeType, FunctionType, SimpleNamespace
 from typing import Any
 
+from .._interruptions import expected
 from .._native import TooBigError, decode, encode
 from .._values.plain import attributes_of
 
@@ -63,7 +64,7 @@ def _result(code: CodeType, given: tuple[int, bytes]) -> tuple[int, bytes] | Non
     """
     try:
         return _packed(FunctionType(code, {"__builtins__": PURE})(SimpleNamespace(**decode(*given, False))))
-    except Exception:
+    except expected(Exception):
         return None
 
 

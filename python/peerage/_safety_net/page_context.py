@@ -25,6 +25,7 @@ from django.db import connections
 from django.db.models import Model
 from django.utils.functional import SimpleLazyObject
 
+from .._interruptions import expected
 from .._values.modules import is_made, is_of_application, module_name, package_of
 from .._values.plain import base_of
 from . import tools
@@ -132,7 +133,7 @@ def _contents(holder: Any) -> dict[str, Any]:
     if read := _reader_of(cls):
         try:
             return read(holder)
-        except Exception:       # for example, the scope exists only in a task
+        except expected(Exception):       # for example, the scope exists only in a task
             return {}
     if isinstance(holder, ContextVar):
         return {holder.name: holder.get(None)}

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from .._interruptions import expected
 from .plain import SCALARS
 
 
@@ -46,6 +47,6 @@ def _parts(value: Any) -> list[Any]:
         return list(value.items())
     try:
         _, *parts = value.__reduce_ex__(2)
-    except Exception:       # it can't be pickled, like a lock that `__setstate__` has made
+    except expected(Exception):       # it can't be pickled, like a lock that `__setstate__` has made
         return []
     return [list(part) if isinstance(part, Iterator) else part for part in parts]

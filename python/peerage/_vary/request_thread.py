@@ -29,6 +29,7 @@ import asgiref.sync
 from asgiref.sync import SyncToAsync, sync_to_async
 from django.conf import settings
 
+from .._interruptions import expected
 from .._warnings import warn_once
 
 T = TypeVar("T")
@@ -88,7 +89,7 @@ def adopt_locals() -> None:
 def _tried(function: Callable[[], Any]) -> Any:
     try:
         return function()
-    except Exception:
+    except expected(Exception):
         return Failure.RAISED
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from .._interruptions import expected
 from .._keys import variants
 from .._keys.variants import VARIANT
 from ..key_values import NO_KEY, VARIED, text
@@ -63,7 +64,7 @@ class Variation:
         """Return the end of a key, or b"" if a function raises, as it may where there is no tenant."""
         try:
             return self.end()
-        except Exception:
+        except expected(Exception):
             return b""
 
     def has_tenant(self) -> bool:

@@ -5,7 +5,6 @@ All workers must find the same name for a job, and no two jobs may share one.
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import hashlib
 import inspect
@@ -13,6 +12,7 @@ import os
 from types import FrameType, FunctionType
 from typing import Any
 
+from .._interruptions import ignoring
 from .._values.modules import module_name
 
 PLAIN = (str, bytes, int, float, bool, type(None))
@@ -36,7 +36,7 @@ def is_same(job: Any, other: Any) -> bool:
     first, second = _innermost(job), _innermost(other)
     if inspect.isfunction(first) and inspect.isfunction(second) and first.__globals__ is not second.__globals__:
         return _place(first) == _place(second)
-    with contextlib.suppress(Exception):        # a cycle, an empty cell, or values that can't be compared
+    with ignoring(Exception):        # a cycle, an empty cell, or values that can't be compared
         return bool(job is other or _parts(job) == _parts(other))
     return False
 

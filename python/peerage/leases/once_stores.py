@@ -7,6 +7,7 @@ from typing import Any, Protocol, TypeVar
 
 from .. import _native
 from .._config.environment import misspelling_of
+from .._interruptions import expected
 from .._native import SettingError, UnreachableError
 from ..cache import Cache
 from ..node import Node
@@ -188,7 +189,7 @@ def _ask(
             return server.call(request)
     except RefusedError:
         raise
-    except Exception as error:
+    except expected(Exception) as error:
         reason = server.url.explain(error)
         outcome = "it has done nothing" if is_undone(error) else "it may have done what it was asked"
     raise UnreachableError(f"the arbiter does not answer a request for a one-time code ({reason}): {outcome}")

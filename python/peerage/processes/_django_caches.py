@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import contextlib
 import sys
 from typing import Any
+
+from .._interruptions import ignoring
 
 
 def backends() -> dict[str, Any]:
@@ -17,7 +18,7 @@ def backends() -> dict[str, Any]:
 
     found = {}
     for alias, entry in settings.CACHES.items():
-        with contextlib.suppress(Exception):        # an entry may be broken, and unused
+        with ignoring(Exception):        # an entry may be broken, and unused
             bases = import_string(entry["BACKEND"]).__mro__
             if any(base.__module__ == "peerage.integrations.django.backend" for base in bases):
                 found[alias] = caches[alias]

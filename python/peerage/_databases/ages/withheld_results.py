@@ -7,6 +7,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from ..._changes import Item, Place
+from ..._interruptions import expected
 from ..._keys.rows.versions import ATOMS
 from ..._native import Hit, Node, decode
 from ..._warnings import warn_once
@@ -66,7 +67,7 @@ class Age:
         self.results[place[0]] = result._replace(moment=moment)
         try:
             return Hit((decode(item.value_type, item.content, terms.pickle), "local", 0, False))
-        except Exception:       # if the value can't be decoded, the function runs again
+        except expected(Exception):       # if the value can't be decoded, the function runs again
             return None
 
     def count_call(self, terms: Terms, holder: str) -> None:

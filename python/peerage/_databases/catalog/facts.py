@@ -10,6 +10,7 @@ import contextlib
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
+from ..._interruptions import ignoring
 from ..drivers import Driver
 
 SAVEPOINT = "peerage_catalog"
@@ -56,7 +57,7 @@ def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: b
             cursor.execute(f"ROLLBACK TO SAVEPOINT {SAVEPOINT}")
             raise
         finally:
-            with contextlib.suppress(Exception):  # a failure of the RELEASE must not hide the error that came before it
+            with ignoring():  # a failure of the RELEASE must not hide the error that came before it
                 cursor.execute(f"RELEASE SAVEPOINT {SAVEPOINT}")
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from ..._interruptions import expected
 from ..sql.names import sources_of
 from .facts import Fact, Rows
 
@@ -58,7 +59,7 @@ def _unless_refused(rows: Rows, query: str, code: int) -> list[Any]:
     """Return the rows of a query, or none if it fails with this error code."""
     try:
         return rows(query)
-    except Exception as error:
+    except expected() as error:
         if code not in (getattr(error, "errno", None), *error.args[:1]):
             raise
         return []

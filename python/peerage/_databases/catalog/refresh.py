@@ -12,6 +12,7 @@ import re
 import time
 from typing import TYPE_CHECKING, NamedTuple
 
+from ..._interruptions import expected
 from ..._log_lines import printable
 from ..._warnings import warn_once
 from ...errors import text_of
@@ -179,7 +180,7 @@ class Database:
         self._doubts += 1
         try:
             catalog = Catalog(read_facts(driver, is_in_transaction=is_in_transaction))
-        except Exception as error:
+        except expected() as error:
             if driver.is_lost(error):
                 raise LostConnection(error) from None
             self._failures += 1

@@ -8,6 +8,7 @@ from typing import Any
 
 from django.db.models.sql.compiler import SQLCompiler, SQLDeleteCompiler, SQLInsertCompiler, SQLUpdateCompiler
 
+from ..._interruptions import expected
 from ..._patches import failures, install, note_failure
 from ..slices.connection import ConnectionSlices
 from ..slices.occurrences import Occurrence, plain_name
@@ -64,7 +65,7 @@ def _following(execute_sql: Callable[..., object]) -> Callable[..., object]:
     def following(compiler: object, *args: object, **kwargs: object) -> object:
         try:
             statement = _statement_of(compiler)
-        except Exception as error:
+        except expected() as error:
             statement = None
             note_failure(PATCH, error)
         if statement is None:

@@ -19,6 +19,7 @@ from django.db.models.expressions import Col
 from django.db.models.fields.related_lookups import RelatedExact, RelatedIn
 from django.db.models.sql.where import AND, WhereNode
 
+from ..._interruptions import expected
 from ..._patches import note_failure
 from ..slices.connection import ConnectionSlices
 from ..sql import restrictions
@@ -46,7 +47,7 @@ def guard() -> Iterator[None]:
     """Log an error of the enclosed code instead of raising it. The statement then counts for its whole tables."""
     try:
         yield
-    except Exception as error:
+    except expected() as error:
         note_failure(PATCH, error)
 
 

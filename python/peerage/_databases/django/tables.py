@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable
 from typing import Any
 
@@ -10,6 +9,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.utils import CursorWrapper
 from django.db.models import Model
 
+from ..._interruptions import ignoring
 from ..._keys.rows.prefetches import PREFETCHED
 from ..catalog.refresh import Database, Options
 from ..drivers import Fetched
@@ -33,7 +33,7 @@ class WatchedConnection(Connection[BaseDatabaseWrapper]):
     def autocommits(self, connection: BaseDatabaseWrapper) -> bool:
         # On MySQL, `SET autocommit = 0` turns autocommit off without Django's knowledge, so the driver is asked.
         if connection.autocommit and connection.vendor == "mysql":
-            with contextlib.suppress(Exception):
+            with ignoring():
                 return bool(connection.connection.get_autocommit())
         return connection.autocommit
 

@@ -8,7 +8,6 @@ ordinary `on_commit` hooks, which `captureOnCommitCallbacks` counts and runs.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import functools
 import threading
 import weakref
@@ -21,6 +20,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 from django.db.utils import DatabaseErrorWrapper
 
+from ..._interruptions import ignoring
 from ..._native import collecting
 from ..._patches import failures, install
 from .. import own_invalidations
@@ -117,7 +117,7 @@ def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
     if connection.vendor == "postgresql" and "isolation_level" not in connection.settings_dict["OPTIONS"]:
         if connection.alias not in _server_levels:
             # The query fails in an aborted transaction. A snapshot is then assumed, and a later call asks again.
-            with contextlib.suppress(Exception), connection.connection.cursor() as cursor:
+            with ignoring(), connection.connection.cursor() as cursor:
                 cursor.execute("SHOW default_transaction_isolation")
                 _server_levels[connection.alias] = cursor.fetchone()[0]
         return is_snapshot(_server_levels.get(connection.alias, "unknown, so perhaps a snapshot"))

@@ -21,6 +21,7 @@ from collections.abc import Collection, Mapping
 
 from ... import greenlets
 from ..._changes import Change, Verb
+from ..._interruptions import expected
 from ..._log_lines import printable
 from ..._native import Error
 from ..._warnings import warn_once
@@ -67,7 +68,7 @@ class SiteSlices:
             return {}
         try:
             return read_with(read_tables, driver, is_in_transaction=is_in_transaction)
-        except Exception as error:
+        except expected() as error:
             if driver.is_lost(error):
                 raise LostConnection(error) from None
             warn_once("Whole tables are followed in a postgresql database, because its keys can't be read: "

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 from typing import TYPE_CHECKING
 
 from sqlalchemy.engine import Connection, Dialect
 from sqlalchemy.pool import PoolProxiedConnection
 
+from ..._interruptions import expected, ignoring
 from ..drivers import Driver, LostConnection
 from ..sql.transaction_effects import is_snapshot
 
@@ -47,7 +47,7 @@ def has_autocommit_on(connection: Connection) -> bool:
 
     The driver is asked first, because the application may have turned autocommit on without SQLAlchemy's knowledge, in
     an event listener or through `connect_args`."""
-    with contextlib.suppress(Exception):    # older versions of SQLAlchemy and some dialects can't detect the setting
+    with ignoring():    # older versions of SQLAlchemy and some dialects can't detect the setting
         if (driver := connection.connection.dbapi_connection) is not None:
             return getattr(driver, "autocommit", None) is True or connection.dialect.detect_autocommit_setting(driver)
     return bool(getattr(connection, "_is_autocommit_isolation", bool)())
@@ -61,7 +61,7 @@ def ask_for_level(connection: Connection, record: ConnectionRecord) -> None:
         if driver is not None and not is_snapshot(record.level) and dialect.name in ("postgresql", "mysql", "mariadb"):
             try:
                 record.level = dialect.get_isolation_level(driver)
-            except Exception as error:
+            except expected() as error:
                 record.level = None     # the query fails in an aborted transaction, so let a later statement ask again
                 if driver_of(connection).is_lost(error):
                     raise LostConnection(error) from None

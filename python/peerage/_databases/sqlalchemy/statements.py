@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from sqlalchemy.sql import operators
 from sqlalchemy.sql.elements import BinaryExpression, BindParameter, BooleanClauseList, ColumnClause, Grouping
 
+from ..._interruptions import expected
 from ..._patches import note_failure
 from ..slices.occurrences import UNKNOWN, Occurrence
 
@@ -29,7 +30,7 @@ def guard() -> Iterator[None]:
         yield
     except Aborted as aborted:
         raise aborted.args[0] from None
-    except Exception as error:
+    except expected() as error:
         note_failure(PATCH, error)
 
 

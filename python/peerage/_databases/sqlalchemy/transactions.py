@@ -25,6 +25,7 @@ from sqlalchemy.orm import Session, SessionTransaction
 from sqlalchemy.pool import PoolProxiedConnection
 from sqlalchemy.util import await_only
 
+from ..._interruptions import ignoring
 from ..._patches import failures, install
 from ..drivers import Driver, Fate, text_of
 from ..listeners import calling, guarded
@@ -312,7 +313,7 @@ def _note_recovery(connection: Connection) -> None:
 
 def _knows_outcome(dialect: Dialect, connection: Connection | PoolProxiedConnection, error: BaseException) -> bool:
     # If SQLAlchemy has already discarded the connection, asking for it raises, and the outcome counts as unknown.
-    with contextlib.suppress(Exception):
+    with ignoring():
         pooled = connection.connection if isinstance(connection, Connection) else connection
         return driver_in_pool(dialect, pooled).knows_outcome(error)
     return False

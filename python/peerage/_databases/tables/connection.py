@@ -24,6 +24,7 @@ from collections.abc import Callable
 from typing import Generic, TypeVar
 
 from ... import greenlets
+from ..._interruptions import expected
 from ..._log_lines import printable
 from ..._native import collecting
 from ..._warnings import warn_once
@@ -146,7 +147,7 @@ class Connection(Generic[Handle]):
                         self.slices.note_query(text, touched, self.writes.tables, reads.slices)
                     self._tell(reads, connection, text, touched.reads, transaction)
             return touched
-        except Exception as error:
+        except expected() as error:
             warn_once(f"A statement counts for all tables, because watching it raised {type(error).__name__}")
             if reads is not None:
                 reads.run.withhold()
@@ -222,7 +223,7 @@ class Connection(Generic[Handle]):
                 return None
             try:
                 self._server = reading, driver.is_replica()
-            except Exception as error:
+            except expected() as error:
                 if driver.is_lost(error):
                     raise LostConnection(error) from None
                 return None

@@ -13,6 +13,7 @@ from collections.abc import Callable
 
 from ... import errors
 from ..._changes import Place
+from ..._interruptions import expected
 from ..._native import Hit, Node, decode
 from ...terms import FOREVER_MS, Item, Terms
 from .invalidations import places_of
@@ -67,7 +68,7 @@ class HeldResult:
                 answer: Hit | BaseException | None = errors.rebuild(item.content)
             else:
                 answer = Hit((decode(item.value_type, item.content, self.terms.pickle), "local", 0, False))
-        except Exception:       # if the value can't be decoded, the function runs again
+        except expected(Exception):       # if the value can't be decoded, the function runs again
             return None
         if len(self.items) == 1:
             # The next check covers only the time from now on. A node forgets old invalidations, and would then have to

@@ -13,6 +13,7 @@ from typing import Any
 from sqlalchemy.orm.interfaces import UserDefinedOption
 from sqlalchemy.orm.util import LoaderCriteriaOption
 
+from ..._interruptions import expected
 from ..variants import UncachedError
 
 NO_LOAD = ("lazy", "noload")        # the strategy that leaves a relationship empty
@@ -88,7 +89,7 @@ def _compile(conditions: dict[str, Any], variable: set[str]) -> list[Any]:
     for name in sorted(conditions):
         try:
             sql = conditions[name].compile()
-        except Exception:       # the application has taught only its own database to compile a construct
+        except expected(Exception):       # the application has taught only its own database to compile a construct
             raise UncachedError("a filter that can't be compiled") from None
         found += name, str(sql), [each.effective_value for each in sql.bind_names if each.key not in variable]
     return found

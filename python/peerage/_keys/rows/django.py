@@ -10,6 +10,7 @@ from django.db import models
 from django.db.models.fields.files import FieldFile
 from django.utils.functional import SimpleLazyObject, empty
 
+from ..._interruptions import expected
 from ..variants import UncachedError
 from .models import DATABASE, IS_NEW, RELATED, Model
 from .prefetches import PREFETCHED
@@ -67,7 +68,7 @@ class _DjangoModel(_OfDjango):
                 value = held.get(name_in_root)
             try:
                 key.append(None if value is None else convert(value))       # Product(pk="7") is the row 7
-            except Exception:       # the key is invalid, so no saved row has it
+            except expected(Exception):       # the key is invalid, so no saved row has it
                 key.append(None)
         return key
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import importlib
 import sys
 from collections.abc import Callable
 from typing import Any
 
+from ..._interruptions import ignoring
 from ..._values.modules import module_name
 from ..._values.plain import CONTENTS, attributes_of, base_of, slots_of
 from ..arguments import field_names
@@ -120,7 +120,7 @@ def _adapters() -> list[Any]:
 
 def _model_of(cls: type) -> Model | None:
     """Return the Model of a class of rows, or None for any other class or for an unsupported version of its library."""
-    with contextlib.suppress(Exception):
+    with ignoring(Exception):
         return next(filter(None, (adapter.model_of(cls) for adapter in _adapters())), None)
     return None
 

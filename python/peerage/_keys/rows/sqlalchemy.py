@@ -13,6 +13,7 @@ from sqlalchemy.exc import InvalidRequestError
 from sqlalchemy.orm import Mapper, Session, attributes, base
 from sqlalchemy.orm.exc import DetachedInstanceError
 
+from ..._interruptions import expected
 from ..arguments import field_names
 from ..variants import UncachedError
 from . import criteria
@@ -106,7 +107,7 @@ class _MappedModel(Model):
             return None
         try:
             bind = self._bind(session, state)
-        except Exception:       # the session is unbound, or has shards, which the row's identity token tells apart
+        except expected(Exception):  # the session is unbound, or has shards, which the row's identity token tells apart
             return None
         engine, options = bind.engine, getattr(session, "execution_options", None)
         schemas = (options if options and SCHEMAS in options else bind.get_execution_options()).get(SCHEMAS)

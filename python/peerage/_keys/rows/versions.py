@@ -7,13 +7,13 @@ which related rows are left out.
 
 from __future__ import annotations
 
-import contextlib
 import copyreg
 import hashlib
 from collections.abc import Container
 from types import FunctionType
 from typing import Any
 
+from ..._interruptions import expected, ignoring
 from ..._native import TooBigError, encode
 from ..._values.modules import module_name
 from ..._values.plain import SCALARS, WRITTEN
@@ -68,7 +68,7 @@ class Version:
             return variants.unknown(f"{self._place()} holds {error}, which has no key. {CURE}")
         except (_TooManyValuesError, RecursionError, TooBigError):
             return variants.unknown(f"a {name} holds too much for a key. {CURE}")
-        except Exception as error:      # another thread may be changing the row, and the call must not fail for that
+        except expected(Exception) as error:  # another thread may be changing the row
             return variants.unknown(f"a {name} holds a value that can't be read ({type(error).__name__}). {CURE}")
         return _hashed(packed)
 
@@ -78,7 +78,7 @@ class Version:
         That is enough for a caller that needs only `rows`, `siblings` and `left_out`.
         """
         if not self._model.is_expired(self.rows[0]):
-            with contextlib.suppress(Exception):        # `digest` has met this error already, and handled it
+            with ignoring(Exception):        # `digest` has met this error already, and handled it
                 for row in self.rows:
                     self._read_row(row, False)
 
@@ -168,7 +168,7 @@ def usual_context_digest(row: Any, model: Model) -> bytes:
     Without a database, a row that has only columns is the same whether it was loaded or constructed."""
     try:
         context = model.context(row)
-    except Exception:       # a Version words the reason
+    except expected(Exception):       # a Version words the reason
         return b""
     values = [context[IS_NEW], *context[DATABASE]]
     if values[1] is None and values[2] is None and model.has_only_columns(row):
@@ -210,7 +210,7 @@ def _parts_of(value: Any) -> list[Any]:
         return [module_name(value), value.__qualname__, value.__code__.co_firstlineno, variables, value.__defaults__]
     is_proxy = any("__class__" in vars(base) for base in cls.__mro__[:-1])
     if cls is not object and not is_proxy:
-        with contextlib.suppress(Exception):
+        with ignoring(Exception):
             return _pickled(value)
     raise UncachedError(f"a {cls.__name__}")
 

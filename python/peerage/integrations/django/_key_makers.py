@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 
+from ..._interruptions import expected
 from ..._native import Error
 from ..._vary.thread_free import is_thread_free
 from ..._warnings import warn_once
@@ -100,7 +101,7 @@ def changes_keys_in_get(backend: BaseCache, key: Any = PROBE) -> bool:
     """Return whether a subclass's `get` looks up another name for this key than `make_key` gives."""
     try:
         return names_read(backend, key)[-1:] != [str(backend.make_key(key))]
-    except Exception:       # it needs a tenant, and there is none here
+    except expected(Exception):       # it needs a tenant, and there is none here
         return True
 
 
@@ -125,7 +126,7 @@ def through(backend: PeerageCache, verb: str, key: Any, *args: Any, **kwargs: An
         return any(answers) if answer is None and answers and verb != "get" else answer
     except Error:
         raise
-    except Exception as error:
+    except expected(Exception) as error:
         if getattr(type(backend), verb) is direct or changes_keys_in_get(backend, key):
             raise
         warn_once(f"{type(backend).__qualname__}.{verb}() has raised {type(error).__name__} when another method of the "

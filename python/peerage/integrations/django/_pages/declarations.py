@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
@@ -15,6 +14,7 @@ from django.dispatch import receiver
 from django.utils.module_loading import import_string
 
 from .... import checks
+from ...._interruptions import expected, ignoring
 from ..._spelling import warn_of_misspelt
 
 Function = Callable[[Any], Any]
@@ -80,9 +80,9 @@ async def _on_both_threads(function: Function, request: Any) -> list[Any]:
     """
     try:
         found = [await sync_to_async(function)(request)]
-    except Exception:
+    except expected(Exception):
         return [function(request)]
-    with contextlib.suppress(Exception):
+    with ignoring(Exception):
         found.append(function(request))
     return found
 

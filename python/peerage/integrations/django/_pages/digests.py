@@ -10,6 +10,7 @@ from django.db.models import Model, QuerySet
 from django.db.models.query import ModelIterable
 from django.utils.functional import LazyObject, Promise
 
+from ...._interruptions import expected
 from ...._keys.variants import why_unknown
 from ...._native import key_text
 from ...._values.plain import DICTS
@@ -82,7 +83,7 @@ def digest(value: Any, infers: bool = True, evaluates: bool = False) -> str:
         written = key_text(plain) or _Writer(infers).text(plain)
     except _LazyError:
         return UNREAD
-    except Exception:
+    except expected(Exception):
         return OPAQUE
     return UNREAD if why_unknown(written) else hashlib.sha256(written).hexdigest()[:32]
 

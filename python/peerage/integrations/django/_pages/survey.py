@@ -6,13 +6,13 @@ Its response stays as the view has made it, so a template is not rendered early.
 
 from __future__ import annotations
 
-import contextlib
 import functools
 from typing import Any
 
 from asgiref.sync import sync_to_async
 from django.http.response import HttpResponseBase
 
+from ...._interruptions import ignoring
 from .declarations import PageDeclaration
 from .digests import OPAQUE, UNREAD, digest
 from .inputs import PageInputs
@@ -61,7 +61,7 @@ class Survey:
         self.is_complete = isinstance(response, HttpResponseBase) and response.status_code == 200
         if not self.is_complete:
             return
-        with contextlib.suppress(Exception):        # only the log needs this, and `vary` may fail for such a request
+        with ignoring(Exception):        # only the log needs this, and `vary` may fail for such a request
             self._inspection.note_reads(response)
             self.found += self._inspection.obstacles(response)
             if self._inputs.arguments() in (OPAQUE, UNREAD):

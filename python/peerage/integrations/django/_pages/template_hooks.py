@@ -11,6 +11,7 @@ from django.http import HttpResponse
 from django.template.response import SimpleTemplateResponse
 from django.utils.module_loading import import_string
 
+from ...._interruptions import expected
 from ...._warnings import warn_once
 
 
@@ -28,7 +29,7 @@ def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
               "cache_page. Otherwise call the response's render() in the view")
     try:
         return response.render()
-    except Exception as error:
+    except expected(Exception) as error:
         # A database error must reach its transaction. An error after the rendering has nothing to do with the hooks.
         if isinstance(error, DatabaseError) or getattr(response, "is_rendered", True):
             raise
