@@ -127,6 +127,11 @@ class Driver(NamedTuple):
         """Ask whether the server is a read replica. Raise whatever the driver raises."""
         return self.database in REPLICA_PROBES and bool(int(self._ask(REPLICA_PROBES[self.database])))
 
+    def reported_as_replica(self) -> bool | None:
+        """Return whether the server has said unasked that it is a replica, as PostgreSQL 14 does, or else None."""
+        status = getattr(getattr(self.connection, "info", None), "parameter_status", None)
+        return {"on": True, "off": False}.get(status("in_hot_standby")) if status else None
+
     def is_inside(self) -> bool | None:
         """Return whether a transaction has begun on the server, or None if the driver does not report that."""
         with ignoring():

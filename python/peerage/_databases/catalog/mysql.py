@@ -26,13 +26,14 @@ QUERIES = (
 # schema and name, which `_as_written` needs for SHOW CREATE.
 TRIGGERS = ("SELECT 'trigger', event_object_table, action_statement, 'TRIGGER' AS t, trigger_schema, trigger_name "
             f"FROM information_schema.triggers WHERE trigger_schema {_OWN}")
-ROUTINES = ("SELECT IF(routine_definition IS NULL AND sql_data_access IN ('NO SQL', 'READS SQL DATA'), 'reader', "
-            "'routine'), routine_name, IF(routine_body = 'SQL', routine_definition, NULL), routine_type, "
+# Each routine counts as one that may write, because the server checks neither READS SQL DATA nor NO SQL.
+ROUTINES = ("SELECT 'routine', routine_name, IF(routine_body = 'SQL', routine_definition, NULL), routine_type, "
             f"routine_schema, specific_name FROM information_schema.routines WHERE routine_schema {_OWN}")
 ER_NO_SUCH_TABLE, ER_OPTION_PREVENTS_STATEMENT = 1146, 1290
 # From this version on, MariaDB lists the triggers of each table that the user may write, without the privilege TRIGGER.
 MARIADB_LISTS_ALL_TRIGGERS = 10, 11
 
+_NUMBERS = re.compile(r"seq_\d+_to_\d+(?:_step_\d+)?")      # MariaDB's built-in tables of numbers
 _GRANT = re.compile(r"GRANT (.+?) ON (\*|`(?:[^`]|``)+`)\.(\*|`(?:[^`]|``)+`) TO ")
 
 
@@ -40,7 +41,7 @@ def read_facts(rows: Rows) -> list[Fact]:
     [(version,)] = rows("SELECT VERSION()")
     is_mariadb = "mariadb" in version.lower()
     facts: list[Fact] = [("dialect", "mysql", ""), *(fact for query in QUERIES for fact in rows(query))]
-    facts += _views_of_hidden_tables(facts)
+    facts += _views_of_hidden_tables(facts, is_mariadb)
     # A server that was started without its system tables refuses the queries for routines and grants. It then counts as
     # having none.
     found = {(kind, name, body): where for kind, name, body, *where
@@ -65,13 +66,19 @@ def _unless_refused(rows: Rows, query: str, code: int) -> list[Any]:
         return []
 
 
-def _views_of_hidden_tables(facts: list[Fact]) -> list[Fact]:
+def _views_of_hidden_tables(facts: list[Fact], is_mariadb: bool) -> list[Fact]:
     """Return a fact without a text for each view that uses a table or view which this user can't see.
 
     Such a view then counts as reading every table."""
     seen = {name.casefold() for kind, name, _ in facts if kind in ("table", "view")}
+
+    def is_hidden(name: str, text: str) -> bool:
+        # The server quotes each table in a view's text, so a bare word, as in FROM TIMESTAMP, is none.
+        is_quoted = "`" + name.replace("`", "``") + "`" in text.casefold()
+        return is_quoted and not (is_mariadb and _NUMBERS.fullmatch(name))
+
     return [("view", name, None) for kind, name, text in facts
-            if kind == "view" and text and not sources_of(text, "mysql") <= seen]
+            if kind == "view" and text and any(is_hidden(source, text) for source in sources_of(text, "mysql") - seen)]
 
 
 def _as_written(rows: Rows, object_type: str, schema: str, name: str) -> str | None:

@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from typing import NamedTuple
 
+from ..sql.names import words_of
 from .facts import Fact, Rows
 
 FIRST_OWN_OID = 16384       # objects with smaller OIDs are built into PostgreSQL
@@ -22,10 +24,12 @@ RELATIONS = f"""SELECT oid::int8, relname::text, relkind::text FROM pg_catalog.p
                 WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')"""
 # A routine with BEGIN ATOMIC is stored as a parse tree in `prosqlbody`, where the command types 2 to 5 are writes.
 # PostgreSQL 13 and older lack that column, so it is read through `to_jsonb`.
-ROUTINES = f"""SELECT p.oid::int8, proname::text, provolatile = 'v' AS is_volatile,
+ROUTINES = f"""SELECT p.oid::int8, proname::text, provolatile = 'v' AS is_volatile, provolatile = 'i' AS is_pure,
                       lanname IN ('c', 'internal') AS is_in_c, 'text'::regtype = ANY (proargtypes) AS takes_text,
                       CASE WHEN lanname IN ('sql', 'plpgsql') THEN prosrc END AS body,
-                      CASE WHEN prosrc = '' THEN to_jsonb(p) ->> 'prosqlbody' ~ ':commandType [2-5]' END AS writes
+                      CASE WHEN prosrc = '' THEN to_jsonb(p) ->> 'prosqlbody' ~ ':commandType [2-5]' END AS writes,
+                      CASE WHEN prosrc = '' THEN (SELECT string_agg(id[1]::oid::regproc::text, ' ') FROM regexp_matches(
+                          to_jsonb(p) ->> 'prosqlbody', 'funcid ([0-9]+)', 'g') AS id) END AS calls
                FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_language l ON l.oid = prolang
                WHERE p.oid >= {FIRST_OWN_OID}"""
 EXTENSION_ROUTINES = """SELECT objid::int8 FROM pg_catalog.pg_depend
@@ -57,6 +61,22 @@ KEYS = """SELECT confrelid::int8, conrelid::int8, confupdtype::text, confdeltype
           WHERE contype = 'f'"""
 
 _QUERY = re.compile(r"\b(?:select|table)\b", re.IGNORECASE)
+# EXECUTE, and the built-in functions that take a query or the name of a table.
+_RUNS_TEXT = re.compile(r"\b(?:execute|ts_stat|ts_rewrite|\w+_to_xml\w*)\b", re.IGNORECASE)
+
+
+class _Routine(NamedTuple):
+    """Holds a row of ROUTINES."""
+
+    oid: int
+    name: str
+    is_volatile: bool
+    is_pure: bool
+    is_in_c: bool
+    takes_text: bool
+    body: str | None        # None if it is not in SQL, and empty if it is stored as a parse tree
+    writes: bool | None     # whether the parse tree has a write
+    calls: str | None       # the names of the functions in the parse tree
 
 
 def read_facts(rows: Rows) -> list[Fact]:
@@ -64,8 +84,10 @@ def read_facts(rows: Rows) -> list[Fact]:
     relations = {oid: name for oid, name, _ in found}
     facts: set[Fact] = {("view" if kind == "v" else "table", name, "") for _, name, kind in found}
     facts.add(("dialect", "postgresql", ""))
-    routines = _add_routines(rows, facts)
-    facts.update(_uses(rows, relations, routines, views={oid for oid, _, kind in found if kind == "v"}))
+    listed = [_Routine(*row) for row in rows(ROUTINES)]
+    routines = _add_routines(rows, listed, facts)
+    views = {oid for oid, _, kind in found if kind == "v"}
+    facts.update(_uses(rows, relations, routines, views, _text_runners(listed)))
     facts.update(("trigger", relations[table], f"{routines[routine][1]}()") for table, routine in rows(TRIGGERS)
                  if table in relations and routine in routines)
     facts.update(("partition", relations[parent], relations[child]) for parent, child in rows(PARTITIONS)
@@ -77,13 +99,13 @@ def read_facts(rows: Rows) -> list[Fact]:
     return list(facts)
 
 
-def _add_routines(rows: Rows, facts: set[Fact]) -> dict[int, tuple[str, str, str]]:
+def _add_routines(rows: Rows, listed: list[_Routine], facts: set[Fact]) -> dict[int, tuple[str, str, str]]:
     """Add the facts of all routines to `facts`.
 
     Return, by OID, each routine that is not written in C: its kind, its name, and VERBS if its parsed body writes."""
     of_extensions = {oid for oid, in rows(EXTENSION_ROUTINES)}
     routines, declared, own = {}, set(), set()
-    for oid, name, is_volatile, is_in_c, takes_text, body, writes in rows(ROUTINES):
+    for oid, name, is_volatile, _, is_in_c, takes_text, body, writes, _ in listed:
         if oid not in of_extensions:
             own.add(name)
         elif not is_volatile:
@@ -99,8 +121,26 @@ def _add_routines(rows: Rows, facts: set[Fact]) -> dict[int, tuple[str, str, str
     return routines
 
 
+def _text_runners(listed: list[_Routine]) -> set[int]:
+    """Return the OIDs of the routines that may use a string as SQL, by themselves or through other routines."""
+    callers: dict[str, list[_Routine]] = {}     # by each word of their code
+    waiting, found = [], set()
+    for routine in listed:
+        code = routine.body or routine.calls or ""
+        is_opaque = (routine.takes_text and not routine.is_pure) if routine.is_in_c else routine.body is None
+        if is_opaque or _RUNS_TEXT.search(code):
+            waiting.append(routine)
+        else:
+            for word in set(words_of(code.casefold())):
+                callers.setdefault(word, []).append(routine)
+    while waiting:
+        found.add((routine := waiting.pop()).oid)
+        waiting += callers.pop(max(words_of(routine.name.casefold()), key=len, default=""), ())
+    return found
+
+
 def _uses(rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, str, str]],
-          views: set[int]) -> Iterator[Fact]:
+          views: set[int], runners: set[int]) -> Iterator[Fact]:
     """Yield a fact for each relation, routine or string that a view, rule, policy, default or parsed routine uses."""
     users = {("pg_proc", oid): routine for oid, routine in routines.items()}
     for system_table, oid, table, role in rows(PARTS):
@@ -115,8 +155,8 @@ def _uses(rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, 
             yield kind, name, f"{routines[used][1]}()" if is_routine else verbs + relations[used]
     strings = [((system_table, oid), _text_of(numbers)) for system_table, oid, numbers in rows(STRINGS)]
     # Most strings are plain values, as in kind = 'comment', and must not count as names of tables. The strings of an
-    # object count only if one of them looks like a query, or if the object calls a routine that is not built in.
-    may_run = {(system_table, oid) for system_table, oid, is_routine, _ in uses if is_routine}
+    # object count only if one of them looks like a query, or if the object calls one of the `runners`.
+    may_run = {(system_table, oid) for system_table, oid, is_routine, used in uses if is_routine and used in runners}
     may_run.update(owner for owner, text in strings if _QUERY.search(text))
     for owner, text in strings:
         if owner not in may_run or (user := users.get(owner)) is None:

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import fnmatch
 import functools
+import os
 import re
 import time
+from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..._interruptions import expected
@@ -24,6 +26,7 @@ from ..tables.invalidation import ANY_WRITES, Site
 from . import mysql, postgresql, sqlite
 from .facts import Fact, read_with
 from .touched_tables import ALL, HIDDEN, Catalog, Touched
+from .vouchers import Voucher
 
 if TYPE_CHECKING:
     from ..slices.fleet import SiteSlices
@@ -69,12 +72,21 @@ class Options(NamedTuple):
     slices: SiteSlices | None = None        # None unless single rows are tracked too
 
 
+class Circumstances(NamedTuple):
+    """Describes the connection on which the catalog is read."""
+
+    is_in_transaction: bool
+    sees_present: bool      # false if its transaction may read an earlier snapshot
+    wait_for: Callable[[Callable[[], object]], None]        # calls a function that blocks
+
+
 class Reading:
     """Holds one reading of the catalog, and caches the tables of each statement that was looked up in it."""
 
     def __init__(self, catalog: Catalog, moment: int, membership: int | None, skipped: Skipped) -> None:
         self.catalog, self.moment, self.membership, self._skipped = catalog, moment, membership, skipped
         self.until = time.monotonic() + CATALOG_S
+        self.id, self.pid = os.urandom(16).hex(), os.getpid()
         self.keys: dict[str, Table] = {}        # the key columns of each table, if the database is tracked by row
         self.memo: dict[str, Touched] = {}
         # `plain` has the entries of `memo` that the fast path of `Connection.before` may use: queries that call no
@@ -109,6 +121,13 @@ class Reading:
             return True
         text = "\n".join(list(self.memo)).casefold()
         return any(all(word in text for word in words) for words in new)
+
+    def agrees_with(self, other: Reading | None) -> bool:
+        return other is not None and (self.catalog.facts, self.keys) == (other.catalog.facts, other.keys)
+
+    def adopt(self, membership: int | None) -> None:
+        """Make an inherited reading count as one that this process has made after it joined the fleet."""
+        self.membership, self.pid = membership, os.getpid()
 
     def behind(self, name: str) -> frozenset[str]:
         """Return the tables that a query of this table or view reads."""
@@ -166,14 +185,33 @@ class Database:
         self._claimed_until = now + READING_S
         return True
 
-    def read(self, sql: str, driver: Driver, moment: int, *, is_in_transaction: bool) -> bool:
+    def read(self, sql: str, driver: Driver, moment: int, how: Circumstances) -> bool:
         """Read the catalog for the sake of a statement, and return whether that has worked.
 
         `moment` is the node's logical time up to which this connection is sure to see all changes of the schema."""
         try:
-            return self._read(sql, driver, moment, is_in_transaction)
+            if (inherited := self._inherited()) is None:
+                return self._read(sql, driver, moment, how.is_in_transaction)
+            voucher, has_read = Voucher(self.site.node.native, inherited.id, CATALOG_S), False
+            try:
+                how.wait_for(voucher.look_up)
+                if voucher.exists:
+                    inherited.adopt(self.site.membership)
+                    if not self.is_due(sql):
+                        return True
+                has_read = self._read(sql, driver, moment, how.is_in_transaction)
+                return has_read
+            finally:
+                voucher.settle(is_unchanged=has_read and how.sees_present and inherited.agrees_with(self.reading))
         finally:
             self._claimed_until = 0.0
+
+    def _inherited(self) -> Reading | None:
+        """Return the parent's reading if this process is a forked guest, and that reading has not expired."""
+        reading = self.reading
+        if reading is None or reading.pid == os.getpid() or self.site.membership is None:
+            return None
+        return reading if time.monotonic() < reading.until else None
 
     def _read(self, sql: str, driver: Driver, moment: int, is_in_transaction: bool) -> bool:
         earlier, membership = self.current(), self.site.membership

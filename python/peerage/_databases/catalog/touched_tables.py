@@ -175,7 +175,8 @@ class _Step(NamedTuple):
         if self.table:
             subject = f"a trigger of {self.table} calls {subject}, which"
         if self.code is _UNREADABLE:
-            return f"{subject} has a definition that is hidden from this user, or is not in SQL"
+            return (f"{subject} has a definition that is hidden from this user, or is not in SQL. "
+                    "If it is hidden, let this user see it")
         if self.code.executes:
             return f"{subject} builds statements of its own"
         return f"{subject} has a TRUNCATE" if self.code.truncates else f"{subject} changes the schema"

@@ -108,6 +108,15 @@ def must_follow_closely(sql: str, database: str = "") -> bool:
     return first in ("begin", "start") or bool(_ABOUT_LAST_STATEMENT.search(lowered))
 
 
+def forbids_probe(sql: str, database: str) -> bool:
+    """Return whether not even a query without a table may come directly before this statement.
+
+    Only PostgreSQL begins a transaction for such a query."""
+    if database == "postgresql":
+        return must_follow_closely(sql, database)
+    return bool(_ABOUT_LAST_STATEMENT.search(sql.lower()))
+
+
 def is_plain_write(sql: str) -> bool:
     """Return whether a statement is certainly a single write, which can't end its transaction."""
     return sql.startswith(("INSERT", "UPDATE", "DELETE")) and ";" not in sql

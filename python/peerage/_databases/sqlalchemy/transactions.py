@@ -54,8 +54,9 @@ class Tracked(Transaction):
     is_async = False
     _has_autocommit_on: bool | None = None
     # `keep` stores its last check of unflushed changes here, so that all results of one run can share it. The pair has
-    # the serial number of that run, and the function that tells whether the changes still stand.
-    _unflushed: tuple[int, Callable[[], bool]] = 0, bool
+    # that run's serial number, and the function that tells whether the changes still stand. That reference is weak,
+    # because the function holds rows, which may refer to their session.
+    _unflushed: tuple[int, Callable[[], Callable[[], bool] | None]] = 0, lambda: None
 
     def __init__(self, session: Session | None = None) -> None:
         super().__init__()
@@ -167,9 +168,10 @@ class Tracked(Transaction):
             result.is_void |= has_used_session
         elif changed or (added and is_checked):
             # A function for a list of ids makes many results in one run, and they all share one check.
-            if self._unflushed[0] != result.number:
-                self._unflushed = result.number, sessions.unflushed_stay(self._session(), with_added=is_checked)
-            result.conditions.append(self._unflushed[1])
+            if self._unflushed[0] != result.number or (check := self._unflushed[1]()) is None:
+                check = sessions.unflushed_stay(self._session(), with_added=is_checked)
+                self._unflushed = result.number, weakref.ref(check)
+            result.conditions.append(check)
         if added or changed:
             # Count the unflushed changes as a write, so that a rollback to a savepoint drops this result.
             self.note_write()

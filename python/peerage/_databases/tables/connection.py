@@ -28,7 +28,7 @@ from ..._interruptions import expected
 from ..._log_lines import printable
 from ..._native import collecting
 from ..._warnings import warn_once
-from ..catalog.refresh import RETRY_S, Database, Reading
+from ..catalog.refresh import RETRY_S, Circumstances, Database, Reading
 from ..catalog.touched_tables import ALL, ANYTHING, NOTHING, REDEFINITION, Catalog, Touched
 from ..drivers import Cursor, Driver, Fate, LostConnection
 from ..listeners import guarded
@@ -132,12 +132,13 @@ class Connection(Generic[Handle]):
         """Return the tables of a statement, and report those that it reads to the running cached function."""
         reads = run_reads.current()
         try:
-            touched = self._look_up(connection, text, transaction)
-            if touched.writes and not self.writes.tables and self.database.site.has_yet_to_join:
+            if not self.writes.tables and self.database.site.has_yet_to_join and (
+                    (self.database.options.skipped is None and effects.is_plain_write(text))
+                    or self._look_up(connection, text, transaction).writes):
                 # Join the other workers before the first write, so that this process is told of later migrations.
                 self.wait_for(self.database.site.join)
                 self.writes = NO_WRITES
-                touched = self._look_up(connection, text, transaction)
+            touched = self._look_up(connection, text, transaction)
             if reads is not None and (touched.writes or touched.hides_clock):
                 reads.note_effects(touched)
             if touched.reads:
@@ -209,7 +210,8 @@ class Connection(Generic[Handle]):
             if not database.is_due(text):
                 return
         is_in_transaction = bool(is_inside) or not self.autocommits(connection)
-        if not database.read(text, driver, moment, is_in_transaction=is_in_transaction):
+        sees_present = not is_inside or (transaction is not None and transaction.snapshot() is None)
+        if not database.read(text, driver, moment, Circumstances(is_in_transaction, sees_present, self.wait_for)):
             self._retry_at = time.monotonic() + RETRY_S
 
     def _is_replica(self, connection: Handle, text: str, reading: Reading) -> bool | None:
@@ -219,8 +221,8 @@ class Connection(Generic[Handle]):
         and asks again whenever the catalog has been read anew."""
         if self._server is None or self._server[0] is not reading:
             driver = self.driver(connection)
-            if effects.must_follow_closely(text, driver.database):
-                return None
+            if effects.forbids_probe(text, driver.database):
+                return driver.reported_as_replica()
             try:
                 self._server = reading, driver.is_replica()
             except expected() as error:
