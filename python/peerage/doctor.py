@@ -20,8 +20,10 @@ from __future__ import annotations
 
 import errno
 import ipaddress
+import json
 import logging.handlers
 import os
+import shlex
 import socket
 import time
 from collections import Counter
@@ -31,6 +33,7 @@ from typing import Any, NamedTuple
 
 from . import _native, _replica_health, metrics, settings
 from ._config import environment
+from ._diagnosis import verdicts
 from ._native import Error, SettingError
 from ._patches import reports
 from .health import REDIS
@@ -52,7 +55,7 @@ log = logging.getLogger("peerage")
 
 class Finding(NamedTuple):
     level: str      # ok, note, fault
-    about: str      # settings, ports, patches, polls, or the address of a peer
+    about: str      # settings, ports, patches, polls, functions, or the address of a peer
     kind: str       # one word for programs: secret, clock, udp-out...
     said: str
     fix: str = ""
@@ -191,6 +194,7 @@ class Doctor:
         self.mixed: str | None = None   # the workers that lack the others' PEER_STATE_DIR
         self.patches: dict[str, bytes | None] = {}      # each worker's list of its patches, by its address
         self.polls: dict[str, bytes | None] = {}        # what each knows of the polling of databases
+        self.usage: dict[str, bytes | None] = {}        # the rows of its functions, views and caches
         self.given: dict[str, Any] = {}
         self.port, self.count, self.own_port = 7946, 16, 7946
 
@@ -213,6 +217,11 @@ class Doctor:
 
             for level, kind, said, fix in status.findings(self.polls.values()):
                 self.find(level, "polls", kind, said, fix)
+        for row in verdicts.merge(map(json.loads, filter(None, self.usage.values()))):
+            if row["loss"]:
+                name = row["name"] or row["cache"]
+                self.find("note", "functions", "loses-time", f"{name}: {row['loss'].removesuffix('.')}",
+                          f"For details, run: peerage explain {shlex.quote(name)}")
 
     def _fleet(self) -> None:
         self._own_ports()
@@ -492,12 +501,13 @@ class Doctor:
             self.find("fault", address, "journal", fault, 'Search its log for "The journal"')
 
     def _ask_workers(self, observer: Peers, address: str) -> None:
-        """Ask the workers for their patches and polls, unless this one was among those that were asked before."""
+        """Ask the workers for their patches, polls and usage, unless this one was among those that were asked before."""
         if address not in self.patches:
             workers = {member.address for member in observer.members() if not (member.guest or member.observer)}
             answers = observer._node.native.inquire(reports.QUESTION, b"", True)
             self.patches |= {other: said for other, said in answers if other in workers}
             self.polls |= dict(observer._node.native.inquire("polls", b"", True))
+            self.usage |= dict(observer._node.native.inquire("usage", b"", True))
 
     def _has(self, address: str, node_id: int) -> bool:
         """Does the peer list this node as a live member?"""

@@ -10,6 +10,7 @@ and whoever wants a verdict adds these descriptions up:
     observer.py     samples a function's arguments, its cached callers, and the cost of its calls
     ledger.py       one worker's rows, from its callers' counts and its store's
     verdicts.py     the sum over the fleet, and the verdict
+    gain.py         whether caching pays, and if not, why
     sentences.py    the verdict and its cure in words
     inquiry.py      asks the other workers for their rows
     unhit.py        decides that a function or view never hits, so that the log says so

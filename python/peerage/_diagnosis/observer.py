@@ -108,7 +108,7 @@ class Observer:
         return None
 
     def _describe_cost(self, row: WorkerRow) -> None:
-        """Charge each request for a key and a copy. A miss packs its result, which takes about as long as a copy."""
+        """Charge each request for a key and a copy."""
         keys, copies = self._timings.read()
         if len(keys) >= TIMINGS_MIN:
             row["timed"] = requests = row["requests"]

@@ -92,7 +92,8 @@ class Detector:
                 if row["hits"]:
                     self._hit_elsewhere.add(usage)
                 elif not usage.is_reported and max(row["runs"], runs) >= UNHIT_RUNS:
-                    cure = row["says"].replace("`", "").removesuffix(".") or WITHOUT_VERDICT
+                    says = row["says"].removesuffix(row["loss"]).strip()
+                    cure = says.replace("`", "").removesuffix(".") or WITHOUT_VERDICT
                     usage.report(f"{usage.label}() has run {UNHIT_RUNS:,} times without a hit. {cure}")
 
 

@@ -34,7 +34,7 @@ function showCauses(row, cell) {
 
 const hitRate = (row) => (row.requests ? text(part(row.hits / row.requests)) : "–");
 const LOSS_S = -0.001;      // a smaller loss is not shown
-const timeSaved = ({ saved_seconds: saved }) =>
+const netGain = ({ saved_seconds: saved }) =>
   (saved > 0 ? text(duration(saved)) : saved <= LOSS_S ? `−${text(duration(-saved))}` : "–");
 const balance = (saved) => `${text(duration(Math.abs(saved)))} ${saved <= LOSS_S ? "lost" : "saved"}`;
 
@@ -48,13 +48,14 @@ const facts = (row) => [
   `${count(row.entries)} entries`, `${count(row.hits)} hits`, `${count(row.runs)} runs`,
   row.requests > 0 && `${hitRate(row)} from cache`,
   (row.saved_seconds > 0 || row.saved_seconds <= LOSS_S) && balance(row.saved_seconds),
+  ...Object.entries(row.added_seconds ?? {}).map(([calls, added]) => added >= -LOSS_S && `${text(duration(added))} added to ${calls}`),
   `misses: ${describeMisses(row)}`,
   row.tables?.length > 0 && `tables: ${row.tables.join(", ")}`,
 ].filter(Boolean).join(" · ");
 
 const table = new Table(section, {
   id: (row) => JSON.stringify([row.cache, row.name, row.kind]),
-  first: (row) => Boolean(row.why),
+  first: (row) => Boolean(row.why || row.loss),
   note: (row) => row.says,
   empty: "No worker has reported a function or cache yet.",
   columns: [
@@ -62,7 +63,7 @@ const table = new Table(section, {
     { title: "Memory", cell: (row, cell) => write(cell, text(bytes(row.bytes))), order: (row) => -row.bytes },
     { title: "From cache", kind: "wide", cell: (row, cell) => write(cell, hitRate(row)),
       order: (row) => (row.requests ? row.hits / row.requests : 2) },
-    { title: "Time saved", kind: "wide", cell: (row, cell) => write(cell, timeSaved(row)), order: (row) => -row.saved_seconds },
+    { title: "Net gain", kind: "wide", cell: (row, cell) => write(cell, netGain(row)), order: (row) => -row.saved_seconds },
     { title: "Misses", kind: "wide", cell: (row, cell) => write(cell, count(missesOf(row))), order: (row) => -missesOf(row) },
     { title: "Causes", kind: "word", cell: showCauses, order: (row) => row.why ?? "~" },
   ],
