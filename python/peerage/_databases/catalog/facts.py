@@ -16,7 +16,7 @@ from ..drivers import Driver
 SAVEPOINT = "peerage_catalog"
 
 T = TypeVar("T")
-Rows = Callable[[str], list[Any]]       # a function that runs a query, and returns its rows as tuples
+Rows = Callable[..., list[Any]]     # a function that runs a query with any parameters, and returns its rows as tuples
 
 # A fact describes one object of the database by a kind from KINDS, a name and a text. The text is None if the server
 # hides the definition from this user, or if the definition is not in SQL.
@@ -43,8 +43,8 @@ KINDS = (
 def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: bool) -> T:
     """Call `read` with a function that runs queries on the driver's connection, and return its result."""
     with contextlib.closing(driver.cursor()) as cursor:
-        def rows(query: str) -> list[Any]:
-            cursor.execute(query)
+        def rows(query: str, *parameters: str) -> list[Any]:
+            cursor.execute(query, *([parameters] if parameters else []))
             return [_as_tuple(row) for row in cursor.fetchall()]
 
         if driver.database != "postgresql" or not is_in_transaction:

@@ -10,40 +10,35 @@ from django.db.models.sql.compiler import SQLCompiler, SQLDeleteCompiler, SQLIns
 
 from ..._interruptions import expected
 from ..._patches import failures, install, note_failure
+from ...usage import Overhead
+from ..drivers import LostConnection
 from ..slices.connection import ConnectionSlices
-from ..slices.occurrences import Occurrence, plain_name
 from ..tables import run_reads
-from .statements import PATCH, Compiled, Statement, conditions_of, guard
-from .transactions import blocks_of_test_case
+from .selects import Selects
+from .statements import PATCH, Compiled, Statement, guard
+from .transactions import blocks_of_test_case, driver_of
 from .written_rows import ChangeStatement, InsertStatement
-
-
-def _occurrences(compiler: Any) -> list[Occurrence]:
-    """Return the tables in the FROM of a SELECT that has just been compiled, apart from those of `select_related`."""
-    query = compiler.query
-    # A UNION, or a filter on a window function, only wraps inner queries. Their own compilers report their tables.
-    if query.combinator or compiler.qualify:
-        return []
-    return [Occurrence(plain_name(join.table_name), conditions_of(compiler, compiler.where, alias))
-            for alias, join in query.alias_map.items() if query.alias_refcount[alias]]
 
 
 class _Select(Statement):
     def __init__(self, compiler: Any) -> None:
         super().__init__(compiler)
-        # For the SQL of the query and of each subquery: its tables and conditions, once for each time it was compiled.
-        self.parts: dict[str, list[list[Occurrence]]] = {}
+        self.selects = Selects()
 
     def follow(self, slices: ConnectionSlices, text: str, send: Callable[[str], object], cursor: Any) -> object:
-        with guard():
+        query, connection = None, self.compiler.connection
+        with Overhead(), guard():
             if (query := slices.take_query(self._noted)) is not None:
-                query.explain(each for part, times in self.parts.items() if len(times) == self._count(part)
-                              for occurrences in times for each in occurrences)
-        return send(text)
-
-    def _count(self, part: str) -> int:
-        """Return how often a SELECT occurs in the final SQL. Django compiles some subqueries and then omits them."""
-        return 1 if part == self._noted else self._noted.count(f"({part})")
+                query.explain(*self.selects.found_in(self._noted))
+        result = send(text)
+        if query is not None and query.needs_lookup:
+            try:
+                with Overhead(), guard():
+                    query.look_up(driver_of(connection), "%s")
+            except LostConnection as lost:
+                with connection.wrap_database_errors:
+                    raise lost.error from None
+        return result
 
 
 # -- patches ---------------------------------------------------------------------------------------------
@@ -78,14 +73,10 @@ def _following(execute_sql: Callable[..., object]) -> Callable[..., object]:
 def _noting_select(as_sql: Callable[..., Compiled]) -> Callable[..., Compiled]:
     @functools.wraps(as_sql)
     def noting(compiler: Any, *args: object, **kwargs: object) -> Compiled:
-        if run_reads.current() is None:
-            return as_sql(compiler, *args, **kwargs)
-        made = as_sql(compiler, *args, **kwargs)
-        with guard():
-            wrappers = compiler.connection.execute_wrappers
-            if wrappers and isinstance(statement := wrappers[-1], _Select):
-                statement.parts.setdefault(made[0], []).append(_occurrences(compiler))
-        return made
+        wrappers = run_reads.current() and getattr(compiler.connection, "execute_wrappers", None)
+        if wrappers and isinstance(statement := wrappers[-1], _Select):
+            return statement.selects.compile(compiler, functools.partial(as_sql, compiler, *args, **kwargs))
+        return as_sql(compiler, *args, **kwargs)
 
     return noting
 

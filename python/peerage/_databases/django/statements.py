@@ -54,17 +54,17 @@ def guard() -> Iterator[None]:
 # -- restrictions ----------------------------------------------------------------------------------------
 
 
-def _conjuncts(node: Any) -> Iterator[Any]:
+def conjuncts_of(node: Any) -> Iterator[Any]:
     if type(node) is WhereNode and not node.negated and (node.connector == AND or len(node.children) == 1):
         for child in node.children:
-            yield from _conjuncts(child)
+            yield from conjuncts_of(child)
     else:
         yield node
 
 
 def conditions_of(compiler: Any, where: object, alias: str) -> list[tuple[str, Sequence[object]]]:
     found = []
-    for each in _conjuncts(where):
+    for each in conjuncts_of(where):
         columns = _columns_of(each) if type(each) in _EQUALITIES else []
         if columns and all(column.alias == alias for column in columns) and each.rhs_is_direct_value():
             with contextlib.suppress(EmptyResultSet, FullResultSet):

@@ -12,28 +12,31 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from ..catalog.touched_tables import Touched
 from ..sql import restrictions
 from .keys import Table
+from .lookups import Pauses
 from .occurrences import Occurrence
-from .reads import Query, RunSlices
+from .queries import Query, Setting
+from .reads import RunSlices
 from .writes import Change, Insert, Written
 
 
 class ConnectionSlices:
     """Holds the key values that a connection's transaction has written, and the statement that was noted last."""
 
-    def __init__(self, tables: Callable[[], Mapping[str, Table]]) -> None:
+    def __init__(self, tables: Callable[[], Mapping[str, Table]], pauses: Pauses) -> None:
         """`tables` returns the database's tables by name, or an empty mapping while its schema is unknown."""
-        self._tables = tables
+        self._tables, self._pauses = tables, pauses
         self._written = Written()
         self._query: Query | None = None
         self._write: tuple[str, Touched] | None = None
 
     # -- for tables/connection.py ------------------------------------------------------------------
 
-    def note_query(self, text: str, touched: Touched, written: frozenset[str], run: RunSlices) -> None:
+    def note_query(self, text: str, touched: Touched, written: frozenset[str], run: RunSlices) -> Query:
         """Note a query of a cached function. `written` are the tables that its transaction has written so far."""
-        query = Query(text, touched, self._tables(), written)
+        query = Query(text, touched, Setting(self._tables(), written, self._pauses, run.progress))
         run.add_query(query)
         self._query = None if touched.writes else query
+        return query
 
     def note_write(self, text: str, touched: Touched) -> None:
         self._written.add_statement(touched.writes)

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import weakref
 from collections.abc import Collection, Mapping
 
 from ... import greenlets
@@ -28,11 +29,12 @@ from ..._warnings import warn_once
 from ...errors import text_of
 from ...keys import MARKS
 from ..catalog.facts import read_with
-from ..catalog.refresh import Database
+from ..catalog.refresh import Database, Skipped
 from ..drivers import Driver, LostConnection
 from ..tables.invalidation import ROWS_SCHEMA, SCHEMA, Site
 from .connection import ConnectionSlices
 from .keys import Table, read_tables
+from .lookups import Pauses
 from .names import Budget
 from .reads import RunSlices
 
@@ -48,6 +50,7 @@ class SiteSlices:
     def __init__(self, site: Site) -> None:
         self._site = site
         self._budget = Budget(self._count_members)
+        self._pauses = weakref.WeakKeyDictionary[Database, Pauses]()
         self._met: set[int] = set()     # the ids of the workers whose version of peerage has been checked
         self._has_new_members = True
 
@@ -55,11 +58,12 @@ class SiteSlices:
         self._site.node.each_second(self._tick)
         self._site.node.on_members(self._note_members)
 
-    def for_run(self) -> RunSlices:
-        return RunSlices()
+    def for_run(self, skipped: Skipped) -> RunSlices:
+        return RunSlices(skipped)
 
     def for_connection(self, database: Database) -> ConnectionSlices:
-        return ConnectionSlices(lambda: {} if (reading := database.current()) is None else reading.keys)
+        return ConnectionSlices(lambda: {} if (reading := database.current()) is None else reading.keys,
+                                self._pauses.setdefault(database, Pauses()))
 
     def read_keys(self, driver: Driver, *, is_in_transaction: bool) -> dict[str, Table]:
         """Read the key columns of a database's tables. If that is not possible, log why and return no tables."""

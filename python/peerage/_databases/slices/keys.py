@@ -13,8 +13,10 @@ from typing import NamedTuple
 
 from ..catalog.facts import Rows
 from ..catalog.postgresql import FIRST_OWN_OID
+from .statistics import Statistics, read_statistics
 
-VALUES_MAX = 256        # if a statement or commit has more values in one key column, they count as unknown
+VALUES_MAX = 256        # if a write or commit has more values in one key column, they count as unknown
+READ_VALUES_MAX = 8192  # the same for a query, whose names are not sent to all workers
 
 Values = frozenset[str] | None      # the values of one key column, or None if they are unknown
 
@@ -53,7 +55,7 @@ class Key(NamedTuple):
     is_uuid: bool
     position: int       # PostgreSQL's number of the column, which starts at 1 and counts dropped columns too
 
-    def values_of(self, given: Iterable[object]) -> Values:
+    def values_of(self, given: Iterable[object], limit: int = VALUES_MAX) -> Values:
         """Return values of this column as text, in which equal values are spelled alike, such as 7 and "07".
 
         Return None if there are too many, or if one is not recognized as an integer or UUID."""
@@ -64,7 +66,7 @@ class Key(NamedTuple):
             if (spelled := self._spell(value)) is None:
                 return None
             found.add(spelled)
-            if len(found) > VALUES_MAX:
+            if len(found) > limit:
                 return None
         return frozenset(found)
 
@@ -90,6 +92,11 @@ class Table(NamedTuple):
     width: int = 0              # the number of columns, including dropped ones
     may_lock: bool = False      # whether each role that may delete rows may also SELECT them FOR UPDATE
     is_referenced: bool = False     # whether a foreign key refers to this table
+    statistics: Statistics = Statistics()
+
+    def count_values(self, key: str) -> int:
+        """Estimate how many different values a key can have."""
+        return self.statistics.rows if key == self.primary else self.statistics.referenced_rows.get(key, 1)
 
 
 def union(*parts: Values) -> Values:
@@ -113,13 +120,14 @@ def read_tables(rows: Rows) -> dict[str, Table]:
         if _PLAIN_NAME.fullmatch(column) and not is_generated:
             columns[oid].append((column, Key(is_uuid, position)))
     obstacles = {oid: f"it has {what}" for oid, what in sorted(rows(OBSTACLES))}
+    statistics = read_statistics(rows)
     tables: dict[str, Table] = {}
     for oid, name, width, may_lock in rows(TABLES):
         obstacle = obstacles.get(oid, "" if _PLAIN_NAME.fullmatch(name) else "its name is no plain word")
         keys = {column: key for column, key in columns[oid] if (oid, key.position) in constrained and not obstacle}
         primary = next((column for column, key in keys.items() if constrained[oid, key.position]), None)
         table = Table(name.casefold(), keys, obstacle, primary, frozenset(column for column, _ in columns[oid]), width,
-                      may_lock, oid in referenced)
+                      may_lock, oid in referenced, statistics.get(oid, Statistics()))
         tables[table.name] = _merged(tables[table.name], table) if table.name in tables else table
     return tables
 
@@ -129,4 +137,5 @@ def _merged(one: Table, other: Table) -> Table:
             if (same := other.keys.get(column)) is not None and same.is_uuid == key.is_uuid}
     primary = one.primary if one.primary == other.primary and one.primary in keys else None
     return Table(one.name, keys, one.obstacle or other.obstacle, primary, one.candidates | other.candidates,
-                 max(one.width, other.width), one.may_lock and other.may_lock, one.is_referenced or other.is_referenced)
+                 max(one.width, other.width), one.may_lock and other.may_lock, one.is_referenced or other.is_referenced,
+                 one.statistics.merged(other.statistics))

@@ -11,7 +11,7 @@ import re
 
 from .lexer import lex
 
-REMEMBERED_CHARACTERS_MAX = 10_000      # `doubt_about` caches its answer only for a text of at most this length
+REMEMBERED_CHARACTERS_MAX = 10_000      # answers are cached only for a text of at most this length
 
 _PART = r'(?:"[^"%]+"|\w+)'
 _TARGET = re.compile(rf"(?:UPDATE|DELETE FROM) ((?:{_PART}\.)?{_PART}) (?:SET|WHERE) ")
@@ -23,7 +23,19 @@ _RETURNING = re.compile(r"\breturning\b")
 
 def count_mentions(text: str, table: str) -> int:
     """Count how often a text may name a table, also in strings. A name before a dot only qualifies a column."""
+    return (_count_mentions if len(text) > REMEMBERED_CHARACTERS_MAX else _remembered_mentions)(text, table)
+
+
+def _count_mentions(text: str, table: str) -> int:
     return len(re.findall(rf'\b{re.escape(table)}\b(?!"?\.| by\b)', text.casefold()))
+
+
+_remembered_mentions = functools.lru_cache(maxsize=2000)(_count_mentions)
+
+
+def doubt_about_joins(text: str) -> str:
+    """Describe what in the text may cancel a condition in the ON of a join. Return "" if nothing can."""
+    return _doubt_about(text.replace(" ON ", " WHERE ")) if " ON " in text else ""
 
 
 def doubt_about(text: str) -> str:

@@ -15,16 +15,19 @@ from sqlalchemy import event
 from sqlalchemy.engine import Dialect, Engine
 from sqlalchemy.sql import crud
 from sqlalchemy.sql.compiler import SQLCompiler
-from sqlalchemy.sql.selectable import Alias, FromGrouping, Join, TableClause
 
 from ..._patches import failures, install
+from ...usage import Overhead
+from ..drivers import LostConnection
 from ..slices.connection import ConnectionSlices
-from ..slices.occurrences import plain_name
+from ..slices.lookups import PLACEHOLDERS
+from ..slices.queries import Query
 from ..sql import restrictions
 from ..tables import run_reads
-from .connections import record_of
-from .statements import PATCH, From, conditions_of, conjuncts_of, guard, occurrence_of
-from .written_rows import Write, explain_write, write_of
+from .connections import driver_of, record_of
+from .selects import Selects
+from .statements import PATCH, guard
+from .written_rows import RESULT, Write, explain_write, write_of
 
 SHAPE = "_peerage_shape"        # the attribute in which a compiled statement keeps its `_Shape`
 
@@ -38,17 +41,8 @@ class _Shape:
     """Holds the tables and conditions of all SELECTs in a compiled statement, and what the statement writes."""
 
     def __init__(self) -> None:
-        self.selects: list[From] = []
+        self.selects = Selects()
         self.write: Write | None = None
-
-
-def _froms(source: Any, conjuncts: Sequence[Any]) -> list[From]:
-    if isinstance(source, FromGrouping):
-        return _froms(source.element, conjuncts)
-    if isinstance(source, Join):
-        return _froms(source.left, conjuncts) + _froms(source.right, conjuncts)
-    table = source.element if isinstance(source, Alias) else source
-    return [From(plain_name(table.name), conditions_of(source, conjuncts))] if isinstance(table, TableClause) else []
 
 
 def _shape_of(compiled: SQLCompiler) -> _Shape:
@@ -60,10 +54,8 @@ def _noting_select(compose: Callable[..., str]) -> Callable[..., str]:
     @functools.wraps(compose)
     def compose_select_body(compiler: SQLCompiler, *args: Any, **kwargs: object) -> str:
         if compiler.dialect in _dialects:
-            with guard():
-                _, select, _, _, froms, *_ = args
-                conjuncts = [] if select._suffixes else list(conjuncts_of(select._where_criteria))
-                _shape_of(compiler).selects += [each for source in froms for each in _froms(source, conjuncts)]
+            composing = functools.partial(compose, compiler, *args, **kwargs)
+            return _shape_of(compiler).selects.compile(compiler, args, composing)
         return compose(compiler, *args, **kwargs)
 
     return compose_select_body
@@ -116,9 +108,27 @@ def _explain(context: Any, shape: _Shape, slices: ConnectionSlices, text: str) -
     """Report a statement's key values now, or after its execution if the database has to supply some of them."""
     if (write := shape.write) is None:
         if (query := slices.take_query(text)) is not None:
-            query.explain(occurrence_of(context, each) for each in shape.selects)
+            with Overhead():
+                query.explain(shape.selects.occurrences(context), shape.selects.ties)
+            if query.needs_lookup and context.dialect.paramstyle in PLACEHOLDERS:
+                # A strong reference would make a cycle, and so delay the connection's return to the pool.
+                vars(context)[RESULT] = functools.partial(_look_up, query, weakref.ref(context))
     else:
         explain_write(context, write, slices, text)
+
+
+def _look_up(query: Query, reference: Callable[[], Any], *args: object, **kwargs: object) -> object:
+    """Stand in for the method RESULT of a query's execution context, and first look up the keys of joined rows."""
+    context = reference()
+    try:
+        with Overhead(), guard():
+            query.look_up(driver_of(context.root_connection), PLACEHOLDERS[context.dialect.paramstyle])
+    except BaseException as error:
+        # SQLAlchemy must discard a lost or interrupted connection, as it does if that happens during the query.
+        cause = error.error if isinstance(error, LostConnection) else error
+        context.root_connection._handle_dbapi_exception(cause, None, None, context.cursor, context)
+        raise
+    return getattr(type(context), RESULT)(context, *args, **kwargs)
 
 
 def watch(engine: Engine) -> None:

@@ -51,7 +51,7 @@ def conjuncts_of(parts: Iterable[Any]) -> Iterator[Any]:
             yield part
 
 
-def _is_plain(element: object) -> bool:
+def is_plain(element: object) -> bool:
     """Return whether an expression compiles as SQLAlchemy defines it. A subclass or `@compiles` may emit any SQL."""
     return all(cls.__module__.startswith("sqlalchemy.") and "_compiler_dispatcher" not in vars(cls)
                for cls in type(element).__mro__ if hasattr(cls, "_compiler_dispatch"))
@@ -63,7 +63,7 @@ def conditions_of(source: Any, conjuncts: Sequence[Any]) -> list[tuple[str, Bind
     The ORM works with annotated copies of tables, so the originals are compared."""
     return [(column.name, value) for part in conjuncts
             if isinstance(part, BinaryExpression) and part.operator in (operators.eq, operators.in_op)
-            and _is_plain(part)
+            and is_plain(part)
             for column, value in ((part.left, part.right), (part.right, part.left))
             if isinstance(column, ColumnClause) and not column.is_literal and column.table is not None
             and column.table._deannotate() is source._deannotate()

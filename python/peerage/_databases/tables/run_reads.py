@@ -89,7 +89,7 @@ class Reads:
         adapt()
         if libraries.SQLALCHEMY in wanted:
             middleware.check(run.terms)
-        self.slices = next((site.slices.for_run() for site in list(sites.values())
+        self.slices = next((site.slices.for_run(self._skipped) for site in list(sites.values())
                             if site.slices is not None and site.node.native is node), None)
         run.add_mark(SCHEMA if self.slices is None else ROWS_SCHEMA, SCHEMA)
         run.add_mark(_ALL_NAME, _ALL_NAME)
@@ -147,8 +147,9 @@ class Reads:
         """Complete the record of what the run has read. Call it before the run's results are stored."""
         usage = self.run.terms.usage
         for table, names, description in self.slices.finish(list(self._tables), results) if self.slices else ():
+            label = name_of(table) if len(self._tables) <= LABELS_MAX else PREFIX
             for name in names:
-                self.run.add_mark(name_of(name), name_of(table) if len(self._tables) <= LABELS_MAX else PREFIX)
+                self.run.add_mark(name_of(name), label)
             if len(usage.slices) < LABELS_MAX or table in usage.slices:
                 usage.slices[table] = description
         if len(usage.tables) < LABELS_MAX and not self._tables <= usage.tables:

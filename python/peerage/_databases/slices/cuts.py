@@ -1,0 +1,94 @@
+"""Chooses for each occurrence of a table the slices to which it is cut: by its own conditions, or through a tie.
+
+Every choice gives right answers. The one that seems to leave the smallest share of the table gives the most hits.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from .keys import READ_VALUES_MAX, VALUES_MAX, Table
+from .occurrences import Occurrence
+from .ties import Tie
+
+LOOKUP_HANDICAP = 8     # a cut that needs a lookup must be this many times narrower than one that needs none
+
+
+class Joined(NamedTuple):
+    """Stands for the values that a column has in all rows of another cut. Only the database knows them."""
+
+    source: Cut
+    column: str
+    is_uuid: bool
+
+
+@dataclasses.dataclass(eq=False, slots=True)
+class Cut:
+    """Restricts an occurrence to the rows that have certain values in one key."""
+
+    table: Table
+    spelling: str       # the table's name as the query has it
+    column: str
+    values: frozenset[str] | Joined
+    count: float        # the number of values, or an estimate of it
+    tie: str = ""       # the table and column that the values come from, unless the query gives them itself
+
+    @property
+    def share(self) -> float:
+        return min(self.count / self.table.count_values(self.column), 1)
+
+    @property
+    def is_indexed(self) -> bool:
+        return self.column in self.table.statistics.indexed
+
+
+def own_cut(occurrence: Occurrence, table: Table) -> Cut | None:
+    """Return the narrowest cut that an occurrence's own conditions allow."""
+    restricted = occurrence.restrictions(table, READ_VALUES_MAX)
+
+    def rank(column: str) -> tuple[bool, bool, float]:
+        count = len(restricted[column])
+        return count > VALUES_MAX, column != table.primary, count / table.count_values(column)
+
+    if not restricted:
+        return None
+    column = min(restricted, key=rank)
+    return Cut(table, occurrence.spelling, column, restricted[column], len(restricted[column]))
+
+
+def spread(own: Mapping[int, Cut], ties: Iterable[Tie], occurrences: Mapping[int, Occurrence],
+           tables: Mapping[int, Table]) -> dict[int, Cut]:
+    """Return a cut for each occurrence in `tables` that has its own, or that ties lead to from such a one.
+
+    As in Dijkstra's algorithm, the best offer becomes final, and only a final cut leads on. So there is no cycle."""
+    usable = [(source, target) for source, target in ties
+              if source.occurrence in tables and source.name in tables[source.occurrence].candidates
+              and target.occurrence in tables and target.name in tables[target.occurrence].keys]
+    offers, final = dict(own), dict[int, Cut]()
+    while offers:
+        best = min(offers, key=lambda number: _rank(offers[number]))
+        final[best] = offers.pop(best)
+        for source, (number, column) in usable:
+            if source.occurrence == best and number not in final:
+                cut = _through(final[best], source.name, tables[number], occurrences[number].spelling, column)
+                if number in own and (own[number].column == cut.table.primary or cut.count > VALUES_MAX):
+                    continue
+                offers[number] = min(offers.get(number, cut), cut, key=_rank)
+    return final
+
+
+def _through(source: Cut, source_column: str, table: Table, spelling: str, column: str) -> Cut:
+    tie = f"{source.table.name}.{source_column}"
+    if source_column == source.column:
+        return Cut(table, spelling, column, source.values, source.count, tie)
+    values = Joined(source, source_column, table.keys[column].is_uuid)
+    return Cut(table, spelling, column, values, source.share * source.table.statistics.rows, tie)
+
+
+def _rank(cut: Cut) -> tuple[bool, float]:
+    """Order cuts from the best to the worst. A lookup without an index comes last, because it needs a small table."""
+    if isinstance(cut.values, Joined):
+        return not cut.values.source.is_indexed, cut.share * LOOKUP_HANDICAP
+    return False, cut.share

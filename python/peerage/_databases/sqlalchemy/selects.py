@@ -1,0 +1,182 @@
+"""Records the tables, conditions and equalities of each SELECT while SQLAlchemy compiles it, for slices/ties.py.
+
+The ORM copies and adapts tables and columns on their way to the compiler. So a column is identified by the SQL that it
+compiles to, as the database does it.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+from sqlalchemy.sql import operators, selectable
+from sqlalchemy.sql.elements import BinaryExpression, ColumnClause, Grouping, Label, UnaryExpression
+
+from ..slices.occurrences import Occurrence, plain_name
+from ..slices.ties import Equality, Join, Reference, Select, Tie
+from ..sql import restrictions
+from .statements import From, conditions_of, conjuncts_of, guard, is_plain, occurrence_of
+
+SCHEMA_TOKEN = "__[SCHEMA_"     # begins a schema that `schema_translate_map` replaces at each execution
+
+_NAME = r'(?:"[^"]+"|[\w\[\]]+)'
+_COLUMN = re.compile(rf'((?:{_NAME}\.)?{_NAME})\."?(\w+)"?(?: AS "?(\w+)"?)?')
+_WRAPPERS = (Grouping, selectable.ScalarSelect, selectable.SelectStatementGrouping, selectable.Subquery,
+             selectable.Alias, selectable.Lateral)
+
+
+class Selects:
+    """Collects the query and the subqueries of one compiled statement."""
+
+    def __init__(self) -> None:
+        self._tables: list[tuple[From, str]] = []       # each occurrence, with its table's name in the SQL
+        self._compiled: list[tuple[object, Select]] = []        # each SELECT, after the object that it was made from
+        self._current: Select | None = None
+
+    def compile(self, compiler: Any, arguments: Sequence[Any], compose: Callable[[], str]) -> str:
+        """Call the compiler's `_compose_select_body`, which has these arguments, and record the SELECT."""
+        outer, first, select = self._current, len(self._compiled), Select(self._current)
+        try:
+            self._current = select
+            select.text = compose()
+        finally:
+            self._current = outer
+        with guard():
+            _, statement, state, columns, froms, *_ = arguments
+            _Reader(compiler, select, self._tables, self._compiled, first).read(statement, columns, froms)
+            self._compiled.append((getattr(state, "select_statement", statement), select))
+        return select.text
+
+    @functools.cached_property
+    def ties(self) -> list[Tie]:
+        return [tie for _, select in self._compiled for tie in select.ties()]
+
+    def occurrences(self, context: Any) -> dict[int, Occurrence]:
+        """Return the occurrences with the values and schemas of one execution."""
+        found = {}
+        for number, (source, name) in enumerate(self._tables):
+            spelling = name
+            if SCHEMA_TOKEN in name and self.ties:
+                schemas = context.execution_options.get("schema_translate_map", {})
+                spelling = context.compiled.preparer._render_schema_translates(name, schemas)
+            found[number] = Occurrence(source.table, occurrence_of(context, source).conditions, spelling)
+        return found
+
+
+class _Reader:
+    """Fills in one `Select` after it and its subqueries have been compiled."""
+
+    def __init__(self, compiler: Any, select: Select, tables: list[tuple[From, str]],
+                 compiled: list[tuple[object, Select]], first_subquery: int) -> None:
+        self._compiler, self._select, self._tables, self._compiled = compiler, select, tables, compiled
+        self._subqueries = [(made_from, each) for made_from, each in compiled[first_subquery:] if each.outer is select]
+        self._trusts_joins = False
+
+    def read(self, statement: Any, columns: Sequence[str], froms: Sequence[Any]) -> None:
+        select = self._select
+        # A suffix is raw SQL, which may continue the last condition, or add a UNION.
+        conjuncts = [] if statement._suffixes else list(conjuncts_of(statement._where_criteria))
+        self._trusts_joins = not (statement._suffixes or restrictions.doubt_about_joins(select.text))
+        for source in froms:
+            self._add_source(source, conjuncts)
+        if not (statement._suffixes or statement._statement_hints):
+            for found in filter(None, map(_COLUMN.fullmatch, columns)):
+                select.outputs[found[3] or found[2]] = Reference(found[1], found[2])
+        select.equalities += self._equalities(conjuncts)
+        for each in filter(is_plain, conjuncts):
+            self._add_subquery_condition(each)
+
+    def _add_source(self, source: Any, conjuncts: Sequence[Any]) -> None:
+        """Add a part of the FROM. Each of its rows must meet the conjuncts to matter."""
+        if isinstance(source, selectable.FromGrouping):
+            self._add_source(source.element, conjuncts)
+        elif isinstance(source, selectable.Join):
+            self._add_join(source, conjuncts)
+        else:
+            found, sources = self._add_leaf(source, conjuncts), self._select.sources
+            if (alias := self._alias_of(source)) is None:       # raw SQL, which may hide the aliases of outer queries
+                self._select.outer = None
+            else:
+                sources[alias] = found if not _has_own_sql(source) and alias not in sources else None
+
+    def _add_join(self, join: Any, conjuncts: Sequence[Any]) -> None:
+        own = list(conjuncts_of([join.onclause])) if self._trusts_joins and is_plain(join) and not join.full else []
+        first = len(self._select.sources)
+        self._add_source(join.left, conjuncts if join.isouter else [*conjuncts, *own])
+        middle = len(self._select.sources)
+        self._add_source(join.right, [*conjuncts, *own])
+        aliases = list(self._select.sources)
+        self._select.joins.append(
+            Join(aliases[first:middle], aliases[middle:], not join.isouter, list(self._equalities(own))))
+
+    def _add_leaf(self, source: Any, conjuncts: Sequence[Any]) -> int | Select | None:
+        table = source.element if isinstance(source, selectable.Alias) else source
+        if isinstance(table, selectable.TableClause):
+            self._tables.append((From(plain_name(table.name), conditions_of(source, conjuncts)), self._name_of(table)))
+            return len(self._tables) - 1
+        if not isinstance(source, selectable.CTE):
+            body = _made_from(source, self._subqueries)
+        elif body := None if source.recursive or source._suffixes else _made_from(source.element, self._compiled):
+            body.is_shared = True
+        if body is not None and not isinstance(source, selectable.Lateral):
+            body.outer = None       # it can't name the tables beside it
+        return body
+
+    def _name_of(self, table: Any) -> str:
+        preparer = self._compiler.preparer
+        schema = preparer.schema_for_object(table)
+        return f"{preparer.quote_schema(schema) + '.' if schema else ''}{preparer.quote(table.name)}"
+
+    def _alias_of(self, source: Any) -> str | None:
+        if isinstance(source, selectable.TableClause):
+            return self._name_of(source)
+        if isinstance(source, selectable.AliasedReturnsRows):
+            return next((found.alias for found in map(self._reference, source.c) if found), None)
+        return None
+
+    def _reference(self, column: Any) -> Reference | None:
+        while isinstance(column, (Grouping, Label)):
+            column = column.element
+        if not isinstance(column, ColumnClause) or column.is_literal or _has_own_sql(column):
+            return None
+        found = _COLUMN.fullmatch(self._compiler.process(column))
+        return Reference(found[1], found[2]) if found else None
+
+    def _equalities(self, conjuncts: Sequence[Any]) -> Iterator[Equality]:
+        for each in conjuncts:
+            if isinstance(each, BinaryExpression) and each.operator is operators.eq and is_plain(each):
+                left, right = self._reference(each.left), self._reference(each.right)
+                if left and right:
+                    yield left, right
+
+    def _add_subquery_condition(self, condition: Any) -> None:
+        if isinstance(condition, BinaryExpression) and condition.operator is operators.in_op:
+            column, inner = self._reference(condition.left), _made_from(condition.right, self._subqueries)
+            if column and inner:
+                self._select.memberships.append((column, inner))
+        elif isinstance(condition, UnaryExpression):
+            if condition.operator is operators.is_true:     # and_() wraps an EXISTS like this
+                for each in conjuncts_of([condition.element]):
+                    self._add_subquery_condition(each)
+            elif condition.operator is operators.exists and (inner := _made_from(condition.element, self._subqueries)):
+                self._select.required.append(inner)
+
+
+def _has_own_sql(element: object) -> bool:
+    """Return whether `@compiles` has changed a class. Mere subclasses of tables and SELECTs are common and harmless."""
+    return hasattr(type(element), "_compiler_dispatcher")
+
+
+def _unwrapped(element: Any) -> Any:
+    while isinstance(element, _WRAPPERS) and is_plain(element):
+        element = element.element
+    return element
+
+
+def _made_from(element: Any, compiled: Sequence[tuple[object, Select]]) -> Select | None:
+    """Return the SELECT to which a subquery was compiled. Return None if that has happened several times."""
+    statement = _unwrapped(element)
+    found = [select for made_from, select in compiled if made_from is statement]
+    return found[0] if len(found) == 1 and not _has_own_sql(statement) else None
