@@ -32,7 +32,7 @@ def bits(nodes: Sequence[int]) -> int:
 
 
 class Faults:
-    """Starts the workers, and injects the faults. `old_count` of the workers run 0.7.0 (`LAST`)."""
+    """Starts the workers, and injects the faults. `old_count` of the workers run the last release."""
 
     def __init__(self, cluster: Cluster, clients: Clients, redis: RedisServer | None, longest_s: float,
                  old_count: int = 0) -> None:  # fmt: skip

@@ -1,36 +1,25 @@
-"""Small programs as users write them give the same answers on each release, and run their functions no more often.
+"""Runs each file of programs/ on the release that it was written for and on this tree, and compares what it prints.
 
-Each function `case_...` of a file in programs/ is compared by what it returns, and by the length of the file's `runs`.
-`set_up` comes before each, if there is one. A program may use only what 0.3.0 has.
-Add a case before you change what a call does.
+programs/README.md says how to write one. scripts/last_release.py may put a release in the place of this tree.
 """
 
-import json
+import itertools
 import os
+import re
 from pathlib import Path
 
 import pytest
-from releases import PRESENT, V0_3, V0_4, since
+from rig import output_of
+from rig.processes import with_import_path
+from rig.releases import BY_VERSION, PRESENT, V0_4, built, since
 
 pytestmark = pytest.mark.timeout(600)
 
 PROGRAMS = Path(__file__).with_name("programs")
-RUNNER = """
-import json, os, sys, {program} as program
-os.chdir({folder!r})
-found = {{}}
-for name, case in list(vars(program).items()):
-    if name.startswith("case_"):
-        getattr(program, "set_up", list)()
-        program.runs.clear()
-        try:
-            answer = repr(case())
-        except Exception as error:
-            answer = f"raises {{error!r}}"
-        found[name.removeprefix("case_")] = answer, len(program.runs)
-print(json.dumps(found))
-"""
-# What 0.4.0 broke. Later releases owe it no wrong answer.
+CANDIDATE = os.environ.get("PEERAGE_TEST_CANDIDATE", PRESENT)
+DATABASES = {"postgresql": ("postgresql", "postgresql+psycopg://postgres@127.0.0.1:{}/postgres"),
+             "mariadb": ("mariadb with users", "mysql+pymysql://root@127.0.0.1:{}")}
+# What 0.4.0 broke, which the runner must find. Later releases owe it no wrong answer.
 BROKEN_IN_0_4 = {
     "functions": {"a_quoted_annotation", "two_versions_are_refreshed"},
     "fleet": {"six_versions_side_by_side", "two_sites_inherit_one_state_directory"},
@@ -40,39 +29,56 @@ BROKEN_IN_0_4 = {
 }
 
 
+def header(program):
+    """Return the words of each line `# name: words` of a program."""
+    lines = re.findall(r"^# (release|arguments|database): (.*)", (PROGRAMS / f"{program}.py").read_text(), re.M)
+    return {name: words.split() for name, words in lines}
+
+
+def answer_and_runs(line):
+    counted = re.fullmatch(r"(.*) \((\d+) runs\)", line)
+    return (counted[1], int(counted[2])) if counted else (line, 0)
+
+
 def breaks(earlier, later):
-    """The cases in which the later release has another answer or more runs, each with both outcomes."""
-    return {name: (before, later[name]) for name, before in earlier.items()
-            if later[name][0] != before[0] or later[name][1] > before[1]}
-
-
-@pytest.fixture(params=sorted(path.stem for path in PROGRAMS.glob("*.py")))
-def program(request):
-    return request.param
+    """Return the pairs of lines in which the later release has another answer, or more runs."""
+    return [(old, new) for old, new in itertools.zip_longest(earlier, later, fillvalue=(None, 0))
+            if new[0] != old[0] or new[1] > old[1]]
 
 
 @pytest.fixture
-def outcomes(program, run, peer_env, tmp_path):
-    """outcomes(release) -> {case: [answer, runs]}"""
-    def outcomes(release):
-        (tmp_path / release).mkdir()
-        code = RUNNER.format(program=program, folder=str(tmp_path / release))
-        return json.loads(run(release, code, peer_env(ENABLE_PEERS="false", PYTHONPATH=PROGRAMS)))
+def printed(peer_env, servers, tmp_path):
+    """printed(release, program, *arguments) -> the answer and the number of runs in each line of its output."""
+    numbers = itertools.count()
 
-    return outcomes
+    def run(release, program, *arguments):
+        (folder := tmp_path / str(next(numbers))).mkdir()
+        url = f"sqlite:///{folder}/shop.db"
+        for database in header(program).get("database", ()):
+            server, pattern = DATABASES[database]
+            url = pattern.format(servers(server).port)
+        env = peer_env(ENABLE_PEERS="false", TEST_URL=url, PYTHONPATH=built(release) / "python")
+        output = output_of(PROGRAMS / f"{program}.py", *arguments, env=with_import_path(env, folder), cwd=folder)
+        return [answer_and_runs(line) for line in output.splitlines()]
+
+    return run
 
 
-def test_a_program_behaves_as_on_earlier_releases(program, outcomes):
-    """scripts/last_release.py may put a release in the place of this tree."""
-    known = {release: outcomes(release) for release in since(V0_3)}
-    first = known[V0_3]
-    assert not [name for name, (answer, runs) in first.items() if answer.startswith("raises") or not runs]
-    assert breaks(first, known[V0_4]).keys() == BROKEN_IN_0_4.get(program, set())
+@pytest.mark.parametrize("command", [
+    f"{path.stem} {argument}".strip() for path in sorted(PROGRAMS.glob("[!_]*.py"))
+    for argument in header(path.stem).get("arguments", [""])])
+def test_a_program_behaves_as_on_its_release(command, printed):
+    program, *arguments = command.split()
+    version, *and_later = header(program)["release"]
+    releases = [*since(BY_VERSION[version]), PRESENT]
+    if CANDIDATE not in releases:
+        pytest.skip("the program is newer than the candidate")
+    first, present = printed(releases[0], program, *arguments), printed(CANDIDATE, program, *arguments)
+    assert first and not [answer for answer, _ in first if "the case has failed" in answer]
+    assert breaks(first, present)[:5] == []
 
-    candidate = os.environ.get("PEERAGE_TEST_CANDIDATE", PRESENT)
-    present = known.get(candidate) or outcomes(candidate)
-    for release, earlier in known.items():
-        right = {name: found for name, found in earlier.items() if found[0] == first[name][0]}
-        assert breaks(right, present) == {}, release
-        if release == candidate:
-            break
+    for release in releases[1:releases.index(CANDIDATE)] if and_later else ():
+        later = printed(release, program, *arguments)
+        broken = {answer.split(":")[0] for (answer, _), _ in breaks(first, later)}
+        assert broken == (BROKEN_IN_0_4.get(program, set()) if release == V0_4 else set()), release
+        assert [(old, new) for old, new in breaks(later, present) if old[0] == new[0]] == [], release

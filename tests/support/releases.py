@@ -24,6 +24,7 @@ V0_6 = "f3ff4747"           # 0.6.0: keys of rows, windows
 V0_7 = "4515dbfb"           # 0.7.0: dependent results, the ledger, windows of version 2
 V0_8 = "d13e32fe"           # 0.8.0: names of slices, the values of the poller
 RELEASES = (FIRST, PROTOCOL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8)
+BY_VERSION = {f"0.{minor}.0": release for minor, release in enumerate(RELEASES[1:], 1)}
 LAST = RELEASES[-1]
 PRESENT = "present"
 

@@ -1,8 +1,10 @@
 """A Django site: its cache, its pages, and functions that read its database."""
+# release: 0.3.0 and later
 
 import contextlib
 
 import django
+from _cases import print_cases
 from asgiref.sync import async_to_sync, sync_to_async
 from django.conf import settings
 from django.core.cache import cache
@@ -240,3 +242,6 @@ def case_a_recursive_function():
         return depth(number - 1) + 1 if number else read_price()
 
     return depth(120)
+
+
+print_cases(globals())

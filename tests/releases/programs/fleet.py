@@ -1,7 +1,10 @@
 """Nodes with the peer layer on."""
+# release: 0.3.0 and later
 
 import os
 import time
+
+from _cases import print_cases
 
 import peerage
 
@@ -40,3 +43,6 @@ def case_two_sites_inherit_one_state_directory():
         return cached(1), cached(1), sessions.add("ann", 1), sessions.get("ann"), shop.cache("sessions").get("ann")
     finally:
         shop.close(0), blog.close(0)
+
+
+print_cases(globals())

@@ -1,4 +1,5 @@
 """Cached functions in one process."""
+# release: 0.3.0 and later
 
 import asyncio
 import dataclasses
@@ -6,6 +7,8 @@ import functools
 import typing
 from typing import Optional
 from unittest import mock
+
+from _cases import print_cases
 
 import peerage
 import peerage.testing
@@ -166,3 +169,6 @@ def case_a_mock_has_the_methods_of_a_function():
     with mock.patch.object(Reports, "monthly", autospec=True) as double:
         Reports.monthly.invalidate(None, 3)
     return double.invalidate.call_count, Reports().monthly(3), Reports().monthly(3)
+
+
+print_cases(globals())

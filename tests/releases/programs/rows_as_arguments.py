@@ -1,46 +1,57 @@
-"""Calls with rows that worked on 0.5.0 keep their keys, channels, tags, stamps, answers and hits.
+"""Calls with rows keep their keys, channels, tags, stamps, answers and hits.
 
-A row that is a record has since gained a version, so only its plain key is compared. test_rows_of_0_6.py has the rest.
+A row that is a record has since gained a version, so only its plain key is compared. test_row_keys.py has the rest.
 """
+# release: 0.5.0
 
-import pytest
-from rig import clean_environment
-from rig.releases import PRESENT, V0_5
+import dataclasses
+import logging
+import re
+import threading
+import typing
 
-pytestmark = pytest.mark.timeout(600)
-
-MODULE = '''
-import dataclasses, logging, re, threading, typing
-import django, peerage, sqlalchemy as sa, sqlmodel
+import django
+import sqlalchemy as sa
+import sqlmodel
 from django.conf import settings
 from sqlalchemy import orm
+
+import peerage
 
 logging.disable()
 settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
 django.setup()
 from django.db import connection, models, transaction
+
 from peerage.integrations.django import cached, invalidate_tag
 
 cache, runs = peerage.cache(ttl="1h"), []
+
 
 class Plain(models.Model):
     price = models.IntegerField(default=100)
     class Meta:
         app_label = "shop"
 
+
 class Declared(Plain):
     class Meta:
         app_label, proxy = "shop", True
+
     def __cache_key__(self):
         return self.pk
+
     def __str__(self):
         return "bread"
 
+
 class Records(orm.MappedAsDataclass, orm.DeclarativeBase): ...
+
 
 class Team(Records):
     __tablename__ = "team"
     id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+
 
 class Player(Records):
     __tablename__ = "player"
@@ -49,16 +60,21 @@ class Player(Records):
     team_id: orm.Mapped[int | None] = orm.mapped_column(sa.ForeignKey(Team.id), init=False)
     team: orm.Mapped[Team | None] = orm.relationship(default=None)
 
+
 class Mapped(orm.declarative_base()):
     __tablename__ = "mapped"
     id, price = sa.Column(sa.Integer, primary_key=True), sa.Column(sa.Integer)
+
     def __cache_key__(self):
         return self.id
+
     def __str__(self):
         return "milk"
 
+
 class League(sqlmodel.SQLModel, table=True):
     id: int = sqlmodel.Field(primary_key=True)
+
 
 class Hero(sqlmodel.SQLModel, table=True):
     id: int = sqlmodel.Field(primary_key=True)
@@ -74,10 +90,12 @@ class Hero(sqlmodel.SQLModel, table=True):
     def double(self):
         return 2 * self.price
 
+
 @dataclasses.dataclass
 class Line:
     row: object
     price: int = 5
+
 
 with connection.schema_editor() as schema:
     schema.create_model(Plain)
@@ -88,15 +106,19 @@ for base in Records, Mapped, Hero:
 with orm.Session(engine) as db, db.begin():
     db.add_all([Player(1, 10, Team(1)), Player(2, 20), Mapped(id=1, price=30), Hero(id=1, price=40)])
 
+
 def price(row):
     runs.append(1)
     return row.price
 
+
 def by_id(pk, row):
     return price(row)
 
+
 def with_default(row=DEFAULT):
     return price(row)
+
 
 def passing(function):
     def wrapper(*args):
@@ -104,9 +126,11 @@ def passing(function):
     wrapper.__wrapped__, wrapper.__qualname__ = function, "wrapped"
     return wrapper
 
+
 def elsewhere(function, *args):
     (thread := threading.Thread(target=function, args=args)).start()
     thread.join()
+
 
 def show(function, make):
     """Each call gets objects of its own."""
@@ -118,17 +142,22 @@ def show(function, make):
     function.invalidate(*arguments)
     found += [function(*arguments), function(*make()), function.refresh(*arguments), function(*make())]
     place = bytes(key), key.channel, key.varies, key.tags, key.others, key.group
-    if re.search(rb"oshop.(Player|Hero)=", key):
+    if re.search(rb"orows_as_arguments.(Player|Hero)=", key):
         place = re.sub(rb"=~[0-9a-f]{32}", b"", key), key.varies
     print(*place, key.definition, found, len(runs))
 
+
 def main():
     sessions = []
+
     def get(model, pk, then=id):
         sessions.append(db := orm.Session(engine))
         then(row := db.get(model, pk))
         return row
-    expire = lambda row: orm.object_session(row).expire(row)
+
+    def expire(row):
+        orm.object_session(row).expire(row)
+
     rows = [lambda: Declared.objects.get(), lambda: Line(Declared.objects.get()),
             lambda: get(Mapped, 1), lambda: get(Mapped, 1, expire),
             lambda: get(Player, 1), lambda: get(Player, 2), lambda: get(Player, 1, expire), lambda: Player(9, 90),
@@ -156,12 +185,6 @@ def main():
         print(function(row), function(Declared.objects.get()), len(runs))
     elsewhere(invalidate_tag, "prices")
     print({function(row) for _ in range(50)}, len(runs))
-'''
 
 
-def test_calls_with_rows_keep_their_keys_and_hits(run, tmp_path):
-    (tmp_path / "shop.py").write_text(MODULE)
-    env = clean_environment() | {"PYTHONPATH": str(tmp_path)}
-    old, new = (run(release, "import shop; shop.main()", env).splitlines() for release in (V0_5, PRESENT))
-    assert [pair for pair in zip(old, new, strict=True) if pair[0] != pair[1]][:3] == []
-    assert len(set(new)) > 50 and new[-1] == "{90} 3"
+main()

@@ -1,10 +1,12 @@
-"""An application of SQLAlchemy with `transactions=True`, which 0.5.0 introduced. See test_sessions_of_0_5.py."""
+"""An application of SQLAlchemy with `transactions=True`."""
+# release: 0.5.0
 
 import contextlib
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import sqlalchemy as sa
+from _cases import print_cases
 from sqlalchemy.orm import Session, declarative_base
 
 import peerage
@@ -112,3 +114,6 @@ def case_autocommit_with_an_early_invalidation():
         found = [price(db), price.invalidate(db) and others()]
         db.execute(CHANGE)
     return found, others()
+
+
+print_cases(globals())

@@ -1,16 +1,11 @@
-"""Pages get the answers, the keys and the number of renders that they got on 0.5.0."""
+"""Pages of `cache_page` keep their answers, keys and numbers of renders."""
+# release: 0.5.0
 
-import ast
-import subprocess
+import contextvars
 
-import pytest
-from rig import clean_environment
-from rig.releases import PRESENT, V0_5, python
+import django
+import django.conf
 
-pytestmark = pytest.mark.timeout(600)
-
-DJANGO = """
-import contextvars, django, django.conf
 django.conf.settings.configure(
     SECRET_KEY="x", ALLOWED_HOSTS=["*"], ROOT_URLCONF="__main__",
     INSTALLED_APPS=["django.contrib.contenttypes", "django.contrib.auth"],
@@ -25,10 +20,12 @@ from django.utils.decorators import method_decorator
 from rest_framework.renderers import JSONRenderer
 from rest_framework.response import Response
 from rest_framework.views import APIView
+
 from peerage.integrations.django import cache_page
 from peerage.integrations.django.results import results
 
 runs, shop = [], contextvars.ContextVar("shop")
+
 
 def locate(get_response):
     def respond(request):
@@ -37,12 +34,15 @@ def locate(get_response):
         return get_response(request)
     return respond
 
+
 def remembering(request):
     request.device = object()
     return request.country
 
+
 def showing(show):
     return lambda request, pk: runs.append(1) or HttpResponse(f"{show(request)} {len(runs)}")
+
 
 class Api(APIView):
     renderer_classes = [JSONRenderer]
@@ -50,6 +50,7 @@ class Api(APIView):
     @method_decorator(cache_page(60))
     def get(self, request, pk):
         return Response(runs.append(1) or [str(request.user), len(runs)])
+
 
 VIEWS = {
     "context": cache_page(60)(showing(lambda request: shop.get())),
@@ -62,32 +63,3 @@ got = [Client().get(f"/{name}/7", headers={"X-Shop": who} | more) for name in VI
        for more in ({}, {"Authorization": "Token 1"})]
 print([(page.content, page.get("Cache-Control"), page.get("Vary")) for page in got]
       + sorted((str(key), sorted(value[4].items())) for key in results().keys("*") if (value := results().get(key))))
-"""
-FASTAPI = """
-import asyncio, fastapi, httpx, peerage
-from peerage.integrations.responses import ResponseCache
-
-app, runs, control = fastapi.FastAPI(), [], {}
-app.add_middleware(ResponseCache, cache=peerage.cache("pages"))
-
-@app.api_route("/{name}", methods=["GET", "POST"])
-async def page(name: str):
-    return fastapi.Response(runs.append(1) or str(len(runs)), headers=control)
-
-async def main():
-    client, got = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://shop"), []
-    for said, count in (None, 20), ("max-age=60", 4), ("private", 20), ("max-age=60", 4):
-        control.update({"cache-control": said} if said else {})
-        for method in ["GET"] * count + ["POST", "GET", "GET"]:
-            got += [(await client.request(method, url)).text for url in ("/news", "/news?page=2")]
-    return got
-
-print(asyncio.run(main()))
-"""
-
-
-@pytest.mark.parametrize("program", [DJANGO, FASTAPI], ids=["django", "fastapi"])
-def test_a_site_answers_as_on_0_5(program):
-    old, new = (ast.literal_eval(subprocess.check_output(python(release, program), env=clean_environment(), text=True))
-                for release in (V0_5, PRESENT))
-    assert new == old and len(old) > 50

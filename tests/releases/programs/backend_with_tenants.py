@@ -1,11 +1,12 @@
-"""Django sites with tenants that 0.6.0 served rightly keep their keys, byte for byte, and their number of runs."""
+"""A Django site with tenants keeps its keys, byte for byte, and its number of runs."""
+# release: 0.6.0
+# arguments: plain function lazy subclass
 
-import pytest
-from rig import output_of
-from rig.releases import PRESENT, V0_6, python
+import asyncio
+import contextvars
+import sys
 
-SITE = """
-import asyncio, contextvars, sys, django
+import django
 from django.conf import settings
 from django.utils.functional import lazy
 
@@ -17,30 +18,37 @@ settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3"
         "lazy": {"KEY_PREFIX": lazy(tenant.get, str)()},
         "subclass": {"BACKEND": "__main__.Counting"}}[sys.argv[1]]}})
 django.setup()
-import peerage
 from django.core.cache import cache
 from django.http import HttpResponse
 from django.test import RequestFactory
+
+import peerage
 from peerage.integrations.django import PeerageCache, cache_page, cached
+
 
 class Counting(PeerageCache):
     def get(self, *args, **kwargs):
         return super().get(*args, **kwargs)
 
+
 runs, varying = [], peerage.cache("varying", vary=lambda: tenant.get())
+
 
 @cached(name="plain")
 def plain(pk):
     runs.append("plain")
 
+
 @cached(name="awaited")
 async def awaited(pk):
     runs.append("awaited")
+
 
 @cache_page(60, vary=())
 async def page(request):
     runs.append("page")
     return HttpResponse()
+
 
 async def request(name):
     tenant.set(name)
@@ -53,13 +61,7 @@ async def request(name):
     print(plain.key(7), awaited.key(7), cache._cache.key("k"), varying.key("k"), varying.get("k"))
     print((await awaited.lookup(7)).tier, peerage.cache("django.results").lookup(awaited.key(7)) is not None)
 
+
 for name in "north", "south", "north":
     asyncio.run(request(name))
 print(sorted(cache._cache.keys()), runs)
-"""
-
-
-@pytest.mark.parametrize("site", ["plain", "function", "lazy", "subclass"])
-def test_keys_and_runs_are_those_of_0_6(site):
-    old, new = (output_of(*python(release, SITE)[1:], site) for release in (V0_6, PRESENT))
-    assert new == old and "local True" in new

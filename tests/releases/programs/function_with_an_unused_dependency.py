@@ -1,0 +1,16 @@
+"""A route with an ignored dependency runs at the owner."""
+# release: 0.6.0
+
+import threading
+
+import fastapi
+
+import peerage
+
+
+@peerage.cache("routes", ttl=60).cached(early=10, at_owner=True, ignore=["user"], name="route")
+def route(user=fastapi.Depends(list)):
+    return threading.current_thread().name
+
+
+print(route(user="ann"))
