@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import hashlib
 import os
+import time
+import weakref
+from typing import Any
 
+from ._databases.catalog.touched_tables import ALL
 from ._databases.polling.choice import Choice
 from ._databases.polling.poller import Poller
+from ._databases.polling.shared import LocalStore, Store, Stores
 from ._databases.polling.source import Source
 from ._databases.polling.status import Report, Status
-from ._databases.tables.invalidation import sites
+from ._databases.tables.invalidation import Writes, sites
 from ._native import ClosedError, Error
 from .cache import Cache
 from .node import Node
@@ -18,62 +24,138 @@ from .node import Node
 # The format of the two values that the pollers share: the turn, which says who polls, and the snapshot of the last
 # poll. Workers with different formats share neither, so each format has its own poller.
 FORMAT = 1
+LINGER_S = 3.0      # a poller outlives its last engine by this time, because the next job may make another
+
+_of_nodes: dict[Node, Polls] = {}
 
 
 def poll(node: Node, source: Source, choice: Choice) -> None:
     """Let this node take part in polling a database whose tables it watches.
 
-    A second call for the same database and tables changes nothing.
+    All calls for the same database and tables share one poller, which ends when their sources have no user left.
     """
-    key = hashlib.sha256(repr((source.name, choice.listed, choice.skipped)).encode()).hexdigest()[:16]
-    if key not in node.figures.polled:
-        node.figures.polled[key] = polled = PolledDatabase(node, key, source, choice)
-        node.each_second(polled.tick)
+    if node not in _of_nodes and (made := Polls(node)) is _of_nodes.setdefault(node, made):
+        node.each_second(made.tick)
+    _of_nodes[node].add(source, choice)
+
+
+def _key_of(database: str, choice: Choice) -> str:
+    return hashlib.sha256(repr((database, choice.listed, choice.skipped)).encode()).hexdigest()[:16]
+
+
+class Polls:
+    """Holds the polled databases of one node, and the stores that their pollers share."""
+
+    def __init__(self, node: Node) -> None:
+        self.node, self._cache = node, Cache(node, "peerage.polls", FORMAT, (), False, {})
+        self._databases: dict[str, Any] = node.figures.polled
+        self._local: weakref.WeakValueDictionary[tuple[int, str], LocalStore] = weakref.WeakValueDictionary()
+        # The values of `node.life` at the last tick, and when the pollers were last stopped.
+        self._life = self.left_life = -1
+
+    def add(self, source: Source, choice: Choice) -> None:
+        key, database = _key_of(source.name, choice), None
+        while database is None or self._databases.get(key) is not database:     # `tick` may remove it meanwhile
+            database = self._databases.setdefault(key, PolledDatabase(self, source, choice))
+            database.add_user(source.user)
+
+    def store_for(self, database: str, choice: Choice) -> Store:
+        """Return the store for a database's name or identity.
+
+        A process without peers must poll for itself, because the invalidations of another process would not reach it,
+        even if the two share a Redis."""
+        node, key = self.node, _key_of(database, choice)
+        if node.enabled:
+            return FleetStore(node, self._cache, key)
+        return self._local.setdefault((node.life, key), LocalStore())
+
+    def tick(self) -> None:
+        """Start and end pollers.
+
+        This runs each second on the callback thread, so it must wait neither for the database nor for the fleet."""
+        if self._life != self.node.life:
+            self._life = self.node.life
+            self.node.before_leaving(self._stop)
+        for key, database in self._databases.copy().items():
+            if database.is_used():
+                database.keep_polling()
+            elif database.retire():
+                del self._databases[key]
+                for user in database.users():       # another thread has just added it
+                    self._databases.setdefault(key, database).add_user(user)
+
+    def _stop(self) -> None:
+        self.left_life = self._life
+        for database in self._databases.copy().values():
+            database.stop()
 
 
 class PolledDatabase:
     """Keeps a poller running while this process should have one, and starts a new one after a fork or a restart."""
 
-    def __init__(self, node: Node, key: str, source: Source, choice: Choice) -> None:
-        self._node, self._key, self._source, self._choice = node, key, source, choice
-        self._cache = Cache(node, "peerage.polls", FORMAT, (), False, {})
+    def __init__(self, polls: Polls, source: Source, choice: Choice) -> None:
+        self._polls, self._node, self._source, self._choice = polls, polls.node, source, choice
+        self._users, self._used_at = {source.user}, time.monotonic()
         self._poller: Poller | None = None
-        # The values of `node.life` for which the current poller was started, and for which one was last stopped.
-        self._life = self._left_life = -1
+        self._life = -1     # the value of `node.life` for which the poller was started
+
+    def add_user(self, user: weakref.ref[Any]) -> None:
+        self._users.add(user)
+        self._used_at = time.monotonic()
+
+    def users(self) -> set[weakref.ref[Any]]:
+        self._users -= {user for user in self._users.copy() if user() is None}
+        return self._users.copy()
+
+    def is_used(self) -> bool:
+        if self.users():
+            self._used_at = time.monotonic()
+            return True
+        return not self._source.is_ambiguous and time.monotonic() < self._used_at + LINGER_S
+
+    def _own_poller(self) -> Poller | None:
+        """Return the poller, unless it is from before a fork or a restart."""
+        return self._poller if self._life == self._node.life else None
 
     def report(self) -> Report | None:
         """Return the state of the polling, or None if this process takes no part in it."""
         if not self._takes_part():
             return None
-        if self._poller is None or self._life != self._node.life:
+        if (poller := self._own_poller()) is None:
             return Status().report(self._source.name, is_poller=False)
-        return self._poller.report()
+        return poller.report()
 
     def covers(self, table: str) -> bool:
         return self._choice.covers([table])
 
-    def tick(self) -> None:
-        """Start a poller if this process should have one and has none.
-
-        This runs each second on the callback thread, so it must wait neither for the database nor for the fleet."""
-        node, life = self._node, self._node.life
-        if self._life != life:
-            self._poller, self._life = None, life
-            node.before_leaving(self._stop)
-        if (self._poller and self._poller.is_alive) or not self._is_wanted(life):
+    def keep_polling(self) -> None:
+        """Start a poller if this process should have one and has none."""
+        node, life, poller = self._node, self._node.life, self._own_poller()
+        if (poller and poller.is_alive) or not self._is_wanted(life):
             return
         with contextlib.suppress(Error, RuntimeError):      # RuntimeError: no thread can be started now
             if not any(member.self and member.joining for member in node.native.members()):
-                self._poller = Poller(sites[node], self._source, self._choice, FleetStore(node, self._cache, self._key),
+                store_for = functools.partial(self._polls.store_for, choice=self._choice)
+                stores = Stores(store_for(self._source.name), store_for)
+                self._poller = Poller(sites[node], self._source, self._choice, stores,
                                       node.native.address() or f"process {os.getpid()}", lambda: self._is_wanted(life))
+                self._life = life
 
-    def _stop(self) -> None:
-        self._left_life = self._life
-        if self._poller is not None:
-            self._poller.stop()
+    def retire(self) -> bool:
+        """Begin to end the polling, and return whether it has ended."""
+        if (poller := self._own_poller()) is not None:
+            poller.retire()
+            return not poller.is_alive
+        if self._is_wanted(self._node.life):    # the engine has gone before its first poll, but may have left results
+            sites[self._node].invalidate_soon(Writes(frozenset({ALL})))
+        return True
+
+    def stop(self) -> None:
+        if (poller := self._own_poller()) is not None:
+            poller.stop()
 
     def _is_wanted(self, life: int) -> bool:
-        return self._node.life == life != self._left_life and self._node.is_running and self._takes_part()
+        return self._node.life == life != self._polls.left_life and self._node.is_running and self._takes_part()
 
     def _takes_part(self) -> bool:
         """Return whether this process may poll.
@@ -93,30 +175,24 @@ class PolledDatabase:
 
 
 class FleetStore:
-    """Keeps the turn and the snapshot in the fleet's cache, until the node leaves or restarts.
-
-    A process without peers stores nothing, and so always has the turn. It must poll for itself, because the
-    invalidations of another process would not reach it, even if the two share a Redis.
-    """
+    """Keeps the turn and the snapshot in the fleet's cache, until the node leaves or restarts."""
 
     def __init__(self, node: Node, cache: Cache, prefix: str) -> None:
         self._node, self._cache, self._prefix = node, cache, prefix
-        self._life, self._has_peers = node.life, node.enabled
+        self._life = node.life
 
     def get(self, key: str) -> str | None:
-        value: str | None = self._cache.get(self._whole(key)) if self._has_peers else None
+        value: str | None = self._cache.get(self._whole(key))
         return value
 
     def add(self, key: str, value: str, ttl: float) -> bool:
-        return not self._has_peers or self._cache.add(self._whole(key), value, ttl=ttl)
+        return self._cache.add(self._whole(key), value, ttl=ttl)
 
     def set(self, key: str, value: str, ttl: float) -> None:
-        if self._has_peers:
-            self._cache.set(self._whole(key), value, ttl=ttl)
+        self._cache.set(self._whole(key), value, ttl=ttl)
 
     def delete(self, key: str) -> None:
-        if self._has_peers:
-            self._cache.delete(self._whole(key))
+        self._cache.delete(self._whole(key))
 
     def _whole(self, key: str) -> str:
         """Return the full key. Raise if the node has left, because using the cache would start the node again."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import sys
+import weakref
 from collections.abc import Callable
 
 from django.core.exceptions import ImproperlyConfigured
@@ -15,6 +16,8 @@ from ..polling.source import Connection, name_of
 
 class AliasSource:
     """Connects to the database that an alias names at startup, even if the site later points the alias elsewhere."""
+
+    is_ambiguous, user = False, weakref.ref(connections)
 
     def __init__(self, alias: str) -> None:
         self._alias, given = alias, connections.settings[alias]

@@ -84,6 +84,7 @@ class Poll(NamedTuple):
     snapshot: Snapshot
     seconds: float          # how long the server has worked on the poll
     unmatched: list[str]    # the entries of the application's list of tables that match no polled table
+    database: str           # the oid and the start time of its server, which no other database has
 
 
 class Layout:
@@ -132,21 +133,30 @@ class Counters:
         self._seconds = 0.0
         if getattr(connection, "autocommit", False):
             connection.autocommit = False
+        # psycopg prepares a query that it has sent often, which a pooler such as PgBouncer may not support.
+        driver: Any = getattr(connection, "driver_connection", connection)
+        if hasattr(driver, "prepare_threshold"):
+            driver.prepare_threshold = None
 
     def poll(self) -> Poll:
         """Read the counters once. If that fails, raise Unfit or the driver's error; the connection is then useless."""
         self._seconds = 0.0
-        self._check_server()
+        try:
+            self._check_server()
+        except Unfit:
+            self._connection.commit()
+            raise
         life, version = self._select(LIFE, CATALOG_VERSION)
         if version != self._catalog_version:
             tables, links, definitions = self._select(TABLES, PARENTS, DEFINITIONS)
             self._layout, self._catalog_version = Layout(self._choice, tables or (), links or (), definitions), version
         layout = self._layout
         [counts] = self._select(COUNTS.format(oids=layout.oids))
-        # End the transaction, because within one, PostgreSQL keeps returning the same counters.
-        self._connection.rollback()
+        # End the transaction, because within one, PostgreSQL keeps returning the same counters. A rollback would
+        # count in `pg_stat_database`, where operators take it for a failure.
+        self._connection.commit()
         snapshot = Snapshot(f"{life} {layout.definitions}", layout.by_name(counts or ""))
-        return Poll(snapshot, self._seconds, layout.unmatched)
+        return Poll(snapshot, self._seconds, layout.unmatched, " ".join(life.split()[:2]))
 
     def _check_server(self) -> None:
         version, is_replica, counts_writes, *_ = self._select(CHECK)

@@ -8,6 +8,9 @@ Each worker has one thread for each database. The *turn* is the right to poll, w
        ^                           |                                    |  it keeps the turn without a connection,
        |   the turn has passed on  |                                    |  so that nobody else tries at once
        '---------------------------'------------------------------------'
+
+Several names may lead to one database. So after its first answer, a poller also takes the turn of the database's
+identity. If another has that, it closes its connection and *stands by*.
 """
 
 from __future__ import annotations
@@ -21,11 +24,12 @@ from ... import greenlets
 from ..._log_lines import printable
 from ..._native import Error
 from ...errors import text_of
-from ..tables.invalidation import Site
+from ..catalog.touched_tables import ALL
+from ..tables.invalidation import Site, Writes
 from .choice import Choice
 from .counters import TIMEOUT_S, Poll, Replica, Unfit
 from .reader import Failure, Reader
-from .shared import LastSnapshot, Store, Turn
+from .shared import LastSnapshot, LocalStore, Stores, Turn
 from .source import Source
 from .status import Report, Status
 
@@ -39,6 +43,8 @@ UNFIT_S = 60.0
 ANSWER_S = TIMEOUT_S + 2.0      # a poll without an answer after this time counts as failed
 TURN_S = ANSWER_S + 2.0         # the right to poll expires this long after the next poll is due
 WARN_S = 60.0
+STAND_BY_S = 60.0   # after this time, a poller that stands by checks that its name still leads to the same database
+SUCCESSOR_S = 3.0   # another poller takes a free turn within this time
 CLOSE_S = 1.0       # how long to wait for a connection to close
 # A process opens no new connection while this many earlier ones still wait for a server that does not answer.
 STUCK_MAX = 3
@@ -47,11 +53,14 @@ STUCK_MAX = 3
 class Poller:
     """Runs the thread of one process for one database, until it is stopped or no longer `is_wanted`."""
 
-    def __init__(self, site: Site, source: Source, choice: Choice, store: Store, address: str,
+    def __init__(self, site: Site, source: Source, choice: Choice, stores: Stores, address: str,
                  is_wanted: Callable[[], bool]) -> None:
         self._site, self._source, self._choice = site, source, choice
         self._address, self._is_wanted = address, is_wanted
-        self._turn, self._last = Turn(store), LastSnapshot(store)
+        self._stores, self._last = stores, LastSnapshot(stores.of_name)
+        self._turn = Turn(LocalStore() if source.is_ambiguous else stores.of_name)
+        self._identity, self._identity_turn = "", Turn(LocalStore())        # these are set by a connection's first poll
+        self._is_retired = False
         self._status = Status(began_at=time.time())
         self._reader: Reader | None = None      # None unless this worker is the one that polls
         self._stuck: list[Reader] = []
@@ -71,6 +80,11 @@ class Poller:
         self._wakeup.set()
         self._thread.join(CLOSE_S + 2.0)
 
+    def retire(self) -> None:
+        """End the polling because the process no longer uses the database, and don't wait."""
+        self._is_retired = True
+        self._wakeup.set()
+
     def _run(self) -> None:
         while self._goes_on():
             # If the other workers can't be reached, try again later. Our right to poll expires by itself meanwhile.
@@ -81,9 +95,22 @@ class Poller:
                     self._status = status
                     self._use_turn()
             self._wait(POLL_S)
+        if self._is_retired and not self._finds_successor():
+            # Nobody would notice the next write, so the results that have read these tables must not stay.
+            snapshot = self._last.snapshot
+            self._site.invalidate_soon(Writes(frozenset(snapshot.tables if snapshot else [ALL])))
+
+    def _finds_successor(self) -> bool:
+        until = time.monotonic() + SUCCESSOR_S
+        with contextlib.suppress(Error):
+            while time.monotonic() < until and not self._is_stopped:
+                if self._turn.of_another() or self._identity_turn.of_another():
+                    return True
+                self._wakeup.wait(POLL_S / 4)
+        return False
 
     def _goes_on(self) -> bool:
-        return not self._is_stopped and self._is_wanted()
+        return not (self._is_stopped or self._is_retired) and self._is_wanted()
 
     def _wait(self, seconds: float, reader: Reader | None = None) -> None:
         """Wait for `seconds`, or until the reader has an answer, or until the poller is stopped."""
@@ -92,10 +119,12 @@ class Poller:
             self._wakeup.wait(min(left, POLL_S))
 
     def _use_turn(self) -> None:
-        self._last.load()
+        self._identity = ""
         failure = self._poll_until_failure()
         self._last.flush()
+        self._identity_turn.give_up()
         if failure is None:
+            self._stand_by()
             self._turn.give_up()
         else:
             self._pause_after(failure)
@@ -117,8 +146,11 @@ class Poller:
                     break
                 if not isinstance(answer := reader.answer, Poll):
                     return answer or Failure(TimeoutError(f"the server gave no answer within {ANSWER_S:g} s"))
+                if answer.database != self._identity and not self._take_identity(answer.database):
+                    break
                 self._invalidate(answer)
-                if not self._turn.renew(self._status, (pause := max(POLL_S, REST * answer.seconds)) + TURN_S):
+                pause = max(POLL_S, REST * answer.seconds)
+                if not all(turn.renew(self._status, pause + TURN_S) for turn in (self._identity_turn, self._turn)):
                     break
                 self._wait(pause)
             return None
@@ -126,6 +158,24 @@ class Poller:
             self._reader = None
             self._stuck.append(reader)
             reader.close(CLOSE_S)
+
+    def _take_identity(self, identity: str) -> bool:
+        """Take the turn of the database that has answered. Return False if it is polled under another name."""
+        self._identity_turn.give_up()
+        store = self._stores.of_identity(identity)
+        self._identity, self._identity_turn = identity, Turn(store)
+        if is_taken := self._identity_turn.take(self._status, TURN_S):
+            self._last.load(store)
+        return is_taken
+
+    def _stand_by(self) -> None:
+        """Keep the turn without a connection while the database is polled under another name, and report that poll."""
+        until = time.monotonic() + STAND_BY_S
+        while self._goes_on() and time.monotonic() < until and (told := self._identity_turn.of_another()) is not None:
+            self._status = self._status.updated_by(told)
+            if not self._turn.renew(self._status, POLL_S + TURN_S):
+                return
+            self._wait(POLL_S)
 
     def _invalidate(self, poll: Poll) -> None:
         """Invalidate the tables that have changed since the last snapshot.

@@ -3,6 +3,9 @@
 The *turn* names the one process that polls, and expires unless that process renews it. The *snapshot* has the counters
 of a poll, and is stored only after their changes were invalidated. So the next poller can go on from it, and need not
 invalidate everything.
+
+Both are kept twice: under the database's name, which a worker knows without a connection, and under the identity that
+its server reports, which is the same however a URL is written.
 """
 
 from __future__ import annotations
@@ -11,7 +14,8 @@ import contextlib
 import json
 import secrets
 import time
-from typing import Protocol
+from collections.abc import Callable
+from typing import NamedTuple, Protocol
 
 from ..._native import TooBigError
 from .snapshot import Snapshot
@@ -29,6 +33,35 @@ class Store(Protocol):
     def add(self, key: str, value: str, ttl: float, /) -> bool: ...
     def set(self, key: str, value: str, ttl: float, /) -> None: ...
     def delete(self, key: str, /) -> None: ...
+
+
+class LocalStore:
+    """Implements `Store` for the threads of one process."""
+
+    def __init__(self) -> None:
+        self._values: dict[str, tuple[str, float]] = {}     # each with the time at which it expires
+
+    def get(self, key: str) -> str | None:
+        value, until = self._values.get(key, ("", 0.0))
+        return value if time.monotonic() < until else None
+
+    def add(self, key: str, value: str, ttl: float) -> bool:
+        if is_free := self.get(key) is None:
+            self.set(key, value, ttl)
+        return is_free
+
+    def set(self, key: str, value: str, ttl: float) -> None:
+        self._values[key] = value, time.monotonic() + ttl
+
+    def delete(self, key: str) -> None:
+        self._values.pop(key, None)
+
+
+class Stores(NamedTuple):
+    """Holds the store for a database's name, and a function that returns the store for its identity."""
+
+    of_name: Store
+    of_identity: Callable[[str], Store]
 
 
 class Turn:
@@ -61,14 +94,15 @@ class LastSnapshot:
     """Holds the last snapshot whose changes were invalidated, and stores it in the fleet from time to time."""
 
     def __init__(self, store: Store) -> None:
-        self._store = store
+        self._stores = [store]
         self.snapshot: Snapshot | None = None
         self._stored: Snapshot | None = None
         self._stored_at = -REFRESH_S
 
-    def load(self) -> None:
+    def load(self, of_identity: Store) -> None:
         """Load the snapshot that the last poller has stored. If it is lost, keep this process's own, which is older."""
-        if text := self._store.get("snapshot"):
+        self._stores[1:] = [of_identity]
+        if text := of_identity.get("snapshot") or self._stores[0].get("snapshot"):
             self.snapshot = Snapshot(*json.loads(text))
         self._stored = None
 
@@ -90,5 +124,6 @@ class LastSnapshot:
 
     def _save(self, snapshot: Snapshot) -> None:
         with contextlib.suppress(TooBigError):
-            self._store.set("snapshot", json.dumps(snapshot), SNAPSHOT_TTL_S)
+            for store in self._stores:
+                store.set("snapshot", json.dumps(snapshot), SNAPSHOT_TTL_S)
         self._stored, self._stored_at = snapshot, time.monotonic()

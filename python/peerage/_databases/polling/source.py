@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import weakref
 from collections.abc import Callable
-from typing import Protocol
+from typing import Any, Protocol
 
 from ..drivers import Cursor
 
@@ -16,7 +17,7 @@ class Connection(Protocol):
     autocommit: bool
 
     def cursor(self) -> Cursor: ...
-    def rollback(self) -> None: ...
+    def commit(self) -> None: ...
     def close(self) -> None: ...
 
 
@@ -24,6 +25,8 @@ class Source(Protocol):
     """Opens connections to one database. They are from no pool, and neither the library nor peerage watches them."""
 
     name: str       # names the database in the same way in all workers, and contains no password
+    is_ambiguous: bool      # true if another worker may have the same name for another database
+    user: weakref.ref[Any]      # the object through which the application uses the database, such as an engine
 
     def is_under_test(self) -> bool:
         """Return whether the library's test runner is at work in this process."""

@@ -27,8 +27,13 @@ class EngineSource:
             raise ValueError(
                 f"other_writes needs PostgreSQL 15 or newer, but this engine is for {engine.dialect.name}; "
                 "leave it out, and give a short ttl to the results that other programs change")
+        while hasattr(engine, "_proxied"):      # a copy that `execution_options` has made keeps its original alive
+            engine = engine._proxied
         self.name, self._is_async = _name_of(engine), engine.dialect.is_async
-        self._create = cast("Callable[[None], Connection]", engine.pool._invoke_creator)
+        self.is_ambiguous, self.user = engine.dialect in _numbers, weakref.ref(engine)
+        # Later engines with the same name share this source, so it must outlive its own. An ambiguous one serves no
+        # other engine, and must not hold a `creator` that may refer to its own.
+        self._create = None if self.is_ambiguous else _creator_of(engine)
 
     def is_under_test(self) -> bool:
         return False        # unlike Django, SQLAlchemy has no test runner that polling could disturb
@@ -44,14 +49,20 @@ class EngineSource:
             loop.run_until_complete(greenlet_spawn(work))
 
     def connect(self) -> Connection:
-        return self._create(None)
+        return (self._create or _creator_of(self.user()))(None)
+
+
+def _creator_of(engine: Engine | None) -> Callable[[None], Connection]:
+    if engine is None:
+        raise ReferenceError("the engine no longer exists")
+    return cast("Callable[[None], Connection]", engine.pool._invoke_creator)
 
 
 def _name_of(engine: Engine) -> str:
-    """Return a name for the engine's database that is the same in all workers.
+    """Return a name for the engine's database.
 
     If `connect_args` or `creator` says where the database is, equal URLs may mean different databases. Such engines are
-    numbered, in the order in which every worker makes them."""
+    numbered."""
     url = engine.url
     host = url.host or url.query.get("host")
     name = name_of(host, url.port or url.query.get("port"), url.database or "")
