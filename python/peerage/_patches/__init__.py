@@ -6,6 +6,8 @@
 A patch never makes the program fail. If the block raises, `install` takes back what `patch` has changed, logs one
 line, and lets the program go on.
 
+A patch leaves the same kind of object as it found, so that another library can wrap it too, before us or after us.
+
 To add a patch, name it in `catalog.py`, describe it in docs/PATCHES.md, and break its target in
 tests/patches/test_degradation.py. The other tests of that folder find a patch that does not go through `install`.
 """
@@ -17,6 +19,7 @@ import functools
 import inspect
 import logging
 from collections.abc import Callable, Iterator, Sequence
+from types import MethodType
 from typing import Any
 
 from .._interruptions import expected, ignoring
@@ -51,12 +54,12 @@ class Changes:
         original = getattr(owner, name)
         if not callable(original):
             raise TypeError(f"{name} is no function")
-        wrapper = make_wrapper(original)
+        wrapper = make_wrapper(_as_of_each_call(owner, name, original))
         if inspect.iscoroutinefunction(wrapper) != _is_async(original):
             raise TypeError(f"{name} is {'async' if _is_async(original) else 'not async'}")
         if takes and not _takes(original, takes):
             raise TypeError(f"{name} does not begin with the parameters {', '.join(takes)}")
-        self.replace(owner, name, wrapper)
+        self.replace(owner, name, shaped_like(original, wrapper))
 
     def connect(self, signal: Any, receiver: Callable[..., Any], **options: Any) -> None:
         """Connect a receiver to a signal of Django, Celery or Flask."""
@@ -80,6 +83,36 @@ class Changes:
         while self._undo_steps:
             with ignoring(Exception):
                 self._undo_steps.pop()()
+
+
+def shaped_like(original: Callable[..., Any], wrapper: Callable[..., Any]) -> Callable[..., Any]:
+    """Return the wrapper of a bound method as a method of the same object, and any other wrapper as it is."""
+    if not isinstance(original, MethodType):
+        return wrapper
+
+    def method(_self: object, /, *args: object, **kwargs: object) -> object:
+        return wrapper(*args, **kwargs)
+
+    async def async_method(_self: object, /, *args: object, **kwargs: object) -> object:
+        return await wrapper(*args, **kwargs)
+
+    function = async_method if inspect.iscoroutinefunction(wrapper) else method
+    return MethodType(functools.wraps(original.__func__)(function), original.__self__)
+
+
+def _as_of_each_call(owner: object, name: str, original: Callable[..., Any]) -> Callable[..., Any]:
+    """Return `original`. If an object has it from its class, look it up at each call, to see later patches of that."""
+    cls = type(owner)
+    if not isinstance(original, MethodType) or name in vars(owner) or not hasattr(cls, name):
+        return original
+
+    def call(*args: object, **kwargs: object) -> object:
+        for base in cls.__mro__:
+            if (found := vars(base).get(name)) is not None:
+                return (found.__get__(owner, cls) if hasattr(found, "__get__") else found)(*args, **kwargs)
+        return original(*args, **kwargs)
+
+    return call
 
 
 def _is_async(function: Callable[..., Any]) -> bool:

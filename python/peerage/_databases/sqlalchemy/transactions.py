@@ -72,7 +72,7 @@ class Tracked(Transaction):
         """Tie this record to the present transaction of a connection."""
         self.root, record.transaction, dialect = weakref.ref(connection.get_transaction()), self, connection.dialect
         self.is_async = dialect.is_async
-        if type(getattr(dialect, "do_commit", None)) is not _Ending and "sqlalchemy.transactions" not in failures:
+        if not _has_wrapped_ends(dialect) and "sqlalchemy.transactions" not in failures:
             _wrap_ends(dialect)
 
     def leave_session(self) -> None:
@@ -265,16 +265,17 @@ def _existing_record(connection: Connection | PoolProxiedConnection) -> Connecti
         return None
 
 
-class _Ending(functools.partial[None]):
-    """Wraps a dialect's method for commit or rollback. Its own class lets `connect` see that the method is wrapped."""
+def _has_wrapped_ends(dialect: Dialect) -> bool:
+    return getattr(getattr(dialect, "do_commit", None), "_peerage_wraps", None) is True
 
 
 def _wrap_ends(dialect: Dialect) -> None:
     with install("sqlalchemy.transactions", fall_back=LIBRARY.turn_cache_off) as patch:
         for name in "do_rollback_twophase", "do_rollback":
-            patch.wrap(dialect, name, lambda end: _Ending(_end_by, dialect, end, False))
+            patch.wrap(dialect, name, lambda end: functools.partial(_end_by, dialect, end, False))
         for name in "do_commit_twophase", "do_commit":
-            patch.wrap(dialect, name, lambda end: _Ending(_end_by, dialect, end, True))
+            patch.wrap(dialect, name, lambda end: functools.partial(_end_by, dialect, end, True))
+        vars(dialect.do_commit)["_peerage_wraps"] = True
 
 
 def _end_by(dialect: Dialect, end: Callable[..., None], is_commit: bool, connection: Connection | PoolProxiedConnection,
