@@ -99,3 +99,28 @@ PyObject *errors_raise(int code, const char *line)
     Py_XDECREF(made);
     return NULL;
 }
+
+bool errors_may_ignore(void)
+{
+    PyObject *type, *error, *traceback;
+
+    if (!PyErr_ExceptionMatches(PyExc_Exception))
+        return false;
+    PyErr_Fetch(&type, &error, &traceback);
+    PyErr_NormalizeException(&type, &error, &traceback);
+    if (traceback)
+        PyException_SetTraceback(error, traceback);
+    PyObject *test = module_attribute("peerage._interruptions", "is_interruption");
+    PyObject *verdict = test ? PyObject_CallOneArg(test, error) : NULL;
+    bool may_ignore = verdict == Py_False;
+    Py_XDECREF(test);
+    if (verdict) {
+        Py_DECREF(verdict);
+        PyErr_Restore(type, error, traceback);
+    } else {        /* the test itself was interrupted, and that exception stands */
+        Py_XDECREF(type);
+        Py_XDECREF(error);
+        Py_XDECREF(traceback);
+    }
+    return may_ignore;
+}

@@ -17,7 +17,7 @@ static PyObject *unpack_copy(peerage *p, const struct joined_name *name, const s
     size_t bytes;
     PyObject *object = kept_make(source, reader, &bytes);
 
-    if (!object && PyErr_ExceptionMatches(PyExc_Exception)) {   /* decoding says what is wrong, if anything is */
+    if (!object && errors_may_ignore()) {   /* decoding says what is wrong, if anything is */
         PyErr_Clear();
         return kept_decode(source, reader);
     }

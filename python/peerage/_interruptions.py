@@ -55,8 +55,8 @@ class ignoring:  # noqa: N801  (it is used like `contextlib.suppress`)
 
 def is_interruption(error: BaseException) -> bool:
     """Return whether a signal handler has raised this exception, or the one that a library has wrapped in it."""
-    return any(_is_handler(frame) for each in (error, error.__cause__) if each is not None and each.__traceback__
-               for frame, _ in traceback.walk_tb(each.__traceback__.tb_next))
+    return any(_is_handler(frame) for each in (error, error.__cause__) if each is not None
+               for frame, _ in traceback.walk_tb(each.__traceback__))
 
 
 def _is_expected(error: BaseException, classes: tuple[type[BaseException], ...]) -> bool:
@@ -74,7 +74,7 @@ def _is_handler(frame: FrameType) -> bool:
     """Return whether a frame is that of a signal handler, which is called with a number and the frame it interrupts."""
     code = frame.f_code
     has_rest = code.co_flags & inspect.CO_VARARGS
-    if code.co_argcount < 2 and not has_rest:
+    if (code.co_argcount < 2 and not has_rest) or str(frame.f_globals.get("__name__")).startswith("peerage."):
         return False
     variables = frame.f_locals
     try:

@@ -44,7 +44,7 @@ def listener_of(patch: str) -> Callable[[Callable[P, None]], Callable[P, None]]:
         def call(*args: P.args, **kwargs: P.kwargs) -> None:
             try:
                 listener(*args, **kwargs)
-            except LIBRARY_HAS_CHANGED as error:
+            except expected(*LIBRARY_HAS_CHANGED) as error:
                 note_failure(patch, error)
 
         return call
@@ -53,7 +53,7 @@ def listener_of(patch: str) -> Callable[[Callable[P, None]], Callable[P, None]]:
 
 
 def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:
-    """Wrap a listener, so that its errors are logged and not raised. The listener still gets later events."""
+    """Wrap a listener, so that its expected errors are logged and not raised. The listener still gets later events."""
     @functools.wraps(listener)
     def call(*args: P.args, **kwargs: P.kwargs) -> T | None:
         try:

@@ -6,7 +6,6 @@ import contextvars
 import functools
 import importlib
 import sys
-import weakref
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -14,12 +13,13 @@ from ..._patches import install
 from .. import own_invalidations
 from ..listeners import listener_of
 from ..moments import moments
+from ..weak_keys import WeakKeys
 from . import rows
 from .withheld_results import Age
 
 _current: contextvars.ContextVar[RequestAge | None] = contextvars.ContextVar("peerage.request_age", default=None)
 # This maps each request object of Flask to our record of it.
-_of_flask: weakref.WeakKeyDictionary[Any, RequestAge] = weakref.WeakKeyDictionary()
+_of_flask: WeakKeys[Any, RequestAge] = WeakKeys()
 
 
 class RequestAge:

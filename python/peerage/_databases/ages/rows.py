@@ -15,15 +15,16 @@ from ..._keys.rows.models import model_of
 from ..._patches import install
 from .. import libraries
 from ..moments import Moments
+from ..weak_keys import WeakKeys
 from .withheld_results import Age
 
 # This says when each row was loaded. The key is the ORM's state object of the row. The time is not stored on the row
 # itself, because it would then be pickled with the row.
-ages: weakref.WeakKeyDictionary[Any, Moments | Age] = weakref.WeakKeyDictionary()
+ages: WeakKeys[Any, Moments | Age] = WeakKeys()
 # The load times of these classes' rows are recorded. Each class has a value of `numbers`, from when that began.
 dated: weakref.WeakKeyDictionary[type, int] = weakref.WeakKeyDictionary()
 # This lists the generated columns whose values a row has not read since it was saved, by the ORM's state of the row.
-generated: weakref.WeakKeyDictionary[Any, set[str]] = weakref.WeakKeyDictionary()
+generated: WeakKeys[Any, set[str]] = WeakKeys()
 # Classes in `dated` and requests take serial numbers from this counter, to tell which came first.
 numbers = itertools.count()
 

@@ -8,7 +8,6 @@ comes from, if other statements run while an iterator is read. So the iterators 
 from __future__ import annotations
 
 import functools
-import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
@@ -21,6 +20,7 @@ from ..._patches import failures, install, note_failure
 from ..ages import rows
 from ..listeners import LIBRARY_HAS_CHANGED, listener_of
 from ..moments import Moments, earliest, moments
+from ..weak_keys import WeakKeys
 from . import LIBRARY
 
 # A path is a series of getters that lead from a query's row to a related row which `select_related` has loaded. Each
@@ -29,7 +29,7 @@ Path = tuple[Callable[[Model, None], Model | None], ...]
 Iterate = Callable[["query.BaseIterable[Model]"], Iterator[Model]]
 
 # This says when each running `save` began, by the `_state` of its row.
-_saves: weakref.WeakKeyDictionary[Any, Moments] = weakref.WeakKeyDictionary()
+_saves: WeakKeys[Any, Moments] = WeakKeys()
 
 
 def watch_classes() -> list[type]:

@@ -13,6 +13,8 @@ from sqlalchemy.orm import InstanceState, Session, was_deleted
 from sqlalchemy.orm.attributes import instance_state
 from sqlalchemy.util import ScopedRegistry
 
+from ..weak_keys import WeakKeys
+
 if TYPE_CHECKING:
     from ..ages.withheld_results import Age
     from ..moments import Moments
@@ -36,7 +38,7 @@ class SessionRecord:
     dialect = ""                                # the database system of that statement, such as "sqlite"
 
 
-_records: weakref.WeakKeyDictionary[Session, SessionRecord] = weakref.WeakKeyDictionary()
+_records: WeakKeys[Session, SessionRecord] = WeakKeys()
 
 
 def record_of_session(session: Session) -> SessionRecord:
