@@ -1,4 +1,4 @@
-/* The resolver threads (see dns.h). A resolver's owner, its thread and each answer on its way share
+/* The resolver threads (see dns.h). A resolver's owner, its threads and each answer on its way share
  * one block; the last that lets go frees it. */
 #include "shell/runtime/dns.h"
 
@@ -27,7 +27,7 @@ struct resolver {
     resolver_done *done;
     void *owner;
     bool failed[SEEDS_MAX];         /* the owner knows that the name does not resolve */
-    unsigned count;
+    unsigned taken;                 /* the names before this seed have their threads */
     struct peer_seed seeds[];
 };
 
@@ -98,17 +98,26 @@ static void look_up(struct resolver *r, unsigned i)
         mem_free(f);
 }
 
+/* Return the index of the next name that has no thread yet. */
+static unsigned take_name(struct resolver *r)
+{
+    pthread_mutex_lock(&r->lock);
+    while (!r->seeds[r->taken].host[0])
+        r->taken++;
+    unsigned index = r->taken++;
+    pthread_mutex_unlock(&r->lock);
+    return index;
+}
+
 static void *run(void *argument)
 {
     struct resolver *r = argument;
+    unsigned index = take_name(r);
     bool again = true;
 
     while (again) {
         uint64_t began_ms = clock_now_ms();     /* a lookup that timed out has waited already */
-        for (unsigned i = 0; i < r->count; i++) {
-            if (r->seeds[i].host[0])
-                look_up(r, i);
-        }
+        look_up(r, index);
         pthread_mutex_lock(&r->lock);
         while (r->again && r->peerage &&
                wait_until(&r->changed, &r->lock, began_ms + (r->alone ? ALONE_EVERY_MS : EVERY_MS)))
@@ -120,6 +129,15 @@ static void *run(void *argument)
     return NULL;
 }
 
+static bool add_thread(struct resolver *r)
+{
+    pthread_mutex_lock(&r->lock);
+    bool has_started = thread_start(NULL, run, r) == 0;
+    r->refs += has_started;
+    pthread_mutex_unlock(&r->lock);
+    return has_started;
+}
+
 struct resolver *resolve_hosts(struct peerage *p, const struct peer_seed *seeds, unsigned count,
                                 bool again, resolver_done *done, void *owner)
 {
@@ -129,18 +147,18 @@ struct resolver *resolve_hosts(struct peerage *p, const struct peer_seed *seeds,
         return NULL;
     pthread_mutex_init(&r->lock, NULL);
     wait_init(&r->changed);
-    r->refs = 2;
+    r->refs = 1;
     r->again = again;
     r->alone = true;
     r->peerage = p;
     r->done = done;
     r->owner = owner;
-    r->count = count;
     memcpy(r->seeds, seeds, count * sizeof *seeds);
-    if (thread_start(NULL, run, r) != 0) {
-        r->refs = 1;
-        unref(r);
-        return NULL;
+    for (unsigned i = 0; i < count; i++) {
+        if (seeds[i].host[0] && !add_thread(r)) {
+            resolve_stop(r);
+            return NULL;
+        }
     }
     return r;
 }

@@ -1,7 +1,7 @@
 /* Host names -> addresses, for PEERS and REDIS_URL.
  *
- * getaddrinfo blocks for as long as it likes. So each resolver has a thread of its own, and nobody
- * waits for it: after resolve_stop the thread frees what it holds as soon as it can.
+ * getaddrinfo blocks for as long as it likes. So each name has a thread of its own, and nobody waits
+ * for it, not even another name. After resolve_stop the thread frees what it holds as soon as it can.
  */
 #ifndef PEERAGE_SHELL_RUNTIME_DNS_H
 #define PEERAGE_SHELL_RUNTIME_DNS_H
