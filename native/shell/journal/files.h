@@ -38,7 +38,7 @@ struct file_port {
 
 /* Set up a port to the node's journal for the calling thread. */
 void files_port_init(struct file_port *, struct peerage *);
-/* Return a number that identifies this boot of the machine. It is never 0. */
+/* Return a number that identifies this boot of the machine, or 0 with errno if descriptors or memory are short. */
 uint64_t files_boot_id(void);
 
 /* Write the log line for an event of the journal (news.c). */

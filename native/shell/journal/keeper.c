@@ -130,7 +130,7 @@ int keeper_open(struct peerage *p, const struct peerage_journal_options *o)
         errno = ENAMETOOLONG;
         return ERR_SYSTEM;
     }
-    if (getentropy(&c.seed, sizeof c.seed) < 0)
+    if (!c.boot_id || getentropy(&c.seed, sizeof c.seed) < 0)
         return ERR_SYSTEM;
     if (!(j->place = make_place(o)))
         return ERR_NOMEM;

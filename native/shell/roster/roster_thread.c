@@ -219,6 +219,9 @@ int roster_thread_open(struct peerage *p, const char *folder)
         return 0;
     if (p->loop || p->closed || !p->settings.enabled)
         return ERR_SETTING;
+    uint64_t boot_id = files_boot_id();
+    if (!boot_id)
+        return ERR_SYSTEM;
     struct card own = {.node_id = p->node_id, .place = find_place(p), .since_ms = clock_now_ms(),
                        .is_guest = p->settings.guest};
     struct roster_thread *c = mem_zalloc(sizeof *c + strlen(folder) + 1);
@@ -226,7 +229,7 @@ int roster_thread_open(struct peerage *p, const char *folder)
         return ERR_NOMEM;
     memcpy(c->folder, folder, strlen(folder) + 1);
     c->peerage = p;
-    c->files = (struct card_files){.folder = c->folder, .node_id = p->node_id, .boot_id = files_boot_id(), .fd = -1};
+    c->files = (struct card_files){.folder = c->folder, .node_id = p->node_id, .boot_id = boot_id, .fd = -1};
     wait_init(&c->shared.due);
     pthread_mutex_lock(&p->lock);
     if (!p->settings.observer)
