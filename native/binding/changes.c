@@ -108,18 +108,23 @@ PyObject *answer_report(int error, struct peerage_report *report)
 
 /* One key. */
 
+static unsigned flags_of(bool quiet, bool hasty)
+{
+    return (quiet ? PEERAGE_NO_ADDRESSES : 0u) | (hasty ? PEERAGE_HASTY : 0u);
+}
+
 int arguments_change(PyObject *tuple, struct peerage_ask *name, struct peerage_change *change,
                      struct peerage_item *item)
 {
     PyObject *with;
     long long amount;
-    int quiet = false;
+    int quiet = false, hasty = false;
 
     *name = (struct peerage_ask){0};
-    if (!PyArg_ParseTuple(tuple, "y#y#iLO|p", &name->key, &name->key_bytes, &name->channel,
-                          &name->channel_bytes, &change->verb, &amount, &with, &quiet))
+    if (!PyArg_ParseTuple(tuple, "y#y#iLO|pp", &name->key, &name->key_bytes, &name->channel,
+                          &name->channel_bytes, &change->verb, &amount, &with, &quiet, &hasty))
         return -1;
-    name->flags = quiet ? PEERAGE_NO_ADDRESSES : 0;
+    name->flags = flags_of(quiet, hasty);
     change->amount = amount;
     change->item = with == Py_None ? NULL : item;
     return change->item ? arguments_item(with, item) : 0;
@@ -163,9 +168,9 @@ static bool read_name(PyObject *place, struct peerage_ask *name)
 int changes_read(PyObject *args, struct peerage_changes *out)
 {
     PyObject *places, *values;
-    int quiet = false;
+    int quiet = false, hasty = false;
 
-    if (!PyArg_ParseTuple(args, "O!O!|p", &PyList_Type, &places, &PyList_Type, &values, &quiet))
+    if (!PyArg_ParseTuple(args, "O!O!|pp", &PyList_Type, &places, &PyList_Type, &values, &quiet, &hasty))
         return -1;
     size_t count = (size_t)PyList_GET_SIZE(places), sets = (size_t)PyList_GET_SIZE(values);
     if (!count || count > UINT_MAX || (sets && sets != count)) {
@@ -178,7 +183,7 @@ int changes_read(PyObject *args, struct peerage_changes *out)
     bool read = names && (items || !sets);
     *out = (struct peerage_changes){names, items, (unsigned)count};
     if (read)
-        names->flags = quiet ? PEERAGE_NO_ADDRESSES : 0;
+        names->flags = flags_of(quiet, hasty);
     else
         PyErr_NoMemory();
     for (Py_ssize_t i = 0; read && i < (Py_ssize_t)count; i++)

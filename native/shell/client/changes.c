@@ -71,6 +71,7 @@ static int begin(struct client *c, const struct peerage_changes *all, struct wri
     if (!all->count || write.verb > WRITE_REPLACE)
         return refuse(all, 0, ERR_UNSUPPORTED);
     write.caller_blocks = !c->is_loop;
+    write.is_hasty = all->names->flags & PEERAGE_HASTY;
     struct client_question *q = question_new(c, all->names, PEERAGE_EVENT_REPORT, token, &rc);
     if (!q)
         return refuse(all, 0, rc);
