@@ -251,6 +251,8 @@ static bool wait_until_ready(struct client *c, uint64_t until_ms)
                          : end_ms > now_ms  ? (int)min_u64(end_ms - now_ms, 3600000)
                                             : 0;
         rc = poll(fds, count_busy + 1, timeout_ms);
+        if (!rc && timeout_ms > 0)
+            overload_note(&c->peerage->overload, end_ms, clock_now_ms());
     }
     if (rc > 0 && fds[0].revents)
         wakeup_clear(&c->queue.wakeup);
@@ -303,10 +305,11 @@ static void finish_writing(struct client *c)
 
     client_run(c);
     while (connections_busy(&c->connections, &k, 1)) {
-        if (clock_now_ms() >= until_ms)
+        uint64_t now_ms = clock_now_ms(), due_ms = until_ms + shell_grace_ms(c->peerage, now_ms);
+        if (now_ms >= due_ms)
             connection_end(k, CONNECTION_BROKEN);       /* the owner then takes the permit back */
         else
-            wait_until_ready(c, until_ms);
+            wait_until_ready(c, due_ms);
         client_run(c);
     }
 }

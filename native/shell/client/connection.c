@@ -473,7 +473,7 @@ void connections_sweep(struct connections *s, uint64_t now_ms)
     LIST_FOREACH_SAFE(&s->all, l) {
         struct connection *k = CONTAINER_OF(l, struct connection, of);
         uint64_t used_ms = k->stream->used_ms;      /* may be later than now_ms */
-        if (!k->stream->proven && used_ms + DIAL_MS_MAX < now_ms)
+        if (!k->stream->proven && used_ms + DIAL_MS_MAX + shell_grace_ms(s->peerage, now_ms) < now_ms)
             connection_end(k, CONNECTION_BROKEN);
         else if (is_idle(k) && !stream_wants_write(k->stream) && used_ms + IDLE_MS_MAX < now_ms)
             free_one(k);

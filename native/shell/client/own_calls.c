@@ -155,8 +155,9 @@ void own_calls_tick(struct client_question *q, uint64_t now_ms)
 {
     LIST_FOREACH_SAFE(&q->calls, l) {
         struct call *call = CONTAINER_OF(l, struct call, of);
-        if (now_ms < call->due_ms)
-            client_due(q->client, call->due_ms);
+        uint64_t due_ms = call->due_ms + shell_grace_ms(q->client->peerage, now_ms);
+        if (now_ms < due_ms)
+            client_due(q->client, due_ms);
         else
             time_out(call);
     }

@@ -133,13 +133,14 @@ void call_tick(struct loop *loop, uint64_t now_ms)
     connections_sweep(&s->connections, now_ms);
     if (now_ms < s->due_ms)
         return;
+    uint32_t grace_ms = shell_grace_ms(loop->peerage, now_ms);
     s->due_ms = NEVER_MS;
     LIST_FOREACH_SAFE(&s->waiting, l) {
         struct call *call = CONTAINER_OF(l, struct call, of);
-        if (call->due_ms <= now_ms)
+        if (call->due_ms + grace_ms <= now_ms)
             give_up(call);
         else
-            s->due_ms = min_u64(s->due_ms, call->due_ms);
+            s->due_ms = min_u64(s->due_ms, call->due_ms + grace_ms);
     }
     tell_failed(loop);
 }

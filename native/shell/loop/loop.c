@@ -166,6 +166,7 @@ static void before_sleep(struct ev_loop *ev, ev_prepare *w, int events)
         }
         due = min_u64(due, loop->stop_by_ms);
     }
+    overload_expect_loop(&loop->peerage->overload, due, now_ms);
     if (due == loop->due_ms && ev_is_active(&loop->timer))
         return;
     loop->due_ms = due;

@@ -12,6 +12,7 @@
 #include <ev.h>
 
 #include "core/cache/effects.h"
+#include "core/membership/splits.h"
 #include "core/membership/swim.h"
 #include "peerage.h"
 #include "shell/connection/busy_poll.h"
@@ -58,6 +59,7 @@ struct loop {
     bool has_found_fleet;       /* the resolver has been told so */
     uint64_t sweep_ms;
     struct losses losses;
+    struct splits splits;
     struct relief relief;
     uint64_t said_hash;         /* of the last "Peers: ..." line */
     uint64_t said_coordinator;  /* its node id; 0: none */

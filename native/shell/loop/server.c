@@ -574,7 +574,7 @@ void server_sweep(struct loop *loop, uint64_t now_ms)
 
     while (!list_empty(&s->unproven)) {
         struct inbound *i = CONTAINER_OF(s->unproven.next, struct inbound, of_unproven);
-        if (now_ms - i->since_ms < UNPROVEN_MS_MAX)
+        if (now_ms - i->since_ms < UNPROVEN_MS_MAX + shell_grace_ms(loop->peerage, now_ms))
             break;
         cut(i);
         close_one(i);

@@ -24,6 +24,7 @@
 #include "shell/runtime/mailbox.h"
 #include "shell/runtime/notices.h"
 #include "shell/runtime/overdraft.h"
+#include "shell/runtime/overload.h"
 #include "shell/runtime/rostering.h"
 #include "shell/runtime/settings.h"
 #include "shell/runtime/totals.h"
@@ -73,6 +74,7 @@ struct peerage {
                                        it does not matter. Written under the lock */
     uint64_t advanced_ms;           /* the steps of the clock that were no standstill */
     struct sweep sweep;             /* only for the callback thread */
+    struct overload overload;
     struct totals totals;
     struct redis_totals redis;
     struct notices notices;
@@ -91,6 +93,12 @@ struct peerage {
     size_t own_hosts_count;
     atomic_int state;               /* enum peerage_state */
 };
+
+/* Return how long a wait for a peer goes on after its deadline (overload.h). */
+static inline uint32_t shell_grace_ms(struct peerage *p, uint64_t now_ms)
+{
+    return overload_grace_ms(&p->overload, p->settings.timeout_ms, now_ms);
+}
 
 /* Was this node inherited from the parent of a fork? */
 static inline bool shell_is_foreign(const struct peerage *p)
