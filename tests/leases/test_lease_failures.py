@@ -346,8 +346,7 @@ def faults(arbiter, minutes, *more):
 
 # The host's lock file is deleted here. Its holders must notice that within 1.5 s, which a busy machine may not allow.
 @needs_hosts
-@pytest.mark.parametrize("arbiter", [pytest.param("host", marks=pytest.mark.alone),
-                                     *(kind for kind in SERVERS if kind != "cluster")])
+@pytest.mark.parametrize("arbiter", ["host", *(kind for kind in SERVERS if kind != "cluster")])
 def test_nobody_holds_a_lease_twice_while_everything_fails(arbiter):
     """How soon work goes on depends on the machine, so only the script's own exit status judges that."""
     _, report = faults(arbiter, 0.4)

@@ -7,7 +7,7 @@ in common. A file that can only be read takes a shared lock, which keeps out tho
 
 The locks outlive other descriptors of the file, and a forked child has neither them nor our descriptors
 (native/shell/system/lock_file.h). Releases up to 0.4.0 take record locks of POSIX. The two kinds exclude each other.
-Hold `lock` for all calls.
+Hold `lock` for all calls but `is_at` and `is_open`.
 """
 
 from __future__ import annotations
@@ -53,6 +53,7 @@ class LockFile:
         self._pid = os.getpid()
         self._taken: set[int] = set()       # the kernel lets a process lock twice
         try:
+            self._identity = os.fstat(self._fd)
             if self.is_writable:
                 with self._head():
                     if not os.fstat(self._fd).st_size:
@@ -77,7 +78,7 @@ class LockFile:
 
     def is_at(self, path: Path) -> bool:
         with contextlib.suppress(FileNotFoundError, NotADirectoryError, PermissionError):
-            return os.path.samestat(os.stat(path), os.fstat(self._fd))
+            return os.path.samestat(os.stat(path), self._identity)
         return False
 
     def take(self, offsets: list[int]) -> bool:

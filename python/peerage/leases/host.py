@@ -5,7 +5,8 @@ Workers share one file in /tmp, and one in PEER_STATE_DIR (_lock_files.py). Each
 of each, whose offset is a hash of the name. A file itself has the time when it was made, and the last epoch.
 
 A file may be deleted, or a new one made. So holders look twice a second which files there are, and a new file grants
-nothing for its first 1.5 seconds.
+nothing for its first 1.5 seconds. Any process may stall for longer, so a lock counts only while its file is still the
+one at its path. That is checked after the lock is taken, and whenever a holder that has not looked in time asks.
 """
 
 from __future__ import annotations
@@ -48,18 +49,32 @@ class HostArbiter:
         self._claims: dict[str, int] = {}
         self._remote: str | None = None
         self._remote_since = 0.0
+        self._looked_at = 0.0       # the files were the right ones then, so no new one grants for SETTLES_S after it
 
     def ask(self, round: Round) -> Reply:
         self._refuse_remote_members()
         try:
             with _lock_files.lock:
-                self._move_to(_lock_files.find(lock_folder(), self._state_dir))
+                self._look()
                 return self._answer(round)
         except OSError as error:
             if round.whole and self._claims and not all(map(_lock_files.is_open, self._files)):
                 self.close()        # the locks have gone with the old file, and there is no new one
                 return Reply({}, {}, {}, {}, 0, "")
             raise AwayError(str(error)) from error
+
+    def still_holds(self, name: str) -> bool:
+        """Return whether a granted claim stands. Any thread may call it, and it waits for no lock."""
+        is_recent = boot_time() < self._looked_at + SETTLES_S
+        return (is_recent or self._has_current_files()) and name in self._claims
+
+    def _has_current_files(self) -> bool:
+        return all(file.is_at(file.path) and _lock_files.is_open(file) for file in self._files)
+
+    def _look(self) -> None:
+        began = boot_time()
+        self._move_to(_lock_files.find(lock_folder(), self._state_dir))
+        self._looked_at = began
 
     def _refuse_remote_members(self) -> None:
         address = self._sharers.find_remote(lock_folder())
@@ -112,6 +127,9 @@ class HostArbiter:
         for name in round.wanted if grants else ():
             if name in self._claims or self._take(name, self._files):
                 granted[name] = self._claims[name] = max(file.next_epoch(round.wall_ms) for file in self._files)
+        if granted and not self._has_current_files():       # the holder may have freed its lock for that very reason
+            while granted:
+                self._release(granted.popitem()[0])
         notes = {name: self._notes.read(folders, self._offsets(name), _offset(self._label, name)) for name in round.about()}
         return Reply(granted, dict(self._claims), {}, {n: t for n, t in notes.items() if t is not None}, 0, "")
 

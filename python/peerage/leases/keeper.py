@@ -50,6 +50,8 @@ class Keeper:
     def __init__(self, arbiter: Arbiter, name: str) -> None:
         self.arbiter, self._name, self._pid = arbiter, name, os.getpid()
         self._session = Session(arbiter.pace, clock_name())
+        # The host's leases don't expire, so after a stall only their arbiter knows whether they stand.
+        self._still_holds: Callable[[str], bool] = getattr(arbiter, "still_holds", lambda name: True)
         self.records: dict[str, str | None] = {}        # the answers to `read`
         self._lock, self._wakeup, self._watch = greenlets.real_lock(), greenlets.Wakeup(), greenlets.Wakeup()
         self._waiting: dict[str, list[Claim]] = {}
@@ -102,7 +104,7 @@ class Keeper:
 
     def holds(self, claim: Claim) -> bool:
         return claim.state == "held" and not self.is_inherited and self._session.holds(
-            claim.name, claim.epoch, boot_time())
+            claim.name, claim.epoch, boot_time()) and self._still_holds(claim.name)
 
     def write(self, claim: Claim, note: str) -> None:
         """Keep a text with the name. `claim.note` is that text when the arbiter has it."""
