@@ -141,8 +141,9 @@ def _say_is_worker(master_pid: int) -> None:
     """Show that this process is a worker, so that a leaving worker waits for it and hands its entries over."""
     from ._masters import identity, vouch_for
 
-    if master := identity(master_pid):
-        vouch_for(master)
+    with contextlib.suppress(OSError):
+        if master := identity(master_pid):
+            vouch_for(master)
 
 
 def _start(node: Startable, loop: AbstractEventLoop | None) -> None:

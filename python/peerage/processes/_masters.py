@@ -22,11 +22,17 @@ import stat
 import time
 from pathlib import Path
 
+from ._shortage import is_shortage
+
 UNVOUCHED_S = 600.0     # how long a master in another namespace may be without workers, and still count as running
+
+_last_identities: dict[int, str] = {}       # by pid, for moments in which no file can be opened
 
 
 def identity(pid: int) -> str:
-    """Return a process's pid with its start time, since pids are reused, or an empty text if it has ended."""
+    """Return a process's pid with its start time, since pids are reused, or an empty text if it has ended.
+
+    Raise OSError if descriptors are short, and the start time was never read."""
     if not pid:
         return ""
     try:
@@ -35,9 +41,14 @@ def identity(pid: int) -> str:
         fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
     except ProcessLookupError:
         return ""
-    except OSError:     # no /proc, or it hides the processes of other users
-        return str(pid)
-    return "" if fields[0] == b"Z" else f"{pid}-{int(fields[19])}"
+    except OSError as error:
+        if not is_shortage(error):      # no /proc, or it hides the processes of other users
+            return str(pid)
+        if pid not in _last_identities:
+            raise
+    else:
+        _last_identities[pid] = "" if fields[0] == b"Z" else f"{pid}-{int(fields[19])}"
+    return _last_identities[pid]
 
 
 def has_ended(master: str, patience_s: float = UNVOUCHED_S) -> bool:
@@ -48,11 +59,12 @@ def has_ended(master: str, patience_s: float = UNVOUCHED_S) -> bool:
         return True
     if identity(int(pid)) == master:
         return False
-    with contextlib.suppress(OSError):
+    try:
         own = f"{master}.{_namespaces()}"
         files = [path for path in private_folder("masters").iterdir() if path.stem == master and path.name != own]
         return not any(_is_vouched_for(path, patience_s) for path in files)
-    return True
+    except OSError as error:
+        return not is_shortage(error)
 
 
 def vouch_for(master: str) -> None:

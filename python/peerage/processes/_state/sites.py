@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from ...settings import show
+from .._shortage import is_shortage
 from .snapshot_files import POLL_S, SnapshotFiles, digest
 
 log = logging.getLogger("peerage")
@@ -55,8 +56,10 @@ class ApplicationSite:
         _of_process.add(self)
 
     def enter(self) -> bool:
-        """Decide whether this process may use the directory, record that in a claim, and return it."""
-        with contextlib.suppress(OSError):
+        """Decide whether this process may use the directory, record that in a claim, and return it.
+
+        Raise OSError if descriptors are short."""
+        try:
             if not self._is_guest:
                 self._files.make_folder()
                 self._files.make_inside(self._folder)
@@ -64,6 +67,10 @@ class ApplicationSite:
                 living = [SiteClaim(*path.name.split(".")) for path in self._paths() if _is_held(path)]
                 self._is_in = self._may_use(living)
                 self._claim()
+        except OSError as error:
+            if is_shortage(error):
+                self.close_files()
+                raise
         if not self._is_in:
             log.warning("Another application uses PEER_STATE_DIR (%s), so this one goes on without it, and a stop "
                         "loses its set values. Give each its own directory or PEER_LABEL", self._files.folder)

@@ -23,6 +23,7 @@ from .._exits import signals_deferred
 from .._masters import vouch_for
 from .._role import Role
 from .._servers.base import Heartbeat
+from .._shortage import is_shortage
 from .custody import JOURNAL_FILLING, JOURNAL_OFF, JOURNAL_WHOLE, Custody
 from .heartbeat_keeper import HeartbeatKeeper
 from .journal_folder import JournalFolder
@@ -168,8 +169,9 @@ class WarmRestart:
         """Go on as if PEER_STATE_DIR were unset, if it is another application's."""
         if "state_dir" not in self._settings or not self._places() or self._site:
             return
-        self._site = ApplicationSite(self._settings, self._role.is_guest)
-        if not self._site.enter():
+        site = ApplicationSite(self._settings, self._role.is_guest)
+        may_use, self._site = site.enter(), site
+        if not may_use:
             self._settings = {name: value for name, value in self._settings.items() if name != "state_dir"}
             self._roster = Roster(self._settings)
 
@@ -203,8 +205,11 @@ class WarmRestart:
     def _claim_all(self) -> None:
         epoch = self._custody().heir_epoch
         for files in () if self._state is State.STEPPED_BACK else self._places():
-            with self._claimed(files):
-                pass
+            try:
+                with self._claimed(files):
+                    pass
+            except OSError:     # descriptors are short, so the next `catch_up` tries again
+                return
         self._epoch = epoch
         self._native.caught_up(epoch)
 
@@ -215,7 +220,7 @@ class WarmRestart:
         If the block fails, the files stay for the next start. A guest may be suspended, so it keeps no lock."""
         merged: Opened = {}
         with contextlib.ExitStack() as turn:
-            with self._reporting(files):
+            with self._reporting(files, can_retry=not self._role.is_guest):
                 opened = turn.enter_context(files.opened(exclusively=not self._role.is_guest))
                 with self._reporting(files):
                     if opened and not (self._role.is_guest and opened.keys() <= self._borrowed):
@@ -241,14 +246,17 @@ class WarmRestart:
             self._borrowed.add(path)
 
     @contextlib.contextmanager
-    def _reporting(self, files: SnapshotFiles) -> Iterator[None]:
+    def _reporting(self, files: SnapshotFiles, *, can_retry: bool = False) -> Iterator[None]:
         """Log an error of the block, and go on without the snapshots.
 
         A worker sets them aside, because its writes will outdate them. A guest leaves them, as its secret may be wrong.
+        With `can_retry`, a shortage of descriptors is raised instead, so that the next attempt finds the files.
         """
         try:
             yield
         except OSError as error:
+            if can_retry and is_shortage(error):
+                raise
             self._warn_once("Starting without the snapshots in %s: %s", files.folder, str(error))
             if self._role.is_guest:
                 self._state = State.LOCKED_OUT
