@@ -210,6 +210,11 @@ class Doctor:
     def examine(self) -> None:
         if self.settings():
             self._fleet()
+        if "holder" in self.given:
+            from .owned._upstream.checkup import finding
+
+            level, said, fix = finding(self.given["holder"], self.given.get("holder_user"))
+            self.find(level, "holder", "holder", said, fix)
         for level, kind, said, fix in reports.findings(self.patches.values()):
             self.find(level, "patches", kind, said, fix)
         if any(self.polls.values()):
