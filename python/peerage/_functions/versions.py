@@ -8,7 +8,7 @@ go by one mark. A mark for each invalidation would overflow the nodes' tables.
 If no worker can provide the list, neither a call nor an invalidation waits for it. A version that is therefore listed
 late drops the results that it has stored meanwhile, because invalidations may have missed them. An invalidation uses
 the list as it was last read. Once the list is available, a thread drops all results of the versions that the
-invalidation has missed.
+invalidation has missed. Only a guest's invalidation waits for the list, because a job may end by `os._exit` next.
 
 The list has spaces between its places, and tabs between neighbours. Release 0.4.0 splits it at both.
 """
@@ -107,10 +107,14 @@ class Versions:
             change(node, mark_of(self.prefix))
         return hit is MISS or not node.has_redis or change(node, Change(Verb.TOUCH, *entry)).applied
 
+    @property
+    def _invalidation_flags(self) -> int:
+        return SKIP_LOADS if self._node.is_guest else _PROMPTLY
+
     def others(self) -> list[bytes]:
         """Return the prefixes of the function's other versions, which an invalidation must reach too."""
         try:
-            return self._others(self._look_up() if self._is_shared else MISS)
+            return self._others(self._look_up(self._invalidation_flags) if self._is_shared else MISS)
         except UnreachableError:
             return self._others_so_far()
 
@@ -118,7 +122,7 @@ class Versions:
         if not self._is_shared:
             return self._others(MISS)
         try:
-            return self._others(await alookup(self._node, _TERMS, self._key, b"", _PROMPTLY))
+            return self._others(await alookup(self._node, _TERMS, self._key, b"", self._invalidation_flags))
         except UnreachableError:
             return self._others_so_far()
 
