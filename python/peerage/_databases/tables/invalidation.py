@@ -13,15 +13,16 @@ import logging
 import time
 import weakref
 from collections.abc import Callable, Collection, Mapping
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
-from ..._changes import DELETE, Change, Outcome, Report, Verb
+from ..._changes import DELETE, Change, HastyChange, Outcome, Report, Verb
 from ..._diagnosis.rows import SCHEMA_SOURCE, TABLE_SOURCE
 from ..._native import ClosedError, Error, Node
 from ..._warnings import warn_once
 from ...keys import KEY_BYTES_MAX, MARKS
 from ..catalog.touched_tables import ALL
 from ..moments import add_node
+from .splits import SplitWatch
 
 if TYPE_CHECKING:
     from ..catalog.refresh import Database
@@ -45,6 +46,7 @@ class Member(Protocol):
     """Declares what this package needs of the class `Node` in node.py, which it must not import."""
 
     native: Node
+    settings: dict[str, Any]
     enabled: bool   # false if the process runs alone, without other workers
     life: int       # counts how often `native` was restarted, as after a fork
 
@@ -100,7 +102,7 @@ def send(sender: Sender, writes: Writes) -> Report:
         # This write deletes the keys of some rows in place of their table's key. A process that follows only whole
         # tables would miss that. All its results depend on the key SCHEMA, so they are all dropped, to be safe.
         names.append(SCHEMA)
-    return sender(Change(DELETE, [(name, CHANNEL) for name in names])).report
+    return sender(HastyChange(DELETE, [(name, CHANNEL) for name in names])).report
 
 
 class Site:
@@ -116,6 +118,7 @@ class Site:
         self._unknown: dict[Writes, tuple[float, float]] = {}
         # `catch_up` notices a lost worker by a change of this pair: the node's counts of restarts and of lost workers.
         self._lost = node.life, 0
+        self._splits = SplitWatch(node.settings.get("split_ttl", 0))
         self._is_failing = False    # true after a failed invalidation, so that a series of failures is logged once
 
     def is_redefined_since(self, moment: int) -> bool:
@@ -179,9 +182,16 @@ class Site:
 
         If a worker has vanished, all tables are invalidated, because it may have died just after a commit."""
         try:
-            lost = self.node.life, int(self.node.native.stats()["workers_lost"])
+            stats = self.node.native.stats()
         except Error:
             return
+        lost = self.node.life, int(stats["workers_lost"])
+        if lost[0] != self._lost[0]:
+            self._splits = SplitWatch(self.node.settings.get("split_ttl", 0))
+        if self._splits.has_host_returned(stats):
+            self.invalidate_soon(ANY_WRITES)
+        if self._splits.is_expiry_due(stats):
+            self.invalidate_soon(Writes(frozenset({ALL})))
         if lost != self._lost and lost[1]:
             warn_once("A worker has vanished, perhaps between a commit and its invalidation, so all results with "
                       "tables=True were invalidated")
