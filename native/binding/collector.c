@@ -15,7 +15,7 @@ struct collector_object {
 Py_ssize_t collectors_open;
 
 static PyTypeObject *collector_type;
-static PyObject *collecting, *bypassers;
+static PyObject *collecting;
 
 /* Origins. One is a struct used_result without its spans, and then the header. */
 
@@ -46,19 +46,39 @@ static bool read_origin(PyObject *origin, struct used_result *out)
     return true;
 }
 
-/* Hits. */
-
-/* detour_while(set): while it has members, Python sees each hit of a dependent result */
-PyObject *collector_detour_while(PyObject *module, PyObject *set)
+/* header_of(origin) -> the header of its result, which is empty unless that is dependent */
+PyObject *collector_header_of(PyObject *module, PyObject *origin)
 {
+    struct used_result used;
+
     (void)module;
-    if (!PySet_Check(set))
-        return PyErr_Format(PyExc_TypeError, "the argument has the wrong type; pass a set");
-    Py_XSETREF(bypassers, Py_NewRef(set));
-    Py_RETURN_NONE;
+    if (!read_origin(origin, &used))
+        return NULL;
+    return PyBytes_FromStringAndSize((const char *)used.header.at, (Py_ssize_t)used.header.bytes);
 }
 
-bool collector_must_detour(void) { return bypassers && PySet_GET_SIZE(bypassers); }
+/* labels_of(header) -> the labels of its sources. An empty header has none. */
+PyObject *collector_labels_of(PyObject *module, PyObject *header)
+{
+    struct use_source source;
+    struct uses uses;
+    char *at;
+    Py_ssize_t bytes;
+    PyObject *labels = PyBytes_AsStringAndSize(header, &at, &bytes) < 0 ? NULL : PyList_New(0);
+
+    (void)module;
+    if (!labels || !uses_decode(span_of(at, (size_t)bytes), &uses))
+        return labels;
+    for (struct reader in = reader_of(uses.sources); labels && uses_next_source(&in, &source);) {
+        PyObject *label = PyBytes_FromStringAndSize((const char *)source.label.at, (Py_ssize_t)source.label.bytes);
+        if (!label || PyList_Append(labels, label) < 0)
+            Py_CLEAR(labels);
+        Py_XDECREF(label);
+    }
+    return labels;
+}
+
+/* Hits. */
 
 /* Return whether the collector is open, and can take what this node has answered. */
 static bool takes_from(struct collector_object *c, const struct native_node *native)
@@ -296,6 +316,15 @@ PyObject *collector_keep_ledger(struct node_object *self, PyObject *unused)
         return native ? errors_raise(rc, NULL) : NULL;
     native->has_dependents = true;
     Py_RETURN_NONE;
+}
+
+/* ledger_is_current() -> bool */
+PyObject *collector_ledger_is_current(struct node_object *self, PyObject *unused)
+{
+    struct native_node *native = node_native(self);
+
+    (void)unused;
+    return native ? PyBool_FromLong(collecting_ledger_is_current(native->p)) : NULL;
 }
 
 /* note_refresh(key) */

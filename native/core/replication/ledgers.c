@@ -103,6 +103,15 @@ bool replication_keep_ledger(struct replication *r, uint64_t now_ms)
     return true;
 }
 
+bool replication_ledger_is_current(struct replication *r)
+{
+    FOREACH_PARTNER(r, p) {
+        if (partner_holds(p) && !p->member->standing.unreachable && p->ledger.state != EXCHANGE_IDLE)
+            return false;
+    }
+    return ledger_of(r) && r->ledgers.hearing == HEARING_ALL;
+}
+
 void ledgers_restart(struct replication *r)
 {
     if (ledger_of(r))

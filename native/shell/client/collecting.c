@@ -111,6 +111,16 @@ struct blob *collecting_seal(peerage *p, struct collector *c, uint64_t *ttl_ms)
     return NULL;
 }
 
+bool collecting_ledger_is_current(peerage *p)
+{
+    if (shell_is_foreign(p))
+        return false;
+    pthread_mutex_lock(&p->lock);
+    bool is_current = clock_now_ms() < p->away_ms && replication_ledger_is_current(node_replication(p->node));
+    pthread_mutex_unlock(&p->lock);
+    return is_current;
+}
+
 void collecting_note_refresh(peerage *p, struct span key)
 {
     if (shell_is_foreign(p))

@@ -23,6 +23,8 @@ bool collecting_invalidated_since(peerage *, const struct collector *, uint64_t 
 /* Return the header, or NULL if the collector has a flaw. *ttl_ms gets what is left of the shortest life, or NEVER_MS. */
 struct blob *collecting_seal(peerage *, struct collector *, uint64_t *ttl_ms);
 
+/* Return whether the ledger has all confirmed writes, as far as this node can tell. */
+bool collecting_ledger_is_current(peerage *);
 /* Outdate the results that have used this key, because it was refreshed. With peers, the refresh's renewal does that. */
 void collecting_note_refresh(peerage *, struct span key);
 /* Return all blames (core/store/dependents.h), each as count 8, then tally and source with a length of 2 bytes in front.
