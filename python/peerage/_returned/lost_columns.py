@@ -42,14 +42,19 @@ def _noting(expire: Callable[..., None]) -> Callable[..., None]:
     return expire_attributes
 
 
-def has_lost_column(state: Any) -> bool:
-    """Return whether a row may have lost a column: it lacks one, and its query may have selected that column.
+def lacking_columns(state: Any) -> list[str]:
+    """Return the names of the columns that a row lacks.
 
     Deferred columns and the columns of subclasses don't count, because a query need not load them.
     """
     lacking = state.expired_attributes.difference(state.dict)
-    if not lacking or not any(
-            column.key in lacking and not column.deferred for column in state.mapper.base_mapper.column_attrs):
+    columns = state.mapper.base_mapper.column_attrs if lacking else ()
+    return [column.key for column in columns if column.key in lacking and not column.deferred]
+
+
+def has_lost_column(state: Any) -> bool:
+    """Return whether a row may have lost a column: it lacks one, and its query may have selected that column."""
+    if not lacking_columns(state):
         return False
     first, query = watch(), state.runid
     return first is None or type(query) is not int or query < first or KEY in vars(state)

@@ -5,11 +5,12 @@ from __future__ import annotations
 import contextvars
 import functools
 import pickle
+from collections.abc import Callable
 from typing import Any
 
 from .._keys.rows.models import model_of
 from .._warnings import warn_once
-from .lost_columns import has_lost_column
+from .lost_columns import has_lost_column, lacking_columns
 from .search import rows_in
 
 EAGER = "joined", "selectin", "subquery", "immediate"       # every query loads such a relationship
@@ -43,13 +44,23 @@ def _usual_names(mapper: Any) -> frozenset[str]:
     return frozenset({"_sa_instance_state", *mapper.attrs.keys()}).difference(lazy, deferred)
 
 
-def checked(value: Any, pickled: bytes, function_name: str) -> bytes | None:
+def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callable[[], bytes]) -> bytes | None:
     """Return what to store for a result with rows, or None if a hit could not behave as this run did."""
     states, named = [row._sa_instance_state for row in rows_in(value)], origin.get()
     for state in states:
         if flaw := _flaw_of(state, named):
             warn_once(f"A result of {function_name} is not stored, because it holds a {state.class_.__name__} {flaw}")
             return None
+    if named is None and (partial := [state for state in states if lacking_columns(state) and state.persistent]):
+        from .completion import complete
+
+        complete(partial)
+        if failed := next(filter(lacking_columns, partial), None):
+            warn_once(f"A result of {function_name} is not stored, because it holds a {failed.class_.__name__} whose "
+                      f"column {lacking_columns(failed)[0]!r} was not selected, and could not be loaded. Select it, "
+                      "or name the session with session=")
+            return None
+        pickled = pickle_again()
     if named is None and (attached := next((state for state in states if state.session is not None), None)):
         warn_once(f"{function_name} returns a {attached.class_.__name__} that belongs to a session. On a hit it "
                   "belongs to none, so its edits are not saved and its relations don't load. "
