@@ -1,27 +1,21 @@
-"""Lets a cached function pass for a function, so that tools treat it as they would without the decorator.
+"""A cached function passes for a function, unless it is a member of a class and takes `self`.
 
-A cached function is no Python function, because a hit would then take a step in Python. So it has a function's
-attributes, and its `__class__` names that type, which `isinstance` accepts. `type()` still tells the truth.
+It is no Python function, because a hit would then take a step in Python. So it has a function's attributes, and its
+`__class__` names that type, which `isinstance` accepts. `type()` still tells the truth.
 
-It must not pass for one where a real function would then take its place, since that lacks the cache's methods:
-
-- A method in its class is no function, as with `functools.lru_cache`. Class decorators and metaclasses wrap each
-  function that they find, and `shop.price.invalidate` would no longer get `shop`. Below another decorator, such as
-  `property` or `staticmethod`, it is no member itself, and so is a function once the class body has ended.
-- Two interfaces of the standard library build a new function from the attributes: the `reducer_override` of a pickler,
-  and `create_autospec`. They use the same `isinstance` as other tools, so only the code that asks tells them apart.
-  A bound method needs no such exception, and always passes for one (members.py).
+A method does not pass, as with `functools.lru_cache`, because class decorators would replace it by a plain function
+(class_decorators.py). A pickler's `reducer_override` and `create_autospec` would rebuild a function without the cache's
+methods, so they always learn the true type.
 """
 
 from __future__ import annotations
 
-import builtins
 import functools
 import inspect
 import sys
 from collections.abc import Mapping
 from types import FrameType, FunctionType
-from typing import Any, get_origin
+from typing import Any
 
 from .._native import CachedFunction
 
@@ -40,6 +34,8 @@ def passing_for(kind: type) -> Any:
             return type(self)
         if kind is not CachedMethod and not (kind is FunctionType and _is_method(self, asker)):
             return kind
+        if definition := getattr(self, "definition", None):
+            definition.decoration.warn_of_skip(asker)
         # Django asks for the class before it consults its serializers, so no process has to import them in advance.
         if found := getattr(sys.modules.get("django.db.migrations.serializer"), "__dict__", None):
             _let_migrations_name_methods(found.get("Serializer"), found.get("FunctionTypeSerializer"))
@@ -66,29 +62,21 @@ def running_class_body() -> Mapping[str, object] | None:
 
 
 def _is_method(cached: Any, asker: FrameType | None) -> bool:
-    """Return whether a cached function is a member of the class in whose body it was made.
+    """Return whether a cached function takes `self`, and is or may become a member of a class.
 
-    While that body runs, or if there was none, the function is a method if its first parameter is named `self`.
-    It is no method if it has no parameter, or if the first has another name and a built-in type."""
+    Below another decorator, such as `property`, it turns out to be no member when the class body ends."""
     if (definition := vars(cached).get("definition")) is None or not definition.signature.parameters:
         return False
-    takes_self = bool(definition.signature.parameter_names[:1] == ["self"])
-    if definition.class_body is None:
-        return takes_self
-    if definition.class_body is running_class_body():
+    is_method, body = bool(definition.signature.parameter_names[:1] == ["self"]), definition.class_body
+    if body is not None and body is running_class_body():
         # Pydantic's `computed_field` asks `ismethoddescriptor`, and makes a property only if the answer is no.
-        caller = asker.f_back if asker else None
-        return takes_self and not (caller and caller.f_code is inspect.ismethoddescriptor.__code__)
-    is_member = any(member is cached for member in list(definition.class_body.values()))
-    return is_member and (takes_self or not _is_builtin(definition.signature.parameters[0].annotation))
-
-
-def _is_builtin(annotation: object) -> bool:
-    """Return whether an annotation names a built-in class other than `object`, as `int` and `"list[str]"` do."""
-    if isinstance(annotation, str):
-        annotation = getattr(builtins, annotation.partition("[")[0], None)
-    annotation = get_origin(annotation) or annotation
-    return isinstance(annotation, type) and annotation.__module__ == "builtins" and annotation is not object
+        is_method &= not (asker and asker.f_back and asker.f_back.f_code is inspect.ismethoddescriptor.__code__)
+    elif body is not None:
+        name = next((name for name, member in list(body.items()) if member is cached), "")
+        if name and not is_method:
+            definition.decoration.expect_wrapper(name)
+        is_method &= bool(name)
+    return is_method
 
 
 @functools.cache
