@@ -8,7 +8,7 @@ import contextlib
 import logging
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from . import greenlets
@@ -22,18 +22,6 @@ log = logging.getLogger("peerage")
 IDLE_MS = 60_000        # a loader thread that had nothing to do for so long ends
 FREE_MS = 1000          # no later are objects freed that the native part needs no more
 JOIN_S = 5.0
-
-_refreshing: set[threading.Thread] = set()
-
-
-@contextlib.contextmanager
-def refreshing() -> Iterator[None]:
-    """Mark this loader thread while it runs a function with `early`, which the program may never have asked for."""
-    _refreshing.add(thread := threading.current_thread())
-    try:
-        yield
-    finally:
-        _refreshing.discard(thread)
 
 
 class Threads:
@@ -87,13 +75,13 @@ class Threads:
         except RuntimeError as error:   # too many threads, or the interpreter ends
             log.warning("can't start the thread peerage-%s: %s", name, error)
 
-    def join(self, *, skips_refreshes: bool = False) -> None:
+    def join(self) -> None:
         """Wait until all threads have ended. Close the node first."""
         with self._lock:
             ending, self._started = self._started, []
         until = time.monotonic() + JOIN_S
         for thread in ending:
-            if thread is not threading.current_thread() and not (skips_refreshes and thread in _refreshing):
+            if thread is not threading.current_thread():
                 thread.join(max(0.0, until - time.monotonic()))
 
 

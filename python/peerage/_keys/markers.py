@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-import dis
+import contextlib
 import inspect
 import sys
 from collections.abc import Callable, Iterable
 from inspect import Parameter
+from types import FunctionType
 from typing import Any
+
+from .._values.variable_uses import ATTRIBUTE_READS, uses_of
 
 KINDS = ("fastapi.params", "Depends"), ("pydantic.fields", "FieldInfo")
 
@@ -23,11 +26,27 @@ def first_needed(function: Callable[..., Any], parameters: Iterable[Parameter]) 
 
 
 def _may_read(function: Callable[..., Any], name: str) -> bool:
-    """Return whether the function may read this parameter.
+    """Return whether the function or one of its decorators may read this parameter.
 
     A route does not read a dependency that only checks the request, as in `_=Depends(require_login)`."""
-    if not inspect.isfunction(function) or hasattr(function, "__wrapped__"):
+    if type(function) is not FunctionType:
         return True
-    return name in function.__code__.co_cellvars or any(
-        name in (step.argval if type(step.argval) is tuple else (step.argval,))
-        for step in dis.get_instructions(function.__code__) if step.opcode in dis.haslocal)
+    if (inner := vars(function).get("__wrapped__")) is None:
+        return uses_of(function.__code__, name) != []
+    return not _only_forwards(function, inner) or _may_read(inner, name)
+
+
+def _only_forwards(wrapper: FunctionType, inner: object) -> bool:
+    """Return whether a wrapper does nothing with its arguments but call `inner(*args, **kwargs)`."""
+    code, calls = wrapper.__code__, 0
+    for variable, cell in zip(code.co_freevars, wrapper.__closure__ or (), strict=True):
+        with contextlib.suppress(ValueError):       # the variable is not assigned yet
+            if cell.cell_contents is inner:
+                calls += sum(use.opname not in ATTRIBUTE_READS for use in uses_of(code, variable) or ())
+    named, rest, keywords = inspect.getargs(code)
+    for parameter in filter(None, (*named, rest, keywords)):
+        uses = uses_of(code, parameter)
+        if uses is None or len(uses) > calls or any(
+                use.opname != "DICT_MERGE" if parameter == keywords else use.opname in ATTRIBUTE_READS for use in uses):
+            return False
+    return True

@@ -83,7 +83,9 @@ def is_wanted() -> bool:
 def adopt_locals() -> None:
     """Make the `Local` values of the task's context visible on this thread, as `sync_to_async` does when it returns."""
     if restore := getattr(asgiref.sync, "_restore_context", None):
-        restore(contextvars.copy_context())
+        # `restore` asks each value for its class, which would evaluate a lazy object of the application.
+        restore({variable: value for variable, value in contextvars.copy_context().items()
+                 if type(value).__module__ == "asgiref.local"})
 
 
 def _tried(function: Callable[[], Any]) -> Any:
