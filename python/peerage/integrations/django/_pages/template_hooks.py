@@ -4,22 +4,30 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
+from collections.abc import Iterator
+from types import GeneratorType, ModuleType
+from typing import Any
 
 from django.conf import settings
 from django.db import Error as DatabaseError
-from django.http import HttpResponse
+from django.http import HttpRequest, HttpResponse
 from django.template.response import SimpleTemplateResponse
 from django.utils.module_loading import import_string
 
 from ...._interruptions import expected
 from ...._warnings import warn_once
+from .inputs import OF_FRAMEWORKS
+
+RENDERED_FROM = "template_name", "using", "context_data", "data"        # the last one is REST framework's
+DEPTH = 5       # how far the search for changes and iterators follows the items and attributes of a context
 
 
 def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
     """Render a response, and warn if that is too early for a hook of the site's middleware.
 
-    A template may fail because it lacks what such a hook adds. The response is then returned unrendered, so that Django
-    renders it after the hooks have run.
+    A template may fail because it lacks what such a hook adds. Its error stands, unless a hook then changes the
+    context, and a second rendering is safe. To find that out, the response is returned unrendered.
     """
     hooks = "" if getattr(response, "is_rendered", False) else _with_hooks(tuple(settings.MIDDLEWARE or ()))
     if not hooks:
@@ -30,10 +38,62 @@ def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
     try:
         return response.render()
     except expected(Exception) as error:
-        # A database error must reach its transaction. An error after the rendering has nothing to do with the hooks.
-        if isinstance(error, DatabaseError) or getattr(response, "is_rendered", True):
+        # An error after the rendering has nothing to do with the hooks.
+        if getattr(response, "is_rendered", True) or _is_of_io(error):
             raise
+        if any(map(_may_be_used_up, parts := _parts_of_context(response))):
+            raise
+        vars(response)["render"] = functools.partial(_render_if_changed, response, parts, error)
         return response
+
+
+def _render_if_changed(response: SimpleTemplateResponse, before: list[object], error: Exception) -> HttpResponse:
+    """Stand in for `render` once. Raise the first rendering's error if the hooks have changed nothing."""
+    vars(response).pop("render", None)
+    if not response.is_rendered and list(map(id, _parts_of_context(response))) == list(map(id, before)):
+        raise error
+    return response.render()
+
+
+def _is_of_io(error: BaseException) -> bool:
+    """Return whether I/O has failed. A second try might hide that, and a database error must reach its transaction."""
+    return any(isinstance(each, (DatabaseError, OSError)) for each in (error, error.__cause__))
+
+
+def _may_be_used_up(part: Any) -> bool:
+    if type(part) is GeneratorType:
+        return inspect.getgeneratorstate(part) != inspect.GEN_CREATED
+    return issubclass(type(part), Iterator)
+
+
+def _parts_of_context(response: SimpleTemplateResponse) -> list[object]:
+    """List the objects that a template can reach, without running code of the application."""
+    own = vars(response)
+    parts, seen = [own.get(name) for name in RENDERED_FROM], set()
+    level = [own.get("context_data"), own.get("data"), own.get("_request")]
+    parts += parts[0] if type(parts[0]) is list else ()     # a hook may add a template to try
+    for _ in range(DEPTH):
+        new = {id(holder): holder for holder in level if id(holder) not in seen}
+        seen.update(new)
+        parts += (level := [part for holder in new.values() for part in _held_by(holder)])
+    return parts
+
+
+def _held_by(holder: Any) -> list[object]:
+    cls = type(holder)
+    if issubclass(cls, dict):
+        return [*dict.keys(holder), *dict.values(holder)]
+    for container in list, tuple, set:
+        if issubclass(cls, container):
+            return list(container.__iter__(holder))
+    if not cls.__dictoffset__ or issubclass(cls, (type, ModuleType)):
+        return []
+    with contextlib.suppress(AttributeError):
+        attributes = dict(object.__getattribute__(holder, "__dict__"))
+        if issubclass(cls, HttpRequest):
+            return [part for name, part in attributes.items() if name not in OF_FRAMEWORKS and name[:1] != "_"]
+        return [part for name, part in attributes.items() if name != "_peerage_read"]
+    return []
 
 
 @functools.lru_cache(maxsize=16)
