@@ -22,7 +22,7 @@ from ..._native import MISS, RecursiveLoadError
 from ...loops import in_loop
 from ...terms import Loaded
 from ._get_or_set import NOT_STORED, Default
-from ._key_makers import changes_keys_in_get, given, noting_names, through
+from ._key_makers import changes_keys_in_get, given, noting_names, overrides, through
 
 if TYPE_CHECKING:
     from .backend import PeerageCache
@@ -65,7 +65,7 @@ def takes_add(name: str, value: Any, ttl: float | None) -> bool:
 
 
 def _overrides(backend: PeerageCache, verb: str) -> bool:
-    return getattr(type(backend), verb) is not getattr(backend._direct, verb)
+    return overrides(type(backend), backend._direct, verb)
 
 
 def _storing_verb(backend: PeerageCache) -> str:

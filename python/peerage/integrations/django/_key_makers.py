@@ -50,12 +50,22 @@ def has_fixed_keys(backend: BaseCache) -> bool:
         type(backend.key_func) is FunctionType and _is_thread_free(backend.key_func))
 
 
+def member_of(cls: type, name: str) -> Any:
+    """Return a verb as its class holds it. `getattr` gives a new object each time if a tracer has wrapped the verb."""
+    for each in cls.__mro__:
+        if name in (members := each.__dict__):
+            return members[name]
+    raise AttributeError(name)
+
+
+def overrides(cls: type, base: type, verb: str) -> bool:
+    return member_of(cls, verb) is not member_of(base, verb)
+
+
 def may_add_tenant_in_verbs(cls: type, base: type) -> bool:
     """Return whether a subclass overrides both `get` and a verb that stores. One alone can't keep tenants apart."""
-    def is_overridden(name: str) -> bool:
-        return getattr(cls, name) is not getattr(base, name)
-
-    return is_overridden("get") and any(is_overridden(name) or is_overridden(f"a{name}") for name in STORING)
+    return overrides(cls, base, "get") and any(
+        overrides(cls, base, verb) for name in STORING for verb in (name, f"a{name}"))
 
 
 def names_read(backend: BaseCache, key: Any, version: int | None = None) -> list[str]:
@@ -127,7 +137,7 @@ def through(backend: PeerageCache, verb: str, key: Any, *args: Any, **kwargs: An
     except Error:
         raise
     except expected(Exception) as error:
-        if getattr(type(backend), verb) is direct or changes_keys_in_get(backend, key):
+        if not overrides(type(backend), backend._direct, verb) or changes_keys_in_get(backend, key):
             raise
         warn_once(f"{type(backend).__qualname__}.{verb}() has raised {type(error).__name__} when another method of the "
                   "cache called it, so that method has passed it by")

@@ -1,212 +1,135 @@
-"""Sends a backend's verbs through the ones that a subclass overrides, as Django's base class does.
+"""A verb that a subclass of the backend has not written itself goes through the verbs that it overrides.
 
-A subclass may add its tenant in `get`, `set` and `add` alone, so no other verb may pass them by. A verb that the
-subclass overrides itself stays as it is, since it has done its own part when it calls `super()`. For the same reason,
-a verb that an override calls goes straight to the cache. A patch of the class counts as an override while it lasts.
+A subclass may add its tenant in `get`, `set` and `add` alone, so no other verb may pass them by. But its own code has
+done its part when it calls `super()`. So a wrapper on the instance notes that a call comes from outside, and the verb
+of the base class then takes the detour. Any tracer or mock between the two gets the call as it was made.
 """
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import inspect
-import sys
-from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from types import MethodType
 from typing import TYPE_CHECKING, Any
 
-from asgiref.sync import sync_to_async
-from django.core.cache.backends.base import DEFAULT_TIMEOUT
-
-from ..._native import MISS
-from ..._vary import request_thread
-from ..._vary.request_thread import Place
-from ..._warnings import warn_once
-from ._get_or_set_through import aget_or_set_through, get_or_set_through
-from ._key_makers import changes_keys_in_get, given, may_add_tenant_in_verbs, names_read, noting_names, through
+from ._key_makers import member_of
+from ._verbs_through import BASIC, THROUGH, TWINS, Verb
 
 if TYPE_CHECKING:
     from .backend import PeerageCache
 
-Verb = Callable[..., Any]
-BASIC = "get", "set", "add", "delete"        # the other verbs go through these
-TWINS = *BASIC, "touch", "incr", "get_many", "set_many", "delete_many", "clear"
-WITHOUT_ANSWER = "set", "delete_many"       # their async twins return None
+VERBS = frozenset({*TWINS, *THROUGH})
+INHERITED, WRAPPED, WRITTEN = range(3)      # how much of a verb is the subclass's own
 
-# The backend whose override is running.
+# The backend whose `get`, `set`, `add` or `delete` is running. The sync verbs that it calls take no detour.
 _overriding: ContextVar[object] = ContextVar("peerage.django.overriding", default=None)
+# The backend and the verb of a call from outside, while it passes through patches on its way to the base class.
+_entering: ContextVar[object] = ContextVar("peerage.django.entering", default=None)
 _originals: dict[str, Verb] = {}
 
 
-def note_originals(base: type) -> None:
-    """Remember the verbs of the base class, before anybody can patch them."""
-    _originals.update((name, getattr(base, name)) for verb in (*TWINS, *THROUGH) for name in (verb, f"a{verb}"))
+def add_detours(base: type) -> None:
+    """Give the verbs of the base class their detours. `aget` has its own, because a wrapper would slow a hit."""
+    for name in THROUGH.keys() - {"aget"}:
+        setattr(base, name, _with_detour(name, getattr(base, name)))
+    _originals.update((name, getattr(base, name)) for name in VERBS)
+
+
+def _with_detour(name: str, direct: Verb) -> Verb:
+    def call(self: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
+        return ((self._is_subclass and detour(self, name)) or direct)(self, *args, **kwargs)
+
+    async def acall(self: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
+        return await ((self._is_subclass and detour(self, name)) or direct)(self, *args, **kwargs)
+
+    return functools.wraps(direct)(acall if inspect.iscoroutinefunction(direct) else call)
+
+
+def detour(backend: PeerageCache, name: str) -> Verb | None:
+    """Return the verb that goes through the overrides, if the present call of the base class must use it."""
+    return _entered_as(None, THROUGH[name][0], _is_async(name)) if _entering.get() == (backend, name) else None
 
 
 def route(backend: PeerageCache, base: type) -> None:
-    """Put a wrapper on the backend instance for each verb that must go through its subclass's overrides of `base`.
-
-    A verb that the instance has already stays as it is.
-    """
+    """Put the wrappers on a backend of a subclass. A verb that the instance has already stays as it is."""
     cls: type = type(backend)
-    overridden = frozenset(name for name in TWINS if getattr(cls, name) is not getattr(base, name))
-    for name, verb in _verbs(cls, overridden).items():
+    own = {name for each in cls.__mro__[: cls.__mro__.index(base)] for name in VERBS.intersection(vars(each))}
+    for name, verb in _wrappers(cls, frozenset((name, _rank(cls, base, name)) for name in own)).items():
         vars(backend).setdefault(name, MethodType(verb, backend))
 
 
+def _rank(cls: type, base: type, name: str) -> int:
+    if (member := member_of(cls, name)) is member_of(base, name) or member is _originals[name]:
+        return INHERITED
+    inner = inspect.unwrap(verb := getattr(cls, name))
+    return WRAPPED if inner is not verb and inner is inspect.unwrap(getattr(base, name)) else WRITTEN
+
+
 @functools.cache
-def _verbs(cls: type, overridden: frozenset[str]) -> dict[str, Verb]:
-    verbs = {name: _unless_in_override(name, verb) for name, (verb, used) in THROUGH.items() if overridden & {*used}}
-    verbs |= {f"a{name}": _twin_of(name) for name in TWINS if name in verbs or name in overridden}
-    if "get_or_set" in verbs:
-        verbs["aget_or_set"] = aget_or_set_through
-    verbs = {name: _unless_replaced(name, verb) for name, verb in verbs.items()}
-    verbs |= {name: _noting_override(name) for name in BASIC if name in overridden}
-    for name, verb in verbs.items():
+def _wrappers(cls: type, own: frozenset[tuple[str, int]]) -> dict[str, Verb]:
+    ranks = dict.fromkeys(VERBS, INHERITED) | dict(own)
+    wrappers = {name: _noting_override(name) for name in BASIC if ranks[name]}
+    for name, (_, used) in THROUGH.items():
+        if highest := max(ranks[verb] for verb in used):
+            wrappers[name] = _entrance(name, is_own=ranks[name] >= highest)
+    for name, wrapper in wrappers.items():
         if inspect.isfunction(member := getattr(cls, name)):
-            functools.update_wrapper(verb, member, updated=())
-    return verbs
+            functools.update_wrapper(wrapper, member, updated=())
+    return wrappers
 
 
-def _of_class(backend: PeerageCache, name: str) -> Any:
-    """Return what `backend.name` would be without the wrapper on the instance.
-
-    The attribute is bound only if it is a descriptor, because a mock, for example, takes no `self`.
-    """
-    found = next(vars(cls)[name] for cls in type(backend).__mro__ if name in vars(cls))
-    return found.__get__(backend, type(backend)) if hasattr(type(found), "__get__") else found
-
-
-def _is_inherited(backend: PeerageCache, name: str) -> bool:
-    """Return whether the backend's class inherits this verb from its base, and no mock has replaced it there.
-
-    Any other patch of the base counts as inherited. It may be a tracer's wrapper, which would call the original verb,
-    bypass the overrides, and so lose the tenant.
-    """
-    found = getattr(type(backend), name)
-    return found is _originals[name] or (found is getattr(backend._direct, name) and not _is_mock(found))
-
-
-def _is_mock(verb: Verb) -> bool:
-    """Return whether this is a mock, or the function that `autospec` puts around one."""
-    return isinstance(getattr(verb, "mock", verb), getattr(sys.modules.get("unittest.mock"), "NonCallableMock", ()))
-
-
-def _unless_replaced(name: str, verb: Verb) -> Verb:
-    """Wrap `verb` so that it steps aside while the class has its own verb, from an override or a test's patch."""
+def _entrance(name: str, *, is_own: bool) -> Verb:
     def call(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
-        if _is_inherited(backend, name):
-            return verb(backend, *args, **kwargs)
-        return _of_class(backend, name)(*args, **kwargs)
+        member = member_of(type(backend), name)
+        # What seemed to be the subclass's own verb may have been a patch that has ended.
+        if (is_own and _rank(type(backend), backend._direct, name)) or (_overriding.get() is backend and not is_async):
+            return _entered_as(None, _bound(member, backend), is_async)(*args, **kwargs)
+        if member is _originals[name]:
+            return THROUGH[name][0](backend, *args, **kwargs)
+        return _entered_as((backend, name), _bound(member, backend), is_async)(*args, **kwargs)
 
     async def acall(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
         return await call(backend, *args, **kwargs)
 
-    return acall if inspect.iscoroutinefunction(verb) else call
+    is_async = _is_async(name)
+    return acall if is_async else call
 
 
 def _noting_override(name: str) -> Verb:
     def call(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
         token = _overriding.set(backend)
         try:
-            return _of_class(backend, name)(*args, **kwargs)
+            return _bound(member_of(type(backend), name), backend)(*args, **kwargs)
         finally:
             _overriding.reset(token)
 
     return call
 
 
-def _unless_in_override(name: str, verb: Verb) -> Verb:
-    def call(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
-        return (getattr(backend._direct, name) if _overriding.get() is backend else verb)(backend, *args, **kwargs)
+def _entered_as(value: object, verb: Verb, is_async: bool) -> Verb:
+    """Return a verb that runs with this value of `_entering`."""
+    def call(*args: Any, **kwargs: Any) -> Any:
+        token = _entering.set(value)
+        try:
+            return verb(*args, **kwargs)
+        finally:
+            _entering.reset(token)
 
-    return call
+    async def acall(*args: Any, **kwargs: Any) -> Any:
+        token = _entering.set(value)
+        try:
+            return await verb(*args, **kwargs)
+        finally:
+            _entering.reset(token)
 
-
-def _twin_of(name: str) -> Verb:
-    """Return an async verb that calls its sync twin: on the request's thread, unless only the loop knows a tenant."""
-    async def call(backend: PeerageCache, *args: Any, **kwargs: Any) -> Any:
-        verb = functools.partial(through, backend, name) if name in BASIC else getattr(backend, name)
-        answer = await run(backend, functools.partial(verb, *args, **kwargs))
-        return None if name in WITHOUT_ANSWER else answer
-
-    async def run(backend: PeerageCache, twin: Callable[[], Any]) -> Any:
-        request_thread.adopt_locals()
-        source = backend._key_source()
-        if source.has_task_set_loop(backend._probe):
-            return twin()
-        if not request_thread.is_wanted():
-            return await sync_to_async(twin, thread_sensitive=False)()
-        place = (await source.find(backend._probe, backend._probe)).place
-        if place.is_busy and may_add_tenant_in_verbs(type(backend), backend._direct) and changes_keys_in_get(backend):
-            warn_once(request_thread.WAITS)
-            place = Place.THREAD
-        return await sync_to_async(twin)() if place is Place.THREAD else twin()
-
-    return call
+    return acall if is_async else call
 
 
-def _get_many(backend: PeerageCache, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
-    found = {key: through(backend, "get", key, MISS, **given(version=version)) for key in keys}
-    return {key: value for key, value in found.items() if value is not MISS}
+def _is_async(name: str) -> bool:
+    return inspect.iscoroutinefunction(THROUGH[name][0])
 
 
-def _set_many(
-    backend: PeerageCache, data: Mapping[Any, Any], timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
-) -> list[Any]:
-    options = given(timeout, version)
-    return [key for key, value in data.items() if through(backend, "set", key, value, **options) is False]
-
-
-def _delete_many(backend: PeerageCache, keys: Iterable[Any], version: int | None = None) -> int | None:
-    deleted = [through(backend, "delete", key, **given(version=version)) for key in keys]
-    return sum(map(bool, deleted)) if deleted else None
-
-
-def _stores_under_own_names(backend: PeerageCache) -> bool:
-    """Return whether `set` or `add` is not overridden, and so may store a value where `get` does not look."""
-    return any(getattr(type(backend), name) is getattr(backend._direct, name) for name in ("set", "add"))
-
-
-def _incr(
-    backend: PeerageCache, key: Any, delta: Any = 1, version: int | None = None, client: Any = None,
-    ignore_key_check: bool = False,
-) -> Any:
-    """Add to the value that `get` finds. Django would `get` and `set` it, which is not atomic."""
-    own = backend.make_and_validate_key(key, version)
-    [name] = names_read(backend, key, version)[-1:] or [own]
-    if name != own and _stores_under_own_names(backend):
-        for tried in name, own:
-            with contextlib.suppress(ValueError):
-                return backend._increment(tried, delta, None)
-    return backend._increment(name, delta, 0 if ignore_key_check else None)
-
-
-def _incr_version(
-    backend: PeerageCache, key: Any, delta: int = 1, version: int | None = None, client: Any = None
-) -> int:
-    """Move the value that `get` finds to another version, with its expiry."""
-    with noting_names() as names:
-        value = through(backend, "get", key, MISS, **given(version=version))
-    if value is MISS and _stores_under_own_names(backend):
-        return backend._direct.incr_version(backend, key, delta, version)
-    if value is MISS:
-        raise ValueError(f"there is no key {key!r}; set it before you change its version")
-    hits = [backend._cache.lookup(name) for name in names[-1:]]
-    ttl = DEFAULT_TIMEOUT if not hits or hits[0] is None else hits[0].ttl_ms and hits[0].ttl_ms / 1000
-    new = (backend.version if version is None else version) + delta
-    through(backend, "set", key, value, timeout=ttl, version=new)
-    through(backend, "delete", key, **given(version=version))
-    return int(new)
-
-
-# Each sync verb that can go through others, with the verbs that it then uses.
-THROUGH: dict[str, tuple[Verb, tuple[str, ...]]] = {
-    "get_many": (_get_many, ("get",)),
-    "set_many": (_set_many, ("set",)),
-    "delete_many": (_delete_many, ("delete",)),
-    "get_or_set": (get_or_set_through, ("get", "add")),
-    "incr": (_incr, ("get",)),
-    "incr_version": (_incr_version, ("get",)),
-}
+def _bound(member: Any, backend: PeerageCache) -> Any:
+    """Bind a member of the class as Python does. A mock, for example, is no descriptor, and takes no `self`."""
+    return member.__get__(backend, type(backend)) if hasattr(type(member), "__get__") else member
