@@ -51,9 +51,11 @@ PARTS = f"""SELECT 'pg_rewrite', oid::int8, ev_class::int8, CASE ev_type WHEN '1
             FROM pg_catalog.pg_rewrite WHERE oid >= {FIRST_OWN_OID}
             UNION ALL SELECT 'pg_policy', oid::int8, polrelid::int8, 'policy' FROM pg_catalog.pg_policy
             UNION ALL SELECT 'pg_attrdef', oid::int8, adrelid::int8, 'default' FROM pg_catalog.pg_attrdef"""
+# A generated column depends on the columns from which it is computed. It reaches no other row, so that is left out.
 USES = f"""SELECT DISTINCT classid::regclass::text, objid::int8, refclassid = 'pg_proc'::regclass, refobjid::int8
            FROM pg_catalog.pg_depend WHERE objid >= {FIRST_OWN_OID} AND deptype = 'n'
            AND refclassid IN ('pg_class'::regclass, 'pg_proc'::regclass)
+           AND NOT (classid = 'pg_attrdef'::regclass AND refobjsubid > 0)
            AND classid = ANY ('{{pg_rewrite, pg_policy, pg_attrdef, pg_proc}}'::regclass[])"""
 TRIGGERS = f"SELECT tgrelid::int8, tgfoid::int8 FROM pg_catalog.pg_trigger WHERE tgfoid >= {FIRST_OWN_OID}"
 PARTITIONS = "SELECT inhparent::int8, inhrelid::int8 FROM pg_catalog.pg_inherits"

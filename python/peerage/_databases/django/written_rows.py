@@ -1,8 +1,4 @@
-"""Reports to slices/ which key values each INSERT, UPDATE and DELETE of Django's ORM writes.
-
-To learn the keys of the rows that an UPDATE or DELETE writes, it adds a RETURNING clause. That takes no further lock
-and no further round trip.
-"""
+"""Reports to slices/ which key values each INSERT, UPDATE and DELETE of Django's ORM writes."""
 
 from __future__ import annotations
 
@@ -12,7 +8,8 @@ from typing import Any
 from ..slices.connection import ConnectionSlices
 from ..slices.keys import VALUES_MAX
 from ..slices.occurrences import UNKNOWN, Occurrence, plain_name
-from ..slices.writes import Change, Insert
+from ..slices.returning import Returning
+from ..slices.writes import Insert
 from ..sql import restrictions
 from .statements import Statement, conditions_of, guard
 
@@ -51,52 +48,28 @@ class InsertStatement(Statement):
             cursor.scroll(0, "absolute")
             for at, field in enumerate(returning):
                 insert.give(field.column, (row[at] for row in returned))
-        insert.finish()
+        insert.finish(has_rows=cursor.rowcount != 0)
 
 
 class ChangeStatement(Statement):
     def follow(self, slices: ConnectionSlices, text: str, send: Callable[[str], object], cursor: Any) -> object:
-        change, returning = None, ""
+        returning = None
         with guard():
-            if (taken := self._take(slices)) is not None:
-                change, returning = taken, self._returning(taken)
-        result = send(text.replace(self._noted, self._noted + returning, 1) if returning else text)
-        if change is not None:
-            with guard():
-                if returning and 0 <= cursor.rowcount <= VALUES_MAX:
-                    _learn(change, cursor.cursor.fetchall())
-                change.finish()
-        return result
+            returning = self._take(slices)
+        if returning is None:
+            return send(text)
+        result = send(text.replace(returning.original, returning.text, 1))
+        with self.compiler.connection.wrap_database_errors:
+            cursor.cursor = returning.finish(cursor.cursor, guard)
+        return result and cursor.cursor     # psycopg returns its cursor, which the application's wrappers may look at
 
-    def _take(self, slices: ConnectionSlices) -> Change | None:
+    def _take(self, slices: ConnectionSlices) -> Returning | None:
         query = self.compiler.query
         meta = query.get_meta().concrete_model._meta
-        where = Occurrence(plain_name(meta.db_table), conditions_of(self.compiler, query.where, query.base_table))
-        return slices.take_change(self._noted, where, [field.column for field in meta.local_concrete_fields],
-                                  [field.column for field, _, _ in getattr(query, "values", ())])
-
-    def _returning(self, change: Change) -> str:
-        """Return a RETURNING clause for the keys of each written row, and if necessary for the keys that it had before.
-
-        A subquery reads the old keys from the statement's snapshot. If another transaction has updated the row since
-        then, the snapshot's version is not the one that this statement replaced. Its xmax then differs from the new
-        version's xmin, so the subquery returns NULL, and the old keys count as unknown."""
-        table = restrictions.target_of(self._noted)
-        if not change.needs_rows or table is None or restrictions.has_returning(self._noted):
-            return ""
-        if not change.needs_earlier_rows:
-            return f" RETURNING {_keys_of(table, change)}"
-        primary = change.table.primary
-        return (f" RETURNING {_keys_of(table, change)}, (SELECT {_keys_of('peerage_old', change)} "
-                f'FROM {table} peerage_old WHERE peerage_old."{primary}" = {table}."{primary}" '
-                f"AND peerage_old.xmax = {table}.xmin LIMIT 1)")
-
-
-def _keys_of(table: str, change: Change) -> str:
-    return "ARRAY[" + ", ".join(f'{table}."{column}"::text' for column in change.columns) + "]"
-
-
-def _learn(change: Change, rows: Sequence[Sequence[Sequence[object]]]) -> None:
-    change.learn([row[0] for row in rows])
-    if change.needs_earlier_rows and all(row[1] is not None for row in rows):
-        change.learn_earlier([row[1] for row in rows])
+        name, assigned = plain_name(meta.db_table), [field.column for field, _, _ in getattr(query, "values", ())]
+        # A DELETE moves its conditions into a subquery if they join, or use its own table. A row that another
+        # transaction has just changed need not meet them any more.
+        has_moved = not assigned and restrictions.count_mentions(self._noted, name) > 1
+        where = Occurrence(name, [] if has_moved else conditions_of(self.compiler, query.where, query.base_table))
+        change = slices.take_change(self._noted, where, [each.column for each in meta.local_concrete_fields], assigned)
+        return change and Returning(change, self._noted, has_one_condition=len(list(query.where.leaves())) == 1)

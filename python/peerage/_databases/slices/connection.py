@@ -16,7 +16,7 @@ from .lookups import Pauses
 from .occurrences import Occurrence
 from .queries import Query, Setting
 from .reads import RunSlices
-from .writes import Change, Insert, Written
+from .writes import Change, Insert, Target, Written
 
 
 class ConnectionSlices:
@@ -56,21 +56,23 @@ class ConnectionSlices:
 
     def take_insert(self, text: str, table: str) -> Insert | None:
         found = self._take_write(text, table)
-        return found and Insert(found, self._written)
+        return found and Insert(found)
 
     def take_change(self, text: str, where: Occurrence, columns: Collection[str],
                     assigned: Iterable[str]) -> Change | None:
         found = self._take_write(text, where.table)
-        return found and Change(found, self._written, where, columns, assigned)
+        return found and Change(found, where, columns, assigned)
 
-    def _take_write(self, text: str, name: str) -> Table | None:
-        """Return the table of the write that was noted last, or None if the write must invalidate the whole table.
+    def _take_write(self, text: str, name: str) -> Target | None:
+        """Return the target of the write that was noted last, or None if the write must invalidate the whole table.
 
-        That is so if a cascade, trigger or routine reaches the table too, or if the SQL text may write other rows than
-        the ORM's query tree says."""
+        That is so if a trigger or routine reaches the table too, or if the SQL text may write other rows than the ORM's
+        query tree says. If a cascade reaches the table, only a write of no row spares it."""
         write, self._write = self._write, None
-        if write is None or write[0] is not text or name not in write[1].writes - write[1].indirect:
+        if write is None or write[0] is not text or name not in (touched := write[1]).writes:
             return None
-        if (table := self._tables().get(name)) is None or not table.keys:
+        if (table := self._tables().get(name)) is None or table.obstacle or not restrictions.is_simple_write(text):
             return None
-        return table if restrictions.is_simple_write(text, name) else None
+        if touched.has_calls:       # a routine may write whether or not the statement finds a row
+            return None if name in touched.indirect else Target(table, self._written, frozenset({name}))
+        return Target(table._replace(keys={}) if name in touched.indirect else table, self._written, touched.writes)

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from ..catalog.facts import Rows
 from ..catalog.postgresql import FIRST_OWN_OID
 from .statistics import Statistics, read_statistics
+from .unique_keys import UniqueKey, read_unique_keys
 
 VALUES_MAX = 256        # if a write or commit has more values in one key column, they count as unknown
 READ_VALUES_MAX = 8192  # the same for a query, whose names are not sent to all workers
@@ -26,7 +27,7 @@ TABLES = f"""SELECT oid::int8, relname::text, relnatts::int, coalesce(relacl::te
              FROM pg_catalog.pg_class WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')"""
 # This finds the tables whose rows can't be followed, each with the reason. A trigger or rule may write other values
 # than the statement gives. Row security or column privileges may forbid reading the keys of a written row. Storage
-# other than PostgreSQL's heap may lack the columns xmin and xmax, by which django/slices.py finds a row's old version.
+# other than PostgreSQL's heap may lack the columns xmin and xmax, by which returning.py finds a row's old version.
 OBSTACLES = f"""SELECT oid::int8, CASE WHEN relrowsecurity THEN 'row policies' WHEN relkind = 'p' THEN 'partitions'
                                        ELSE 'rules or another kind of storage' END
                 FROM pg_catalog.pg_class WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')
@@ -93,6 +94,7 @@ class Table(NamedTuple):
     may_lock: bool = False      # whether each role that may delete rows may also SELECT them FOR UPDATE
     is_referenced: bool = False     # whether a foreign key refers to this table
     statistics: Statistics = Statistics()
+    unique: frozenset[UniqueKey] = frozenset()
 
     def count_values(self, key: str) -> int:
         """Estimate how many different values a key can have."""
@@ -120,14 +122,14 @@ def read_tables(rows: Rows) -> dict[str, Table]:
         if _PLAIN_NAME.fullmatch(column) and not is_generated:
             columns[oid].append((column, Key(is_uuid, position)))
     obstacles = {oid: f"it has {what}" for oid, what in sorted(rows(OBSTACLES))}
-    statistics = read_statistics(rows)
+    statistics, unique = read_statistics(rows), read_unique_keys(rows)
     tables: dict[str, Table] = {}
     for oid, name, width, may_lock in rows(TABLES):
         obstacle = obstacles.get(oid, "" if _PLAIN_NAME.fullmatch(name) else "its name is no plain word")
         keys = {column: key for column, key in columns[oid] if (oid, key.position) in constrained and not obstacle}
         primary = next((column for column, key in keys.items() if constrained[oid, key.position]), None)
         table = Table(name.casefold(), keys, obstacle, primary, frozenset(column for column, _ in columns[oid]), width,
-                      may_lock, oid in referenced, statistics.get(oid, Statistics()))
+                      may_lock, oid in referenced, statistics.get(oid, Statistics()), unique.get(oid, frozenset()))
         tables[table.name] = _merged(tables[table.name], table) if table.name in tables else table
     return tables
 
@@ -138,4 +140,4 @@ def _merged(one: Table, other: Table) -> Table:
     primary = one.primary if one.primary == other.primary and one.primary in keys else None
     return Table(one.name, keys, one.obstacle or other.obstacle, primary, one.candidates | other.candidates,
                  max(one.width, other.width), one.may_lock and other.may_lock, one.is_referenced or other.is_referenced,
-                 one.statistics.merged(other.statistics))
+                 one.statistics.merged(other.statistics), one.unique & other.unique)

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import collections
+import itertools
+import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import NamedTuple
 
 from . import names
 from .keys import VALUES_MAX, Table, Values, union
-from .occurrences import Occurrence, plain_name
+from .occurrences import UNKNOWN, Occurrence, plain_name
 
 
 class Written:
@@ -28,17 +31,35 @@ class Written:
             earlier.update({column: union(earlier[column], values.get(column)) for column in table.keys})
             self._unexplained[table.name] -= 1
 
+    def withdraw(self, tables: Iterable[str]) -> None:
+        """Record that one statement has written no row of these tables."""
+        self._unexplained.subtract(tables)
+
     def names(self) -> dict[str, frozenset[str]]:
         """Return the names to invalidate, for each table whose writes have all reported their key values."""
-        return {name: frozenset(names.of_write(table, values)) for name, (table, values) in self._values.items()
-                if not self._unexplained[name]}
+        return {name: frozenset(names.of_write(*self._values[name]) if name in self._values else ())
+                for name, count in self._unexplained.items() if not count}
+
+
+class Target(NamedTuple):
+    """Describes the table that one statement names, and takes the statement's report."""
+
+    table: Table        # it has no keys if the statement's values don't tell which of its rows change
+    written: Written
+    spared: frozenset[str]      # the tables that stay as they are if the statement writes no row
+
+    def report(self, values: Mapping[str, Values], *, has_rows: bool) -> None:
+        if not has_rows:
+            self.written.withdraw(self.spared)
+        elif self.table.keys:
+            self.written.explain(self.table, values)
 
 
 class Insert:
     """Collects the values of the rows that one INSERT adds."""
 
-    def __init__(self, table: Table, written: Written) -> None:
-        self.table, self._written = table, written
+    def __init__(self, target: Target) -> None:
+        self.table, self._target = target.table, target
         self._values: dict[str, Values] = {}
 
     def give(self, column: str, values: Iterable[object]) -> None:
@@ -52,64 +73,69 @@ class Insert:
         """Share the values of `other`. If an INSERT is sent in batches, the first one records the values of all."""
         self._values = other._values
 
-    def finish(self) -> None:
-        self._written.explain(self.table, self._values)
+    def finish(self, *, has_rows: bool = True) -> None:
+        self._target.report(self._values, has_rows=has_rows)
 
 
 class Change:
     """Collects the old and new values of the rows that one UPDATE or DELETE writes."""
 
-    def __init__(self, table: Table, written: Written, where: Occurrence, columns: Collection[str],
-                 assigned: Iterable[str]) -> None:
+    def __init__(self, target: Target, where: Occurrence, columns: Collection[str], assigned: Iterable[str]) -> None:
         """`assigned` are the columns that an UPDATE sets, and `columns` are all columns of the ORM's model.
 
         Only the model's columns are queried later, because a migration may have dropped any other column."""
-        self.table, self._written = table, written
-        self.restricted = where.restrictions(table)
-        self.columns = [column for column in table.keys if column in columns]
-        targets = set(map(plain_name, assigned))
-        self.assigned = frozenset(column for column in table.keys if column.casefold() in targets)
+        self.table, self._target = target.table, target
+        self._columns = [column for column in self.table.keys if column in columns]
+        self._assigned = frozenset(map(plain_name, assigned))
+        # The values with which the WHERE compares each column, up to one more than VALUES_MAX.
+        self.given: dict[str, list[object]] = {}
+        conditions = []
+        for column, values in where.conditions:
+            self.given[column] = list(itertools.islice(rest := iter(values), VALUES_MAX + 1))
+            conditions.append((column, itertools.chain(self.given[column], rest)))
+        self.restricted = Occurrence(where.table, conditions).restrictions(self.table)
         self._old: dict[str, Values] = dict(self.restricted)
-        self._new: dict[str, Values] = {column: frozenset() for column in table.keys.keys() - self.assigned}
+        self._new: dict[str, Values] = {column: frozenset() for column in self.table.keys if not self.sets(column)}
+
+    def sets(self, column: str) -> bool:
+        return column.casefold() in self._assigned
 
     @property
-    def needs_rows(self) -> bool:
-        """Whether the written rows should be read from the database, to learn key values that the statement lacks.
+    def is_bounded(self) -> bool:
+        """Whether the WHERE finds at most VALUES_MAX rows, because it gives so few values of a whole unique key."""
+        counts = {column: len(values) for column, values in self.given.items()
+                  if all(value is not UNKNOWN for value in values)}
+        return any(math.prod(counts.get(column, math.inf) for column, _ in key) <= VALUES_MAX
+                   for key in self.table.unique)
 
-        They are not read if the WHERE restricts no key. Such a statement may write the whole table, and its role may
-        have no SELECT privilege."""
-        return bool(self.restricted) and any(
-            (self._new if column in self.assigned else self._old).get(column) is None for column in self.columns)
+    def unknown_columns(self) -> list[str]:
+        """Return the keys whose values in the updated or deleted rows only the database knows."""
+        return [column for column in self._columns if self._latest(column).get(column) is None]
 
-    @property
-    def needs_earlier_rows(self) -> bool:
-        """Whether an UPDATE overwrites unknown key values, in rows whose old versions the primary key can find."""
-        primary = self.table.primary
-        return (primary in self.restricted and primary not in self.assigned
-                and not self.assigned <= self.restricted.keys())
+    def overwritten_columns(self) -> list[str]:
+        """Return the keys whose unknown values an UPDATE overwrites, if the primary key can find the old rows."""
+        if (primary := self.table.primary) is None or primary not in self._columns or self.sets(primary):
+            return []
+        return [column for column in self._columns if self.sets(column) and column not in self.restricted]
 
     def assign(self, column: str, values: Iterable[object]) -> None:
         """Record the values to which an UPDATE sets a column."""
-        if column in self.assigned:
-            self._new[column] = self.table.keys[column].values_of(values)
+        if (key := self.table.keys.get(column)) is not None:
+            self._new[column] = key.values_of(values)
 
-    def learn(self, rows: Sequence[Sequence[object]]) -> None:
-        """Record the values of `self.columns` in the updated rows after the statement, or in the deleted rows.
+    def learn(self, columns: Sequence[str], rows: Sequence[Sequence[object]]) -> None:
+        """Record the values of `unknown_columns` in all updated rows after the statement, or in all deleted rows."""
+        for at, column in enumerate(columns):
+            self._latest(column)[column] = self.table.keys[column].values_of(row[at] for row in rows)
 
-        `rows` must include every written row. Any other row in it only invalidates more results."""
-        for column, values in self._values_in(rows).items():
-            known = self._new if column in self.assigned else self._old
-            if known.get(column) is None:
-                known[column] = values
+    def learn_earlier(self, columns: Sequence[str], rows: Sequence[Sequence[object]]) -> None:
+        """Record the values that all written rows had in `overwritten_columns` directly before the statement."""
+        for at, column in enumerate(columns):
+            self._old[column] = self.table.keys[column].values_of(row[at] for row in rows)
 
-    def learn_earlier(self, rows: Sequence[Sequence[object]]) -> None:
-        """Record the values that all written rows had in `self.columns` directly before the statement."""
-        self._old.update(self._values_in(rows))
+    def _latest(self, column: str) -> dict[str, Values]:
+        return self._new if self.sets(column) else self._old
 
-    def _values_in(self, rows: Sequence[Sequence[object]]) -> dict[str, Values]:
-        return {column: self.table.keys[column].values_of(row[at] for row in rows)
-                for at, column in enumerate(self.columns if len(rows) <= VALUES_MAX else ())}
-
-    def finish(self) -> None:
-        self._written.explain(self.table, {
-            column: union(self._old.get(column), self._new.get(column)) for column in self.table.keys})
+    def finish(self, *, has_rows: bool = True) -> None:
+        values = {column: union(self._old.get(column), self._new.get(column)) for column in self.table.keys}
+        self._target.report(values, has_rows=has_rows)

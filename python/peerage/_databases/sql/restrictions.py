@@ -13,12 +13,9 @@ from .lexer import lex
 
 REMEMBERED_CHARACTERS_MAX = 10_000      # answers are cached only for a text of at most this length
 
-_PART = r'(?:"[^"%]+"|\w+)'
-_TARGET = re.compile(rf"(?:UPDATE|DELETE FROM) ((?:{_PART}\.)?{_PART}) (?:SET|WHERE) ")
 _LOGIC = re.compile(r"[();]|\b(?:or|and|where)\b")
 _COMMENT_START = re.compile(r"--|/\*")
 _UPSERT = re.compile(r"\bdo\s+update\b")
-_RETURNING = re.compile(r"\breturning\b")
 
 
 def count_mentions(text: str, table: str) -> int:
@@ -85,17 +82,8 @@ def only_adds_comments(text: str, compiled: str) -> bool:
     return bool(found) and not any(lex(part, "postgresql")[0].strip() for part in (before, after))
 
 
-def is_simple_write(text: str, table: str) -> bool:
-    """Return whether a statement inserts, updates or deletes rows of a table, and uses that in no other way."""
-    if not text.startswith(("INSERT INTO ", "UPDATE ", "DELETE FROM ")) or count_mentions(text, table) != 1:
+def is_simple_write(text: str) -> bool:
+    """Return whether a statement only inserts rows, or only updates or deletes those that its conditions find."""
+    if not text.startswith(("INSERT INTO ", "UPDATE ", "DELETE FROM ")):
         return False
     return not doubt_about(text) and not (text.startswith("INSERT") and _UPSERT.search(text.lower()))
-
-
-def has_returning(text: str) -> bool:
-    return bool(_RETURNING.search(text.lower()))
-
-
-def target_of(text: str) -> str | None:
-    """Return the table of an UPDATE or DELETE as it is written, with its schema. Return None if it has an alias."""
-    return found[1] if (found := _TARGET.match(text)) else None

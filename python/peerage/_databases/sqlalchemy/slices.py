@@ -13,6 +13,7 @@ from typing import Any
 
 from sqlalchemy import event
 from sqlalchemy.engine import Dialect, Engine
+from sqlalchemy.engine.default import DefaultExecutionContext
 from sqlalchemy.sql import crud
 from sqlalchemy.sql.compiler import SQLCompiler
 
@@ -27,7 +28,7 @@ from ..tables import run_reads
 from .connections import driver_of, record_of
 from .selects import Selects
 from .statements import PATCH, guard
-from .written_rows import RESULT, Write, explain_write, write_of
+from .written_rows import RESULT, Write, cursor_for, explain_write, write_of
 
 SHAPE = "_peerage_shape"        # the attribute in which a compiled statement keeps its `_Shape`
 
@@ -76,6 +77,18 @@ def _noting_write(get_parameters: Callable[..., Any]) -> Callable[..., Any]:
 
 
 # -- statements ------------------------------------------------------------------------------------------
+
+
+def _making_cursor(create: Callable[..., object]) -> Callable[..., object]:
+    @functools.wraps(create)
+    def create_cursor(context: Any, *args: object, **kwargs: object) -> object:
+        cursor, shape = create(context, *args, **kwargs), getattr(getattr(context, "compiled", None), SHAPE, None)
+        if shape is not None and shape.write is not None and PATCH not in failures:
+            with guard():
+                return cursor_for(context, shape.write, cursor)
+        return cursor
+
+    return create_cursor
 
 
 def _on_statement(_cursor: object, text: str, *rest: Any) -> None:
@@ -145,3 +158,4 @@ with install(PATCH) as _patch:
     _patch.wrap(SQLCompiler, "_compose_select_body", _noting_select,
                 takes=("text", "select", "compile_state", "inner_columns", "froms"))
     _patch.wrap(crud, "_get_crud_params", _noting_write, takes=("stmt", "compile_state", "toplevel"))
+    _patch.wrap(DefaultExecutionContext, "create_cursor", _making_cursor)

@@ -70,6 +70,11 @@ class Writes(NamedTuple):
     # If the written rows of a table are known, this has the names that are invalidated in place of the whole table.
     slices: Mapping[str, Collection[str]] | None = None
 
+    @property
+    def has_changes(self) -> bool:
+        """Whether anything may have changed. A table of which no row was written has no names in `slices`."""
+        return self.redefines or not self.slices or any(self.slices.get(table, True) for table in self.tables)
+
 
 NO_WRITES, ANY_WRITES = Writes(), Writes(frozenset({ALL}), redefines=True)
 
@@ -98,7 +103,7 @@ def send(sender: Sender, writes: Writes) -> Report:
         return sender(Change(Verb.DELETE_CHANNEL, [*_SCHEMA_PLACES, (ROWS_SCHEMA, MARKS)])).report
     tables, slices = frozenset({ALL}) if ALL in writes.tables else writes.tables, writes.slices or {}
     names = [name_of(name) for table in tables for name in slices.get(table, [table])]
-    if not tables.isdisjoint(slices):
+    if any(map(slices.get, tables)):
         # This write deletes the keys of some rows in place of their table's key. A process that follows only whole
         # tables would miss that. All its results depend on the key SCHEMA, so they are all dropped, to be safe.
         names.append(SCHEMA)
@@ -148,7 +153,8 @@ class Site:
         try:
             if writes.slices and self.slices is not None:
                 writes = writes._replace(slices=self.slices.affordable(writes.slices))
-            send(self.sender, writes)
+            if writes.has_changes:
+                send(self.sender, writes)
             if writes.known_at is not None and ALL not in writes.tables and self.is_redefined_since(writes.known_at):
                 # The schema has changed since these tables were looked up, so a new trigger may have written any table.
                 send(self.sender, Writes(frozenset({ALL})))
