@@ -10,6 +10,7 @@ struct collector_object {
     PyObject_HEAD
     struct native_node *native;     /* NULL: it is closed */
     struct collector collector;
+    PyObject *widening;             /* the tuple from which the collector borrows its own, or NULL */
 };
 
 Py_ssize_t collectors_open;
@@ -148,6 +149,7 @@ static void free_collector(struct collector_object *c)
     lock_enter(&hold);
     close_collector(c);
     lock_leave(&hold);
+    Py_XDECREF(c->widening);
     type->tp_free(c);
     Py_DECREF(type);
 }
@@ -205,6 +207,30 @@ static PyObject *add_mark(struct collector_object *c, PyObject *args)
         return NULL;
     if (c->native)
         collecting_add_mark(c->native->p, &c->collector, name, label);
+    Py_RETURN_NONE;
+}
+
+/* allow_widening(prefix, suffix) */
+static PyObject *allow_widening(struct collector_object *c, PyObject *args)
+{
+    struct widening w;
+
+    if (!PyArg_ParseTuple(args, "y#y#", &w.prefix.at, &w.prefix.bytes, &w.suffix.at, &w.suffix.bytes))
+        return NULL;
+    c->collector.widening = w;
+    Py_XSETREF(c->widening, Py_NewRef(args));
+    Py_RETURN_NONE;
+}
+
+/* fit(bytes): widen sources until the header takes at most so many bytes */
+static PyObject *fit_method(struct collector_object *c, PyObject *number)
+{
+    size_t bytes = PyLong_AsSize_t(number), fixed = USES_FIXED_BYTES + c->collector.source_bytes;
+
+    if (PyErr_Occurred())
+        return NULL;
+    if (c->native)
+        collecting_fit(c->native->p, &c->collector, (bytes - min_size(fixed, bytes)) / USE_BYTES);
     Py_RETURN_NONE;
 }
 
@@ -269,6 +295,8 @@ static PyMethodDef methods[] = {
     {"add_answer", METHOD_CAST(add_answer), METH_VARARGS, NULL},
     {"add_call", METHOD_CAST(add_call), METH_VARARGS, NULL},
     {"add_mark", METHOD_CAST(add_mark), METH_VARARGS, NULL},
+    {"allow_widening", METHOD_CAST(allow_widening), METH_VARARGS, NULL},
+    {"fit", METHOD_CAST(fit_method), METH_O, NULL},
     {"add_flaws", METHOD_CAST(add_flaws), METH_O, NULL},
     {"invalidated_since", METHOD_CAST(invalidated_since), METH_O, NULL},
     {"seal", METHOD_CAST(seal_method), METH_NOARGS, NULL},

@@ -28,6 +28,12 @@ struct used_result {
     bool is_unsure;             /* it may be outdated unnoticed, as by atomic writes, of which only its replicas hear */
 };
 
+/* Says which sources a run with too many names may widen (step 11 of store/ledger.h): those whose labels continue
+ * `prefix`. A write to any name of such a source must also invalidate its label, or its label followed by `suffix`. */
+struct widening {
+    struct span prefix, suffix;     /* borrowed. No source is widened if the prefix is empty */
+};
+
 struct collector {
     uint64_t begun, epoch;      /* the ledger's number and epoch when the run began */
     uint64_t unaided_events;    /* the cache's count when the run began */
@@ -35,6 +41,7 @@ struct collector {
     unsigned flaws;
     struct map names, sources;
     size_t source_bytes;
+    struct widening widening;
 };
 
 /* Begin to collect. Don't move the collector afterwards. */
@@ -45,6 +52,8 @@ void collector_deinit(struct collector *);
 void collector_add_result(struct collector *, struct cache *, const struct used_result *, uint64_t now_ms);
 /* Add the name of a mark, and blame its invalidations on `label`. */
 void collector_add_mark(struct collector *, struct cache *, struct span name, struct span label);
+/* Widen sources, the largest first, until at most so many names are left or no source can be widened. */
+void collector_fit(struct collector *, struct cache *, size_t names_max);
 /* Return whether one of the names may have been invalidated after this moment (basis.c). */
 bool collector_invalidated_since(const struct collector *, struct cache *, uint64_t moment);
 

@@ -136,7 +136,18 @@ void ledgers_follow_phase(struct replication *r)
 
 /* Recording. */
 
-static bool note_write(struct ledger *l, const struct replication *r, const struct replica *e, struct news news)
+/* End the widened results on all nodes, if news has come that one of them may hide (step 11 of store/ledger.h). */
+static void heed_late_news(struct replication *r)
+{
+    struct ledger *l = ledger_of(r);
+
+    if (!l->has_late_news)
+        return;
+    ledger_end_widened(l, versions_next(r, ledger_version(l, LEDGER_LATE, NULL)));
+    share_news(r);
+}
+
+static bool note_write(struct ledger *l, struct replication *r, const struct replica *e, struct news news)
 {
     bool is_news = false;
 
@@ -148,6 +159,7 @@ static bool note_write(struct ledger *l, const struct replication *r, const stru
         news.name = e->item.channel_hash;
         is_news |= ledger_note(l, news);
     }
+    heed_late_news(r);
     return is_news;
 }
 
@@ -263,6 +275,7 @@ static void take_answer(struct replication *r, const struct request_sent *q, con
         x->state = x->state == EXCHANGE_AWAITED ? EXCHANGE_IDLE : EXCHANGE_WANTED;
         x->has_warned &= x->state == EXCHANGE_WANTED;
         enter_epoch(r, adoption.epoch);
+        heed_late_news(r);
         if (adoption.has_gap)
             close_gap(r);
     } else if (m && m->kind != MESSAGE_BUSY && m->kind != MESSAGE_LATE) {

@@ -82,6 +82,7 @@ bool ledger_note(struct ledger *l, struct news news)
     if (news.version <= (line ? line->version : 0))
         return false;
     l->latest = max_u64(l->latest, news.at);
+    l->has_late_news |= news.version <= l->relied;
     if (line) {
         news.at = max_u64(news.at, line->at);
         remove_line(l, line);
@@ -96,6 +97,21 @@ bool ledger_note(struct ledger *l, struct news news)
     *line = (struct line){.version = news.version, .at = news.at, .is_broadcast = news.is_broadcast};
     add_line(l, line, news.name);
     return true;
+}
+
+void ledger_rely_on(struct ledger *l, uint64_t name)
+{
+    uint64_t version = ledger_version(l, name, NULL);
+
+    if (version)
+        l->relied = max_u64(l->relied, version + ((uint64_t)LEDGER_BATCH_MS << VERSION_TIME_SHIFT));
+}
+
+void ledger_end_widened(struct ledger *l, uint64_t version)
+{
+    l->relied = 0;
+    l->has_late_news = false;
+    ledger_note(l, (struct news){.name = LEDGER_LATE, .version = version, .at = max_u64(version, l->lost + 1)});
 }
 
 void ledger_requeue(struct ledger *l, uint64_t number)

@@ -31,6 +31,12 @@
  * W may also be a set that R's maker has heard, but whose value was out of reach, so that the inner result was loaded.
  *  10. R then expires as soon as that result, or the repair begins a new epoch (replication/blind_loads.c).
  *
+ * R may have *widened* a source: in place of its many narrow names, R has a few wide ones, of which W invalidates one
+ * too. But the maker may have heard a later write of that wide name before W. Then R's version of it is not below W's.
+ *  11. So R also has the name LEDGER_LATE, and its maker remembers the highest version of a wide name that it has relied
+ *      on. When it hears any news up to that version, such as W's narrow name, it invalidates LEDGER_LATE, and has the
+ *      others fetch that. They may serve R until then, as in step 5.
+ *
  * A maker that has lost W can't name its version, and a node that still has W would refuse its results for ever. So a
  * result is *excused* from the news that its maker had lost. Nothing else excuses it: a maker that has just started or
  * woken up may simply not have heard W.
@@ -53,6 +59,8 @@
 #define LEDGER_UNHEARD_MS 1000u
 #define LEDGER_BUCKETS 512u
 #define LEDGER_EVERYTHING 1u        /* the name of the mark that covers all entries */
+#define LEDGER_LATE 2u              /* the name of step 11 */
+#define LEDGER_BATCH_MS 10u         /* the names of one write get their versions within this time */
 
 /* The simulator turns these rules off, one at a time, to show that each is needed. */
 enum ledger_rule {
@@ -80,6 +88,8 @@ struct ledger {
     uint64_t epoch;
     uint64_t number;            /* of the last news, in the order of hearing */
     uint64_t forgotten;         /* news up to this number may be gone */
+    uint64_t relied;            /* news up to this version is late (step 11) */
+    bool has_late_news;
     unsigned broken_rules;
     uint32_t digests[LEDGER_BUCKETS];       /* of the news, by the time in their versions */
 };
@@ -97,6 +107,11 @@ bool ledger_note(struct ledger *, struct news);
 void ledger_restart(struct ledger *, uint64_t clock);
 /* Move on to this epoch, if it is later. Returns whether it was. */
 bool ledger_enter_epoch(struct ledger *, uint64_t epoch);
+
+/* Note that a result takes the present version of this wide name to cover all earlier writes (step 11). */
+void ledger_rely_on(struct ledger *, uint64_t name);
+/* Invalidate LEDGER_LATE with this new version. Call it if the ledger has late news. */
+void ledger_end_widened(struct ledger *, uint64_t version);
 
 /* Return the version of a name's last invalidation, or 0. Unless it is NULL, *number gets the number of that news. */
 uint64_t ledger_version(const struct ledger *, uint64_t name, uint64_t *number);

@@ -83,6 +83,14 @@ void collecting_add_mark(peerage *p, struct collector *c, struct span name, stru
     pthread_mutex_unlock(&p->lock);
 }
 
+void collecting_fit(peerage *p, struct collector *c, size_t names_max)
+{
+    if (c->names.count <= names_max || !lock_for(p, c))
+        return;
+    collector_fit(c, node_cache(p->node), names_max);
+    pthread_mutex_unlock(&p->lock);
+}
+
 bool collecting_invalidated_since(peerage *p, const struct collector *c, uint64_t moment)
 {
     if (shell_is_foreign(p))

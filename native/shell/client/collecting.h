@@ -19,6 +19,7 @@ struct used_result collecting_origin_of_run(peerage *, struct span tags, uint64_
 /* Add a result. Its channel's hash is taken from `channel`, unless that is empty. */
 void collecting_add_result(peerage *, struct collector *, struct used_result, struct span channel);
 void collecting_add_mark(peerage *, struct collector *, struct span name, struct span label);
+void collecting_fit(peerage *, struct collector *, size_t names_max);
 bool collecting_invalidated_since(peerage *, const struct collector *, uint64_t moment);
 /* Return the header, or NULL if the collector has a flaw. *ttl_ms gets what is left of the shortest life, or NEVER_MS. */
 struct blob *collecting_seal(peerage *, struct collector *, uint64_t *ttl_ms);

@@ -6,7 +6,7 @@ A local hit adds itself to the run in C. The miss of an inner call (_loading) re
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from typing import Any
+from typing import Any, ClassVar
 
 from .._changes import Item, Place
 from .._native import OVERTAKEN, PASS_TYPE, TOO_MANY, UNHEARD, WHOLE_BYTES_MAX, Collector, Node, collecting
@@ -28,8 +28,13 @@ class Run(Collector):
     """Holds the names that one run has used, and the reasons not to store its result."""
 
     __slots__ = ("is_private", "oldest_moment", "refusal", "tables", "terms")
+    # Once rows are followed, this says how a run with too many names takes whole tables in place of their rows
+    # (`struct widening` in native/core/cache/collector.h).
+    widening: ClassVar[tuple[bytes, bytes] | None] = None
 
     def __init__(self, node: Node) -> None:
+        if self.widening is not None:
+            self.allow_widening(*self.widening)
         self.terms: Terms
         # With `tables=True`, the tables that the run has read (`Reads` in _databases/tables/run_reads.py).
         self.tables: Any = None
@@ -143,12 +148,13 @@ class Uses:
             return True
         if run.tables is not None:
             run.tables.finish(sum(map(len, made)))
+        items = [item for each in made for item in each if item.value_type >= 0]        # a negative type is an error
+        run.fit(max(room := _room_for_header(items), 0))
         if run.oldest_moment is not None and run.invalidated_since(run.oldest_moment):
             run.withhold()
         header = Header(*run.seal())
         refusal = run.refusal or REASONS.get(run.flaws & UNHEARD or run.flaws & TOO_MANY, "")
-        items = [item for each in made for item in each if item.value_type >= 0]        # a negative type is an error
-        refusal = refusal or _why_too_large(header, items)
+        refusal = refusal or (TOO_LARGE if len(header.names) > room else "")
         if header.names and not refusal:
             header = self._hold_or_share(header, items)
         if outer is not None:
@@ -184,8 +190,7 @@ class Uses:
         return self.header.wrap_error(encoded, ttl_ms) if self._terms.dependent else (encoded, ttl_ms)
 
 
-def _why_too_large(header: Header, items: list[Item]) -> str:
-    size = len(header.names)
-    is_too_large = size * len(items) > HEADERS_BYTES_MAX or any(
-        size + len(item.content) > WHOLE_BYTES_MAX for item in items if item.value_type != PASS_TYPE)
-    return TOO_LARGE if is_too_large else ""
+def _room_for_header(items: list[Item]) -> int:
+    """Return how many bytes the header may take that goes in front of each of these items."""
+    largest = max([len(item.content) for item in items if item.value_type != PASS_TYPE], default=0)
+    return min(HEADERS_BYTES_MAX // max(len(items), 1), WHOLE_BYTES_MAX - largest)

@@ -22,6 +22,7 @@ from collections.abc import Collection, Mapping
 
 from ... import greenlets
 from ..._changes import Change, Verb
+from ..._dependent.runs import Run
 from ..._interruptions import expected
 from ..._log_lines import printable
 from ..._native import Error
@@ -31,11 +32,11 @@ from ...keys import MARKS
 from ..catalog.facts import read_with
 from ..catalog.refresh import Database, Skipped
 from ..drivers import Driver, LostConnection
-from ..tables.invalidation import ROWS_SCHEMA, SCHEMA, Site
+from ..tables.invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, Site
 from .connection import ConnectionSlices
 from .keys import Table, read_tables
 from .lookups import Pauses
-from .names import Budget
+from .names import Budget, of_whole_table
 from .reads import RunSlices
 
 OLDER_RELEASE = (
@@ -55,6 +56,7 @@ class SiteSlices:
         self._has_new_members = True
 
     def start(self) -> None:
+        Run.widening = PREFIX, of_whole_table("").encode()
         self._site.node.each_second(self._tick)
         self._site.node.on_members(self._note_members)
 
