@@ -26,6 +26,7 @@ from rig.workers import Worker
 TESTS = Path(__file__).resolve().parents[1] / "tests" / "slices"
 sys.path.insert(0, str(TESTS))
 from carts_histories import History, start_workers  # noqa: E402
+from carts_joins import JoinHistory  # noqa: E402
 
 
 class Removal(NamedTuple):
@@ -36,23 +37,34 @@ class Removal(NamedTuple):
     replacement: str
 
 
-READS, WRITES, NAMES, CONNECTION = (f"slices/{name}.py" for name in ("reads", "writes", "names", "connection"))
+QUERIES, TIES, CUTS, LOOKUPS = (f"slices/{name}.py" for name in ("queries", "ties", "cuts", "lookups"))
+DJANGO_SELECTS, SQLALCHEMY_SELECTS = "django/selects.py", "sqlalchemy/selects.py"
+WRITES, NAMES, CONNECTION = (f"slices/{name}.py" for name in ("writes", "names", "connection"))
 DJANGO, SQLALCHEMY, TEXT = "django/slices.py", "sqlalchemy/slices.py", "sql/restrictions.py"
 
 REMOVALS = {
-    "1: each occurrence": Removal(READS, 'return UNRESTRICTED.format(" or ".join(sorted(table.keys)))', "continue"),
-    "1: no further mention": Removal(READS, " or len(occurrences) != restrictions.count_mentions(self.text, name)", ""),
-    "1: no view or routine": Removal(READS, "if name in self._touched.indirect:", "if False:"),
+    "1: each occurrence": Removal(
+        QUERIES, "obstacles[tables[number].name] = _why_uncut(number, ties, occurrences, tables, cuts)",
+        "name = tables[number].name; numbers[name].remove(number); obstacles[name] = '' if numbers[name] else 'all'"),
+    "1: no further mention": Removal(QUERIES, " or count != restrictions.count_mentions(self.text, name)", ""),
+    "1: no view or routine": Removal(QUERIES, "if name in self._touched.indirect:", "if False:"),
     "1: no bare OR": Removal(TEXT, 'return "an OR without parentheses"', "pass"),
     "1: no comment": Removal(TEXT, 'return "a comment"', "pass"),
-    "1: Django, no NOT": Removal(DJANGO, " and not node.negated", ""),
-    "1: Django, only AND": Removal(DJANGO, "node.connector == AND or len(node.children) == 1", "True"),
-    "1: Django, only equality": Removal(DJANGO, "type(each) in _EQUALITIES", 'hasattr(each, "rhs_is_direct_value")'),
-    "1: Django, the right table": Removal(DJANGO, "column.alias == alias", "True"),
-    "1: SQLAlchemy, only AND": Removal(SQLALCHEMY, " and part.operator is operators.and_", ""),
-    "1: SQLAlchemy, only equality": Removal(SQLALCHEMY, " and part.operator in (operators.eq, operators.in_op)", ""),
-    "1: SQLAlchemy, the right table": Removal(SQLALCHEMY, "column.table._deannotate() is source._deannotate()", "True"),
-    "1: SQLAlchemy, no suffix": Removal(SQLALCHEMY, "[] if select._suffixes else ", ""),
+    "1: Django, no NOT": Removal(
+        "django/statements.py", " and not node.negated", ""),
+    "1: Django, only AND": Removal(
+        "django/statements.py", "node.connector == AND or len(node.children) == 1", "True"),
+    "1: Django, only equality": Removal(
+        "django/statements.py", "type(each) in _EQUALITIES", 'hasattr(each, "rhs_is_direct_value")'),
+    "1: Django, the right table": Removal(
+        "django/statements.py", "column.alias == alias", "True"),
+    "1: SQLAlchemy, only AND": Removal(
+        "sqlalchemy/statements.py", " and part.operator is operators.and_", ""),
+    "1: SQLAlchemy, only equality": Removal(
+        "sqlalchemy/statements.py", " and part.operator in (operators.eq, operators.in_op)", ""),
+    "1: SQLAlchemy, the right table": Removal(
+        "sqlalchemy/statements.py", "column.table._deannotate() is source._deannotate()", "True"),
+    "1: SQLAlchemy, no suffix": Removal(SQLALCHEMY_SELECTS, "[] if statement._suffixes else ", ""),
     "2: old slices": Removal(WRITES, "union(self._old.get(column), self._new.get(column))",
                              "(self._new if column in self.assigned else self._old).get(column)"),
     "2: new slices": Removal(WRITES, "union(self._old.get(column), self._new.get(column))", "self._old.get(column)"),
@@ -84,6 +96,36 @@ REMOVALS = {
     "5: a column that has become a key": Removal(NAMES, "for column in table.candidates:", "for column in table.keys:"),
     "5: a new column": Removal(NAMES, 'yield f"{table.name}#{table.width}"', "pass"),
     "8: results without the option": Removal("tables/invalidation.py", "names.append(SCHEMA)", "pass"),
+}
+# The histories of carts_joins.py must notice these.
+JOIN_REMOVALS = {
+    "tie: a left join leads only forwards": Removal(TIES, "self.is_inner and ", ""),
+    "tie: a correlation leads only inwards": Removal(
+        TIES, "(found := self.sources.get(reference.alias))",
+        "(found := (self._owner_of(reference.alias) or self).sources.get(reference.alias))"),
+    "tie: not into a LIMIT or window": Removal(TIES, " or _COMPARES_ROWS.search(self.text.lower())", ""),
+    "tie: not into a WITH": Removal(TIES, " or self.is_shared", ""),
+    "tie: no EXISTS with an aggregate": Removal(TIES, "bool(_SELECTS_NO_CALL.match(text)) and ", ""),
+    "tie: no EXISTS with HAVING": Removal(TIES, " and not _MAY_AGGREGATE.search(text)", ""),
+    "tie: not from a skipped table": Removal(QUERIES, "skipped.match(name)", "False"),
+    "tie: Django, only equality": Removal(
+        DJANGO_SELECTS, "if type(condition) in _EXACT and", 'if hasattr(condition, "rhs") and'),
+    "tie: Django, no NOT EXISTS": Removal(DJANGO_SELECTS, 'text == f"EXISTS({inner.text})"', '"EXISTS" in text'),
+    "tie: SQLAlchemy, only equality": Removal(SQLALCHEMY_SELECTS, " and each.operator is operators.eq", ""),
+    "tie: SQLAlchemy, no NOT IN": Removal(SQLALCHEMY_SELECTS, " and condition.operator is operators.in_op", ""),
+    "tie: SQLAlchemy, no NOT EXISTS": Removal(SQLALCHEMY_SELECTS, "is operators.is_true", "is not operators.exists"),
+    "tie: SQLAlchemy, no full join": Removal(SQLALCHEMY_SELECTS, " and not join.full", ""),
+    "tie: SQLAlchemy, a left join's values": Removal(SQLALCHEMY_SELECTS, "conjuncts if join.isouter else ", ""),
+    "tie: SQLAlchemy, no bare OR": Removal(SQLALCHEMY_SELECTS, " or restrictions.doubt_about_joins(select.text)", ""),
+    "tie: SQLAlchemy, no suffix": Removal(
+        SQLALCHEMY_SELECTS, "statement._suffixes or statement._statement_hints", "False"),
+    "lookup: needed for another column": Removal(CUTS, "source_column == source.column", "True"),
+    "lookup: complete": Removal(LOOKUPS, "int(count) > ROWS_MAX", "False"),
+    "lookup: complete in each step": Removal(LOOKUPS, "for each in _chain(joined) if", "for each in [joined] if"),
+    "lookup: whole without one": Removal(QUERIES, "(joined, reason)", "(joined, frozenset())"),
+    "lookup: the spelling of a UUID": Removal(LOOKUPS, 'text.replace("-", "")', "text"),
+    "lookup: the tenant's table": Removal(
+        SQLALCHEMY_SELECTS, "context.compiled.preparer._render_schema_translates(name, schemas)", "source.table"),
 }
 
 
@@ -127,11 +169,12 @@ def first_failure(removal: Removal, seeds: int, workers: list[Worker], connectio
         for number, worker in enumerate(workers[:3]):       # the third keeps its catalog from before the migration
             worker(f"replace({removal.file!r}, {text!r}, {replacement!r}, reads_catalog={number < 2})")
 
+    history = JoinHistory if removal in JOIN_REMOVALS.values() else History
     replace(removal.text, removal.replacement)
     try:
         for seed in range(seeds):
             try:
-                History(seed, workers, connection).run()
+                history(seed, workers, connection).run()
             except AssertionError as error:
                 if "old answer" not in (last := str(error).splitlines()[-1]):
                     raise
@@ -163,7 +206,7 @@ def main() -> int:
 
         connection = stack.enter_context(psycopg.connect(server.url, autocommit=True))
         workers = start_workers(start, connection)
-        for name, removal in REMOVALS.items():
+        for name, removal in (REMOVALS | JOIN_REMOVALS).items():
             if not options.words or any(word in name for word in options.words):
                 found = first_failure(removal, options.seeds, workers, connection)
                 print(f"rule {name}: {found or 'NOT NOTICED'}", flush=True)

@@ -114,17 +114,17 @@ WRITES = {"django": DJANGO_WRITES, "sqlalchemy": SQLALCHEMY_WRITES}
 DRIVERS = "psycopg", "psycopg2", "asyncpg", "autocommit"
 
 
-def _lines(text):
+def lines_of(text):
     return [line.strip() for line in text.strip().splitlines()]
 
 
-def start_workers(start, connection):
+def start_workers(start, connection, *others):
     """Make the tables, and return two workers that follow rows, one whose catalog is older, and one that does not.
 
-    `start(**changes to the environment)` returns a worker of carts_shop.py."""
+    `start(**changes to the environment)` returns a worker of carts_shop.py. `others` are changes for more workers."""
     carts_schema.create(connection)
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        workers = list(pool.map(lambda changes: start(**changes), [{}, {}, {}, {"TEST_WHOLE": 1}]))
+        workers = list(pool.map(lambda changes: start(**changes), [{}, {}, {}, {"TEST_WHOLE": 1}, *others]))
     for starting in [worker.ask("peers.start() and None") for worker in workers]:
         starting.result(DEADLINE_S)
     until(lambda: all(worker(f"is_settled({len(workers)})") for worker in workers))
@@ -142,7 +142,7 @@ class History:
         self.log, self.numbers = [f"seed {seed}"], itertools.count(10)
         self.tenant = self.random.choice(("public", "public", "second"))
         self.reads = [(self.fill(line), self.tenant, self.random.choice(DRIVERS[:1 if "--" in line else 3]))
-                      for library in READS for line in _lines(READS[library])]
+                      for library in READS for line in lines_of(READS[library])]
         self.spared = 0     # the hits on a user's carts that have followed a write
 
     def fill(self, line, **fixed):
@@ -157,18 +157,21 @@ class History:
         return answer
 
     def check(self, worker=None, reads=None):
-        worker, reads = worker or self.random.choice(self.workers[:2]), reads or self.reads
+        worker, reads = worker or self.random.choice(self.workers[:2] * 3 + self.workers[4:]), reads or self.reads
         for read, (is_right, is_hit) in zip(reads, worker(f"[judge(*each) for each in {reads}]"), strict=True):
             assert is_right, "\n".join([*self.log, f"{self.workers.index(worker)}: old answer for {read}"])
-            self.spared += is_hit and read[0].startswith("own(")
+            self.spared += is_hit and self.is_narrow(read[0])
+
+    def is_narrow(self, line):
+        return line.startswith("own(")
 
     def draw_write(self, library):
-        line = self.fill(self.random.choice(_lines(WRITES[library])))
+        line = self.fill(self.random.choice(lines_of(WRITES[library])))
         tenant = self.tenant if self.random.random() < 0.9 else self.random.choice(carts_schema.TENANTS)
         return f"attempt({line!r}, {tenant!r}, {self.random.choice(DRIVERS)!r})"
 
     def writer(self):
-        return self.random.choices(self.workers, (4, 4, 2, 1))[0]
+        return self.random.choices(self.workers, (4, 4, 2, 1, 3)[:len(self.workers)])[0]
 
     def write(self):
         self.do(self.writer(), self.draw_write(self.random.choice(list(WRITES))))
@@ -226,20 +229,24 @@ class History:
         self.log.append(f"the DELETE ends -> {deleting.result(DEADLINE_S)}")
         self.check(saver, reads)
 
+    def fill_tables(self):
+        carts_schema.fill(self.connection)
+
     def refill(self):
         """Bring back the rows, because writes to deleted ones show nothing."""
         self.log.append("the first rows are back")
-        carts_schema.fill(self.connection)
+        self.fill_tables()
         self.workers[0](f"peerage.invalidate_tables(*{carts_schema.TABLES}) and None")
         self.check()
 
+    def steps(self):
+        return [self.write] * 6 + [self.transaction, self.race] * 2 + [self.overtake, self.write_beside_whole_tables]
+
     def run(self):
-        steps = [self.write] * 6 + [self.transaction, self.transaction, self.race, self.race]
-        steps += [self.overtake, self.write_beside_whole_tables]
         for step in range(STEPS):
             if step % REFILL_STEPS == 0:
                 self.refill()
-            self.random.choice(steps)()
+            self.random.choice(self.steps())()
             self.check()
 
 

@@ -8,8 +8,10 @@ import contextlib
 import json
 import logging
 import os
+import pkgutil
 import sys
 import uuid
+from unittest import mock
 
 import django
 import sqlalchemy as sa
@@ -20,6 +22,7 @@ from sqlalchemy.dialects import postgresql  # noqa: F401  (commands use it)
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 
 import peerage
+from peerage._databases.tables.invalidation import sites
 from peerage.integrations.sqlalchemy import watch_tables
 
 logging.basicConfig(stream=sys.stderr, level="WARNING")
@@ -33,7 +36,7 @@ settings.configure(
 django.setup()
 
 from django.db import connection, models, transaction  # noqa: E402
-from django.db.models import Exists, F, Func, OuterRef, Q, Subquery, Sum, Window  # noqa: E402, F401
+from django.db.models import Exists, F, Func, OuterRef, Q, Subquery, Sum, Window, lookups  # noqa: E402, F401
 from django.db.models.expressions import RawSQL  # noqa: E402, F401
 
 # -- Django ----------------------------------------------------------------------------------------------
@@ -53,10 +56,12 @@ def _n():
 
 
 Person, Shop = _model("Person", n=_n()), _model("Shop", id=models.UUIDField(primary_key=True))
-Cart = _model("Cart", person=_to(Person), shop=_to(Shop), n=_n())
+Cart = _model("Cart", person=_to(Person), shop=_to(Shop), n=_n(),
+              buyers=models.ManyToManyField(Person, through="Line", related_name="bought"))
 Line = _model("Line", cart=_to(Cart), person=_to(Person), n=_n())
 Node, Note = _model("Node", parent=_to("self"), n=_n()), _model("Note", person=_to(Person), n=_n())
 carts, lines = Cart.objects, Line.objects
+its_lines = lines.filter(cart=OuterRef("pk"))
 
 
 def sql(text):
@@ -95,6 +100,10 @@ C = _mapped("cart", person_id=sa.Column(sa.ForeignKey("person.id"), server_defau
 L = _mapped("line", cart_id=sa.Column(sa.ForeignKey("cart.id")), person_id=sa.Column(sa.Integer),
             cart=orm.relationship(C))
 N, T = _mapped("node", parent_id=sa.Column(sa.Integer)), _mapped("note", person_id=sa.Column(sa.Integer))
+C.lines = orm.relationship(L, viewonly=True)
+C.buyers = orm.relationship(P, L.__table__, secondaryjoin=orm.foreign(L.person_id) == P.id,
+                            primaryjoin=orm.foreign(L.cart_id) == C.id, viewonly=True)
+LINES = sa.select(L.id, L.cart_id, L.n)
 Other, CARTS = orm.aliased(C), sa.select(C.id, C.person_id, C.shop_id, C.n)
 S = [None, *map(uuid.UUID, SHOPS)]
 
@@ -150,6 +159,15 @@ def mine(person):
     return CARTS.where(C.person_id == person)
 
 
+def beside(person, subquery, *columns):
+    return fetch(mine(person).add_columns(subquery, *columns).join_from(C, subquery, subquery.c.cart_id == C.id))
+
+
+def buyers_of(person, load, limit=None):
+    query = sa.select(C).where(C.person_id == person).options(load(C.buyers)).order_by(C.id).limit(limit)
+    return db(lambda session: [sorted({each.n for each in cart.buyers}) for cart in session.scalars(query).unique()])
+
+
 def run_late(statement):
     """Run a statement of SQLAlchemy. After peerage's own query, and before the statement, wait for advisory lock 1."""
     def wait(cursor, *_):
@@ -176,7 +194,8 @@ def stale(session, cls, **values):
 
 # -- commands --------------------------------------------------------------------------------------------
 
-peers, runs = peerage.get_peers(), []
+LOOKUPS = "peerage._databases.slices.lookups"
+peers, runs, unsent = peerage.get_peers(), [], []
 cache = peerage.cache("carts", ttl="1h", transactions=True)
 
 
@@ -197,16 +216,35 @@ def answer(line, tenant="public", driver="psycopg"):
     return within(tenant, driver, line)
 
 
+@cache.cached(tables=True, skip_tables=["line"], name="without_lines")
+def without_lines(line, tenant="public", driver="psycopg"):
+    runs.append(line)
+    return within(tenant, driver, line)
+
+
+@cache.cached(tables=True, name="many_shops")
+def many_shops(first):
+    return Shop.objects.filter(pk__in=range(first, first + 6000)).count()
+
+
+@cache.cached(dependent=True, name="report")
+def report(line, tenant="public", driver="psycopg"):
+    """Return an answer after using other results that have 36,000 names."""
+    for first in range(0, 36_000, 6000):
+        many_shops(first)
+    return answer(line, tenant, driver)
+
+
 def probe(line, tenant="public", driver="psycopg"):
     """Return the cached answer, whether it was a hit, and the answer without the cache."""
     runs.clear()
     return answer(line, tenant, driver), not runs, within(tenant, driver, line)
 
 
-def judge(line, tenant, driver="psycopg"):
+def judge(line, tenant, driver="psycopg", function="answer"):
     """Return whether the cached answer is right, and whether it was a hit. Only a hit needs a further query."""
     runs.clear()
-    found = answer(line, tenant, driver)
+    found = globals()[function](line, tenant, driver)
     return bool(runs) or found == within(tenant, driver, line), not runs
 
 
@@ -217,6 +255,36 @@ def attempt(line, tenant="public", driver="psycopg"):
     except (django.db.DatabaseError, django.core.exceptions.ObjectDoesNotExist, sa.exc.SQLAlchemyError) as error:
         return f"{type(error).__name__}: {error}".splitlines()[0]
     return None
+
+
+def without_invalidation(line):
+    """Evaluate a write, and keep its invalidations for `send_invalidation`."""
+    [site] = sites.values()
+    with mock.patch.object(site, "invalidate", lambda writes: unsent.append(writes) or True):
+        return eval(line)
+
+
+def send_invalidation(choice):
+    """Send one of the kept invalidations, and return how many remain."""
+    [site] = sites.values()
+    if unsent:
+        site.invalidate(unsent.pop(choice % len(unsent)))
+    return len(unsent)
+
+
+def bound_lookups(rows, pause_s):
+    vars(pkgutil.resolve_name(LOOKUPS)).update(ROWS_MAX=rows, PAUSE_S=pause_s)
+
+
+def answer_with_late_lookup(*call):
+    """Call `answer`. Each lookup of joined keys first waits for advisory lock 1, inside its savepoint."""
+    module = pkgutil.resolve_name(LOOKUPS)
+
+    def late(read, *rest, read_with=module.read_with, **options):
+        return read_with(lambda rows: rows("SELECT pg_advisory_xact_lock_shared(1)") and read(rows), *rest, **options)
+
+    with mock.patch.object(module, "read_with", late):
+        return answer(*call)
 
 
 def begin(library, tenant="public"):

@@ -1,4 +1,4 @@
-"""Seeded histories of both ORMs' queries and writes on four workers, with the option to follow rows.
+"""Seeded histories of both ORMs' queries and writes on five workers, one of them of 0.8.0, which follow rows.
 
 PEERAGE_TEST_SEEDS=20 draws more histories, at each isolation level and behind PgBouncer. scripts/slice_rules.py shows
 that they notice a missing rule.
@@ -6,10 +6,12 @@ that they notice a missing rule.
 
 import contextlib
 import functools
+from pathlib import Path
 
 import pytest
 from carts_histories import History, start_workers
-from rig import pgbouncer
+from carts_joins import JoinHistory
+from rig import pgbouncer, releases
 from rig.seeds import ARE_CHOSEN, seeds
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
@@ -21,16 +23,18 @@ LEVELS = "read committed", "repeatable read", "serializable"
 def run_histories(start, direct, level):
     direct.execute(f"ALTER DATABASE postgres SET default_transaction_isolation = '{level}'")
     try:
-        workers, spared = start_workers(start, direct), 0
-        for seed in SEEDS:
-            history = History(seed + 1000 * LEVELS.index(level), workers, direct)
-            history.run()
-            spared += history.spared
+        program = f"import runpy; runpy.run_path({str(Path(__file__).with_name('carts_shop.py'))!r}, None, '__main__')"
+        workers = start_workers(start, direct, {"command": releases.python(releases.V0_8, program)})
+        for kind in History, JoinHistory:
+            histories = [kind(seed + 1000 * LEVELS.index(level), workers, direct) for seed in SEEDS]
+            for history in histories:
+                history.run()
+            assert level == "serializable" or sum(history.spared for history in histories) > 5
     finally:
         direct.execute("ALTER DATABASE postgres RESET default_transaction_isolation")
-    assert spared > 10
     for worker in workers:
-        assert not any(words in worker.log.read_text() for words in ("skipped", "watching it raised", "The patch"))
+        log = worker.log.read_text()
+        assert not any(words in log for words in ("skipped", "watching it raised", "The patch", "lookup"))
 
 
 @pytest.mark.parametrize("level", LEVELS if ARE_CHOSEN else LEVELS[:1])

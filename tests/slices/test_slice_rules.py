@@ -5,49 +5,11 @@ from pathlib import Path
 import carts_schema
 import psycopg
 import pytest
+from carts_checks import check, described, hits, warm
 from carts_histories import DRIVERS, has_waiter
 from rig import DEADLINE_S, releases, until
 
 pytestmark = pytest.mark.timeout(600)
-
-
-@pytest.fixture
-def start(shop, direct):
-    """start(the changes to the environment, for each worker) -> workers that see each other, on new tables."""
-    def started(*changes):
-        carts_schema.create(direct), carts_schema.migrate(direct), carts_schema.fill(direct)
-        workers = [shop(**each) for each in changes or [{}]]
-        for starting in [worker.ask("peers.start() and None") for worker in workers]:
-            starting.result(DEADLINE_S)
-        until(lambda: all(worker(f"is_settled({len(workers)})") for worker in workers))
-        return workers
-
-    return started
-
-
-def hits(reader, reads, **where):
-    """Return for each read whether it is a hit. No answer may differ from that without the cache."""
-    found = reader(f"[probe(each, **{where}) for each in {list(reads)}]")
-    assert [answer for answer, _, _ in found] == [right for _, _, right in found], reads
-    return [is_hit for _, is_hit, _ in found]
-
-
-def warm(reader, reads, **where):
-    until(lambda: all(hits(reader, reads, **where)), what=f"{reads} are not cached")
-
-
-def check(reader, write, ends, spares=(), writer=None, **where):
-    """Show that a write ends some results, and spares others."""
-    warm(reader, [*ends, *spares], **where)
-    assert (writer or reader)(f"attempt({write!r}, **{where})") is None
-    assert hits(reader, [*ends, *spares], **where) == [False] * len(ends) + [True] * len(spares), (write, where)
-
-
-def described(worker, read):
-    """Return what the diagnosis says of the tables that a new run reads."""
-    worker(f"answer({read!r})")
-    [row] = [row for row in worker("peers._node.figures.usage_rows()") if row["name"] == "answer"]
-    return row["slices"]
 
 
 def by_id(*ids):
@@ -151,7 +113,7 @@ def test_every_other_write_ends_all_results_of_its_table(start):
         "run(postgresql.insert(C).values(id=1, person_id=2).on_conflict_do_update('cart_pkey', set_=dict(n=5)))",
         "run(sa.insert(C).from_select(['person_id'], sa.select(P.id).where(P.id == 1)))",
         "begin('django'), Cart(1, 1).save(), sql('UPDATE cart SET n = n WHERE id = 2'), end()",
-        "carts.filter(n=5).update(n=6)", "Shop(S[3]).save(), carts.filter(pk=1).update(n=RawSQL('everything()', ()))",
+        "carts.filter(n=4).update(n=6)", "Shop(S[3]).save(), carts.filter(pk=1).update(n=RawSQL('everything()', ()))",
     ]:
         check(worker, write, ["own(4)", *by_id(4)], ["rows(Person.objects.filter(pk=1))"])
     check(worker, "Node.objects.filter(pk=2).delete()", ["rows(Node.objects.filter(pk=4))"])
