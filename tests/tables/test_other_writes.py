@@ -254,7 +254,7 @@ django.conf.settings.configure(
 django.setup()
 same = sqlalchemy.create_engine("postgresql+psycopg://a:secret@127.0.0.1:{base_port + 30}/shop")
 watch_tables(same, other_writes=True)
-for engine in [sqlalchemy.create_engine("postgresql+psycopg://", creator=list) for _ in range(2)] * 2:
+for engine in (engines := [sqlalchemy.create_engine("postgresql+psycopg://", creator=list) for _ in range(2)]) * 2:
     watch_tables(engine, other_writes=True)
 print(*(each["database"].partition("/")[2] for each in peerage.get_peers()._node.figures.polls()), sep=",")"""
     assert output_of("-c", program, env=peer_env()).strip() == "shop,blog, (engine 1), (engine 2)"

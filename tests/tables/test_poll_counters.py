@@ -159,3 +159,23 @@ def test_a_server_that_is_old_or_does_not_count_is_unfit(polled, monkeypatch):
     monkeypatch.setattr(counters, "OLDEST_VERSION", 10**7)
     with pytest.raises(Unfit, match="older than PostgreSQL 15"):
         polled.watch()
+
+
+def test_polls_count_as_no_rollbacks_and_prepare_no_statement(polled):
+    after = polled.watch(connection=(connection := polled.connect()))
+    for _ in range(8):
+        after("SELECT")
+    assert connection.execute("SELECT name FROM pg_prepared_statements").fetchall() == []
+    connection.execute("SELECT pg_stat_force_next_flush()")
+    connection.commit()
+    query = "SELECT xact_rollback FROM pg_stat_database WHERE datname = current_database()"
+    assert connection.execute(query).fetchone() == (0,)
+
+
+def test_a_poll_misses_a_renamed_column_or_value_of_an_enum_as_the_manual_says(polled):
+    polled.write("CREATE TYPE size AS ENUM ('small'); CREATE TABLE shirt AS SELECT 'small'::size")
+    check(polled.watch(), {
+        "ALTER TYPE size RENAME VALUE 'small' TO 'tiny'": set(),
+        "ALTER TABLE shirt RENAME size TO fit": set(),
+        "ALTER TABLE shirt ADD colour text": {"shirt"},
+    })
