@@ -39,11 +39,12 @@ services:
     env_file:
       - {path: app.env, format: raw}
       - .env
-    # These must match the ports above. Set them in .env.
+    # Set these in .env. The ports must match those above.
     environment:
       ENABLE_PEERS: "${ENABLE_PEERS:-false}"
       PEER_PORT: "${PEER_PORT:-7946}"
       PEER_PORT_RANGE: "${PEER_PORT_RANGE:-5}"
+      PEER_SPLIT_TTL: "${PEER_SPLIT_TTL:-5}"
       PEER_STATE_DIR: "${PEER_STATE_DIR-/var/lib/peerage}"
       WEB_CONCURRENCY: "${WEB_CONCURRENCY:-4}"
       APPLICATION: "${APPLICATION:-peerage_demo.app:app}"
@@ -69,6 +70,7 @@ services:
       ENABLE_PEERS: "${ENABLE_PEERS:-false}"
       PEER_PORT: "${TASK_PORT:-7951}"
       PEER_PORT_RANGE: "${TASK_PORT_RANGE:-8}"
+      PEER_SPLIT_TTL: "${PEER_SPLIT_TTL:-5}"
       PEER_STATE_DIR: "${PEER_STATE_DIR-/var/lib/peerage}"
 
   # The upstream of the demo. If several servers share one, DEMO_UPSTREAM names it.

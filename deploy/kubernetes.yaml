@@ -75,6 +75,7 @@ spec:
             - {name: PEERS, value: "peerage-peers"}
             - {name: PEER_PORT, value: "7946"}
             - {name: PEER_PORT_RANGE, value: "3"}
+            - {name: PEER_SPLIT_TTL, value: "5"}
             - name: PEER_ADVERTISE_ADDR
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}

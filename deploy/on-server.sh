@@ -193,6 +193,25 @@ listening()
     ss -Hlntu | awk '{ n = split($5, part, ":"); print part[n] }' | sort -un
 }
 
+# worker_setting NAME: prints a setting of the running workers, which may also come from the application's env file
+worker_setting()
+{
+    setting "$1" current "$(sed -n "s/^$1=//p" "$folder/current/app.env" 2>/dev/null)"
+}
+
+# describe_fleet: prints what decides whether a new release can join the running workers. Secrets appear as digests.
+describe_fleet()
+{
+    local secret
+    for secret in $(setting PEER_SECRET current | tr 'A-F,' 'a-f '); do
+        echo "secret=$(printf %s "$secret" | sha256sum | cut -c 1-16)"
+    done
+    echo "label=$(worker_setting PEER_LABEL)"
+    echo "encryption=$(worker_setting PEER_ENCRYPTION)"
+    echo "peers=$(setting PEERS current)"
+    [[ ! $(health current) =~ \"alone\":\ *true ]] || echo alone=yes
+}
+
 facts()
 {
     local web_port=$1 first=$2 last=$3 address=$4 python=$5 wanted=() ours=() port taken
@@ -216,6 +235,7 @@ facts()
             port=$(setting TASK_PORT_LAST current "$(setting PEER_PORT_LAST current 7950)")
             mapfile -t -O 1 ours < <(seq "$(setting PEER_PORT current 7946)" "$port")
             echo "members=$(setting WEB_CONCURRENCY current 4)"
+            describe_fleet
         elif [ "$engine" = compose ]; then      # it publishes its default ports all the same
             port=7950
             [ -z "$(setting TASK_COMMAND current)" ] || port=7958

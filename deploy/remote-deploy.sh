@@ -10,8 +10,8 @@
 #     --send-image               send the local image over ssh instead of pulling it there
 #     --env-file FILE            settings of the application, as NAME=value lines (docs/SETTINGS.md); needs python3
 #     --wheel FILE               with process: run the demo from this wheel of peerage
-#     --incompatible             the new release can't join the running one (docs/UPGRADING.md): each server
-#                                must see only the servers that were replaced before it
+#     --incompatible             the new release can't join the running one, as with another secret, and forms
+#                                a new fleet: each server must see only the servers that were replaced before it
 #     --dry-run                  check everything, change nothing
 #
 # HOST is a name for ssh, which also reads ~/.ssh/config and SSH_OPTIONS. Environment variables and their
@@ -30,7 +30,8 @@
 #   PEER_PORT              7946; each server uses one port per worker, and one more
 #   PEER_ALLOW_CIDR        default: private networks
 #   PEER_DOCKER_SUBNET     172.31.77.0/24, the network of the containers; no server may have an address in it
-#   PEER_ENCRYPTION, PEER_LABEL, PEER_CACHE_BYTES, PEER_REDIS_URL, REDIS_URL, DEMO_UPSTREAM
+#   PEER_SPLIT_TTL         5; off keeps the results of tables while a server is missing (docs/TABLES.md)
+#   PEER_RELEASE, PEER_ENCRYPTION, PEER_LABEL, PEER_CACHE_BYTES, PEER_REDIS_URL, REDIS_URL, DEMO_UPSTREAM
 #   REMOTE_DIR             peerage, in the home folder of the server
 #   REMOTE_PYTHON          with process, without --wheel: a Python on the server that has your application,
 #                          peerage and gunicorn installed
@@ -106,7 +107,7 @@ in_file()       # NAME: prints its value in the env file
 
 # The shell wins against the file, and the file against the defaults of this script and of the compose file.
 for name in APPLICATION DEMO_UPSTREAM WEB_BIND WEB_PORT WEB_CONCURRENCY HEALTH_PATH TASK_COMMAND TASK_PORT_RANGE \
-    PEER_SECRET PEERS PEER_PORT PEER_ALLOW_CIDR PEER_ADVERTISE_ADDR PEER_DOCKER_SUBNET; do
+    PEER_SECRET PEERS PEER_PORT PEER_ALLOW_CIDR PEER_ADVERTISE_ADDR PEER_DOCKER_SUBNET PEER_SPLIT_TTL; do
     [ -n "${!name:-}" ] || printf -v "$name" %s "$(in_file "$name")"
 done
 if [ -z "${ENABLE_PEERS:-}" ]; then
@@ -176,7 +177,7 @@ fi
 
 # Each setting becomes a line of an environment file, without quotes.
 for name in IMAGE APPLICATION WEB_BIND PEERS PEER_ALLOW_CIDR PEER_DOCKER_SUBNET PEER_LABEL PEER_CACHE_BYTES PEER_REDIS_URL REDIS_URL DEMO_UPSTREAM HEALTH_PATH \
-    TASK_COMMAND PEER_STATE_DIR; do
+    TASK_COMMAND PEER_STATE_DIR PEER_RELEASE PEER_SPLIT_TTL; do
     [[ ${!name:-} != *[$'\n\r\'"$`\\#']* ]] || die "$name has a character that cannot be passed on: quotes, \$, \`, \\, # or a line end"
 done
 
@@ -223,7 +224,70 @@ check_image()
         die "$1: $IMAGE is built for ${built_for:-another processor}, but this server is $2; build it with --platform linux/$2"
 }
 
-declare -A address folder members
+fact() { sed -n "s/^$2=//p" <<<"${facts[$1]}"; }      # HOST NAME
+
+encryption_mode()       # VALUE
+{
+    case ${1,,} in true | 1 | yes | on) echo true ;; prefer) echo prefer ;; *) echo false ;; esac
+}
+
+digest()        # SECRET: the same as in on-server.sh
+{
+    local sum=(sha256sum)
+    command -v sha256sum >/dev/null || sum=(shasum -a 256)
+    printf %s "${1,,}" | "${sum[@]}" | cut -c 1-16
+}
+
+# obstacle HOST: prints the setting that keeps the new release from joining the workers that run there, if any
+obstacle()
+{
+    local old new
+    # A worker signs with its first secret, and accepts both.
+    old=$(fact "$1" secret)
+    new=$(digest "${PEER_SECRET%,*}" && digest "${PEER_SECRET#*,}")
+    if [[ -n $old && -n $PEER_SECRET && ($old != *"${new:0:16}"* || $new != *"${old:0:16}"*) ]]; then
+        echo PEER_SECRET && return
+    fi
+    old=$(fact "$1" label)
+    new=${PEER_LABEL:-$(in_file PEER_LABEL)}
+    if [ "${old:-default}" != "${new:-default}" ]; then
+        echo PEER_LABEL && return
+    fi
+    old=$(encryption_mode "$(fact "$1" encryption)")
+    new=$(encryption_mode "${PEER_ENCRYPTION:-$(in_file PEER_ENCRYPTION)}")
+    [[ $old == "$new" || $old == prefer || $new == prefer ]] || echo PEER_ENCRYPTION
+}
+
+# leaves_nobody_behind HOST: do its workers end before a new one starts, and are they no part of a larger fleet? That
+# holds for an only server, and for the repair of one that runs with wrong settings.
+leaves_nobody_behind()
+{
+    [ "$1" = "${hosts[0]}" ] || return 1
+    [[ ${#running[@]} -gt 1 || $(fact "$1" peers) == "${address[$1]}" || -n $(fact "$1" alone) ]]
+}
+
+# check_fleet: stops a deploy that would form a second fleet. If no server shows that it joins one, it says so.
+check_fleet()
+{
+    local host setting joins=
+    for host in "${running[@]}"; do
+        setting=$(obstacle "$host")
+        if [ -z "$setting" ]; then
+            joins=yes
+        elif ! leaves_nobody_behind "$host"; then
+            die "$host: its workers don't accept this $setting, so the deploy would form a second fleet; keep the" \
+                "running value, change a secret or the encryption in steps (docs/SECURITY.md), or use --incompatible"
+        fi
+    done
+    if [ -z "$joins" ] && [ -z "$PEERS" ]; then
+        say "This deploy forms a new fleet of ${hosts[*]}. To join a running fleet, name its servers too, here or in PEERS"
+    elif [ -z "$joins" ]; then
+        say "This deploy joins the fleet at $PEERS if that has the same secret, label and encryption, and else forms a new one"
+    fi
+}
+
+declare -A address folder members facts
+running=()      # the servers whose workers the new release must join
 for i in "${!hosts[@]}"; do
     host=${hosts[i]}
     [ -z "${address[$host]:-}" ] || die "$host was given twice"
@@ -233,20 +297,29 @@ for i in "${!hosts[@]}"; do
     [[ $REMOTE_DIR == /* ]] || folder[$host]=$home/$REMOTE_DIR
     last=-
     [ "$ENABLE_PEERS" != true ] || last=$last_port
-    facts=$(server_script "$host" facts "${folder[$host]}" "$engine" "$WEB_PORT" "$PEER_PORT" "$last" \
+    facts[$host]=$(server_script "$host" facts "${folder[$host]}" "$engine" "$WEB_PORT" "$PEER_PORT" "$last" \
         "${advertised[i]:--}" "${REMOTE_PYTHON:--}" 2>"$errors") ||
         die "$host: $(last_line)"
-    address[$host]=$(sed -n 's/^address=//p' <<<"$facts")
-    [ -n "$incompatible" ] || members[$host]=$(sed -n 's/^members=//p' <<<"$facts")
+    address[$host]=$(fact "$host" address)
+    [ -n "$incompatible" ] || members[$host]=$(fact "$host" members)
+    [ -z "${members[$host]:-}" ] || running+=("$host")
     if [ "$ENABLE_PEERS" = true ] && [ -z "$PEER_ALLOW_CIDR" ] && ! private "${address[$host]}"; then
         die "$host: its address ${address[$host]} is not private; PEER_ADVERTISE_ADDR has to name its private one, or PEER_ALLOW_CIDR the servers' network"
     fi
     if [ -n "$send_image" ] && [ "$engine" = compose ]; then
-        check_image "$host" "$(sed -n 's/^architecture=//p' <<<"$facts")"
+        check_image "$host" "$(fact "$host" architecture)"
     fi
     say "$host: ready, its address is ${address[$host]}"
 done
 
+[ "$ENABLE_PEERS" != true ] || check_fleet
+for name in $(compgen -e PEER_); do
+    case ${name#PEER_} in
+    SECRET | SECRET_FILE | PORT | ALLOW_CIDR | ADVERTISE_ADDR | DOCKER_SUBNET | SPLIT_TTL | RELEASE | ENCRYPTION | LABEL) ;;
+    CACHE_BYTES | REDIS_URL | STATE_DIR | CIDR) ;;
+    *) say "$name of this shell is not passed on; if the workers need it, put it into the --env-file" ;;
+    esac
+done
 if [ -z "$PEERS" ]; then
     for host in "${hosts[@]}"; do
         PEERS+=${PEERS:+,}${address[$host]}
@@ -291,10 +364,12 @@ environment()
     line PEER_SECRET "$PEER_SECRET"
     line PEER_DOCKER_SUBNET "$PEER_DOCKER_SUBNET"
     line PEER_ENCRYPTION "$PEER_ENCRYPTION"
+    line PEER_RELEASE "${PEER_RELEASE:-}"
     line PEER_LABEL "${PEER_LABEL:-}"
     line PEER_CACHE_BYTES "${PEER_CACHE_BYTES:-}"
     [ "$ENABLE_PEERS" = true ] || return 0
     line PEERS "$PEERS"
+    line PEER_SPLIT_TTL "${PEER_SPLIT_TTL:-5}"
     line PEER_PORT "$PEER_PORT"
     line PEER_PORT_RANGE "$port_count"
     line PEER_PORT_LAST "$peer_last"

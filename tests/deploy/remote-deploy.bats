@@ -102,6 +102,34 @@ nothing_changed()
     env_of 1 | grep -q "^PEER_SECRET=$PEER_SECRET,"
 }
 
+@test "a deploy that would form a second fleet stops before it changes a server" {
+    local other=${PEER_SECRET//a/b} setting before
+    echo PEER_LABEL=shop >"$BATS_TEST_TMPDIR/app.env"
+    deploy --env-file "$BATS_TEST_TMPDIR/app.env" "$ONE" "$TWO"
+    before=$(env_of 1 && env_of 2)
+    export PEER_LABEL=shop
+    for setting in "PEER_SECRET=$other" "PEER_SECRET=$other,$PEER_SECRET" PEER_LABEL= PEER_ENCRYPTION=true; do
+        run operator env "$setting" "$ROOT/deploy/remote-deploy.sh" "$ONE"
+        [ "$status" -eq 1 ]
+        [[ $output == *"don't accept this ${setting%=*}, so the deploy would form a second fleet"* ]]
+    done
+    PEER_SECRET=$other run deploy "$ONE" "$TWO"
+    [[ $output == *"second fleet"* ]]
+    [ "$(env_of 1 && env_of 2)" = "$before" ]
+    PEER_SECRET=${PEER_SECRET^^},$other PEER_ENCRYPTION=prefer run deploy --dry-run "$ONE"
+    [[ $output == *"All checks passed"* && $output != *fleet* ]]
+    PEER_SECRET=$other deploy --incompatible "$TWO"
+    deploy --dry-run "$TWO" "$ONE"      # the repair of that server
+}
+
+@test "a first deploy says which fleet it forms and what it leaves out, and an only server may change its secret" {
+    PEER_RELEASE=r2 PEER_TIMEOUT=1 run deploy "$ONE"
+    [[ $output == *"forms a new fleet of $ONE"* && $output == *"PEER_TIMEOUT of this shell is not passed on"* ]]
+    env_of 1 | grep -qx PEER_RELEASE=r2
+    env_of 1 | grep -qx PEER_SPLIT_TTL=5
+    PEER_SECRET=${PEER_SECRET//a/b} deploy --dry-run "$ONE"
+}
+
 @test "without the layer, the server gets all settings but the peers' addresses and ports" {
     local wanted settings=(ENABLE_PEERS=false PEER_SECRET="$PEER_SECRET" PEER_LABEL=shop PEER_CACHE_BYTES=1GiB
         PEER_ENCRYPTION=prefer PEER_DOCKER_SUBNET=172.30.0.0/24 PEER_REDIS_URL=redis://10.77.0.9)
