@@ -3,6 +3,7 @@
     transactions/   keeps cached functions right inside a transaction
     ages/           finds the arguments that are older than an invalidation
     tables/         implements `tables=True`, by what sql/ reads in a statement and catalog/ knows of its database
+    locks/          keeps those results right under a database lock
     polling/        invalidates the tables that other programs have written
     slices/         narrows tables down to rows
 

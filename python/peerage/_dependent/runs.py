@@ -43,6 +43,11 @@ class Run(Collector):
         self.oldest_moment: int | None = None
         self.refusal = ""                       # why no run of this call can be stored
 
+    @property
+    def follows_all_reads(self) -> bool:
+        """Whether the result depends on each table that the run's own queries have read."""
+        return self.tables is not None and not self.tables.has_skipped
+
     def withhold(self) -> None:
         """Give the result to its own caller alone, because it is made of uncommitted or outdated data."""
         self.is_private = True

@@ -1,4 +1,7 @@
-"""Finds the dependent results that a transaction may still use, because they have read none of its written tables."""
+"""Finds the dependent results that a transaction may still use after it has written or locked.
+
+They have read no table that it has written, and none that its locks put in doubt (_databases/locks).
+"""
 
 from __future__ import annotations
 
@@ -7,9 +10,11 @@ from collections.abc import Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from .._changes import Place
+from .._databases.locks.calls import tables_in
 from .._databases.tables.invalidation import PREFIX, name_of
-from .._native import LOADS, SKIP_LOADS, Collector, Hit, Load, Node
+from .._native import LOADS, SKIP_LOADS, STALE, Collector, Hit, Load, Node, header_of
 from ..terms import Request
+from .answers import Failure, Verdict
 from .steps import UNCOUNTED
 
 if TYPE_CHECKING:
@@ -24,32 +29,65 @@ class _Origins(dict[bytes, bytes]):
         self[key] = origin
 
 
-async def find_spared(caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place]) -> dict[Hashable, Hit]:
-    """Return the stored results of these calls that have read no table in `attempt.written`. It waits for no load.
+async def find_spared(caller: Caller, attempt: Attempt,
+                      places: Mapping[Hashable, Place]) -> dict[Hashable, Hit | Load | Failure]:
+    """Return the stored answers to these calls that the caller may use. It waits for no load.
 
-    For a call without a stored result, it takes the load and passes it on to the next caller at once. That yields the
-    load's basis, which the commit needs to share the result (native/core/cache/basis.c).
+    For a call without a stored result, a caller that has only locked gets the load. A writer takes the load, and passes
+    it on to the next caller at once. That yields the load's basis, which the commit needs to share the result
+    (native/core/cache/basis.c).
     """
-    node, found = attempt.node, {}
+    if attempt.locks and attempt.locks.is_serializable and attempt.terms.tables:
+        for key in places:
+            attempt.lock_out(key)
+        return {}
+    takes_loads = attempt.shares_late if attempt.written else attempt.runs_here
+    loader = UNCOUNTED if takes_loads and attempt.written else b""
+    flags = LOADS | SKIP_LOADS if takes_loads else SKIP_LOADS
+    return await _ask(caller, attempt, places, Request.of(attempt.terms, flags, loader=loader))
+
+
+async def find_stale(caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place]) -> dict[Hashable, Hit]:
+    """Return the stale results of these calls that the caller may use."""
+    found = await _ask(caller, attempt, places, Request.of(attempt.terms, STALE | SKIP_LOADS))
+    return {key: answer for key, answer in found.items() if type(answer) is Hit}
+
+
+async def _ask(caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place],
+               request: Request) -> dict[Hashable, Hit | Load | Failure]:
+    node, doubt = attempt.node, attempt.locks.doubt() if attempt.locks else None
+    found: dict[Hashable, Hit | Load | Failure] = {}
     origins: Any = _Origins()
-    flags, loader = (LOADS | SKIP_LOADS, UNCOUNTED) if attempt.shares_late else (SKIP_LOADS, b"")
-    request = Request.of(attempt.terms, flags, loader=loader)
     answers = await caller.ask_batch(attempt.terms, list(places.values()), request, attempt.claims, origins)
     for key, answer in zip(places, answers, strict=True):
-        if type(answer) is Load:
+        if type(answer) is Load and attempt.written:
             attempt.take_privately(key, answer)
+        elif type(answer) is Load:
+            attempt.take(key, answer)
+            found[key] = answer
+        elif answer is Verdict.LOADING and not attempt.written:
+            attempt.lock_out(key)
     attempt.end_claims()
     written = _hashes_of(node, map(name_of, attempt.written)) - _hashes_of(node, [PREFIX]) if origins else set()
     for (key, place), answer in zip(places.items(), answers, strict=True):
-        if type(answer) is Hit and (origin := origins.get(place[0])) is not None:
-            with contextlib.closing(Collector(node)) as used:
-                used.add_answer(node, *place, origin)
-                if used.flaws or not written.isdisjoint(used.names()):
-                    continue
-            found[key] = answer
-            if attempt.outer is not None:
-                attempt.outer.add_answer(node, *place, origin)
+        if not isinstance(answer, (Hit, Failure)) or (origin := origins.get(place[0])) is None:
+            continue
+        header = header_of(origin)
+        if (written and _may_have_read(node, place, origin, written)) or not (header or type(answer) is Hit):
+            continue
+        if doubt and doubt(tables_in(header)):
+            attempt.lock_out(key)
+            continue
+        found[key] = answer
+        if attempt.outer is not None:
+            attempt.outer.add_answer(node, *place, origin)
     return found
+
+
+def _may_have_read(node: Node, place: Place, origin: bytes, names: set[int]) -> bool:
+    with contextlib.closing(Collector(node)) as used:
+        used.add_answer(node, *place, origin)
+        return bool(used.flaws) or not names.isdisjoint(used.names())
 
 
 def _hashes_of(node: Node, names: Iterable[bytes]) -> set[int]:

@@ -103,7 +103,8 @@ class Reading:
             if (writes := without(self._skipped, found.writes)) and self.catalog.may_lack_tables:
                 # These tables may be hidden from another database user, whose results then depend on HIDDEN.
                 writes |= without(self._skipped, frozenset({HIDDEN}))
-            found = found._replace(reads=without(self._skipped, found.reads), writes=writes)
+            reads = without(self._skipped, found.reads)
+            found = found._replace(reads=reads, writes=writes, skips=reads != found.reads)
             if self._characters > MEMO_CHARACTERS_MAX:
                 self.memo, self.plain, self._distinct, self._characters, self._has_forgotten = {}, {}, {}, 0, True
             self._characters += len(sql) + 500 + (0 if found in self._distinct else 64 * len(found.reads))

@@ -16,6 +16,7 @@ from typing import NamedTuple
 
 from ..sql.clock import reads_clock
 from ..sql.lexer import first_word
+from ..sql.locks import Lock
 from ..sql.names import NAME_BYTES_MAX, words_of
 from ..sql.statement_kinds import Kind
 from ..sql.writes import Code, scan
@@ -47,10 +48,12 @@ class Touched(NamedTuple):
     # The tables that the statement reaches through a view, policy, routine or cascade.
     indirect: frozenset[str] = frozenset()
     hides_clock: bool = False       # the statement reaches a view, policy or routine that uses the present time
+    lock: Lock = Lock.NONE      # this also counts the writes to skipped tables
+    skips: bool = False         # `reads` lacks a table, because the watching skips it
 
 
 NOTHING = Touched()
-ANYTHING = Touched(frozenset({ALL}), frozenset({ALL}))
+ANYTHING = Touched(frozenset({ALL}), frozenset({ALL}), lock=Lock.IMPLICIT)
 REDEFINITION = ANYTHING._replace(redefines=True)
 
 
@@ -198,6 +201,7 @@ class _Walk:
         self._writes: list[_Write] = []
         self._is_query = self._reads_all = self._reads_hidden = False
         self._causes: set[str] = set()      # the reasons why the statement counts as writing all tables
+        self._lock = Lock.NONE
         self.runs_text = False
 
     def follow(self, sql: str, kind: Kind) -> Touched:
@@ -231,7 +235,8 @@ class _Walk:
         return Touched(reads, frozenset({ALL} if self._causes else writes), redefines, has_calls,
                        "" if redefines else min(self._causes, default=""),
                        catalog.tables if self._reads_all else frozenset(self._indirect),
-                       not self._written and any(catalog.uses_clock(kind, name) for kind, name, _ in self._visited))
+                       not self._written and any(catalog.uses_clock(kind, name) for kind, name, _ in self._visited),
+                       max(self._lock, Lock.IMPLICIT) if self._causes else self._lock)
 
     def _visit(self, kind: str, name: str, is_query_safe: bool = False, table: str = "") -> None:
         codes = self._catalog.codes(kind, name, self._strings_are_code)
@@ -257,6 +262,7 @@ class _Walk:
             for kind in "routine", "reader":
                 self._visit(kind, name, is_query_safe, step.name if step.kind == "trigger" else step.table)
         self._reads_all |= code.executes or code.truncates
+        self._lock = max(self._lock, code.lock)
         self._reads_hidden |= code is _UNREADABLE
         if step.can_write:
             self.runs_text |= code.executes or catalog.may_run_text(code)
@@ -270,6 +276,7 @@ class _Walk:
         if write in self._written:
             return
         self._written.add(write)
+        self._lock = max(self._lock, Lock.IMPLICIT if write.updates else Lock.INSERT)
         catalog, name = self._catalog, write.name
         self._note_read(name)
         self._visit("trigger", name)

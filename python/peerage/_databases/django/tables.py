@@ -16,7 +16,7 @@ from ..drivers import Fetched
 from ..tables import run_reads
 from ..tables.connection import Connection
 from ..transactions.transaction import Transaction
-from .transactions import blocks_of_test_case, driver_of
+from .transactions import blocks_of_test_case, driver_of, is_set_serializable
 
 _options: Options | None = None     # None as long as Django's databases are not watched
 _databases: dict[tuple[str, ...], Database] = {}
@@ -29,6 +29,7 @@ def watch(options: Options, _engine: None) -> None:
 
 class WatchedConnection(Connection[BaseDatabaseWrapper]):
     driver, note_parameters = staticmethod(driver_of), staticmethod(run_reads.note_parameters)
+    is_set_serializable = staticmethod(is_set_serializable)
 
     def autocommits(self, connection: BaseDatabaseWrapper) -> bool:
         # On MySQL, `SET autocommit = 0` turns autocommit off without Django's knowledge, so the driver is asked.

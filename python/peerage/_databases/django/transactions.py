@@ -127,6 +127,15 @@ def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
     return is_snapshot(level) if level else connection.vendor in ("sqlite", "mysql")
 
 
+def is_set_serializable(connection: BaseDatabaseWrapper) -> bool:
+    """Return whether a connection has that level by its options, its driver or its server. It sends no query."""
+    if connection.vendor != "postgresql":
+        return getattr(connection, "isolation_level", None) == "serializable"
+    if (level := getattr(connection.connection, "isolation_level", None)) is None:
+        return _server_levels.get(connection.alias) == "serializable"
+    return getattr(level, "name", level) in ("SERIALIZABLE", 3)     # psycopg2 has plain numbers
+
+
 class _WatchedErrors(DatabaseErrorWrapper):
     """Sees each error of a connection's driver, also one that comes while rows are fetched."""
 
@@ -155,8 +164,9 @@ class _ConnectionWatch:
         with install("django.transactions", fall_back=LIBRARY.turn_cache_off) as patch:
             patch.wrap(connection, "commit", lambda end: functools.partial(self._end_by, connection, end, True))
             patch.wrap(connection, "rollback", lambda end: functools.partial(self._end_by, connection, end, False))
-            for name in "close", "set_autocommit":
-                patch.wrap(connection, name, lambda switch: functools.partial(self._switch_by, connection, switch))
+            patch.wrap(connection, "close", lambda close: functools.partial(self._switch_by, connection, close))
+            patch.wrap(connection, "set_autocommit",
+                       lambda switch: functools.partial(self._autocommit_by, connection, switch))
             patch.replace(connection, "wrap_database_errors", _WatchedErrors(connection, self._note_error))
             # Insert at the front, because Django's `execute_wrapper` removes the last entry when its block ends.
             connection.execute_wrappers.insert(0, self)
@@ -187,6 +197,21 @@ class _ConnectionWatch:
         finally:
             self._after_switch(connection)
 
+    def _autocommit_by(self, connection: BaseDatabaseWrapper, switch: Callable[..., None], /, *args: object,
+                       **kwargs: object) -> None:
+        if LIBRARY.tables is not None:
+            self._before_autocommit(connection)
+        self._switch_by(connection, switch, *args, **kwargs)
+
+    @guarded
+    def _before_autocommit(self, connection: BaseDatabaseWrapper) -> None:
+        if (tables := self.tables_of(connection)) is None or connection.connection is None:
+            return
+        if not connection.autocommit:
+            tables.announce()       # MySQL and SQLite commit when autocommit is turned on
+        elif getattr(connection.connection, "autocommit", None) is True:
+            _reads_snapshots(connection)        # ask once for PostgreSQL's level, while that begins no transaction
+
     @guarded
     def _after_switch(self, connection: BaseDatabaseWrapper) -> None:
         if self._tables is not None and not _is_in_transaction(connection):
@@ -195,10 +220,19 @@ class _ConnectionWatch:
             ended.roll_back()
         if (begun := self.transaction(connection)) is not None:
             begun.enter()
+            if self._tables is not None:
+                self._tables.check_level(connection, begun)
 
     def _end_by(self, connection: BaseDatabaseWrapper, end: Callable[..., None], commits: bool, /, *args: object,
                 **kwargs: object) -> None:
         """Call the connection's own `commit` or `rollback`, and then end our record of the transaction."""
+        if commits and self._tables is not None and not connection.in_atomic_block:
+            try:
+                self._tables.announce()
+            except BaseException:       # Django would leave the transaction open after an interruption
+                with ignoring():
+                    connection.rollback()
+                raise
         ending, has_succeeded, is_known = self._before_end(connection), False, True
         try:
             end(*args, **kwargs)

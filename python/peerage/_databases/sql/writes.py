@@ -9,6 +9,7 @@ import re
 from typing import NamedTuple
 
 from .lexer import all_as_code, code_of, first_word, may_have_comment
+from .locks import Lock, lock_in, lock_of
 from .names import MODIFIERS, NAME, PART, name_at, with_cut_forms, words_of
 
 _ALIAS = rf"(?:\s+(?:as\s+)?{PART})??"
@@ -60,6 +61,7 @@ class Code(NamedTuple):
     executes: bool = False      # the text has an EXECUTE, and so runs statements that it builds as strings
     truncates: bool = False
     defines: bool = False       # the text may change the schema
+    lock: Lock = Lock.NONE      # the lock that the text asks for, beyond those of its writes
 
 
 def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_are_code: bool = False) -> Code:
@@ -73,7 +75,7 @@ def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_a
     # comment does not count.
     calls = with_cut_forms(call[1].casefold() for call in _CALL.finditer(text) if code[call.end(1) - 1] != " ")
     if is_query:
-        return Code(words, calls)
+        return Code(words, calls, lock=lock_of(text, database))
     procedures = frozenset(name_at(text, call) for call in _PROCEDURE.finditer(code))
     code = _without_for(code)
     verbs, targets, is_hidden = set(), set(), False
@@ -90,7 +92,7 @@ def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_a
                 procedures, frozenset(targets), is_hidden, updates=deletes or "update" in verbs, deletes=deletes,
                 executes=is_script and bool(_EXECUTE.search(code)),
                 truncates=is_script and bool(_TRUNCATE.search(code)),
-                defines=is_script and bool(_DEFINITION.search(code)))
+                defines=is_script and bool(_DEFINITION.search(code)), lock=lock_in(code))
 
 
 def may_write(sql: str, database: str) -> bool:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
 from sqlalchemy.engine import Connection, Engine
-from sqlalchemy.orm import InstanceState, Session, was_deleted
+from sqlalchemy.orm import InstanceState, Session, class_mapper, was_deleted
 from sqlalchemy.orm.attributes import instance_state
 from sqlalchemy.util import ScopedRegistry
 
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 # because of the object's `__dict__`.
 SEARCH_DEPTH = 8
 SEARCH_OBJECTS = 200
+ADDED_MAX = 1000        # `unflushed_tables` looks at no more rows, or an import would take quadratic time
 
 # `sessions_in` does not look into objects of these classes, because they lead to the sessions of all requests.
 _SHARED = type, types.ModuleType, Engine, ScopedRegistry
@@ -55,6 +56,18 @@ def count_unflushed(session: Session | None) -> tuple[int, int]:
         return len(session._new), len(session.identity_map._modified) + len(session._deleted)
     except AttributeError:
         return len(session.new), len(session.dirty) + len(session.deleted)
+
+
+def unflushed_tables(session: Session | None) -> frozenset[str]:
+    """Return the tables to which the session's next query would add rows first, or `*` if it may do more than that."""
+    added, changed = count_unflushed(session)
+    if session is None or not (session.autoflush and added + changed):
+        return frozenset()
+    if changed or added > ADDED_MAX:
+        return frozenset("*")
+    mappers = [class_mapper(cls) for cls in set(map(type, session.new))]
+    tables = [table for each in mappers for table in (*each.tables, *(link.secondary for link in each.relationships))]
+    return frozenset(getattr(table, "name", "*").casefold() for table in tables if table is not None)
 
 
 def _modified(row: object) -> dict[str, Any]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import weakref
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import sqlalchemy
 from sqlalchemy import event
@@ -29,7 +30,7 @@ from ..tables.connection import Connection
 from ..tables.invalidation import ANY_WRITES
 from ..tables.run_reads import Reads
 from ..transactions.transaction import Transaction
-from . import other_engines, transactions
+from . import other_engines, serializable, transactions
 from .ages import has_rows
 from .connections import ask_for_level, driver_of, has_autocommit_on, record_of
 from .sessions import count_unflushed, record_of_session
@@ -66,9 +67,22 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
         else:
             super().wait_for(function)
 
+    def wait_under_locks(self, function: Callable[[], object]) -> None:
+        if not self._is_async:
+            return super().wait_under_locks(function)
+        thread = ThreadPoolExecutor(1, "peerage-announcement")
+        try:
+            await_only(asyncio.wrap_future(thread.submit(function)))
+        finally:
+            thread.shutdown(wait=False)
+
+    def is_set_serializable(self, connection: sqlalchemy.Connection) -> bool:
+        return serializable.is_set_serializable(connection, record_of(connection).level)
+
     def note_reads(self, connection: sqlalchemy.Connection, tables: frozenset[str], reads: Reads | None) -> None:
         if reads is not None and (record := record_of(connection)).level is None:
             ask_for_level(connection, record)
+            self._checked = None
         for reference in self.sessions:
             if (session := reference()) is not None:
                 _objects_of(session).note_query(session, tables, reads)
@@ -231,6 +245,7 @@ def _on_lookup(session: Session, /, mapper: Mapper[object], *_: object, **__: ob
 
 with install("sqlalchemy.tables") as _patch:
     _patch.wrap(Session, "_identity_lookup", calling(before=_on_lookup, only_if=collecting.get), takes=("mapper",))
+    serializable.watch(_patch, _databases)
     event.listen(Session, "after_begin", guarded(_on_session_connect))
     event.listen(Session, "after_transaction_end", guarded(_on_session_end))
     event.listen(Session, "detached_to_persistent", guarded(_on_attach))

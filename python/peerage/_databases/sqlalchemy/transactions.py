@@ -148,6 +148,9 @@ class Tracked(Transaction):
     def has_written(self) -> bool:
         return self.writes > 0 or any(count_unflushed(self._session()))
 
+    def unflushed_tables(self) -> frozenset[str]:
+        return sessions.unflushed_tables(self._session())
+
     def memory(self) -> Moments | None:
         """Return since when the session has held objects, or None. `get` and queries return those without reloading."""
         session = self._session()
@@ -284,6 +287,14 @@ def _end_by(dialect: Dialect, end: Callable[..., None], is_commit: bool, connect
         _note_recovery(connection)
     if (record := _existing_record(connection)) is None:
         return end(connection, *args, **kwargs)
+    if is_commit and record.tables is not None:
+        try:
+            record.tables.announce()
+        except BaseException:       # after a failed commit, SQLAlchemy may put the connection back without a rollback
+            if not isinstance(connection, Connection):
+                with ignoring():
+                    dialect.do_rollback(connection)
+            raise
     ending, has_succeeded, is_known = record.transaction and _before_end(record.transaction, is_commit), False, True
     try:
         end(connection, *args, **kwargs)

@@ -32,9 +32,11 @@ from ..catalog.refresh import RETRY_S, Circumstances, Database, Reading
 from ..catalog.touched_tables import ALL, ANYTHING, NOTHING, REDEFINITION, Catalog, Touched
 from ..drivers import Cursor, Driver, Fate, LostConnection
 from ..listeners import guarded
+from ..locks.connection import ConnectionLocks
 from ..moments import Moments, moments
 from ..sql import transaction_effects as effects
 from ..sql.lexer import first_word
+from ..sql.locks import Lock, lock_of
 from ..sql.statement_kinds import Kind, kind_of
 from ..sql.two_phase import step_of
 from ..transactions.transaction import Transaction
@@ -47,9 +49,10 @@ POLL_S = 0.005      # how often a waiting thread checks whether another one has 
 
 _WITHOUT_CATALOG = {Kind.DYNAMIC: ANYTHING._replace(cause="a statement is a TRUNCATE or an EXECUTE"),
                     Kind.DEFINITION: REDEFINITION}
+_MYSQL = "mysql", "mariadb"
 _UNKNOWN_QUERY = Touched(frozenset({ALL}))
 # This marks a statement whose tables can be looked up only after it has run, in `Connection.after`.
-_PUT_OFF = Touched(frozenset({ALL}))
+_PUT_OFF = Touched(frozenset({ALL}), lock=Lock.IMPLICIT)
 
 
 class State(enum.Enum):
@@ -68,7 +71,8 @@ class Connection(Generic[Handle]):
     def __init__(self, database: Database) -> None:
         self.database, self.writes = database, NO_WRITES
         self.slices = None if database.options.slices is None else database.options.slices.for_connection(database)
-        self._state = State.IDLE
+        self._state, self._locks = State.IDLE, ConnectionLocks()
+        self._checked: Transaction | None = None        # the transaction whose isolation level `_locks` knows
         self._begun: Moments | None = None      # when the application's own BEGIN opened the transaction, if it did
         self._transaction: Transaction | None = None        # the transaction to which `writes` were reported
         self._last = NOTHING                    # the tables of the current statement
@@ -96,6 +100,14 @@ class Connection(Generic[Handle]):
         """Call a function that blocks its thread."""
         greenlets.run_blocking(function)
 
+    def wait_under_locks(self, function: Callable[[], object]) -> None:
+        """Call a function that waits for the node. Use no pool, because all its threads may wait for our locks."""
+        function()
+
+    def is_set_serializable(self, connection: Handle) -> bool:
+        """Return whether the library or the server makes this connection's transactions SERIALIZABLE."""
+        raise NotImplementedError
+
     def note_reads(self, connection: Handle, tables: frozenset[str], reads: run_reads.Reads | None) -> None:
         """Let a subclass see the tables that a statement reads. `reads` is None outside of a cached function."""
 
@@ -103,6 +115,16 @@ class Connection(Generic[Handle]):
 
     def before(self, connection: Handle, text: str, transaction: Transaction | None) -> bool:
         """Note a statement that is about to run. Return whether the adapter must call `after` when it has run."""
+        needs_after = self._note_tables(connection, text, transaction)
+        if self._last.lock or not self._last.reads:
+            needs_after |= bool(self._note_locks(connection, text, transaction))
+        if transaction is not self._checked:
+            self.check_level(connection, transaction)
+        if needs_after and self.writes.tables and self._may_commit(connection, text):
+            self.announce()
+        return needs_after
+
+    def _note_tables(self, connection: Handle, text: str, transaction: Transaction | None) -> bool:
         # This is the fast path for a known statement outside of any cached function. A query needs no work there, and
         # neither does a write to tables that the transaction has written already. The path does not check whether the
         # catalog is still current, because the commit does that.
@@ -139,7 +161,7 @@ class Connection(Generic[Handle]):
                 self.wait_for(self.database.site.join)
                 self.writes = NO_WRITES
             touched = self._look_up(connection, text, transaction)
-            if reads is not None and (touched.writes or touched.hides_clock):
+            if reads is not None:
                 reads.note_effects(touched)
             if touched.reads:
                 self.note_reads(connection, touched.reads, reads)
@@ -163,7 +185,7 @@ class Connection(Generic[Handle]):
             return self._dated(found, reading.moment)
         driver = self.driver(connection)
         if (kind := kind_of(text, driver.database)) is Kind.CONTROL:
-            return self._committed_by(text)
+            return Touched(lock=lock) if (lock := lock_of(text, driver.database)) else self._committed_by(text)
         if kind in _WITHOUT_CATALOG:
             return _WITHOUT_CATALOG[kind]
         is_due = not redefines and time.monotonic() > self._retry_at and database.is_due(text)
@@ -273,6 +295,51 @@ class Connection(Generic[Handle]):
             self._transaction = transaction
             transaction.note_tables(self.writes.tables)
 
+    # -- locks (locks/) ----------------------------------------------------------------------------
+
+    @guarded
+    def _note_locks(self, connection: Handle, text: str, transaction: Transaction | None) -> bool:
+        """Note what a statement locks or sets. Return whether `after` must find out if a transaction keeps its lock."""
+        last, locks = self._last, self._locks
+        if (last.lock is Lock.EXPLICIT or locks.has_table_lock) and self.driver(connection).database in _MYSQL:
+            locks.note_mysql_statement(text)
+        if last.lock is not Lock.INSERT and locks.note_setting(text):
+            self.check_level(connection, transaction)
+        if last.lock and transaction is not None and transaction.isolates:
+            locks.note_lock(last.lock, transaction)
+            if last.has_calls and (last.writes or last.lock < Lock.EXPLICIT):       # a routine may write in a SELECT
+                transaction.note_write()
+        return bool(last.lock) and (transaction is None or self._state is not State.MANAGED)
+
+    @guarded
+    def check_level(self, connection: Handle, transaction: Transaction | None) -> None:
+        """Make the open transaction a holder if it is SERIALIZABLE."""
+        if self._state is State.MANUAL or (transaction and transaction.isolates and not self.autocommits(connection)):
+            self._locks.note_level(transaction, is_configured_serializable=self.is_set_serializable(connection))
+        self._checked = transaction
+
+    @guarded
+    def _may_commit(self, connection: Handle, text: str) -> bool:
+        if self.is_in_test(connection):
+            return False
+        if self.autocommits(connection) or effects.may_commit(text) or effects.may_commit_implicitly(text):
+            return True
+        # If a savepoint has begun the transaction, SQLite commits at its RELEASE.
+        return self._begun is None and first_word(text) == "release" and self.driver(connection).database == "sqlite"
+
+    @guarded
+    def announce(self) -> None:
+        """Announce the written tables. Call it before anything that may commit them, and skip that if this raises."""
+        if tables := self.writes.tables:
+            announcements = self.database.site.announcements
+            try:
+                announcements.begin(self, tables)
+                if announcements.is_due(tables):
+                    self.wait_under_locks(functools.partial(announcements.send, tables))
+            except BaseException:
+                announcements.end(self)
+                raise
+
     # -- after a statement -------------------------------------------------------------------------
 
     @guarded
@@ -296,6 +363,9 @@ class Connection(Generic[Handle]):
             self._state = state
             if self._begun is None and effects.begins(text):
                 self._begun = moments()
+                self.check_level(connection, transaction)
+            if transaction is None and self._last.lock:
+                self._locks.note_lock(self._last.lock, None)
             if effects.may_commit(text) or (reported is None and self._may_have_committed_unseen(text)):
                 self._invalidate(self.writes.tables)
 
@@ -338,6 +408,9 @@ class Connection(Generic[Handle]):
             self._invalidate(self.writes.tables)
         finally:
             self.writes, self._state, self._begun = NO_WRITES, State.IDLE, None
+            self._checked = None
+            self._locks.end_transaction()
+            self.database.site.announcements.end(self)
             if self.slices is not None:
                 self.slices.end_transaction()
             if self._transaction is not None:
@@ -349,7 +422,8 @@ class Connection(Generic[Handle]):
             writes = self.writes if tables is self.writes.tables else self.writes._replace(tables=tables)
             if self.slices is not None:
                 writes = writes._replace(slices=self.slices.names())
-            self.wait_for(functools.partial(self.database.site.invalidate, writes))
+            site = self.database.site
+            self.wait_for(site.announcements.until_done(tables, functools.partial(site.invalidate, writes)))
             self.database.site.node.note_table_write()
 
 
@@ -365,7 +439,7 @@ def _without_catalog(text: str, kind: Kind, older: Reading | None) -> Touched:
     An `older` catalog can still tell whether a SELECT or SET calls a routine that writes."""
     found = (older or Catalog(())).touched_by(text, kind)
     if not found.writes and (kind is Kind.QUERY or (older is not None and first_word(text) == "set")):
-        return _UNKNOWN_QUERY
+        return _UNKNOWN_QUERY._replace(lock=found.lock)
     if found.redefines:
         return REDEFINITION
     if older is None and effects.must_follow_closely(text):

@@ -21,6 +21,7 @@ from ..._native import ClosedError, Error, Node
 from ..._warnings import warn_once
 from ...keys import KEY_BYTES_MAX, MARKS
 from ..catalog.touched_tables import ALL
+from ..locks.announcements import Announcements, by_node
 from ..moments import add_node
 from .splits import SplitWatch
 
@@ -94,6 +95,8 @@ def site_of(node: Member, sender: Sender) -> Site:
         add_node(node.native)
         node.on_members(made.catch_up)
         node.each_second(made.catch_up)
+        node.each_second(made.announcements.renew)
+        by_node[node.native] = made.announcements
     return sites[node]
 
 
@@ -115,6 +118,7 @@ class Site:
 
     def __init__(self, node: Member, sender: Sender) -> None:
         self.node, self.sender = node, sender
+        self.announcements = Announcements(node, sender, self._owed_tables)
         self.databases: weakref.WeakSet[Database] = weakref.WeakSet()
         self.slices: SiteSlices | None = None       # set once one of these databases is tracked by row
         self._owed: list[Writes] = []       # the invalidations that `catch_up` has yet to send
@@ -182,6 +186,9 @@ class Site:
         The pause between two invalidations is a quarter of the time since the write, but at least a second."""
         now = time.monotonic()
         self._unknown[Writes(writes.tables, writes.redefines)] = now, now
+
+    def _owed_tables(self) -> list[str]:
+        return [table for writes in (*self._owed, *self._unknown) for table in writes.tables]
 
     def catch_up(self) -> None:
         """Send the invalidations that were put off or have failed. The node calls this each second.

@@ -19,6 +19,7 @@ from ..catalog.refresh import pattern_of, without
 from ..catalog.touched_tables import ALL, HIDDEN, Touched
 from ..listeners import guarded
 from ..moments import Moments
+from ..sql.locks import Lock
 from ..sql.names import names_for
 from . import middleware, unfollowed
 from .invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, name_of, sites
@@ -34,6 +35,7 @@ HOW_TO_WATCH = (
 UNWATCHED = f"it reads a database whose writes are not watched. {HOW_TO_WATCH}"
 OTHER_PEERS = "it reads a database that is watched for other Peers. Pass those of its cache to watch_tables as peers="
 REPLICA = "it reads a replica, which may lag behind an invalidation. Let it read the primary"
+LOCKS = "it takes a database lock, which a hit would skip. Take the lock outside of the function"
 UNREADABLE = "the catalog of its database can't be read. The log has the cause"
 UNFOLLOWED = "its database library is too old, or a patch for it has failed, so its queries can't be seen"
 
@@ -84,6 +86,7 @@ class Reads:
             raise RuntimeError(f"{run.terms.function_name} has tables=True, but no database is watched. {HOW_TO_WATCH}")
         self.node, self.run, self._skipped = node, run, pattern_of(run.terms.skip_tables)
         self._tables: set[str] = set()
+        self.has_skipped = False        # the run has read a table that its result does not follow
         self._written: frozenset[str] = frozenset()     # the tables that the run itself has written
         self.writers, self.unfollowed = Writers(), unfollowed.Unfollowed(run.terms)
         adapt()
@@ -101,7 +104,8 @@ class Reads:
         seen the query, and decides on which of the tables' rows the result depends."""
         if are_whole and self.slices is not None:
             self.slices.add_whole(tables)
-        if HIDDEN in tables and without(self._skipped, tables) != tables:
+        self.has_skipped |= (skips := self._skipped is not None and without(self._skipped, tables) != tables)
+        if skips and HIDDEN in tables:
             # Every write invalidates the name HIDDEN. If the result depended on it, a write to a table in `skip_tables`
             # would invalidate the result after all.
             tables -= {HIDDEN}
@@ -113,7 +117,10 @@ class Reads:
             self.run.note_age(since.get(weakref.ref(self.node), 0))
 
     def note_effects(self, touched: Touched) -> None:
-        """Record, for the diagnosis and the log, what a statement writes, and whether a view of it reads the clock."""
+        """Record what a statement writes, locks and skips, and whether a view of it reads the clock."""
+        if touched.lock is Lock.EXPLICIT:
+            self.run.refuse(LOCKS)
+        self.has_skipped |= touched.skips
         self._written |= touched.writes
         if touched.hides_clock and self.unfollowed.clock is not None:
             self.unfollowed.clock.note_use()

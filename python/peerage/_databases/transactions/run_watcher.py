@@ -7,10 +7,12 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
 
 from ..._changes import Place
 from ..._native import PASS_TYPE, Hit, Node
+from ..._warnings import warn_once
 from ...greenlets import restore
 from ...terms import Item
 from .. import libraries
 from ..moments import Moments
+from ..sql.locks import Lock, lock_of
 from .callers import all_open
 from .held_results import HeldResult
 from .invalidations import places_of
@@ -113,6 +115,12 @@ class Watcher(Isolation):
             self._writers.add(transaction)
         is_followed = transaction.library in self._terms.transactions
         self._read[transaction] = transaction.snapshot() if is_older and is_followed else None
+
+    def warn_of_lock(self, sql: str) -> None:
+        """Warn if a statement of the run takes a lock. With `tables=True`, such a run is not stored anyway."""
+        if not self._terms.tables and lock_of(sql) is Lock.EXPLICIT:
+            warn_once(f"{self._terms.function_name} takes a database lock, which a hit skips. Take the lock outside of "
+                      "the cached function")
 
     def note_reads(self, reads: Reads, *, has_queried: bool, has_used_objects: bool) -> None:
         """Add reads that the run has made without a query: through a kept result, or through a session's objects."""

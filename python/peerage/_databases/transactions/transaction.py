@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ... import greenlets
 from ..._changes import Place
-from ..._native import Error
+from ..._native import Error, collecting
 from .. import own_invalidations
 from ..drivers import Driver, Fate
 from ..moments import Moments, moments
@@ -88,6 +88,7 @@ class Transaction:
     autocommitted = 0   # the serial number of this transaction's last write in autocommit mode
     last_statement = 0  # the serial number of this transaction's last statement, once it has written
     tables: frozenset[str] = frozenset()        # the watched tables that this transaction has written
+    setbacks = 0        # counts the failed statements, and the rollbacks to a savepoint
     _has_changed_rows = False
     _fate = Fate.INTACT     # what the last database error has done to the transaction's writes
 
@@ -133,6 +134,10 @@ class Transaction:
     def has_written(self) -> bool:
         return self.writes > 0
 
+    def unflushed_tables(self) -> frozenset[str]:
+        """Return the tables that the session's next query would write first. They are `*` if that is not known."""
+        return frozenset()
+
     def has_changes(self) -> bool:
         """Return whether the transaction sees changes that others must not see yet."""
         return self.isolates and self.has_written()
@@ -165,8 +170,10 @@ class Transaction:
         """Record a statement and its effect. Call it before the statement runs."""
         if self not in entered.get():
             self.enter()
-        for watcher in watchers.get():
-            watcher.note_query(self)
+        if running := watchers.get():
+            for watcher in running:
+                watcher.note_query(self)
+            running[-1].warn_of_lock(sql)
         self._before = self.writes, self.is_aborted, None
         if (found := effect_of(sql)) is WRITE and (driver := self.driver()) is not None:
             # Read the text again in this database's dialect, where the verb may be part of a comment or string.
@@ -221,6 +228,7 @@ class Transaction:
 
     def note_error(self, fate: Fate | None = None) -> None:
         """Find out what an error of the driver has done to the writes. Call it before the next statement."""
+        self.setbacks += 1
         if self.writes:
             driver = self.driver()
             self._note_fate(fate or (Fate.UNKNOWN if driver is None else driver.fate_after_error()))
@@ -257,6 +265,7 @@ class Transaction:
         return Savepoint(self.writes, len(self.invalidations), self.is_aborted)
 
     def roll_back_to(self, savepoint: Savepoint) -> None:
+        self.setbacks += 1
         self.writes, self.is_aborted = min(self.writes, savepoint.writes), savepoint.is_aborted
         self._drop_results(beyond=savepoint.writes)
         del self.invalidations[savepoint.invalidations :]
@@ -296,7 +305,10 @@ class Transaction:
         self.results.update(dict.fromkeys(result.items, result))
         self._result_bytes += sum(len(item.content) for item in result.items.values())
         if is_dependent:
-            self._dependent.append((self.writes, result))
+            self._dependent.append((writes := self.writes, result))
+            if result.terms.dependent and not ((run := collecting.get()) and run.follows_all_reads):
+                # Nothing would tell whether a later write changes what the run has read (rule 6 of locks/).
+                result.conditions.append(lambda: self.writes <= writes)
 
     def _drop_results(self, beyond: int) -> None:
         while self._dependent and self._dependent[-1][0] > beyond:

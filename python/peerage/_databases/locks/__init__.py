@@ -1,0 +1,39 @@
+"""Keeps results with `tables=True` right under a database lock. This header has the whole argument.
+
+A commit frees its locks before it invalidates (tables/). That allows this race:
+
+    1. A locks a concert, adds a ticket, and commits.
+    2. B gets the lock, and the cached number of tickets.
+    3. A invalidates that number. B has sold the same seat again.
+
+A *holder* is a transaction that has locked or written in a watched database, or is SERIALIZABLE (`holders.py`).
+sql/locks.py says what takes a lock, and `connection.py` follows that for each connection. These are the rules:
+
+1. Before a commit, a writer *announces* its tables, unless its process has done so within RENEW_S. It renews that until
+   it has invalidated them. An announcement is the confirmed delete of a key on which nothing depends, so it needs no
+   message of its own, and a node of any release records it in its ledger (`announcements.py`).
+2. A holder uses no result of a table that was announced within VALID_S. It also waits for nobody else's dependent run,
+   because that run may be older than the lock, or may wait for it (`_loading/spared.py`).
+3. A process without peers sends nothing. It doubts only the tables that its own threads are committing.
+4. A SERIALIZABLE transaction uses no result with `tables=True`, because the database must see its reads. It stores none
+   either: a session that is made on demand does not exist yet when a hit spares its first query. SQLite is exempt,
+   because it tracks no reads.
+5. A run with `tables=True` that takes a lock is not stored, because a hit would skip the lock.
+6. A later write of its transaction drops a held result that has read something unfollowed (`Transaction.keep`).
+7. A holder reuses what it has computed itself, until it next locks, updates or deletes, or a statement fails. Only then
+   can it have waited for another transaction (`own_results.py`).
+
+So B is safe. It gets the lock after A's commit, and thus after all workers have confirmed A's announcement. When B
+asks, either that announcement is still valid, or A has stopped renewing it, and then B has heard the invalidation.
+An invalidation must not end an announcement early, because another writer may rely on the same one.
+
+A node that has just started or stalled may lack an announcement. It doubts all tables until it has fetched the ledgers
+of the others. A writer whose announcement fails commits all the same, as it does if its invalidation fails.
+
+Assumptions about time. A writer does not stall for VALID_S - RENEW_S between its announcement and its invalidation. If
+it dies there, the others notice that within the same time. The nodes' clocks of versions agree within a round-trip
+time, but all leap forward when a host with a faster clock joins. So each process measures VALID_S on its own
+monotonic clock.
+
+What a transaction gets before its first lock is not covered. docs/LOCKS.md lists those cases.
+"""

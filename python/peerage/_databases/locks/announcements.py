@@ -1,0 +1,141 @@
+"""Announces the tables of a commit, and tells a holder which tables are announced: rules 1 to 3."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import math
+import time
+import weakref
+from collections.abc import Callable, Collection, Iterable
+from typing import Protocol
+
+from ..._changes import DELETE, Change, HastyChange
+from ..._diagnosis.rows import TABLE_SOURCE
+from ..._native import Collector, Error, Node
+from ...keys import KEY_BYTES_MAX
+
+RENEW_S, VALID_S = 2.0, 10.0
+SKEW_MAX_S = 30.0       # hosts whose clocks differ by more refuse to talk to each other
+MOMENTS_PER_S = 1000 << 20      # see VERSION_TIME_SHIFT in native/core/protocol/message.h
+
+PREFIX, CHANNEL = b"peerage.commits/", TABLE_SOURCE.removesuffix("/").encode()
+# Each announcement includes this name. It is the label of a result's tables if they are too many to list.
+UNNAMED = ""
+
+Doubt = Callable[[Collection[str]], bool]       # says whether one of these tables is announced
+
+
+class Member(Protocol):
+    native: Node
+    enabled: bool
+    life: int
+
+
+def _key_of(table: str) -> bytes:
+    return (PREFIX + table.encode(errors="replace"))[:KEY_BYTES_MAX]
+
+
+class Announcements:
+    """Holds the announcements of one node. Threads share it without a lock, so two may announce the same table."""
+
+    def __init__(self, node: Member, sender: Callable[[Change], object], owed: Callable[[], Iterable[str]]) -> None:
+        """`owed` returns the tables whose invalidation has failed, or whose write the server may still commit."""
+        self._node, self._sender, self._owed = node, sender, owed
+        self._reset()
+
+    def _reset(self) -> None:
+        self._life = self._node.life
+        self._sent: dict[str, float] = {}       # when the last confirmed announcement of each table was begun
+        self._commits: dict[weakref.ref[object], frozenset[str]] = {}       # the tables of the commits under way
+        # Pairs of a monotonic time and the node's moment at that time. They reach back just beyond VALID_S.
+        self._moments: list[tuple[float, int]] = []
+
+    def _check_life(self) -> None:
+        if self._life != self._node.life:       # the parent's commits don't go on after a fork
+            self._reset()
+
+    # -- writers -----------------------------------------------------------------------------------
+
+    def begin(self, committer: object, tables: frozenset[str]) -> None:
+        """Keep these tables announced until `end`, or until `committer` is collected. The caller does the `send`."""
+        self._check_life()
+        self._commits[weakref.ref(committer)] = tables
+
+    def end(self, committer: object) -> None:
+        self._commits.pop(weakref.ref(committer), None)
+
+    def until_done(self, tables: frozenset[str], invalidate: Callable[[], object]) -> Callable[[], None]:
+        """Keep tables announced until the returned function has invalidated them, even if its caller is cancelled."""
+        def run() -> None:
+            try:
+                invalidate()
+            finally:
+                self.end(invalidate)
+
+        self.begin(invalidate, tables)
+        return run
+
+    def is_due(self, tables: Iterable[str]) -> bool:
+        since = time.monotonic() - RENEW_S
+        return self._node.enabled and any(self._sent.get(table, -math.inf) < since for table in tables)
+
+    def send(self, tables: Collection[str]) -> None:
+        """Announce tables, and block until the workers have confirmed it."""
+        now = time.monotonic()
+        with contextlib.suppress(Error):        # the invalidation will fail too, and logs that
+            self._sender(HastyChange(DELETE, [(_key_of(table), CHANNEL) for table in {UNNAMED, *tables}]))
+            self._sent.update(dict.fromkeys(tables, now))
+
+    def renew(self) -> None:
+        """Announce again the tables that are yet to be invalidated. The node calls this each second."""
+        self._check_life()
+        with contextlib.suppress(Error):
+            self._valid_since()
+        for table, sent in self._sent.copy().items():
+            if sent < time.monotonic() - RENEW_S:
+                self._sent.pop(table, None)
+        if self.is_due(tables := self._committing()):
+            self.send(tables)
+
+    def _committing(self) -> set[str]:
+        found: set[str] = set()
+        for committer, tables in self._commits.copy().items():
+            if committer() is None:
+                self._commits.pop(committer, None)
+            else:
+                found |= tables
+        return found.union(self._owed())
+
+    # -- holders -----------------------------------------------------------------------------------
+
+    def doubt(self) -> Doubt:
+        """Return the test for a result's tables. Get it before the result, or a commit could end in between."""
+        self._check_life()
+        if not self._node.enabled:
+            committing = self._committing()
+            return lambda tables: bool(committing) and (UNNAMED in tables or not committing.isdisjoint(tables))
+        with contextlib.suppress(Error):
+            if self._node.native.ledger_is_current():
+                return functools.partial(self._is_announced, self._valid_since())
+        return bool
+
+    def _is_announced(self, since: int, tables: Collection[str]) -> bool:
+        with contextlib.closing(Collector(self._node.native)) as keys:
+            for table in tables:
+                keys.add_mark(_key_of(table), PREFIX)
+            return keys.invalidated_since(since)
+
+    def _valid_since(self) -> int:
+        """Return a moment that is at least VALID_S ago, even if the clock of versions has leapt since."""
+        now, moments = time.monotonic(), self._moments
+        if not moments or now > moments[-1][0] + 0.5:
+            moment = self._node.native.moment()
+            # The first reading may come directly after a leap, which this very node may have caused.
+            moments = moments or [(-math.inf, max(moment - int((VALID_S + SKEW_MAX_S) * MOMENTS_PER_S), 0))]
+            expired = sum(at < now - VALID_S for at, _ in moments[1:])
+            moments = self._moments = [*moments[expired:], (time.monotonic(), moment)]
+        return moments[0][1]
+
+
+by_node: dict[Node, Announcements] = {}     # for each node for which a database is watched

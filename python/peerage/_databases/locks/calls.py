@@ -1,0 +1,96 @@
+"""Tells the handling of one dependent call what its caller's holders allow. `_loading` uses only this module."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Hashable, Iterable, Mapping
+
+from ..._changes import Item
+from ..._dependent.headers import Header
+from ..._dependent.runs import Run
+from ..._diagnosis.rows import TABLE_SOURCE
+from ..._native import PASS_TYPE, Hit, Node, labels_of
+from ..transactions.isolation import Calls
+from . import announcements, holders
+from .announcements import UNNAMED, Doubt
+from .own_results import OwnResult, OwnResults
+
+
+def tables_in(header: bytes) -> frozenset[str]:
+    """Return the tables that a result follows. With `tables=True`, they include the name for all tables."""
+    labels = (label.decode(errors="replace") for label in labels_of(header))
+    return frozenset(label.removeprefix(TABLE_SOURCE) for label in labels if label.startswith(TABLE_SOURCE))
+
+
+def locks_of(node: Node, calls: Calls) -> CallerLocks | None:
+    """Return the locks of a dependent function's caller, or None if it has no holder."""
+    found = holders.of_caller(calls.given)
+    return CallerLocks(node, calls, found) if found else None
+
+
+class CallerLocks:
+    def __init__(self, node: Node, calls: Calls, found: list[holders.Holder]) -> None:
+        self._node, self._calls, self._holders = node, calls, found
+        self._transactions = [each.transaction for each in found]
+        self._state = [(each.transaction.number, each.waits, each.transaction.setbacks, each.is_serializable)
+                       for each in found]
+        self.is_serializable = any(each.is_serializable for each in found)
+        self._moment = 0
+
+    @property
+    def reason(self) -> str:
+        """The reason for a miss that these locks cause, as `Usage.note` takes it."""
+        return "serializable" if self.is_serializable else "locked"
+
+    def doubt(self) -> Doubt:
+        """Return the test of whether a stored result of some tables is forbidden. Get it before the result."""
+        announced = announcements.by_node.get(self._node)
+        return bool if self.is_serializable or announced is None else announced.doubt()
+
+    # -- the holders' own results --------------------------------------------------------------------
+
+    def _results(self) -> OwnResults:
+        keeper = next((each for each in self._holders if each.has_begun), None)
+        if keeper is None:
+            return OwnResults(None)
+        if keeper.results is None or keeper.results.state != self._state:
+            keeper.results = OwnResults(self._state)
+        return keeper.results
+
+    def _sessions(self) -> frozenset[object]:
+        return frozenset().union(*(each.sessions_in(self._calls.given) for each in self._transactions))
+
+    def _writes(self) -> int:
+        return sum(each.writes for each in self._transactions)
+
+    def recall(self, keys: Iterable[Hashable], written: frozenset[str]) -> dict[Hashable, Hit]:
+        """Return the results for these keys that the holders have computed, and that are still right for them."""
+        results, places, found = self._results(), self._calls.places, {}
+        kept = {key: result for key in keys if (result := results.get((self._node, places[key][0])))}
+        if not kept:
+            return {}
+        # A run would flush these rows, and see them.
+        unflushed = frozenset().union(*(each.unflushed_tables() for each in self._transactions))
+        sessions, writes, changed = self._sessions(), None if unflushed else self._writes(), written | unflushed
+        for key, result in kept.items():
+            is_changed = changed and (UNNAMED in result.tables or not changed.isdisjoint(result.tables))
+            if not is_changed and result.sessions == sessions and result.writes in (None, writes):
+                if (hit := result.hit(self._node, self._calls.terms, places[key])) is not None:
+                    found[key] = hit
+        return found
+
+    def begin_run(self) -> None:
+        self._moment = self._node.moment()
+
+    def keep(self, made: Mapping[Hashable, Item], run: Run, header: Header, after: CallerLocks) -> None:
+        """Keep the results of a run, unless the holders are in another state `after` it."""
+        if not header.names or after._state != self._state:
+            return
+        results, tables, sessions = self._results(), tables_in(header.names), self._sessions()
+        moment = self._moment if run.oldest_moment is None else min(self._moment, run.oldest_moment)
+        writes = None if run.follows_all_reads else self._writes()
+        for key, item in made.items():
+            if item.value_type >= 0 and item.value_type != PASS_TYPE:       # a negative type is an error
+                expires = time.monotonic() + header.limit(item.ttl_ms) / 1000
+                results.keep(self._node, self._calls.places[key][0],
+                             OwnResult(item, header.names, tables, moment, expires, sessions, writes))

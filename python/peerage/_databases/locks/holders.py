@@ -1,0 +1,84 @@
+"""Records which transactions hold locks or are SERIALIZABLE, and finds those of a caller."""
+
+from __future__ import annotations
+
+import weakref
+from typing import Any
+
+from ... import _native
+from .. import libraries
+from ..transactions.callers import current
+from ..transactions.transaction import Transaction, entered, present_request
+from .own_results import OwnResults
+
+PRUNE_EVERY = 64     # holders
+
+
+class StandIn(Transaction):
+    """Ties a holder to its callers where the library has no transaction, as after the application's own BEGIN."""
+
+    library = "stand-in"
+
+    def __init__(self, subject: object) -> None:
+        super().__init__()
+        self.subject: weakref.ref[Any] = weakref.ref(subject)
+
+    def is_open(self) -> bool:
+        return not self.has_ended and self.subject() is not None
+
+    def concerns(self, given: object) -> bool:
+        """Return whether a call with these arguments may query through the subject."""
+        return True
+
+
+class Holder:
+    is_serializable = False
+    has_begun = True    # false for a session or connection that is only set to SERIALIZABLE
+    waits = 0           # counts the statements that may have waited for another transaction
+    results: OwnResults | None = None
+
+    def __init__(self, transaction: Transaction) -> None:
+        self.transaction = transaction
+
+
+# The extension leaves a dependent hit to Python if its caller has entered one of these transactions.
+holders: dict[Transaction, Holder] = {}
+
+_LIBRARIES = libraries.ALL | {StandIn.library}
+
+
+def hold(transaction: Transaction) -> Holder:
+    """Make a transaction a holder, unless it is one, and add it to the caller's context."""
+    transaction.enter()
+    if (holder := holders.get(transaction)) is None:
+        if len(holders) % PRUNE_EVERY == PRUNE_EVERY - 1:
+            _prune()
+        holder = holders[transaction] = Holder(transaction)
+    return holder
+
+
+def release(transaction: Transaction) -> None:
+    holders.pop(transaction, None)
+    if isinstance(transaction, StandIn):
+        transaction.end()
+
+
+def _prune() -> None:
+    """Forget the holders whose end nobody has reported, as when their connection was lost."""
+    for transaction in list(holders):
+        if not transaction.is_open():
+            release(transaction)
+
+
+def of_caller(given: object) -> list[Holder]:
+    """Return the holders that concern a call with these arguments."""
+    if not holders:
+        return []
+    for each in entered.get():
+        if each in holders and not each.is_open():
+            release(each)
+    return [holder for each in current(_LIBRARIES)
+            if (holder := holders.get(each)) and (not isinstance(each, StandIn) or each.concerns(given))]
+
+
+_native.detour_within(holders, entered, present_request)

@@ -1,0 +1,54 @@
+"""Lets a holder reuse the results that it has computed itself: rule 7.
+
+Without that, an import that begins just after an edit would run its function for each row. Such a result has read no
+table that its transaction has written, so it is as good as a stored one, and is known to be younger than the lock.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from typing import NamedTuple
+
+from ..._changes import Item, Place
+from ..._interruptions import expected
+from ..._native import Collector, Hit, Node, decode
+from ...terms import Terms
+from ..transactions.transaction import RESULT_BYTES_MAX, RESULTS_MAX
+
+
+class OwnResult(NamedTuple):
+    item: Item
+    names: bytes                # its header, which lists what its run has used
+    tables: frozenset[str]
+    moment: int                 # the node's logical time before its oldest input was read
+    expires: float
+    sessions: frozenset[object]     # those among its call's arguments
+    # If it has read something unfollowed: how many writes its transactions had made. Any further one may outdate it.
+    writes: int | None
+
+    def hit(self, node: Node, terms: Terms, place: Place) -> Hit | None:
+        """Return the result, or None if it has expired, or if it or anything that it has used was invalidated."""
+        with contextlib.closing(Collector(node)) as used:
+            used.add_call(node, *place, self.item.tags, None, self.names)
+            if used.flaws or used.invalidated_since(self.moment) or time.monotonic() >= self.expires:
+                return None
+        try:
+            return Hit((decode(self.item.value_type, self.item.content, terms.pickle), "local", 0, False))
+        except expected(Exception):     # if the value can't be decoded, the function runs again
+            return None
+
+
+class OwnResults(dict[tuple[Node, bytes], OwnResult]):
+    """Holds, by node and key, the results that were computed while a caller's holders were in one `state`."""
+
+    def __init__(self, state: object) -> None:
+        super().__init__()
+        self.state, self._bytes = state, 0
+
+    def keep(self, node: Node, key: bytes, result: OwnResult) -> None:
+        if len(self) >= RESULTS_MAX or self._bytes > RESULT_BYTES_MAX:
+            self.clear()
+            self._bytes = 0
+        self[node, key] = result
+        self._bytes += len(result.item.content) + len(result.names)

@@ -1,0 +1,69 @@
+"""Makes a SERIALIZABLE session or connection a holder before its first statement, which a hit would spare (locks/)."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable, Container
+from typing import Any
+
+from sqlalchemy.engine import Connection, Dialect, Engine
+from sqlalchemy.orm import Session
+
+from ..._patches import Changes
+from ..listeners import calling, guarded
+from ..locks.holders import StandIn, hold, release
+from . import sessions
+
+
+def is_set_serializable(bind: Engine | Connection, reported: str | None = None) -> bool:
+    """Return whether an engine or connection has that level by its options, or as its server has `reported`."""
+    dialect = bind.dialect
+    level = (bind.get_execution_options().get("isolation_level") or reported
+             or getattr(dialect, "_on_connect_isolation_level", "") or getattr(dialect, "default_isolation_level", ""))
+    return dialect.name != "sqlite" and str(level).upper() == "SERIALIZABLE"
+
+
+class _Serializable(StandIn):
+    is_closed = False       # a closed session can be used again, but is seldom meant by a call that is not given it
+
+    def is_open(self) -> bool:
+        return super().is_open() and not getattr(self.subject(), "closed", False)
+
+    def concerns(self, given: object) -> bool:
+        found = sessions.sessions_in(given)
+        return self.subject in found if found else not self.is_closed
+
+
+_known: weakref.WeakKeyDictionary[Session | Connection, _Serializable] = weakref.WeakKeyDictionary()
+
+
+def _note(subject: Session | Connection, *, is_serializable: bool) -> None:
+    if is_serializable:
+        holder = hold(_known.get(subject) or _known.setdefault(subject, _Serializable(subject)))
+        holder.is_serializable, holder.has_begun = True, False
+    elif _known and (earlier := _known.pop(subject, None)) is not None:
+        release(earlier)
+
+
+def _on_close(session: Session, /, *_: object, **__: object) -> None:
+    if _known and (known := _known.get(session)) is not None:
+        known.is_closed = True
+
+
+def watch(patch: Changes, watched: Container[Dialect]) -> None:
+    """Notice the new sessions and connections of these dialects. SQLAlchemy has no event for a new session, and a
+    listener for new connections would slow every statement down."""
+    def counts(bind: object) -> bool:
+        return isinstance(bind, (Engine, Connection)) and is_set_serializable(bind) and bind.dialect in watched
+
+    def on_session(session: Session, /, *_: object, binds: Any = None, **__: object) -> None:
+        _note(session, is_serializable=counts(session.bind) or bool(binds and any(map(counts, binds.values()))))
+
+    def on_connection(connection: Connection, /, *_: object, **__: object) -> None:
+        _note(connection, is_serializable=counts(connection))
+
+    listeners: list[tuple[type, str, Callable[..., None]]] = [
+        (Session, "__init__", on_session), (Session, "close", _on_close),
+        (Connection, "__init__", on_connection), (Connection, "execution_options", on_connection)]
+    for owner, name, listener in listeners:
+        patch.wrap(owner, name, calling(after=guarded(listener)))
