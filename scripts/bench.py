@@ -35,6 +35,8 @@ from benching import (
 from benching.measure import Row, Size
 from benching.rivals import Missing
 
+from peerage import _native
+
 ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "local_hit": local.local_hit,
     "local_hit_decorated": local.local_hit_decorated,
@@ -175,9 +177,13 @@ def main() -> int:
     arguments = parser.parse_args()
     if arguments.soak_seconds < 1:
         parser.error("--soak-seconds takes at least 1")
+    wanted = chosen(arguments.only)
+    if hasattr(_native, "_FOR_DEVELOPMENT") and not arguments.quick:
+        parser.error("the extension is the build for development, whose speed is not that of a wheel. "
+                     "Install the optimized one: pip install -e '.[bench,demo,server]'")
     rows: list[Row] = []
     failed = False
-    for name, run in chosen(arguments.only).items():
+    for name, run in wanted.items():
         try:
             for row in median_of(arguments.runs, run, Size(arguments.quick, arguments.soak_seconds)):
                 rows.append(row)

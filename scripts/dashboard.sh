@@ -20,7 +20,8 @@ needs_build
 need Chromium chromium has_command chromium
 install_packages
 make_venv
-install_peerage test
+install_for_tests test
+build_extension
 unlock_setup
 
 say "Starting the shop"

@@ -29,7 +29,7 @@ install_tools()
     install_packages
     if [ "$languages" != c ]; then
         make_venv
-        install_peerage test
+        install_for_tests test
     fi
     unlock_setup
 }

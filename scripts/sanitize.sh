@@ -28,7 +28,7 @@ needs_plain_tests
 need "the compiler's sanitizers" "gcc libc6-dev" has_sanitizers
 install_packages
 make_venv
-install_peerage test
+install_for_tests test
 unlock_setup
 case ${SANITIZER:=address} in
     address)

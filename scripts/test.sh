@@ -11,7 +11,8 @@
 #   --rest      what --all adds
 #   --prepare   installs and builds for --all, and runs nothing
 #
-# Files and folders that the arguments name run whole, also without --all.
+# Files and folders that the arguments name run whole, also without --all. Only the extension is built for them,
+# and a single file runs in one process, unless `-n` asks for more.
 #
 # Most tests wait most of the time, so three of them run at once for each processor. `-n 0` runs one after
 # the other. Tests that need a quiet machine run alone.
@@ -21,11 +22,10 @@ set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=lib/setup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 cd "$ROOT"
-export PEERAGE_WERROR=1
 unset PYTHONDONTWRITEBYTECODE       # thousands of processes would each compile the tests, scripts and releases anew
 
 part=plain
-names_tests=
+named=()
 arguments=()
 for argument in "$@"; do
     case $argument in
@@ -35,7 +35,7 @@ for argument in "$@"; do
         --prepare) part=none ;;
         *)
             arguments+=("$argument")
-            [[ ! $argument =~ (^|/)tests(/|$) || ! -e ${argument%%::*} ]] || names_tests=yes
+            [[ ! $argument =~ (^|/)tests(/|$) || ! -e ${argument%%::*} ]] || named+=("$argument")
             ;;
     esac
 done
@@ -43,71 +43,70 @@ done
 processes=$((3 * JOBS))
 selection=()
 case $part in
-    plain) [ -n "$names_tests" ] || selection=(--part plain) ;;
+    plain) [ ${#named[@]} -gt 0 ] || selection=(--part plain) ;;
     rest) selection=(--part rest) ;;
     quick)
         selection=(--part plain -m quick)
         processes=$JOBS         # these compute, and each process takes its time to start
         ;;
 esac
+[ ${#named[@]} -ne 1 ] || [ -d "${named[0]}" ] || processes=0
 
+extras="test"
+case $part in
+    plain | quick) [ -e "$VENV/peerage-extras-test" ] || extras=smoke ;;       # test includes smoke
+esac
+
+# The tests build what else they need, but all other tests would wait for that.
 build_native()
 {
-    quietly "make-$1.log" nice make -C native -j"$JOBS" "build-$1" || die "the native tests could not be built, see above"
+    local variant variants=()
+    [ ${#named[@]} -gt 0 ] || case $part in
+        plain | quick) variants=(check) ;;
+        *) variants=(check asan tsan) ;;
+    esac
+    build_extension
+    for variant in "${variants[@]}"; do
+        quietly "make-$variant.log" nice make -C native -j"$JOBS" "build-$variant" ||
+            die "the native tests could not be built, see above"
+    done
 }
 
-# Once, or each process of pytest would do it at the same time. The run itself reports a test that can't be imported.
-compile_tests()
+prepare()
 {
-    [ -d tests/__pycache__ ] || quietly collect.log "$VENV/bin/python" -m pytest --collect-only -q "${selection[@]}" || true
-}
-
-prepare_plain()
-{
-    needs_plain_tests
+    say "Checking what is installed"
+    needs_build
+    if [[ $part =~ plain|quick ]]; then needs_plain_tests; else needs_test; fi
     install_packages
     make_venv
-    local extras=smoke
-    [ ! -e "$VENV/peerage-extras-test" ] || extras="test"       # it includes smoke
-    install_peerage $extras
-    say "Building the native tests"
-    build_native check
-    compile_tests
-}
-
-prepare_all()
-{
-    needs_test
-    install_packages
-    make_venv
-    say "Building the native tests, in the background"
-    # pip takes longer, uses one processor, and often waits for the network. So make yields to it.
+    say "Building the extension and the native tests, in the background"
     (
         trap end_started EXIT
         trap 'exit 143' TERM
-        build_native asan
-        build_native tsan
-        build_native check
+        build_native
     ) &
     local builder=$!
     # shellcheck disable=SC2064      # with the value of now
     trap "kill $builder 2>/dev/null; end_started" EXIT
-    PIP_COMPILE=0 install_peerage test      # the tests import a small part of what is installed
-    say "Building the earlier releases"
-    quietly releases.log "$VENV/bin/python" tests/support/releases.py ||
-        die "an earlier release could not be built, see above"
-    compile_tests
+    PIP_COMPILE=0 install_for_tests $extras     # the tests import a small part of what is installed
+    if [[ ${#named[@]} -eq 0 && ! $part =~ plain|quick ]]; then
+        say "Building the earlier releases"
+        quietly releases.log "$VENV/bin/python" tests/support/releases.py ||
+            die "an earlier release could not be built, see above"
+    fi
     wait $builder
     trap end_started EXIT
+    # Compile the tests once, or each process of pytest would. The run itself reports a test that can't be imported.
+    [ ${#named[@]} -gt 0 ] || [ -d tests/__pycache__ ] ||
+        quietly collect.log "$VENV/bin/python" -m pytest --collect-only -q "${selection[@]}" || true
 }
 
 lock_setup
-say "Checking what is installed"
-needs_build
-case $part in
-    plain | quick) prepare_plain ;;
-    *) prepare_all ;;
-esac
+if [[ ${#named[@]} -gt 0 && $part =~ plain|quick ]] && has_extras $extras && has_venv; then
+    build_extension
+else
+    prepare
+fi
 unlock_setup
 [ $part != none ] || exit 0
 

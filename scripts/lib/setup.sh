@@ -275,18 +275,19 @@ unlock_setup()
     exec 9>&-
 }
 
+has_venv()
+{
+    [ -x "$VENV/bin/python" ] && [ "$(cat "$VENV/peerage-python" 2>/dev/null)" = "$(python_identity)" ] &&
+        "$VENV/bin/python" -c 'import pip' 2>/dev/null
+}
+
 make_venv()
 {
-    local identity
-    identity=$(python_identity)
-    if [ -x "$VENV/bin/python" ] && [ "$(cat "$VENV/peerage-python" 2>/dev/null)" = "$identity" ] &&
-        "$VENV/bin/python" -c 'import pip' 2>/dev/null; then
-        return
-    fi
+    ! has_venv || return 0
     say "Making the virtual environment .venv with $("$PYTHON" --version)"
     rm -rf "$VENV"
     quietly venv.log "$PYTHON" -m venv "$VENV" || die "could not make $VENV, see above"
-    printf '%s\n' "$identity" >"$VENV/peerage-python"
+    python_identity >"$VENV/peerage-python"
 }
 
 # Prints a hash of everything that the build depends on.
@@ -301,40 +302,62 @@ sources_hash()
     } | sha256sum)
 }
 
-# install_peerage EXTRAS: installs peerage in editable mode with these extras, if something has changed.
+# Prints a hash of the Python packages that the extras ask for.
+requirements_hash() { cat "$ROOT/pyproject.toml" "$CEILINGS" | sha256sum; }
+has_extras() { [ "$(cat "$VENV/peerage-extras-$1" 2>/dev/null)" = "$1 $(requirements_hash)" ]; }
+
+# install_extras EXTRAS COMMAND...: runs the command that installs these extras, and notes that they are there.
+install_extras()
+{
+    say "Installing Python packages into .venv (extras: $1)"
+    # A build without isolation keeps its objects for the next one. It needs setuptools in .venv.
+    quietly pip-tools.log "$VENV/bin/python" -m pip install --disable-pip-version-check -U \
+        "setuptools>=77" wheel || die "pip could not install setuptools, see above"
+    "${@:2}"
+    printf '%s\n' "$1 $(requirements_hash)" >"$VENV/peerage-extras-$1"
+}
+
+# install_peerage EXTRAS: installs the optimized peerage in editable mode with these extras, if something has changed.
 install_peerage()
 {
-    local extras=$1 wanted hash
-    wanted="$extras $(cat "$ROOT/pyproject.toml" "$CEILINGS" | sha256sum)"
+    local hash
     hash=$(sources_hash)
-    if [ "$(cat "$VENV/peerage-extras-$extras" 2>/dev/null)" != "$wanted" ]; then
-        say "Installing Python packages into .venv (extras: $extras)"
-        # A build without isolation keeps its objects for the next one. It needs setuptools in .venv.
-        quietly pip-tools.log "$VENV/bin/python" -m pip install --disable-pip-version-check -U \
-            "setuptools>=77" wheel || die "pip could not install setuptools, see above"
-        if [ "$extras" = test ]; then install_for_all_tests; else pip_install "[$extras]"; fi
-        printf '%s\n' "$wanted" >"$VENV/peerage-extras-$extras"
-        printf '%s\n' "$hash" >"$VENV/peerage-sources"
+    if ! has_extras "$1"; then
+        install_extras "$1" pip_install "[$1]"
     elif [ "$(cat "$VENV/peerage-sources" 2>/dev/null)" != "$hash" ] ||
         ! "$VENV/bin/python" -c 'import peerage._native' 2>/dev/null; then
         say "Building peerage: its sources changed"
         pip_install ""
-        printf '%s\n' "$hash" >"$VENV/peerage-sources"
     fi
+    printf '%s\n' "$hash" >"$VENV/peerage-sources"
+}
+
+# install_for_tests EXTRAS: installs peerage in editable mode with these extras, but without its extension.
+install_for_tests()
+{
+    has_extras "$1" || PEERAGE_NO_EXTENSION=1 install_extras "$1" install_with_uv "$1"
+}
+
+# Builds the extension for development, which takes the place of an optimized one.
+build_extension()
+{
+    rm -f "$VENV/peerage-sources"
+    quietly make-extension.log make -C "$ROOT/native" -j"$JOBS" extension PYTHON="$VENV/bin/python" ||
+        die "peerage could not be built, see above"
 }
 
 # uv saves minutes here. It ignores pip's settings, such as a mirror. If it fails, pip installs the packages.
 # No cache is used: uWSGI embeds the Python that builds it, and a cache would hand it to any other of that version.
-install_for_all_tests()
+install_with_uv()
 {
     # With several threads, the build of uWSGI fails now and then with "Bad address". No test needs it optimized.
     local -x CPUCOUNT=1 APPEND_CFLAGS=-O0
     if ! quietly pip-uv.log "$VENV/bin/python" -m pip install --disable-pip-version-check -c "$CEILINGS" uv ||
         ! quietly uv.log "$VENV/bin/python" -m uv pip install --no-cache -c "$CEILINGS" -r "$ROOT/pyproject.toml" \
-            --extra test; then
+            --extra "$1"; then
         say "uv failed, so pip installs the packages"
     fi
-    pip_install "[test]" --no-cache-dir
+    pip_install "[$1]" --no-cache-dir
 }
 
 # Everything that a demo needs.
@@ -352,10 +375,9 @@ install_demo()
 # pip_install EXTRAS [OPTION...]
 pip_install()
 {
-    local options=("${@:2}") build=python
+    local options=("${@:2}")
     [ -n "$1" ] || options+=(--no-deps)
-    [ -z "${PEERAGE_WERROR:-}" ] || build=python-strict     # other flags would rebuild every object
-    PEERAGE_BUILD=$ROOT/native/build/$build PEERAGE_WERROR=${PEERAGE_WERROR:-} \
+    PEERAGE_BUILD=$ROOT/native/build/python \
         quietly pip-peerage.log "$VENV/bin/python" -m pip install --disable-pip-version-check \
         --no-build-isolation -c "$CEILINGS" "${options[@]}" -e "$ROOT$1" ||
         die "peerage could not be built, see above"

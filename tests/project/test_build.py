@@ -2,6 +2,7 @@
 source package can be built.
 """
 
+import json
 import os
 import re
 import shutil
@@ -13,6 +14,7 @@ import zipfile
 from pathlib import Path
 
 import pytest
+from rig import clean_environment, output_of
 
 ROOT = Path(__file__).resolve().parents[2]
 NATIVE = ROOT / "native"
@@ -121,9 +123,9 @@ def test_a_failed_build_names_the_missing_debian_package(tmp_path):
         assert package in lines[0]
 
 
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(1200)
 def test_the_source_package_builds(tmp_path):
-    """The wheel is built outside of the repository, and then imported."""
+    """The wheel is built outside of the repository, as users build it. It is imported, and passes the load test."""
     source = tmp_path / "tree"
     ignored = shutil.ignore_patterns(
         ".git", ".venv", "build", "dist", "*.egg-info", "__pycache__", "*.so", ".pytest_cache"
@@ -140,7 +142,7 @@ def test_the_source_package_builds(tmp_path):
     run(
         sys.executable, "-m", "pip", "wheel", "-q", "--no-deps", "--no-build-isolation",
         "--disable-pip-version-check", "-w", tmp_path / "wheels", archive, cwd=tmp_path,
-        env=os.environ | {"CFLAGS": "-O0"},     # faster to build
+        env=os.environ | {"PEERAGE_WERROR": "1"},
     )  # fmt: skip
     (wheel,) = (tmp_path / "wheels").glob("*.whl")
     with zipfile.ZipFile(wheel) as unpacked:
@@ -154,3 +156,7 @@ def test_the_source_package_builds(tmp_path):
         cwd=tmp_path, env=os.environ | {"PYTHONPATH": str(tmp_path / "site")},
     )  # fmt: skip
     assert where.strip().startswith(str(tmp_path / "site"))
+
+    load = output_of(ROOT / "scripts/coalescing_load.py", "--nodes", 3, "--seconds", 3, "--json",
+                     env=clean_environment() | {"PYTHONPATH": str(tmp_path / "site"), "PEER_TIMEOUT": "5"})
+    assert 1 <= json.loads(load)["fetches_per_key_per_ttl"] <= 1.05

@@ -152,14 +152,14 @@ for word do [ "$last" != -o ] || : >"$word"; last=$word; done'
 
 @test "uWSGI comes from no cache, which may hold one for another Python" {
     stub_python
-    script 'install_peerage test'
+    script 'install_for_tests test'
     grep -q -- '-m uv pip install .*--no-cache' "$PIP_LOG"
     tail -n 1 "$PIP_LOG" | grep -q -- '--no-cache-dir .*\[test\]$'
 }
 
 @test "if uv fails, pip installs the packages" {
     stub_python '[ "$2" != uv ]'
-    run script 'install_peerage test'
+    run script 'install_for_tests test'
     [ "$status" -eq 0 ]
     [[ $output == *"uv failed"* ]]
     tail -n 1 "$PIP_LOG" | grep -q -- '-m pip install .*\[test\]$'
