@@ -254,7 +254,7 @@ TOOLS = (kinds, parameters, source, file, attributes, members, hints, identity, 
 # A method in its class is no function, or class decorators would wrap it. These tools need one.
 AS_WITH_LRU_CACHE = {
     **dict.fromkeys((kinds, validated, as_task, in_starlette), ("Shop.method",)),
-    file: ("shop.method", "Shop.method", "shop.async_method", "shop.resolver", "shop.listed_method")}
+    file: ("shop.method", "Shop.method", "shop.async_method", "shop.listed_method")}
 
 
 def outcome(tool, form):
@@ -325,7 +325,7 @@ def test_a_class_decorator_leaves_each_member_working_and_cached(decorators, lib
     assert shop.size == 3 and size.cache_info().load == 2
 
 
-def test_a_metaclass_finds_no_function_in_a_method_whatever_it_calls_its_object(cache):
+def test_a_metaclass_finds_a_cached_function_unless_it_takes_self(cache):
     def list_functions(_name, _bases, members):
         return [name for name, member in members.items() if inspect.isfunction(member)]
 
@@ -337,7 +337,7 @@ def test_a_metaclass_finds_no_function_in_a_method_whatever_it_calls_its_object(
 
         renamed = cache.cached(name="renamed")(plain)
 
-    assert Functions == ["plain"]
+    assert Functions == ["plain", "resolver"]
 
 
 def test_a_computed_field_sees_the_return_annotation(decorators):

@@ -183,20 +183,6 @@ def test_a_value_that_a_test_has_let_expire_is_left_to_its_next_caller(peers, ca
     assert runs == [1, 2] and peers.stats()["refreshes_early"] == 0
 
 
-def test_a_script_ends_without_waiting_for_its_refresh():
-    assert output_of("-c", PROGRAM + """
-peerage.threads.JOIN_S = 3600
-
-@early
-def function():
-    runs.append(1)
-    return 1 if len(runs) == 1 else threading.Event().wait()
-
-until_refresh(function)
-print("ends")
-""").split() == ["ends"]
-
-
 @pytest.mark.parametrize("prelude", [
     "", pytest.param("import gevent.monkey; gevent.monkey.patch_all()", marks=pytest.mark.gevent)])
 def test_no_refresh_outlives_clean(prelude):

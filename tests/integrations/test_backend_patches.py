@@ -1,6 +1,7 @@
 """A test's patch of a verb takes effect on a subclass of the backend, and leaves nothing behind."""
 
 import asyncio
+import functools
 import inspect
 from unittest import mock
 
@@ -72,3 +73,16 @@ def test_a_backend_that_is_made_during_a_patch_is_whole_afterwards(name):
         backend = caches.create_connection("default")
         assert awaited(getattr(backend, name)(*ARGUMENTS[name])) == "patched"
     assert_is_routed(backend)
+
+
+@pytest.mark.parametrize("is_used_before", [False, True])
+@pytest.mark.parametrize("cls", [Prefixed, PeerageCache])
+def test_a_tracer_sees_each_call_and_the_overrides_get_it_too(cls, is_used_before):
+    def traced(name):
+        verb = getattr(cls, name)
+        return functools.wraps(verb)(lambda *args, **kwargs: seen.add(name) or verb(*args, **kwargs))
+
+    seen, backend = set(), is_used_before and caches["default"]
+    with mock.patch.multiple(cls, **{name: traced(name) for name in ARGUMENTS}):
+        assert_is_routed(backend or caches["default"])
+    assert seen >= {"set_many", "aset_many", "aset", "aget_many", "aget", "get", "set"}

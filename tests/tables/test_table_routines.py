@@ -85,12 +85,11 @@ def catalog_for(database):
     return read
 
 
-def test_a_hidden_routine_writes_nothing_if_it_declares_so(catalog_for):
+def test_a_hidden_routine_may_write_whatever_it_declares(catalog_for):
     catalog = catalog_for("ALL ON shop.*")
-    found = touched(catalog, "SELECT gross(1), total()")
-    assert not found.writes and "other" in found.reads
-    found = touched(catalog, "SELECT bump()")
-    assert found.writes == {ALL} and found.cause.startswith("the routine bump has a definition that is hidden")
+    for name in "gross", "total", "bump":
+        found = touched(catalog, f"SELECT {name}()")
+        assert found.writes == {ALL} and found.cause.startswith(f"the routine {name} has a definition that is hidden")
     assert not catalog.may_lack_triggers
 
 

@@ -1,0 +1,43 @@
+"""A class decorator or a metaclass puts a check of permissions around cached resolvers."""
+# release: 0.7.0
+
+import functools
+import inspect
+
+import peerage
+
+cache = peerage.cache(ttl=60)
+
+
+def checked(members):
+    def check(function):
+        return functools.wraps(function)(lambda root, *args: function(root, *args) if root.is_staff else "refused")
+
+    return {name: check(member) for name, member in members.items() if inspect.isfunction(member)}
+
+
+def by_decorator(cls):
+    for name, member in checked(vars(cls)).items():
+        setattr(cls, name, member)
+    return cls
+
+
+def by_metaclass(name, bases, members):
+    return type(name, bases, members | checked(members))
+
+
+for decorator, metaclass in (by_decorator, type), (lambda cls: cls, by_metaclass):
+    @decorator
+    class Query(metaclass=metaclass):
+        @cache.cached(ignore=["root"])
+        def revenue(root, year):
+            print("runs")
+
+        @cache.cached_many(ignore=["parent"])
+        def salaries(parent, ids):
+            return dict.fromkeys(ids, 1)
+
+    query = Query()
+    for query.is_staff in False, True, False:
+        print(query.revenue(2020), query.salaries([7]))
+    print(query.revenue.invalidate(query, 2020).existed)

@@ -1,0 +1,37 @@
+"""A template fails on a site with a template hook, and a second rendering would hide that."""
+# release: 0.7.0
+
+from types import SimpleNamespace
+
+from _site import configure, visit
+from django.template import engines
+from django.template.response import TemplateResponse
+from django.utils.deprecation import MiddlewareMixin
+
+
+class Hook(MiddlewareMixin):
+    def process_template_response(self, request, response):
+        if request.path != "/unchanged":
+            response.context_data["year"] = 2020
+        return response
+
+
+def feed(error):
+    yield "bread"
+    raise error
+
+
+def hidden(items):
+    return lambda: list(items)
+
+
+def page(orders):
+    template = engines["django"].from_string("{% for order in shop.orders %}{{ order }}{% empty %}none{% endfor %}")
+    return lambda request: TemplateResponse(request, template, {"shop": SimpleNamespace(orders=orders())})
+
+
+configure("Hook")
+visit("generator", page(lambda: feed(RuntimeError)))
+visit("map", page(lambda: map(int, "1x")))
+visit("io", page(lambda: hidden(feed(TimeoutError))))
+visit("unchanged", page(lambda: hidden(feed(RuntimeError))))

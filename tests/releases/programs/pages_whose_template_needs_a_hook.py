@@ -1,0 +1,30 @@
+"""A template fails without what a hook of middleware adds."""
+# release: 0.8.0
+
+from _site import configure, visit
+from django.template import engines
+from django.template.response import TemplateResponse
+from django.utils.deprecation import MiddlewareMixin
+
+CHANGES = {
+    "shop": lambda request, response, shop: response.context_data.update(shop=shop),
+    "menu.0": lambda request, response, shop: response.context_data["menu"].append(shop),
+    "request.shop": lambda request, response, shop: setattr(request, "shop", shop),
+    "template": lambda request, response, shop: setattr(response, "template_name", engines["django"].from_string(shop)),
+}
+
+
+class Hook(MiddlewareMixin):
+    def process_template_response(self, request, response):
+        CHANGES[request.path[1:]](request, response, request.headers["Shop"])
+        return response
+
+
+def view(request):
+    template = engines["django"].from_string("{{ nothing|default:" + request.path[1:] + " }}{{ rows|join:'' }}")
+    return TemplateResponse(request, template, {"menu": [], "request": request, "rows": (row for row in "12")})
+
+
+configure("Hook")
+for name in CHANGES:
+    visit(name, view)
