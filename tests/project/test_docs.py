@@ -9,9 +9,9 @@ import subprocess
 import sys
 
 import pytest
-from rig.manual import BLOCK, FASTAPI_GUIDE, PAGES, ROOT, TUTORIAL, blocks
+from rig.manual import BLOCK, FASTAPI_GUIDE, PAGES, REST_RECIPE, ROOT, TUTORIAL, blocks
 
-EXAMPLE_PAGES = [page for page in PAGES if page != TUTORIAL]
+EXAMPLE_PAGES = [page for page in PAGES if page not in (TUTORIAL, REST_RECIPE)]
 
 # Runs the blocks of a page as one program, on the lines where they stand. Django takes its settings from there,
 # and the program is the application of the page's models.

@@ -90,8 +90,9 @@ def project(request, tmp_path):
     source, url = "\n".join([*APPLICATION, ASYNC]), "sqlite:///notes.db"
     if request.param == "postgresql":
         port = request.getfixturevalue("servers")("postgresql").port
-        source = source.replace("watch_tables(engine)", "watch_tables(engine, rows=True)")
         url = f"postgresql+psycopg://postgres@127.0.0.1:{port}/postgres"
+    else:
+        source = source.replace(", rows=True", "")
     for name, text in ("app", source), ("conftest", CONFTEST), ("test_notes", TEST + TEST.replace("a_new", "another")):
         (tmp_path / f"{name}.py").write_text(text)
     options = {"cwd": tmp_path, "env": clean_environment() | {

@@ -68,7 +68,7 @@ def test_every_start_page_links_to_the_rules_for_safety():
     assert not [page.name for page in pages if safety not in {file for file, _ in links(page)}]
 
 
-@pytest.mark.parametrize("index, folder", [("README.md", "docs"), ("docs/dev/README.md", "docs/dev")])
+@pytest.mark.parametrize("index, folder", [("docs/README.md", "docs"), ("docs/dev/README.md", "docs/dev")])
 def test_an_index_links_to_every_page(index, folder):
     assert set((ROOT / folder).glob("*.md")) - {ROOT / index} <= {file for file, _ in links(ROOT / index)}
 
@@ -81,9 +81,9 @@ def test_formats_and_the_names_of_tests_stay_out_of_the_pages_for_users():
 
 @pytest.mark.quick
 def test_only_the_table_of_releases_names_commits():
-    commits = "12028b4|f43e0bc|588afd2|4ef9f70c|d424e01b|75810a49|f3ff4747|4515dbfb"
+    commits = "12028b4|f43e0bc|588afd2|4ef9f70c|d424e01b|75810a49|f3ff4747|4515dbfb|d13e32fe"
     named = [page.name for page in PAGES for _ in re.findall(commits, page.read_text())]
-    assert named == ["COMPATIBILITY.md"] * 8
+    assert named == ["COMPATIBILITY.md"] * 9
 
 
 def test_each_guarantee_has_a_check():

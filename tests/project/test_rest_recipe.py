@@ -1,0 +1,102 @@
+"""The code of docs/REST_FRAMEWORK.md, with the settings of the Django guide, serves two users rightly."""
+
+from rig import output_of
+from rig.manual import REST_RECIPE, ROOT, blocks
+from rig.servers import make_server, server_ports  # noqa: F401
+
+SETTINGS = """
+SECRET_KEY, ALLOWED_HOSTS, ROOT_URLCONF = "test", ["*"], "__main__"
+INSTALLED_APPS = ["django.contrib.contenttypes", "django.contrib.auth", "notes"]
+MIGRATION_MODULES = dict(auth=None, contenttypes=None)
+DATABASES = dict(default=dict(
+    ENGINE="django.db.backends.postgresql", NAME="postgres", USER="postgres", HOST="127.0.0.1", PORT={port}))
+"""
+MODELS = """
+from django.db import models
+
+class Folder(models.Model):
+    name = models.TextField()
+
+class Tag(models.Model):
+    name = models.TextField()
+
+class Note(models.Model):
+    owner = models.ForeignKey("auth.User", models.CASCADE)
+    folder = models.ForeignKey(Folder, models.CASCADE)
+    tags = models.ManyToManyField(Tag)
+    text = models.TextField()
+"""
+SERIALIZERS = """
+from rest_framework import serializers
+from .models import Note
+
+class NoteSerializer(serializers.ModelSerializer):
+    class Meta:
+        model, fields, depth = Note, ["id", "text", "folder", "tags"], 1
+"""
+VISITS = """
+import logging, os, sys, django, peerage
+os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
+django.setup()
+from django.contrib.auth.models import User
+from django.core.management import call_command
+from notes.models import *
+from notes.views import NoteViewSet
+from rest_framework import permissions, routers, test
+
+logging.getLogger("peerage").addHandler(logging.StreamHandler(sys.stdout))
+call_command("migrate", run_syncdb=True, verbosity=0)
+(router := routers.SimpleRouter()).register("notes", NoteViewSet, "note")
+urlpatterns, closed = router.urls, set()
+
+class IsOpen(permissions.BasePermission):
+    def has_object_permission(self, request, view, note):
+        return note.pk not in closed
+
+NoteViewSet.permission_classes.append(IsOpen)
+for name in "ann", "bo":
+    user, folder, tag = User.objects.create(username=name), Folder.objects.create(name=name), Tag.objects.create()
+    for text in "bread", "milk":
+        Note.objects.create(owner=user, folder=folder, text=f"{text} for {name}").tags.add(tag)
+
+def client(name):
+    (made := test.APIClient()).force_authenticate(User.objects.get(username=name))
+    return made
+
+def runs(name):
+    "Compare the user's pages with those without a cache, and return how many were no hits."
+    methods = NoteViewSet.list_data, NoteViewSet.detail_data
+    missed = 0
+    for path in "", "?limit=1", "?limit=1&offset=1", "?search=milk", "1/", "3/":
+        before = sum(method.cache_info().load for method in methods)
+        answer = client(name).get("/notes/" + path)
+        missed += sum(method.cache_info().load for method in methods) - before
+        with peerage.bypass():
+            assert answer.content == client(name).get("/notes/" + path).content, (name, path)
+    return missed
+
+assert (runs("ann"), runs("bo")) == (5, 5)
+for number, edit in enumerate([
+        lambda: client("ann").patch("/notes/1/", {"text": "more milk"}),
+        lambda: Folder.objects.filter(name="ann").update(name="kitchen"),
+        lambda: Tag.objects.filter(pk=1).update(name="urgent"),
+        lambda: Note.objects.get(pk=1).tags.create(name="new"),
+        lambda: client("ann").delete("/notes/2/")]):
+    assert runs("ann") == 0, number
+    edit()
+    assert runs("ann") > 0 and runs("bo") == 0, number
+assert [note["text"] for note in client("ann").get("/notes/").json()] == ["more milk"]
+assert client("bo").get("/notes/1/").status_code == 404 and test.APIClient().get("/notes/").status_code == 403
+closed.add(1)
+assert client("ann").get("/notes/1/").status_code == 403
+print("right")
+"""
+
+
+def test_two_users_get_their_own_pages_and_keep_their_hits(make_server, tmp_path):  # noqa: F811
+    [(_, views)], (_, guide) = blocks(REST_RECIPE, "python"), blocks(ROOT / "docs/DJANGO.md", "python")[0]
+    (tmp_path / "settings.py").write_text(SETTINGS.format(port=make_server("postgresql").port) + guide)
+    (tmp_path / "notes").mkdir()
+    for name, source in ("models", MODELS), ("serializers", SERIALIZERS), ("views", views):
+        (tmp_path / f"notes/{name}.py").write_text(source)
+    assert output_of("-c", VISITS, cwd=tmp_path).strip() == "right"
