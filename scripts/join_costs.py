@@ -64,7 +64,8 @@ def main() -> None:
             step(connection)
         connection.execute(ROWS)
         env = changed(new_fleet(ports.base + 1), ENABLE_PEERS="false", TEST_PORT=server.port)
-        program = f"import runpy, sys; sys.path.append({str(SHOP.parent)!r}); runpy.run_path({str(SHOP)!r}, None, __name__)"
+        program = (f"import runpy, sys; sys.path.append({str(SHOP.parent)!r}); "
+                   f"runpy.run_path({str(SHOP)!r}, None, __name__)")
         stack.callback((new := Worker(env, folder / "new.log", [sys.executable, str(SHOP)])).end)
         stack.callback((old := Worker(env, folder / "old.log", releases.python(releases.V0_8, program))).end)
         for name, (loop, driver) in LOOPS.items():

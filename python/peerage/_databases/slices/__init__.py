@@ -8,9 +8,10 @@ value in one key, such as the orders of user 7. Like a table, a slice has a name
 These rules keep the results correct:
 
     1. A query depends only on slices of a table if the ORM's query tree restricts each occurrence of the table by
-       `key = value` or `IN`, at the top level of its WHERE. The tree may hold raw SQL, so the SQL text is checked too.
-       The query depends on the whole table if the text names the table more often than the tree, has an OR without
-       parentheses or a comment, or reaches the table through a view, policy or routine (reads.py).
+       `key = value` or `IN`, at the top level of its WHERE, or by rule 9. The tree may hold raw SQL, so the SQL text is
+       checked too. The query depends on the whole table if the text names the table more often than the tree, has an OR
+       without parentheses or a comment, or reaches the table through a view, policy or routine (queries.py). Of several
+       restricted keys, any one is enough, so the narrowest is taken (cuts.py).
     2. A write invalidates the slices that its rows were in before it and are in after it, for every key. It also
        invalidates all results that have read the whole table. If the values of a key are unknown, or more than
        VALUES_MAX, it invalidates all slices of that key (writes.py).
@@ -22,16 +23,29 @@ These rules keep the results correct:
     7. A result depends on a whole table if its transaction has written that table, or if it uses objects of that table
        that an SQLAlchemy session has loaded earlier.
     8. Processes with and without the option invalidate each other's results (fleet.py).
+    9. A join, a correlated equality or an `IN (subquery)` *ties* one occurrence to another (ties.py). If the source of
+       a tie is cut to slices, its target is cut to the slices for the values in all rows of the source's slices. The
+       returned rows would not be enough, because a joined row can bring another row into the result. No tie leads from
+       a skipped table, and the ties that are used form no cycle (cuts.py).
+   10. One statement directly after the query looks up these values. If it fails or reaches its bound, the tied tables
+       count whole (lookups.py).
 
 Take a result R that has read a slice, and a write W that changes what R's query returns. By rule 1, W has changed a row
 that is in the slice before or after W. By rules 2, 3 and 5, W invalidates the slice, all slices of its key, or its
 table. R depends on all three names, so W invalidates R.
+
+With ties, cut the occurrences one after the other, each source before its targets. No cut changes what the query
+returns, so the result is a function of the rows that remain. Let W be the first write since the query's snapshot that
+changes those rows. If W came after the lookup, the lookup has seen the values that the query saw, so R depends on W's
+slice. Otherwise, take the first occurrence that any write before the lookup has changed. Its sources were unchanged, so
+its own slices were found correctly, and that write invalidates R. So the lookup need not share the query's snapshot.
 
 An *adapter* is the code for one ORM (django/slices.py, sqlalchemy/slices.py). It *explains* a statement by reporting
 the key values that the statement reads or writes. A statement that is not explained counts as reading or writing its
 whole tables (connection.py). So a hook that fails, or that an ORM no longer calls, costs hits but no wrong answer.
 
 Two guarantees are weaker than with whole tables. If a write moves a row to another slice, results of the old slice stay
-until that write's invalidation arrives, even if a later write to the row has been confirmed by then. And after a write
-that peerage has not seen, a stale result is dropped by the next write to its slice, not by any write to its table.
+until that write's invalidation arrives, even if a later write to the row has been confirmed by then. If the row moved
+between a query and its lookup, the same holds for a later write to the row that it was joined to. And after a write
+that peerage has not seen, a stale result is dropped by the next write to its slices, not by any write to its tables.
 """
