@@ -13,6 +13,7 @@ from . import _native, checks, node
 from ._databases.transactions import callers
 from ._log_lines import printable
 from ._native import Hit
+from ._values.differences import find_difference
 from ._values.sameness import are_same
 from ._loading.work import Work, loaded
 from .checks import Seconds
@@ -47,7 +48,7 @@ def advance(by: Seconds) -> None:
 @contextmanager
 def verify() -> Iterator[None]:
     """While this lasts, each call that finds a cached result runs its function all the same. An AssertionError says
-    which function returned something else than before. Stale results are not compared. It also names a
+    which function returned other content than before, and where. Stale results are not compared. It also names a
     cached call that a function with `dependent=True` can't see.
 
     At its end, an AssertionError also names a readonly value that was read meanwhile, and that a caller has changed."""
@@ -72,22 +73,21 @@ def verify() -> Iterator[None]:
                 f"{checks.shown(value)} was stored as {checks.shown(as_stored)}")
 
 
-def _are_equal(one: Any, other: Any) -> bool:
-    try:
-        return bool(one == other)
-    except ValueError:      # arrays
-        return are_same(one, other)
-
-
 def _compare(work: Work, hit: Hit, result: Any) -> None:
     now = loaded(result).value
-    if hit.stale or _written(work, now) == _written(work, hit.value) or _are_equal(now, hit.value):
+    if hit.stale or _written(work, now) == _written(work, hit.value):
         return
+    if (found := find_difference(hit.value, now)) is None:
+        return
+    where = "" if found.place == "result" else (
+        f" The difference: {printable(found.place)} was {checks.shown(found.first)}, "
+        f"and is {checks.shown(found.second)}.")
     given = [*map(checks.shown, work.args), *(f"{name}={checks.shown(work.kwargs[name])}" for name in work.kwargs)]
     raise AssertionError(
         f"{work.terms.function_name.removesuffix('()')}({', '.join(given)}) has {checks.shown(hit.value)} in the "
-        f"cache, and returned {checks.shown(now)} when it ran again"
-        + (". It is readonly: has a caller changed it?" if work.terms.reading & _native.READING_READONLY else ""))
+        f"cache, and returned {checks.shown(now)} when it ran again."
+        + (" It is readonly: has a caller changed it?" if work.terms.reading & _native.READING_READONLY else "")
+        + where)
 
 
 def _written(work: Work, value: Any) -> Any:
