@@ -17,6 +17,9 @@ from .greenlets import restore
 KEPT = 32           # so many calls are timed at first, and so many of the latest timings are kept
 TIME_EVERY = 61     # a prime, so that the timed calls don't fall in step with a pattern of the application
 TIMINGS_MIN = 5     # the first call may import modules, start the node and dial other workers
+# The time of a run includes about this much for reading the clock and for the cold caches of the CPU. The first runs
+# also find the interpreter cold. Without this allowance, a function that does nothing would seem to be worth caching.
+CLOCK_S, COLD_S, COLD_RUNS = 2e-6, 5e-6, 8
 
 Timing = tuple[float, int]      # the seconds for each key of a call, and the number of its keys
 
@@ -43,6 +46,10 @@ class CallCosts:
             self.misses = timing, *self.misses[: KEPT - 1]
         else:
             self.fetches = timing, *self.fetches[: KEPT - 1]
+
+    def not_of_function(self, runs: int) -> float:
+        """Return the seconds within so many runs that are neither the function's work nor a cost of caching it."""
+        return self.preparing + runs * CLOCK_S + min(runs, COLD_RUNS) * COLD_S
 
     def add_deferred(self, seconds: float) -> None:
         """Count a part of the packing as the function's own work."""

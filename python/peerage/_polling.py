@@ -10,7 +10,7 @@ import time
 import weakref
 from typing import Any
 
-from ._databases.catalog.touched_tables import ALL
+from ._databases.catalog.touched_tables import ALL, Catalog
 from ._databases.polling.choice import Choice
 from ._databases.polling.poller import Poller
 from ._databases.polling.shared import LocalStore, Store, Stores
@@ -95,6 +95,7 @@ class PolledDatabase:
 
     def __init__(self, polls: Polls, source: Source, choice: Choice) -> None:
         self._polls, self._node, self._source, self._choice = polls, polls.node, source, choice
+        self._resolved: tuple[list[Catalog], Choice] = [], choice
         self._users, self._used_at = {source.user}, time.monotonic()
         self._poller: Poller | None = None
         self._life = -1     # the value of `node.life` for which the poller was started
@@ -126,7 +127,9 @@ class PolledDatabase:
         return poller.report()
 
     def covers(self, table: str) -> bool:
-        return self._choice.covers([table])
+        if (catalogs := sites[self._node].catalogs()) != self._resolved[0]:
+            self._resolved = catalogs, self._choice.resolved(catalogs)
+        return self._resolved[1].covers([table])
 
     def keep_polling(self) -> None:
         """Start a poller if this process should have one and has none."""

@@ -11,7 +11,8 @@ importlib.reload(importlib.import_module("peerage._release"))
 
 from . import asking  # noqa: E402
 from ._changes import Report  # noqa: E402
-from ._databases.tables import watching  # noqa: E402
+from ._databases.tables import invalidation, named, watching  # noqa: E402
+from ._warnings import warn_once  # noqa: E402
 from .node import Node  # noqa: E402
 
 
@@ -20,7 +21,19 @@ def watch(library: str, node: Node, skip_tables: Iterable[str], engine: object =
     watching.watch(library, node, lambda change: asking.change(node, change), skip_tables, engine, rows=rows)
 
 
+def leave_unwatched(node: Node) -> None:
+    """Let functions with `tables=True` run uncached, where they would raise because no database is watched."""
+    invalidation.site_of(node, lambda change: asking.change(node, change))
+
+
 def invalidate(node: Node, tables: Iterable[str]) -> Report:
+    """Invalidate the tables with these names, and log the unknown ones."""
+    if (found := named.find(node, tables)).unknown:
+        warn_once(f"invalidate_tables: {found.warning}")
+    return invalidate_found(node, found.tables)
+
+
+def invalidate_found(node: Node, tables: frozenset[str]) -> Report:
     """Invalidate tables through each node that watches a database, or through `node` if none does."""
     report = watching.invalidate(lambda change: asking.change(node, change), tables)
     node.note_table_write()

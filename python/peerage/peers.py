@@ -421,6 +421,10 @@ def _answer(node: Node, question: str) -> bytes | None:
         from ._patches import reports
 
         return reports.answer()
+    if what == "table":
+        from ._databases.tables import named
+
+        return named.answer(node, rest)
     if what not in ("cache", "key"):
         return node.figures.answer(question)
     from . import typed_keys

@@ -7,13 +7,14 @@ import sys
 
 from .. import _tables
 from .._config.environment import as_utf8
+from .._databases.tables import named
 from ..node import Node
 from .output import print_json, say
 
 
 def add_arguments(command: argparse.ArgumentParser) -> None:
     """Add the arguments of the command to its parser."""
-    command.add_argument("tables", metavar="TABLE", nargs="*", help="a table that has changed; without any, all tables")
+    command.add_argument("tables", metavar="TABLE", nargs="*", help="a changed table or view; without any, all tables")
 
 
 def invalidate(node: Node, options: argparse.Namespace) -> bool:
@@ -21,7 +22,13 @@ def invalidate(node: Node, options: argparse.Namespace) -> bool:
 
     Raise ValueError, before anything is invalidated, if a name is empty or a pattern."""
     tables = [as_utf8(name) for name in options.tables]
-    report = _tables.invalidate(node, tables)
+    found = named.find(node, tables)
+    report = _tables.invalidate_found(node, found.tables)
+    if found.unknown:
+        say(f"peerage: {found.warning}", sys.stderr)
+        tables = []
+    elif not found.is_checked:
+        say("peerage: the names are taken as typed, because no worker has listed its tables", sys.stderr)
     if options.json:
         print_json({"tables": tables, "acknowledged": report.acknowledged, "unreached": report.unreached})
     else:

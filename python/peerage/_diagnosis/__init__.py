@@ -12,6 +12,8 @@ and whoever wants a verdict adds these descriptions up:
     verdicts.py     the sum over the fleet, and the verdict
     gain.py         whether caching pays, and if not, why
     sentences.py    the verdict and its cure in words
+    queries.py      the queries that cause the misses
+    table_advice.py the cures for those
     inquiry.py      asks the other workers for their rows
     unhit.py        decides that a function or view never hits, so that the log says so
 

@@ -39,6 +39,8 @@ def describe_loss(total: WorkerRow) -> str:
     if total["requests"] < REQUESTS_MIN or balance.added_to_hits + balance.added_to_misses <= MARGIN * spared:
         return ""
     lost = f"Caching loses time, {brief(-balance.net)} in {total['requests']:,} calls"
+    if not costs.run:
+        return f"{lost}: a run is too short to measure, and so cheaper than any hit. Stop caching it."
     if hits and balance.added_to_hits >= balance.saved:
         return f"{lost}: {describe_costly_hit(total)}"
     hit = balance.added_to_hits / hits if hits else costs.request
@@ -57,7 +59,8 @@ def describe_costly_hit(total: WorkerRow) -> str:
         (costs.copy, "copying the result", "pass `readonly=True` if no caller changes the result"),
         (total["fetch_seconds"] / (hits or 1), "fetching the result from another process", "cache a larger step"))
     hit = Balance.of(total).added_to_hits / hits if hits else costs.request
-    return (f"a hit takes {brief(hit)}, most of it for {part}, and a run only {brief(costs.run)}. "
+    run = f"only {brief(costs.run)}" if costs.run else "is too short to measure"
+    return (f"a hit takes {brief(hit)}, most of it for {part}, and a run {run}. "
             f"Remove the decorator, or {cure}.")
 
 

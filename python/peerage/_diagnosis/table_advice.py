@@ -1,16 +1,37 @@
-"""Says what helps a function whose misses are caused by a table. Each text continues the words "Most runs"."""
+"""Says what helps a function whose misses are caused by a table.
+
+The text of each `of_` function continues the words "Most runs". tests/slices/test_cures.py applies each cure.
+"""
 
 from __future__ import annotations
 
 from ..usage import OWN_WRITE
-from .rows import WorkerRow
+from .rows import WHOLE, BlamedQuery, QuerySite, WorkerRow
 
 # A function with a single key has at most this many `new` misses: the first one, and another if the key's owner
 # changes.
 SOLE_KEY_NEW_MAX = 2
 
 OF_ALL_TABLES = ("follow an invalidation of all tables. The log names its cause, unless that is a change of the "
-                 "schema, as by temporary tables, or a worker's crash.")
+                 "schema or a call of `invalidate_tables()`.")
+
+CURES = {
+    "follow_rows": "If each result needs only a few of its rows, follow rows on PostgreSQL, with PEERAGE_WATCH_ROWS or "
+                   "watch_tables(rows=True).",
+    "restrict": "Filter it, or the table that it is joined to, by = or IN on a primary or foreign key.",
+    "use_orm": "Query the table itself through the ORM, without raw SQL, and filter it by a primary or foreign key.",
+    "add_key": "Filter or join by an integer or UUID column, and make that a primary or foreign key in the database.",
+    "add_index": "Create that index.",
+    "query_apart": "Load its rows by a query of their own, as `prefetch_related` and `selectinload` do.",
+    "query_once": "Replace the loop of queries by one query with IN.",
+    "narrow_writes": "If those rows are seldom written, replace the raw SQL, upserts, cascades and large writes that "
+                     "reach all rows by writes through the ORM that name a key.",
+}
+STOP_POLLING = ("That table is polled, so each of your own writes invalidates it twice, and as a whole even if rows "
+                "are followed. If no other program writes it, leave it out of the list in "
+                "`PEERAGE_WATCH_OTHER_WRITES` or `other_writes=`.")
+MOVE_COLUMN = ("If the writes change only a column that the result does not need, such as a counter, move that to a "
+               "table of its own.")
 
 
 def of_own_writes(total: WorkerRow, cause: str) -> str | None:
@@ -24,30 +45,35 @@ def of_own_writes(total: WorkerRow, cause: str) -> str | None:
             "the result does not depend on that table, name it in `skip_tables=`.")
 
 
-def of_busy_table(total: WorkerRow, table: str) -> str:
+def cure_for(site: QuerySite, total: WorkerRow) -> str:
+    """Return the advice for one query."""
+    if site.table in total["polled"]:
+        return STOP_POLLING
+    return CURES.get(site.cure) or _of_not_following(total, site.table)
+
+
+def of_busy_table(total: WorkerRow, table: str, blamed: list[BlamedQuery]) -> str:
     """Return the advice for a function whose results are invalidated by other code's writes to this table."""
-    cause, is_own = f"follow a write to a table, most often to `{table}`.", table in total["tables"]
+    sentences, last_resort = [f"follow a write to a table, most often to `{table}`."], _of_not_following(total, table)
     if table in total["polled"]:
-        return (f"{cause} That table is polled, so each of your own writes invalidates it twice, and as a whole even "
-                "if rows are followed. If no other program writes it, leave it out of the list in "
-                "`PEERAGE_WATCH_OTHER_WRITES` or `other_writes=`.")
-    if (read := total["slices"].get(table)) is not None:
-        return f"{cause} {_of_slices(read)}"
-    where = "" if is_own else " of the cached function that reads it"
-    by_tag = ("needs only a few of its rows, follow rows on PostgreSQL, with PEERAGE_WATCH_ROWS or "
-              f"watch_tables(rows=True), or name it in `skip_tables=`{where}, and invalidate those results by a tag.")
+        return f"{sentences[0]} {STOP_POLLING}"
+    if query := next((query for query in blamed if query["table"] == table), None):
+        sentences += [f"It reads {_what_is_read(query)} (`{query['place']}`).", query["cure"]]
+    elif table not in total["tables"]:
+        sentences.append("A cached function that it calls reads that table, and has the query in its own report.")
     # A function with only one result usually needs all rows of the table.
-    if is_own and total["misses"]["new"] <= SOLE_KEY_NEW_MAX:
-        return (f"{cause} If the writes change only a column that the result does not need, such as a counter, move "
-                "that to a table of its own. If the result sums up the whole table, use a short `ttl` in place of "
-                f"`tables=True`. Only if it {by_tag}")
-    return f"{cause} If each result {by_tag} Otherwise use a short `ttl` in place of `tables=True`."
+    if table in total["tables"] and total["misses"]["new"] <= SOLE_KEY_NEW_MAX:
+        sentences.append(MOVE_COLUMN)
+    return " ".join(dict.fromkeys([*sentences, last_resort]))
 
 
-def _of_slices(read: str) -> str:
-    """Return the advice for a function that follows rows already. `read` says what it reads of the table."""
-    if read.startswith("all, "):
-        return (f"It reads the whole table, {read.removeprefix('all, ')}. If that can't change, use a short `ttl`, or "
-                "`skip_tables=` and a tag.")
-    return (f"It reads only {read}. If those are seldom written, look for raw SQL, upserts, cascades and large writes, "
-            "which reach all rows.")
+def _what_is_read(query: BlamedQuery) -> str:
+    """Return the words that follow "It reads"."""
+    reads = query["reads"]
+    return f"the whole table, because {reads.removeprefix(WHOLE)}" if reads.startswith(WHOLE) else f"only {reads}"
+
+
+def _of_not_following(total: WorkerRow, table: str) -> str:
+    where = "" if table in total["tables"] else " of the cached function that reads it"
+    return (f"To stop following the table, name it in `skip_tables=`{where}, and invalidate those results by a tag, or "
+            "use a short `ttl` in place of `tables=True`.")

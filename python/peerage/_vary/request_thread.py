@@ -29,6 +29,7 @@ import asgiref.sync
 from asgiref.sync import SyncToAsync, sync_to_async
 from django.conf import settings
 
+from .._config.django_settings import switch
 from .._interruptions import expected
 from .._warnings import warn_once
 
@@ -77,7 +78,7 @@ class Found(NamedTuple):
 
 def is_wanted() -> bool:
     """Return whether Django is in use, and the site has not declared that its keys need no thread."""
-    return settings.configured and bool(getattr(settings, SETTING, True))
+    return settings.configured and switch(settings, SETTING, default=True)
 
 
 def adopt_locals() -> None:

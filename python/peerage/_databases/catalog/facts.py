@@ -35,9 +35,23 @@ KINDS = (
     "reference",        # the text names a table that has a foreign key to the named table
     "on_update",        # like "reference", where an update of the named table cascades to the other one
     "on_delete",        # like "reference", where a delete from the named table cascades to the other one
+    "schema",           # the text lists the tables and views of the named schema (see `schema_facts`)
     "dialect",          # the name is the SQL dialect by which the server reads quotes and comments
     "hidden_triggers",  # the server may have triggers that it does not list for this user
 )
+TEMPORARY = ""      # the name of the schema that has all temporary tables and views
+
+
+def schema_facts(relations: Iterable[tuple[str, str]]) -> list[Fact]:
+    """Return a fact for each schema among these pairs of a schema and a table or view.
+
+    Equal schemas share their text, because a site may have one for each of a thousand tenants."""
+    schemas: dict[str, set[str]] = {}
+    for schema, name in relations:
+        schemas.setdefault(schema, set()).add(name.casefold())
+    texts: dict[str, str] = {}
+    return [("schema", schema, texts.setdefault(text := "\0".join(sorted(names)), text))
+            for schema, names in schemas.items()]
 
 
 def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: bool) -> T:
@@ -45,7 +59,7 @@ def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: b
     with contextlib.closing(driver.cursor()) as cursor:
         def rows(query: str, *parameters: str) -> list[Any]:
             cursor.execute(query, *([parameters] if parameters else []))
-            return [_as_tuple(row) for row in cursor.fetchall()]
+            return [as_tuple(row) for row in cursor.fetchall()]
 
         if driver.database != "postgresql" or not is_in_transaction:
             return read(rows)
@@ -61,7 +75,7 @@ def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: b
                 cursor.execute(f"RELEASE SAVEPOINT {SAVEPOINT}")
 
 
-def _as_tuple(row: Iterable[object]) -> tuple[object, ...]:
+def as_tuple(row: Iterable[object]) -> tuple[object, ...]:
     """Return a row as a tuple, even if the application has told its driver to return dictionaries or bytes."""
     values = row.values() if isinstance(row, Mapping) else row
     return tuple(value.decode() if isinstance(value, (bytes, bytearray)) else value for value in values)

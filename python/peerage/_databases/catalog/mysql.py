@@ -10,13 +10,12 @@ from typing import Any
 
 from ..._interruptions import expected
 from ..sql.names import sources_of
-from .facts import Fact, Rows
+from .facts import TEMPORARY, Fact, Rows, schema_facts
 
 _OWN = "NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys')"
+RELATIONS = f"SELECT table_schema, table_name, table_type FROM information_schema.tables WHERE table_schema {_OWN}"
 # These queries are sent separately, because a UNION fails if its parts have different collations.
 QUERIES = (
-    "SELECT DISTINCT 'table', table_name, '' FROM information_schema.tables "
-    f"WHERE table_schema {_OWN} AND table_type <> 'VIEW'",
     "SELECT DISTINCT 'view', table_name, NULLIF(REPLACE(view_definition, CONCAT('`', table_schema, '`.'), ''), '') "
     f"FROM information_schema.views WHERE table_schema {_OWN}",
     *(f"SELECT DISTINCT 'on_{verb}', referenced_table_name, table_name FROM information_schema.referential_constraints "
@@ -41,6 +40,9 @@ def read_facts(rows: Rows) -> list[Fact]:
     [(version,)] = rows("SELECT VERSION()")
     is_mariadb = "mariadb" in version.lower()
     facts: list[Fact] = [("dialect", "mysql", ""), *(fact for query in QUERIES for fact in rows(query))]
+    relations = rows(RELATIONS)
+    facts += {("table", name, "") for _, name, kind in relations if kind != "VIEW"}
+    facts += schema_facts((TEMPORARY if kind == "TEMPORARY" else schema, name) for schema, name, kind in relations)
     facts += _views_of_hidden_tables(facts, is_mariadb)
     # A server that was started without its system tables refuses the queries for routines and grants. It then counts as
     # having none.

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from ..sql.names import words_of
-from .facts import Fact, Rows
+from .facts import TEMPORARY, Fact, Rows, schema_facts
 
 FIRST_OWN_OID = 16384       # objects with smaller OIDs are built into PostgreSQL
 # The text of a fact is later scanned as SQL. Putting these verbs before a table's name makes that scan conclude that
@@ -20,7 +20,9 @@ FIRST_OWN_OID = 16384       # objects with smaller OIDs are built into PostgreSQ
 VERBS = "update delete "
 ACTIONS = "c", "n", "d"     # pg_constraint's codes for the foreign-key actions CASCADE, SET NULL and SET DEFAULT
 
-RELATIONS = f"""SELECT oid::int8, relname::text, relkind::text FROM pg_catalog.pg_class
+RELATIONS = f"""SELECT oid::int8, relname::text, relkind::text,
+                       CASE WHEN relpersistence <> 't' THEN relnamespace::regnamespace::text END AS schema_name
+                FROM pg_catalog.pg_class
                 WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')"""
 # A routine with BEGIN ATOMIC is stored as a parse tree in `prosqlbody`, where the command types 2 to 5 are writes.
 # PostgreSQL 13 and older lack that column, so it is read through `to_jsonb`.
@@ -83,12 +85,13 @@ class _Routine(NamedTuple):
 
 def read_facts(rows: Rows) -> list[Fact]:
     found = rows(RELATIONS)
-    relations = {oid: name for oid, name, _ in found}
-    facts: set[Fact] = {("view" if kind == "v" else "table", name, "") for _, name, kind in found}
+    relations = {oid: name for oid, name, *_ in found}
+    facts: set[Fact] = {("view" if kind == "v" else "table", name, "") for _, name, kind, _ in found}
+    facts.update(schema_facts(((schema or TEMPORARY).strip('"'), name) for _, name, _, schema in found))
     facts.add(("dialect", "postgresql", ""))
     listed = [_Routine(*row) for row in rows(ROUTINES)]
     routines = _add_routines(rows, listed, facts)
-    views = {oid for oid, _, kind in found if kind == "v"}
+    views = {oid for oid, _, kind, _ in found if kind == "v"}
     facts.update(_uses(rows, relations, routines, views, _text_runners(listed)))
     facts.update(("trigger", relations[table], f"{routines[routine][1]}()") for table, routine in rows(TRIGGERS)
                  if table in relations and routine in routines)

@@ -6,10 +6,7 @@ again every five minutes, and when a statement seems to name a table that it lac
 
 from __future__ import annotations
 
-import fnmatch
-import functools
 import os
-import re
 import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
@@ -26,6 +23,7 @@ from ..tables.invalidation import ANY_WRITES, Site
 from . import mysql, postgresql, sqlite
 from .facts import Fact, read_with
 from .touched_tables import ALL, HIDDEN, Catalog, Touched
+from .typed_names import Matcher, skipped_by
 from .vouchers import Voucher
 
 if TYPE_CHECKING:
@@ -41,9 +39,8 @@ DOUBTS_MAX = 32
 NAMES_MAX = 10_000          # the most names that are remembered as missing from the catalog
 # If the catalog has gained more names than this, `may_have_missed` returns True without searching the statements.
 SEARCHED_MAX = 16
+TEMPORARY_MAX = 256         # so many statements that have made temporary tables are remembered
 MEMO_CHARACTERS_MAX = 4 << 20
-
-Skipped = re.Pattern[str] | None        # matches the tables that `skip_tables` names, if it names any
 
 _READERS = {"postgresql": postgresql.read_facts, "mysql": mysql.read_facts, "mariadb": mysql.read_facts,
             "sqlite": sqlite.read_facts}
@@ -57,19 +54,15 @@ def read_facts(driver: Driver, *, is_in_transaction: bool) -> list[Fact]:
     return read_with(read, driver, is_in_transaction=is_in_transaction)
 
 
-@functools.lru_cache(maxsize=1000)
-def pattern_of(skip_tables: tuple[str, ...]) -> Skipped:
-    return re.compile("|".join(map(fnmatch.translate, skip_tables))) if skip_tables else None
-
-
-def without(skipped: Skipped, tables: frozenset[str]) -> frozenset[str]:
+def without(skipped: Matcher, tables: frozenset[str]) -> frozenset[str]:
     return tables if skipped is None else frozenset(name for name in tables if name == ALL or not skipped.match(name))
 
 
 class Options(NamedTuple):
     site: Site
-    skipped: Skipped
+    skipped: Matcher        # matches `skip_tables` as they are typed, without a catalog
     slices: SiteSlices | None = None        # None unless single rows are tracked too
+    skip_tables: tuple[str, ...] = ()
 
 
 class Circumstances(NamedTuple):
@@ -83,7 +76,7 @@ class Circumstances(NamedTuple):
 class Reading:
     """Holds one reading of the catalog, and caches the tables of each statement that was looked up in it."""
 
-    def __init__(self, catalog: Catalog, moment: int, membership: int | None, skipped: Skipped) -> None:
+    def __init__(self, catalog: Catalog, moment: int, membership: int | None, skipped: Matcher) -> None:
         self.catalog, self.moment, self.membership, self._skipped = catalog, moment, membership, skipped
         self.until = time.monotonic() + CATALOG_S
         self.id, self.pid = os.urandom(16).hex(), os.getpid()
@@ -112,6 +105,15 @@ class Reading:
             if (kind is Kind.QUERY and not found.has_calls) or (found.writes and is_plain_write(sql)):
                 self.plain[sql] = found
         return found
+
+    def replace_catalog(self, catalog: Catalog, names: set[str]) -> None:
+        """Use a catalog that says more about these names, and forget the statements that may reach them."""
+        words = [max(words_of(name), key=len, default="") for name in names]
+        self.catalog = catalog
+        for sql, found in self.memo.copy().items():
+            if found.has_calls or found.reads & names or any(word in sql.casefold() for word in words):
+                self.memo.pop(sql, None)
+                self.plain.pop(sql, None)
 
     def may_have_missed(self, catalog: Catalog) -> bool:
         """Return whether a past statement may have named a table, view or routine that only the newer `catalog` has."""
@@ -145,6 +147,7 @@ class Database:
         self._retry_at = self._doubts_until = self._claimed_until = 0.0
         self._doubts = 0
         self._unknown: set[str] = set()     # names that the catalog lacks, and that must not cause another reading
+        self._temporary: list[frozenset[Fact]] = []
         self.site.databases.add(self)
 
     @property
@@ -176,6 +179,17 @@ class Database:
     def _unknown_in(self, sql: str, reading: Reading) -> list[str]:
         return [name for name in sources_of(sql, reading.catalog.dialect) - self._unknown
                 if not reading.catalog.knows(name)]
+
+    def note_temporary(self, facts: frozenset[Fact]) -> None:
+        """Add temporary tables and views to the catalog, because the server may list them for no other connection."""
+        if facts in self._temporary:
+            return
+        known = [facts, *self._temporary]
+        self._temporary, forgotten = known[:TEMPORARY_MAX], known[TEMPORARY_MAX:]
+        if (reading := self.reading) is not None:
+            catalog = reading.catalog
+            kept = catalog.facts.union(catalog.all_facts.difference(*forgotten), *self._temporary)
+            reading.replace_catalog(Catalog(kept), {name for kind, name, _ in facts if kind == "table"})
 
     def claim(self) -> bool:
         """Make the caller the one thread that may `read`, and return False if another thread is reading.
@@ -218,7 +232,7 @@ class Database:
         earlier, membership = self.current(), self.site.membership
         self._doubts += 1
         try:
-            catalog = Catalog(read_facts(driver, is_in_transaction=is_in_transaction))
+            catalog = Catalog(set(read_facts(driver, is_in_transaction=is_in_transaction)).union(*self._temporary))
         except expected() as error:
             if driver.is_lost(error):
                 raise LostConnection(error) from None
@@ -231,7 +245,7 @@ class Database:
                       "query it are not cached, and its writes invalidate all tables: "
                       f"{printable(text_of(error))[:300]}")
             return False
-        reading = Reading(catalog, moment, membership, self.options.skipped)
+        reading = Reading(catalog, moment, membership, skipped_by(self.options.skip_tables, [catalog]))
         if self.options.slices is not None:
             reading.keys = self.options.slices.read_keys(driver, is_in_transaction=is_in_transaction)
         self.reading = reading

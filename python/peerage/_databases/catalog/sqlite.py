@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .facts import Fact, Rows
+from .facts import TEMPORARY, Fact, Rows, schema_facts
 
 # This query returns the facts of one database. A virtual table may read other tables, so its definition counts as a
 # "policy". A table with ON CONFLICT REPLACE may delete rows at any write, so it gets a "trigger" that says so.
@@ -22,5 +22,7 @@ UNION SELECT 'on_update', k."table", name FROM own, pragma_foreign_key_list(name
 def read_facts(rows: Rows) -> list[Fact]:
     facts: list[Fact] = [("dialect", "sqlite", "")]
     for _, name, _ in rows("PRAGMA database_list"):
-        facts += rows(QUERY.format(name=name.replace('"', '""'), text=name.replace("'", "''")))
+        found = rows(QUERY.format(name=name.replace('"', '""'), text=name.replace("'", "''")))
+        schema = TEMPORARY if name == "temp" else name
+        facts += found + schema_facts((schema, table) for kind, table, _ in found if kind in ("table", "view"))
     return facts

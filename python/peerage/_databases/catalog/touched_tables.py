@@ -19,8 +19,9 @@ from ..sql.lexer import first_word
 from ..sql.locks import Lock
 from ..sql.names import NAME_BYTES_MAX, words_of
 from ..sql.statement_kinds import Kind
+from ..sql.temporary import TemporaryDDL
 from ..sql.writes import Code, scan
-from .facts import KINDS, Fact
+from .facts import KINDS, TEMPORARY, Fact
 
 ALL = "*"       # stands for every table
 # This name stands for the tables that MySQL and MariaDB don't list for a user. Every write on those systems invalidates
@@ -50,6 +51,7 @@ class Touched(NamedTuple):
     hides_clock: bool = False       # the statement reaches a view, policy or routine that uses the present time
     lock: Lock = Lock.NONE      # this also counts the writes to skipped tables
     skips: bool = False         # `reads` lacks a table, because the watching skips it
+    temporary: frozenset[Fact] = frozenset()        # describes the temporary tables and views that it makes
 
 
 NOTHING = Touched()
@@ -81,9 +83,9 @@ class Catalog:
     """Holds the facts of one database. It scans the text of a view or routine only when a statement reaches it."""
 
     def __init__(self, facts: Iterable[Fact]) -> None:
-        self.facts = frozenset(facts)
+        self.all_facts = frozenset(facts)
         self._texts: dict[str, dict[str, list[str | None]]] = {kind: {} for kind in (*KINDS, *INVERSES.values())}
-        for kind, name, text in self.facts:
+        for kind, name, text in self.all_facts:
             # Only names of tables are folded. SQL keeps its case, because the tags of dollar quotes are case-sensitive.
             folded = text.casefold() if text and kind in LINKS else text
             self._texts[kind].setdefault(name.casefold(), []).append(folded)
@@ -97,6 +99,20 @@ class Catalog:
         self.dialect = next(iter(self._texts["dialect"]), "")
         self.query_safe, self.may_lack_triggers = self._texts["query_safe"], bool(self._texts["hidden_triggers"])
         self.may_lack_tables = self.dialect == "mysql"
+        self.schemas = self._texts["schema"]
+        self.temporary = self.relations_in([TEMPORARY]) - self.relations_in(self.schemas.keys() - {TEMPORARY})
+        # A change of these facts shows a migration. Temporary tables come and go without one.
+        self.facts = frozenset(fact for fact in self.all_facts
+                               if fact[0] != "schema" and fact[1].casefold() not in self.temporary)
+
+    def relations_in(self, schemas: Iterable[str]) -> set[str]:
+        """Return the names of the tables and views in these schemas."""
+        texts = {text for schema in schemas for text in self.linked("schema", schema)}
+        return {name for text in texts for name in text.split("\0")}
+
+    def confirms(self, ddl: TemporaryDDL) -> bool:
+        """Return whether this DDL names no table or view that other connections can see."""
+        return ddl.changed <= self.temporary | ddl.made and self.relations.all.isdisjoint(ddl.names - self.temporary)
 
     def knows(self, name: str) -> bool:
         return name in self.relations.all or name in self.routines.all
@@ -151,6 +167,13 @@ def _closure(names: Iterable[str], links: Mapping[str, list[str | None]]) -> set
     return found
 
 
+def _facts_of(ddl: TemporaryDDL) -> Iterator[Fact]:
+    """Describe what this DDL makes. A view counts as a table too, so that its next definition ends its results."""
+    for name in ddl.made:
+        yield from (("table", name, ""), ("schema", TEMPORARY, name))
+    yield from (("view", name, ddl.text) for name in ddl.views)
+
+
 class _Write(NamedTuple):
     name: str
     updates: bool
@@ -202,6 +225,7 @@ class _Walk:
         self._is_query = self._reads_all = self._reads_hidden = False
         self._causes: set[str] = set()      # the reasons why the statement counts as writing all tables
         self._lock = Lock.NONE
+        self._temporary: list[TemporaryDDL] = []
         self.runs_text = False
 
     def follow(self, sql: str, kind: Kind) -> Touched:
@@ -216,12 +240,12 @@ class _Walk:
         # partition.
         redefines = False
         while self._steps:
-            step = self._steps.pop()
+            step = self._next_step()
             redefines |= step.code.defines and step.can_write
             self._follow_step(step)
         while self._steps or self._writes:
             if self._steps:
-                self._follow_step(self._steps.pop())
+                self._follow_step(self._next_step())
             else:
                 self._follow_write(self._writes.pop())
         reads = catalog.tables
@@ -231,12 +255,25 @@ class _Walk:
             reads |= {HIDDEN}
         writes = {write.name for write in self._written
                   if not write.is_partition and (write.name in catalog.tables or not catalog.knows(write.name))}
+        writes.update(*(ddl.names for ddl in self._temporary))
         has_calls = any(kind in ("routine", "reader") for kind, _, _ in self._visited)
         return Touched(reads, frozenset({ALL} if self._causes else writes), redefines, has_calls,
                        "" if redefines else min(self._causes, default=""),
                        catalog.tables if self._reads_all else frozenset(self._indirect),
                        not self._written and any(catalog.uses_clock(kind, name) for kind, name, _ in self._visited),
-                       max(self._lock, Lock.IMPLICIT) if self._causes else self._lock)
+                       max(self._lock, Lock.IMPLICIT) if self._causes else self._lock,
+                       temporary=frozenset(fact for ddl in self._temporary for fact in _facts_of(ddl)))
+
+    def _next_step(self) -> _Step:
+        """Take a step off the list. If its DDL concerns only temporary tables, it counts as a write to those."""
+        catalog, step = self._catalog, self._steps.pop()
+        code, ddl = step.code, step.code.temporary
+        if ddl is None or not (step.can_write and catalog.dialect and catalog.confirms(ddl)):
+            return step
+        if ddl.has_default and catalog.routines.among(code.words, code.calls):      # each INSERT may call that routine
+            return step
+        self._temporary.append(ddl)
+        return step._replace(code=code._replace(defines=False, truncates=False))
 
     def _visit(self, kind: str, name: str, is_query_safe: bool = False, table: str = "") -> None:
         codes = self._catalog.codes(kind, name, self._strings_are_code)

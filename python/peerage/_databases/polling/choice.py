@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import fnmatch
-import re
-from collections.abc import Collection, Iterable
+import copy
+from collections.abc import Collection, Iterable, Sequence
 
 from ... import checks
+from ..catalog.touched_tables import Catalog
+from ..catalog.typed_names import Matcher, matcher_of, meaning_of, nearest_table, skipped_by, with_suggestion
 from ..sql.names import names_for
 
 
@@ -19,18 +20,35 @@ class Choice:
             raise TypeError(f"{option} takes True or a list of tables, not {checks.shown(tables)}")
         self.listed = ("*",) if tables is True else checks.table_names(option, tables)
         self.skipped = checks.table_names("skip_tables", skip_tables)
-        self._by_entry = {entry: _compiled(names_for(entry)) for entry in self.listed}
-        self._listed = _compiled(form for entry in self.listed for form in names_for(entry))
-        self._skipped = _compiled(self.skipped)
+        self._by_entry = {entry: matcher_of((entry,)) for entry in self.listed}
+        self._skipped = matcher_of(self.skipped)
+        self._unknown: dict[str, str] = {}      # the entries that no catalog knows, each with a suggestion
+
+    def resolved(self, catalogs: Sequence[Catalog]) -> Choice:
+        """Return a copy that also understands the entries with a schema, quotes or the name of a view."""
+        made = copy.copy(self)
+        made._by_entry, made._unknown, made._skipped = {}, {}, skipped_by(self.skipped, catalogs)
+        for entry in self.listed:
+            if tables := meaning_of(entry, catalogs).tables:
+                made._by_entry[entry] = matcher_of((entry,), tables)
+            else:       # only its schema may be wrong, and too much polling gives no wrong answer
+                made._by_entry[entry] = matcher_of(tuple(names_for(entry)))
+                made._unknown[entry] = with_suggestion(entry, nearest_table(entry, catalogs))
+        return made
+
+    def needs_catalog(self, tables: Collection[str]) -> bool:
+        """Return whether some entry, as it is typed, matches none of a database's tables."""
+        return not all(_matches(matcher_of((entry,)), tables) for entry in (*self.listed, *self.skipped))
 
     def covers(self, names: Collection[str]) -> bool:
         """Return whether a table is polled, given its own name and those of the tables that it is a partition of."""
-        return any(map(self._listed.match, names)) and not any(map(self._skipped.match, names))
+        return any(_matches(each, names) for each in self._by_entry.values()) and not _matches(self._skipped, names)
 
     def unmatched(self, polled: Collection[str]) -> list[str]:
-        """Return the entries of the list that match none of the polled tables."""
-        return [entry for entry, pattern in self._by_entry.items() if not any(map(pattern.match, polled))]
+        """Return the entries of the list that are unknown, or match none of the polled tables."""
+        return [self._unknown.get(entry, entry) for entry, matcher in self._by_entry.items()
+                if entry in self._unknown or not _matches(matcher, polled)]
 
 
-def _compiled(patterns: Iterable[str]) -> re.Pattern[str]:
-    return re.compile("|".join(map(fnmatch.translate, patterns)) or "(?!)")
+def _matches(matcher: Matcher, names: Iterable[str]) -> bool:
+    return matcher is not None and any(map(matcher.match, names))

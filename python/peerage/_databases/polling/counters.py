@@ -13,7 +13,9 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ..catalog.postgresql import FIRST_OWN_OID
+from ..catalog.facts import as_tuple
+from ..catalog.postgresql import FIRST_OWN_OID, read_facts
+from ..catalog.touched_tables import Catalog
 from .choice import Choice
 from .snapshot import Snapshot
 from .source import Connection
@@ -149,7 +151,10 @@ class Counters:
         life, version = self._select(LIFE, CATALOG_VERSION)
         if version != self._catalog_version:
             tables, links, definitions = self._select(TABLES, PARENTS, DEFINITIONS)
-            self._layout, self._catalog_version = Layout(self._choice, tables or (), links or (), definitions), version
+            choice = self._choice
+            if choice.needs_catalog({name.casefold() for _, name, _ in tables or ()}):
+                choice = choice.resolved([Catalog(read_facts(self._rows))])
+            self._layout, self._catalog_version = Layout(choice, tables or (), links or (), definitions), version
         layout = self._layout
         [counts] = self._select(COUNTS.format(oids=layout.oids))
         # End the transaction, because within one, PostgreSQL keeps returning the same counters. A rollback would
@@ -166,6 +171,11 @@ class Counters:
             raise Unfit("the server is older than PostgreSQL 15")
         if not counts_writes:
             raise Unfit("the server's setting track_counts is off")
+
+    def _rows(self, query: str) -> list[Any]:
+        with contextlib.closing(self._connection.cursor()) as cursor:
+            cursor.execute(query)
+            return [as_tuple(row) for row in cursor.fetchall()]
 
     def _select(self, *values: str) -> list[Any]:
         """Return the values of SQL expressions. They travel as one JSON text, which all drivers pass on alike."""

@@ -97,7 +97,7 @@ def findings(answers: Iterable[bytes | None]) -> Iterator[tuple[str, str, str, s
             yield "ok", "poll", f"{report['poller'] or 'nobody'} polls {database}: {_last_success(report)}", ""
         if report["unmatched"]:
             yield ("note", "poll-unmatched", f"no polled table of {database} matches {', '.join(report['unmatched'])}",
-                   "List the tables that other programs write. Views and skipped tables are not polled")
+                   "List the tables that other programs write. Skipped tables are not polled")
 
 
 def _last_success(report: Report) -> str:

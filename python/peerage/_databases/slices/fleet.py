@@ -30,7 +30,8 @@ from ..._warnings import warn_once
 from ...errors import text_of
 from ...keys import MARKS
 from ..catalog.facts import read_with
-from ..catalog.refresh import Database, Skipped
+from ..catalog.refresh import Database
+from ..catalog.typed_names import Matcher
 from ..drivers import Driver, LostConnection
 from ..tables.invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, Site
 from .connection import ConnectionSlices
@@ -60,7 +61,7 @@ class SiteSlices:
         self._site.node.each_second(self._tick)
         self._site.node.on_members(self._note_members)
 
-    def for_run(self, skipped: Skipped) -> RunSlices:
+    def for_run(self, skipped: Matcher) -> RunSlices:
         return RunSlices(skipped)
 
     def for_connection(self, database: Database) -> ConnectionSlices:

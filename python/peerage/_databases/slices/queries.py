@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from ..catalog.refresh import Skipped
 from ..catalog.touched_tables import Touched
+from ..catalog.typed_names import Matcher
 from ..drivers import Driver
 from ..sql import restrictions
 from . import reasons
@@ -40,7 +40,7 @@ def describe(read: str | set[str]) -> str:
 class Progress:
     """Holds what the queries of one call of a cached function share."""
 
-    def __init__(self, skipped: Skipped) -> None:
+    def __init__(self, skipped: Matcher) -> None:
         self.skipped = skipped
         self.whole: dict[str, str] = {}     # the tables that the call depends on entirely, each with the first reason
         self.lookups = 0

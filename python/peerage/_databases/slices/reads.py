@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from ..catalog.refresh import Skipped
+from ..catalog.typed_names import Matcher
 from . import names
 from .queries import Progress, Query, Slices, describe
 from .reasons import EARLIER_ROWS, TOO_MANY
@@ -23,7 +23,7 @@ class RunSlices:
     They become dependencies only when the call ends, because only then is it known whether they are too many. No write
     is missed meanwhile: each dependency is checked against all invalidations since the call began."""
 
-    def __init__(self, skipped: Skipped) -> None:
+    def __init__(self, skipped: Matcher) -> None:
         self._queries: list[Query] = []     # these are evaluated later, because `explain` may still narrow them
         self.progress = Progress(skipped)
         self._whole = self.progress.whole

@@ -8,6 +8,7 @@ import re
 
 from .lexer import code_of, first_word, lex
 from .names import words_of
+from .temporary import TemporaryDDL, split_off
 from .writes import WRITE_VERBS
 
 
@@ -26,9 +27,12 @@ _BY_FIRST_WORD = {
     **dict.fromkeys(("set", "reset", "show", "begin", "start", "commit", "end", "rollback", "abort", "savepoint",
                      "release", "xa", "lock", "unlock", "listen", "unlisten", "notify", "analyze", "vacuum", "pragma",
                      "fetch", "move", "close", "use", "describe", "desc", "prepare", "deallocate", "discard",
-                     "checkpoint", "attach", "detach"), Kind.CONTROL)}
+                     "checkpoint", "attach", "detach", "reindex", "cluster", "optimize", "check", "checksum", "flush",
+                     "comment", "kill"), Kind.CONTROL)}
 
 _HAS_ROWS = re.compile(rf"\b(?:select|{'|'.join(sorted(WRITE_VERBS))})\b|\(")
+# Like REINDEX, a new index changes no answer. A dropped one stays DDL, because peerage's own lookups rely on indexes.
+_NEW_INDEX = re.compile(r"\s*create\s+(?:(?:unique\s+)?index|statistics)\b[^;]*[;\s]*")
 _HAS_MORE = re.compile(r";\s*[^\s;]")
 _OPTIONS = re.compile(r"(?:\s*set\s+statement\s.*?\bfor\b)+", re.DOTALL)
 # This finds each INTO, and the words that show whether it belongs to a SELECT, which would then create a table. An INTO
@@ -41,6 +45,8 @@ def kind_of(sql: str, database: str = "") -> Kind:
     first = first_word(sql, database)
     if first == "set" and (inner := without_options(sql, database)) is not sql:
         return kind_of(inner, database) if first_word(inner, database) != "set" else Kind.SCRIPT
+    if first == "create" and _NEW_INDEX.fullmatch(code_of(sql, database)):
+        return Kind.CONTROL
     if (kind := _BY_FIRST_WORD.get(first)) is None:
         return Kind.DEFINITION if first or code_of(sql, database).strip("; \t\r\n") else Kind.CONTROL
     if kind is not Kind.SCRIPT and _selects_into_table(sql, database):
@@ -52,6 +58,14 @@ def kind_of(sql: str, database: str = "") -> Kind:
     if first in ("set", "analyze") and _HAS_ROWS.search(sql.lower()) and _HAS_ROWS.search(code_of(sql, database)):
         return Kind.ROWS
     return kind
+
+
+def temporary_ddl_in(sql: str, database: str) -> TemporaryDDL | None:
+    """Return the DDL of a statement or script, if all of it may concern only temporary tables and views."""
+    code, is_certain = lex(sql, database)
+    ddl, rest = split_off(sql, code) if is_certain else (None, code)
+    others = (part for part, left in zip(code.split(";"), rest.split(";"), strict=False) if part == left)
+    return ddl if ddl and not any(kind_of(part) in (Kind.DEFINITION, Kind.DYNAMIC) for part in others) else None
 
 
 def without_options(sql: str, database: str) -> str:

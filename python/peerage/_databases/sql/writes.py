@@ -11,6 +11,7 @@ from typing import NamedTuple
 from .lexer import all_as_code, code_of, first_word, may_have_comment
 from .locks import Lock, lock_in, lock_of
 from .names import MODIFIERS, NAME, PART, name_at, with_cut_forms, words_of
+from .temporary import TemporaryDDL, split_off
 
 _ALIAS = rf"(?:\s+(?:as\s+)?{PART})??"
 
@@ -36,6 +37,7 @@ _NO_TARGET = re.compile(
     _LOCK.pattern +     # this also matches ON DUPLICATE KEY UPDATE, which writes only its INSERT's table
     r"|update\s+set\b"      # this and the next line match a branch of an upsert or MERGE, which names no table
     r"|(?<=\bthen )(?:delete\s*(?:when\b|returning\b|;|\Z)|insert\s+(?:default\s+)?values\b)"
+    r"|(?<=\bon commit )delete\s+rows\b"
     r"|\w+\s+(?:on|of)\b"       # the event in a trigger's definition, as in AFTER UPDATE ON
     r"|(?<=')\w+'|(?<=\")\w+\"|(?<=`)\w+`")     # a verb alone in quotes, in a text whose strings were not blanked out
 _TRUNCATE = re.compile(r"(?<![\w.@])truncate\b(?!\s*\()")
@@ -61,6 +63,7 @@ class Code(NamedTuple):
     executes: bool = False      # the text has an EXECUTE, and so runs statements that it builds as strings
     truncates: bool = False
     defines: bool = False       # the text may change the schema
+    temporary: TemporaryDDL | None = None       # set if it has no other DDL or TRUNCATE than this
     lock: Lock = Lock.NONE      # the lock that the text asks for, beyond those of its writes
 
 
@@ -87,12 +90,15 @@ def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_a
             is_hidden = True
     is_hidden |= not targets and first_word(text, database) in WRITE_VERBS
     deletes = not verbs.isdisjoint(("delete", "replace"))
+    temporary, rest = split_off(text, code) if is_script else (None, code)
+    is_all_temporary = temporary and not (_DEFINITION.search(rest) or _TRUNCATE.search(rest))
     # MariaDB's CALL needs no parentheses, so in a text with a CALL, any word may name a routine.
     return Code(words, words if procedures else calls,
                 procedures, frozenset(targets), is_hidden, updates=deletes or "update" in verbs, deletes=deletes,
                 executes=is_script and bool(_EXECUTE.search(code)),
                 truncates=is_script and bool(_TRUNCATE.search(code)),
-                defines=is_script and bool(_DEFINITION.search(code)), lock=lock_in(code))
+                defines=is_script and bool(_DEFINITION.search(code) or (temporary and temporary.defines)),
+                lock=lock_in(code), temporary=temporary if is_all_temporary else None)
 
 
 def may_write(sql: str, database: str) -> bool:

@@ -28,6 +28,7 @@ from ..._interruptions import expected
 from ..._log_lines import printable
 from ..._native import collecting
 from ..._warnings import warn_once
+from ...usage import Overhead, Preparation
 from ..catalog.refresh import RETRY_S, Circumstances, Database, Reading
 from ..catalog.touched_tables import ALL, ANYTHING, NOTHING, REDEFINITION, Catalog, Touched
 from ..drivers import Cursor, Driver, Fate, LostConnection
@@ -37,7 +38,7 @@ from ..moments import Moments, moments
 from ..sql import transaction_effects as effects
 from ..sql.lexer import first_word
 from ..sql.locks import Lock, lock_of
-from ..sql.statement_kinds import Kind, kind_of
+from ..sql.statement_kinds import Kind, kind_of, temporary_ddl_in
 from ..sql.two_phase import step_of
 from ..transactions.transaction import Transaction
 from . import run_reads
@@ -50,6 +51,7 @@ POLL_S = 0.005      # how often a waiting thread checks whether another one has 
 _WITHOUT_CATALOG = {Kind.DYNAMIC: ANYTHING._replace(cause="a statement is a TRUNCATE or an EXECUTE"),
                     Kind.DEFINITION: REDEFINITION}
 _MYSQL = "mysql", "mariadb"
+_SHADOWING = REDEFINITION._replace(cause="a temporary table has the name of another table. Rename it")
 _UNKNOWN_QUERY = Touched(frozenset({ALL}))
 # This marks a statement whose tables can be looked up only after it has run, in `Connection.after`.
 _PUT_OFF = Touched(frozenset({ALL}), lock=Lock.IMPLICIT)
@@ -140,7 +142,8 @@ class Connection(Generic[Handle]):
                     self.slices.note_write(text, known)
                 self.note_reads(connection, known.reads, None)
                 return False
-        touched = self._last = self._examine(connection, text, transaction)
+        with Overhead():
+            touched = self._last = self._examine(connection, text, transaction)
         self._sent_at = time.monotonic()
         if touched.writes:
             self._note_writes(touched, transaction, text)
@@ -166,8 +169,7 @@ class Connection(Generic[Handle]):
             if touched.reads:
                 self.note_reads(connection, touched.reads, reads)
                 if reads is not None:
-                    if self.slices is not None and reads.slices is not None:
-                        self.slices.note_query(text, touched, self.writes.tables, reads.slices)
+                    self._note_query(reads, connection, text, touched)
                     self._tell(reads, connection, text, touched.reads, transaction)
             return touched
         except expected() as error:
@@ -175,6 +177,14 @@ class Connection(Generic[Handle]):
             if reads is not None:
                 reads.run.withhold()
             return ANYTHING
+
+    def _note_query(self, reads: run_reads.Reads, connection: Handle, text: str, touched: Touched) -> None:
+        reads.resolve_skipped(self.database)
+        query = None
+        if self.slices is not None and reads.slices is not None:
+            query = self.slices.note_query(text, touched, self.writes.tables, reads.slices)
+        if reads.sample is not None:
+            reads.sample.note_query(touched.reads, query, self.driver(connection).database)
 
     def _look_up(self, connection: Handle, text: str, transaction: Transaction | None, *,
                  has_run: bool = False) -> Touched:
@@ -187,18 +197,34 @@ class Connection(Generic[Handle]):
         if (kind := kind_of(text, driver.database)) is Kind.CONTROL:
             return Touched(lock=lock) if (lock := lock_of(text, driver.database)) else self._committed_by(text)
         if kind in _WITHOUT_CATALOG:
-            return _WITHOUT_CATALOG[kind]
+            temporary = None if redefines else self._look_up_temporary(connection, text, transaction, has_run=has_run)
+            return temporary or _WITHOUT_CATALOG[kind]
         is_due = not redefines and time.monotonic() > self._retry_at and database.is_due(text)
         if is_due and not effects.must_follow_closely(text, driver.database):
             # Don't read the catalog before a write in an SQLite transaction. If a transaction has read before, SQLite
             # fails at once on a busy write lock, and does not wait for it.
             if driver.database == "sqlite" and kind is not Kind.QUERY and not has_run and driver.is_inside():
                 return _PUT_OFF
-            self._read_catalog(connection, driver, text, transaction)
+            with Preparation():
+                self._read_catalog(connection, driver, text, transaction)
             reading = database.current()
         if reading is not None:
             return self._dated(reading.touched_by(text, kind), reading.moment)
         return _without_catalog(text, kind, database.reading)
+
+    def _look_up_temporary(self, connection: Handle, text: str, transaction: Transaction | None, *,
+                           has_run: bool) -> Touched | None:
+        """Return the tables of DDL that concerns only temporary tables, or None if it may be a migration."""
+        if (ddl := temporary_ddl_in(text, self.driver(connection).database)) is None:
+            return None
+        if self.database.reading.catalog.confirms(ddl) if self.database.reading else ddl.changed <= ddl.made:
+            # Read the catalog as for a write to the dropped tables, in case an unwatched migration has made one.
+            write = "; ".join(f'DELETE FROM "{name}"' for name in sorted(ddl.optional)) or "DELETE"
+            if self._look_up(connection, write, transaction, has_run=has_run) is _PUT_OFF and ddl.names == ddl.made:
+                return _PUT_OFF
+            if (reading := self.database.current()) is not None:
+                return self._dated(reading.touched_by(text, Kind.SCRIPT), reading.moment)
+        return _SHADOWING if ddl.made and ddl.names == ddl.made and self.database.current() else None
 
     def _committed_by(self, text: str) -> Touched:
         """Remember the writes of a two-phase transaction at its PREPARE, and return them at its COMMIT."""
@@ -246,7 +272,8 @@ class Connection(Generic[Handle]):
             if effects.forbids_probe(text, driver.database):
                 return driver.reported_as_replica()
             try:
-                self._server = reading, driver.is_replica()
+                with Preparation():
+                    self._server = reading, driver.is_replica()
             except expected() as error:
                 if driver.is_lost(error):
                     raise LostConnection(error) from None
@@ -287,6 +314,8 @@ class Connection(Generic[Handle]):
     def _note_writes(self, touched: Touched, transaction: Transaction | None, text: str = "") -> None:
         if self.slices is not None:
             self.slices.note_write(text, touched)
+        if touched.temporary:
+            self.database.note_temporary(touched.temporary)
         if touched.cause:
             warn_once(f"All results with tables=True are invalidated, because {printable(touched.cause)}")
         tables, redefines, known_at, _ = self.writes

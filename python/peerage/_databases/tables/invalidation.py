@@ -20,7 +20,7 @@ from ..._diagnosis.rows import SCHEMA_SOURCE, TABLE_SOURCE
 from ..._native import ClosedError, Error, Node
 from ..._warnings import warn_once
 from ...keys import KEY_BYTES_MAX, MARKS
-from ..catalog.touched_tables import ALL
+from ..catalog.touched_tables import ALL, Catalog
 from ..locks.announcements import Announcements, by_node
 from ..moments import add_node
 from .splits import SplitWatch
@@ -129,6 +129,10 @@ class Site:
         self._lost = node.life, 0
         self._splits = SplitWatch(node.settings.get("split_ttl", 0))
         self._is_failing = False    # true after a failed invalidation, so that a series of failures is logged once
+
+    def catalogs(self) -> list[Catalog]:
+        """Return the last catalog that was read of each database."""
+        return [reading.catalog for database in list(self.databases) if (reading := database.reading) is not None]
 
     def is_redefined_since(self, moment: int) -> bool:
         """Return whether a schema may have changed after `moment`. A node that has not started knows of no change."""

@@ -15,13 +15,14 @@ from ..._patches import failures, install
 from ...terms import DATABASE_LIBRARIES
 from ...usage import OWN_WRITE, shown
 from .. import libraries
-from ..catalog.refresh import pattern_of, without
+from ..catalog.refresh import Database, without
 from ..catalog.touched_tables import ALL, HIDDEN, Touched
+from ..catalog.typed_names import matcher_of
 from ..listeners import guarded
 from ..moments import Moments
 from ..sql.locks import Lock
 from ..sql.names import names_for
-from . import middleware, unfollowed
+from . import middleware, sampling, skipping, unfollowed
 from .invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, name_of, sites
 from .writers import Writers
 
@@ -84,11 +85,12 @@ class Reads:
     def __init__(self, node: Node, run: Run) -> None:
         if not sites:
             raise RuntimeError(f"{run.terms.function_name} has tables=True, but no database is watched. {HOW_TO_WATCH}")
-        self.node, self.run, self._skipped = node, run, pattern_of(run.terms.skip_tables)
+        self.node, self.run, self._skipped = node, run, matcher_of(run.terms.skip_tables)
         self._tables: set[str] = set()
         self.has_skipped = False        # the run has read a table that its result does not follow
         self._written: frozenset[str] = frozenset()     # the tables that the run itself has written
         self.writers, self.unfollowed = Writers(), unfollowed.Unfollowed(run.terms)
+        self.sample = sampling.sample_of(run.terms.usage)
         adapt()
         if libraries.SQLALCHEMY in wanted:
             middleware.check(run.terms)
@@ -96,6 +98,13 @@ class Reads:
                             if site.slices is not None and site.node.native is node), None)
         run.add_mark(SCHEMA if self.slices is None else ROWS_SCHEMA, SCHEMA)
         run.add_mark(_ALL_NAME, _ALL_NAME)
+
+    def resolve_skipped(self, database: Database) -> None:
+        """Read `skip_tables` by the catalog of a database that the run is about to query."""
+        if self.run.terms.skip_tables or database.options.skip_tables:
+            self._skipped = skipping.skipped_in(database, self.run.terms.skip_tables)
+            if self.slices is not None:
+                self.slices.progress.skipped = self._skipped
 
     def add(self, tables: frozenset[str], since: Moments | None = None, *, are_whole: bool = True) -> None:
         """Make the result depend on these tables. Call it before they are read.
@@ -159,6 +168,8 @@ class Reads:
                 self.run.add_mark(name_of(name), label)
             if len(usage.slices) < LABELS_MAX or table in usage.slices:
                 usage.slices[table] = description
+        if self.sample is not None:
+            self.sample.finish({table: usage.slices.get(table, "") for table in list(self._tables)})
         if len(usage.tables) < LABELS_MAX and not self._tables <= usage.tables:
             usage.tables = frozenset(sorted(usage.tables.union(list(self._tables)))[:LABELS_MAX])
             unfollowed.note_tables(usage)

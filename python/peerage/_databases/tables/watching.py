@@ -10,9 +10,9 @@ from ..._changes import Report
 from ..._patches import install
 from .. import libraries
 from ..ages.argument_ages import Inputs
-from ..catalog.refresh import Options, pattern_of
-from ..catalog.touched_tables import ALL, HIDDEN
-from ..sql.names import names_for
+from ..catalog.refresh import Options
+from ..catalog.touched_tables import ALL
+from ..catalog.typed_names import matcher_of
 from ..transactions import callers
 from . import run_reads
 from .invalidation import Member, Sender, Site, Writes, send, site_of, sites
@@ -26,7 +26,7 @@ def watch(library: str, node: Member, sender: Sender, skip_tables: Iterable[str]
     """Watch the databases of a library that the program has imported. With `rows`, track single rows too."""
     patterns = checks.table_names("skip_tables", skip_tables)
     site = site_of(node, sender)
-    options = Options(site, pattern_of(patterns), _slices_of(site) if rows else None)
+    options = Options(site, matcher_of(patterns), _slices_of(site) if rows else None, patterns)
     run_reads.wanted.add(library)
     run_reads.adapt()
     if (adapter := libraries.BY_NAME[library].tables) is not None:
@@ -46,13 +46,8 @@ def _slices_of(site: Site) -> SiteSlices:
     return site.slices
 
 
-def invalidate(default: Sender, tables: Iterable[str]) -> Report:
+def invalidate(default: Sender, names: frozenset[str]) -> Report:
     """Invalidate tables now, and again when the caller's transactions end."""
-    given = checks.table_names("tables", tables)
-    if patterns := [name for name in given if not set(name).isdisjoint("*?[")]:
-        raise ValueError(f"invalidate_tables takes names, and no pattern such as {checks.shown(patterns[0])}; "
-                         "name each table, or none to invalidate all")
-    names = frozenset({HIDDEN}).union(*map(names_for, given)) if given else frozenset({ALL})
     for each in callers.current(libraries.ALL) if sites else ():
         each.note_unseen_writes(names)
     senders = [site.sender for site in list(sites.values())] or [default]

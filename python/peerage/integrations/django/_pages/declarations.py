@@ -15,14 +15,13 @@ from django.utils.module_loading import import_string
 
 from .... import checks
 from ...._interruptions import expected, ignoring
-from ..._spelling import warn_of_misspelt
+from .._settings import check_settings
 
 Function = Callable[[Any], Any]
 Vary = Function | str | Iterable[Function | str]
 
 # The keys of META that hold the client's address. "REMOTE_ADDR" in `ignore` stands for all of them.
 ADDRESS = frozenset({"REMOTE_ADDR", "REMOTE_HOST", "REMOTE_PORT", "HTTP_X_FORWARDED_FOR", "HTTP_X_REAL_IP"})
-SETTINGS = "PEERAGE_PAGE_VARY", "PEERAGE_PAGE_IGNORE"
 
 
 class PageDeclaration(NamedTuple):
@@ -91,7 +90,7 @@ async def _on_both_threads(function: Function, request: Any) -> list[Any]:
 def _of_site() -> PageDeclaration:
     """Return the declaration in the settings PEERAGE_PAGE_VARY and PEERAGE_PAGE_IGNORE."""
     vary, ignore = getattr(settings, "PEERAGE_PAGE_VARY", None), getattr(settings, "PEERAGE_PAGE_IGNORE", ())
-    warn_of_misspelt("cache_page", [name for name in dir(settings) if name.startswith("PE")], SETTINGS)
+    check_settings()
     try:
         return PageDeclaration.of(vary, ignore)
     except (TypeError, ImportError) as error:

@@ -1,0 +1,89 @@
+"""Finds the tables that a user names for an invalidation. A command has no catalog, so it asks the workers."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import json
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from ... import checks, greenlets
+from ..._native import Error
+from ..catalog import typed_names
+from ..catalog.touched_tables import ALL, HIDDEN, Catalog
+from ..sql.names import names_for
+from .invalidation import Member, sites
+
+QUESTION = "table"
+QUESTION_BYTES_MAX = 1000
+
+
+class Named(NamedTuple):
+    """Holds what a list of typed names stands for."""
+
+    tables: frozenset[str]      # it is ALL if a name is unknown, because any table may have been meant
+    unknown: list[str]          # each with the nearest right name
+    is_checked: bool = True     # false if no process has read a catalog
+
+    @property
+    def warning(self) -> str:
+        return f"no known table or view is named {', '.join(self.unknown)}, so all tables are invalidated"
+
+
+class _Answer(NamedTuple):
+    tables: list[str]
+    nearest: str | None
+
+
+def find(node: Member, tables: Iterable[str]) -> Named:
+    """Look names up in this process's catalogs, or else in those of the workers. Raise ValueError for a pattern."""
+    given = checks.table_names("tables", tables)
+    if patterns := [name for name in given if not set(name).isdisjoint("*?[")]:
+        raise ValueError(f"invalidate_tables takes names, and no pattern such as {checks.shown(patterns[0])}; "
+                         "name each table, or none to invalidate all")
+    found, unknown, is_checked = {HIDDEN}, [], True
+    own = [reading.catalog for site in list(sites.values()) for database in list(site.databases)
+           if (reading := database.current()) is not None]
+    for batch in _batches(given):
+        answers = [_look_up(batch, own)] if own else []
+        if not (answers and all(each.tables for each in answers[0])):
+            answers += [each for asker in list(sites) or [node] for each in _ask_workers(asker, batch)]
+        is_checked &= bool(answers)
+        for name, *said in zip(batch, *answers, strict=True):
+            found.update(names_for(name), *(each.tables for each in said))
+            if said and not any(each.tables for each in said):
+                unknown.append(typed_names.with_suggestion(name, max(each.nearest or "" for each in said)))
+    return Named(frozenset(found if given and not unknown else {ALL}), unknown, is_checked)
+
+
+def _batches(names: Sequence[str]) -> list[Sequence[str]]:
+    """Split names into lists that each fit into a request."""
+    if len(names) <= 1 or len(json.dumps(names)) < QUESTION_BYTES_MAX:
+        return [names] if names else []
+    return _batches(names[::2]) + _batches(names[1::2])
+
+
+def _look_up(names: Iterable[str], catalogs: Sequence[Catalog]) -> list[_Answer]:
+    found = {name: sorted(typed_names.meaning_of(name, catalogs).tables) for name in names}
+    return [_Answer(tables, None if tables else typed_names.nearest_table(name, catalogs))
+            for name, tables in found.items()]
+
+
+def _ask_workers(node: Member, names: Sequence[str]) -> list[list[_Answer]]:
+    """Return the answers of each other worker that has read a catalog. It blocks for up to PEER_TIMEOUT."""
+    if len(listed := json.dumps(names)) >= QUESTION_BYTES_MAX:      # no table has such a long name
+        return [[_Answer([], None)]]
+    with contextlib.suppress(Error):
+        if node.enabled:
+            node.ready()
+            _, *others = greenlets.run_blocking(
+                functools.partial(node.native.inquire, f"{QUESTION} {listed}", b"", True))
+            return [[_Answer(*each) for each in json.loads(said)] for _, said in others if said]
+    return []
+
+
+def answer(node: Member, names: str) -> bytes | None:
+    """Tell another process what some names stand for here. Return None if no catalog has been read."""
+    catalogs = sites[node].catalogs() if node in sites else []
+    return json.dumps(_look_up(json.loads(names), catalogs)).encode() if catalogs else None

@@ -1,0 +1,92 @@
+"""Records, for some runs of a cached function, which line has read each table and how (_diagnosis/queries.py).
+
+Neither the SQL nor a parameter of a query is kept beyond the run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import fnmatch
+import functools
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from ..._diagnosis.rows import WHOLE, QuerySite, Subject
+from ...usage import Usage, shown, usages_running
+from ..slices import reasons
+from ..slices.keys import NO_KEY
+from .call_sites import place_of_query
+
+if TYPE_CHECKING:
+    from ..slices.queries import Query
+
+FIRST_RUNS = 64     # all of these are sampled
+SAMPLE_EVERY = 31   # a prime, so that the samples don't fall in step with a pattern of the application
+QUERIES_MAX = 256   # of one run
+SITES_MAX = 512     # of one function
+
+ROWS_ARE_OFF, NO_POSTGRESQL = "rows are not followed", "rows can be followed only on PostgreSQL"
+
+# The reasons for reading a whole table, by the name of their cure in _diagnosis/table_advice.py.
+_CURED_BY = {
+    "follow_rows": [ROWS_ARE_OFF],
+    "restrict": [reasons.UNRESTRICTED, reasons.UNTIED],
+    "use_orm": [reasons.UNEXPLAINED, reasons.MENTIONED, reasons.DOUBTFUL, reasons.INDIRECT],
+    "add_key": [NO_KEY, reasons.NOT_A_KEY],
+    "add_index": [reasons.NO_INDEX],
+    "query_apart": [reasons.TOO_MANY_JOINED, reasons.LOOKUP_FAILED],
+    "query_once": [reasons.MANY_LOOKUPS],
+}
+
+
+def sample_of(usage: Usage) -> Sample | None:
+    """Return a record for the run that is about to begin, or None if it is not sampled."""
+    number = usage.runs + len(usage.running)
+    if number < FIRST_RUNS:
+        return Sample(usage, 1)
+    return None if number % SAMPLE_EVERY else Sample(usage, SAMPLE_EVERY)
+
+
+class Sample:
+    """Holds the queries of one run, which stands for `runs` runs."""
+
+    def __init__(self, usage: Usage, runs: int) -> None:
+        self._runs, self._name = runs, usage.function or Subject.of(usage.tally).name or usage.cache
+        # The result of a dependent caller is invalidated by these queries too.
+        self._usages = {usage, *(caller for caller in usages_running() if caller.is_dependent)}
+        self._task = asyncio.current_task() if asyncio._get_running_loop() else None
+        self._queries: list[tuple[str, frozenset[str], Query | str]] = []
+
+    def note_query(self, tables: frozenset[str], query: Query | None, database: str) -> None:
+        """Note the current statement. `query` will say which rows it has read, if rows are followed."""
+        if len(self._queries) < QUERIES_MAX:
+            place = place_of_query(self._name.partition(".")[0], self._task) or self._name
+            self._queries.append((place, tables, query or ROWS_ARE_OFF if database == "postgresql" else NO_POSTGRESQL))
+
+    def finish(self, followed: Mapping[str, str]) -> None:
+        """Count the queries. `followed` has the result's tables, each with what the run has read of it, or ""."""
+        by_table: dict[str, set[tuple[str, str]]] = {}
+        for place, tables, query in self._queries:
+            for table in tables & followed.keys():
+                reads = WHOLE + query if isinstance(query, str) else query.describe(table)
+                if reads != WHOLE + reasons.READ_WHOLE:
+                    by_table.setdefault(table, set()).add((place, reads))
+        for table, found in by_table.items():
+            whole = {(place, reads) for place, reads in found if reads.startswith(WHOLE)}
+            if not whole and followed[table].startswith(WHOLE):      # the queries have read too much together
+                whole = {(place, followed[table]) for place, _ in found}
+            for place, reads in whole or found:
+                self._count(QuerySite(place, shown(table), shown(reads), _cure_of(reads)), 1 / len(whole or found))
+
+    def _count(self, site: QuerySite, share: float) -> None:
+        for usage in self._usages:
+            if len(usage.queries) < SITES_MAX or site in usage.queries:
+                usage.queries[site] = usage.queries.get(site, 0.0) + share * self._runs
+
+
+@functools.lru_cache(maxsize=1024)
+def _cure_of(reads: str) -> str:
+    if not reads.startswith(WHOLE):
+        return "narrow_writes"
+    return next((cure for cure, texts in _CURED_BY.items() for text in texts
+                 if fnmatch.fnmatchcase(reads, WHOLE + text.replace("{}", "*"))), "")
