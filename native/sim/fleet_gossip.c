@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "core/replication/tier.h"
+#include "sim/fleet_files.h"
 #include "sim/fleet_roster.h"
 #include "sim/fleet_state.h"
 #include "sim/sim.h"
@@ -139,6 +140,7 @@ void fleet_shut_down(struct fleet *f, uint32_t nodes)
     f->gossip->draining |= nodes;
     FLEET_EACH(i, nodes) {
         f->gossip->leaves_ms[i] = f->now_ms + DRAIN_MS_MAX;
+        fleet_files_drain(f, i);
         sim_drain(&f->gossip->sim, i);
     }
 }
@@ -241,9 +243,12 @@ uint64_t fleet_gossip_tick(struct fleet *f)
     }
     g->sim.now_us = last_us;
     FLEET_EACH(i, g->draining & ~g->stalled) {
-        bool is_drained = g->leaves_ms[i] <= f->now_ms || (!fleet_flights(f, i) && fleet_handed_off(f, i));
-        if (fleet_journal_may_leave(f, i, is_drained))
+        bool is_drained = g->leaves_ms[i] <= f->now_ms ||
+                          (!fleet_flights(f, i) && (fleet_handed_off(f, i) || fleet_files_lacks_heir(f, i)));
+        if (fleet_journal_may_leave(f, i, is_drained)) {
+            fleet_files_leave(f, i);
             end_nodes(f, 1u << i, sim_leave);
+        }
     }
     if (g->sweep_ms <= f->now_ms)
         sweep(f);

@@ -84,10 +84,13 @@ void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms, struct effe
 {
     bool has_heard = s->view.list && f->heard_epoch == s->view.list->epoch;
     enum knowledge known = f->fresh ? KNOWLEDGE_FULL : knowledge_of(&s->view, f->channel_hash, has_heard, now_ms);
-    bool may_wait = knowledge_is_awaited(&s->view, key_has_copies(f->key));
+    bool awaits_hosts = s->view.awaits_hosts && !marks_function_of(f->key).bytes;
 
     FOREACH_WAITER(f, w) {
-        if (known == KNOWLEDGE_FULL)
+        bool may_wait = knowledge_is_awaited(&s->view, key_has_copies(f->key)) || (awaits_hosts && !w->wants_result);
+        /* A result can be made again, so its caller waits for no host, nor for replicas that do. */
+        bool does_without = w->wants_result && !w->is_hasty && s->view.awaits_hosts && known != KNOWLEDGE_LACKS_FILES;
+        if (known == KNOWLEDGE_FULL || does_without || (known == KNOWLEDGE_LACKS_HOSTS && !awaits_hosts))
             outage_note_answer(s, w, now_ms);
         else if (may_wait && (w->remote || w->is_hasty))
             complete(s, w, &(struct answer){.outcome = OUTCOME_NOT_ME}, now_ms, fx);

@@ -23,7 +23,9 @@ enum knowledge knowledge_of_share(const struct view *v, uint64_t now_ms)
 {
     if (v->lacks_files || v->directory.access == ACCESS_APART || view_holds_miss(v, now_ms))
         return KNOWLEDGE_LACKS_FILES;
-    return v->settled || !v->list ? KNOWLEDGE_FULL : KNOWLEDGE_LACKS_SOURCE;
+    if (v->list && !v->settled)
+        return KNOWLEDGE_LACKS_SOURCE;
+    return v->awaits_hosts ? KNOWLEDGE_LACKS_HOSTS : KNOWLEDGE_FULL;
 }
 
 enum knowledge knowledge_of(const struct view *v, uint64_t channel_hash, bool has_heard, uint64_t now_ms)
@@ -34,11 +36,11 @@ enum knowledge knowledge_of(const struct view *v, uint64_t channel_hash, bool ha
         return of_share;
     if (!view_keeps(v, channel_hash, true))
         return KNOWLEDGE_NO_REPLICA;
-    for (unsigned i = 0; !has_heard && of_share != KNOWLEDGE_FULL && i < v->list->count; i++) {
+    for (unsigned i = 0; !has_heard && of_share == KNOWLEDGE_LACKS_SOURCE && i < v->list->count; i++) {
         if (knowledge_needs(v, channel_hash, &v->list->members[i]))
             return KNOWLEDGE_LACKS_SOURCE;
     }
-    return KNOWLEDGE_FULL;
+    return v->awaits_hosts ? KNOWLEDGE_LACKS_HOSTS : KNOWLEDGE_FULL;
 }
 
 bool knowledge_is_awaited(const struct view *v, bool has_copies)

@@ -4,8 +4,9 @@
  * that there is none if
  *
  *   1. it has read its share of the files (core/journal),
- *   2. it is a replica of the key, and
- *   3. it has heard from every node that may hold the key.
+ *   2. it is a replica of the key,
+ *   3. it has heard from every node that may hold the key, and
+ *   4. its fleet awaits no host after a start (replication/restarts.h).
  *
  * knowledge_of() alone decides that, for a lookup (cache/outage.c), a batch of lookups (cache/fetch_many.c), and a delete,
  * which reports whether there was a value (replication/write.c). If the node does not know, the caller waits and asks
@@ -34,6 +35,7 @@ enum knowledge {
     KNOWLEDGE_LACKS_FILES,
     KNOWLEDGE_NO_REPLICA,
     KNOWLEDGE_LACKS_SOURCE,
+    KNOWLEDGE_LACKS_HOSTS,
 };
 
 /* Return whether this node may say "missing" of a key of this channel that it lacks. `has_heard` says that each

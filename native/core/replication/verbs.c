@@ -3,6 +3,7 @@
 
 #include "core/base/siphash.h"
 #include "core/store/manifests.h"
+#include "core/store/shortened.h"
 
 /* Return the command's one operand on the wire. It is an amount, a digest, or the negated age of a refresh. */
 static uint64_t wire_operand(const struct write_command *c)
@@ -108,6 +109,8 @@ void verb_apply(const struct write_command *c, const struct replica *given, stru
 
     assert(verb_is_atomic(c->verb));
     *out = (struct verb_result){.said = WRITE_NO, .derived = state->has_value};
+    if (state->has_value)
+        shortened_undo(&state->item);
     if (stores && given->has_value) {
         *state = *given;
         state->item.stored_ms = now_ms;

@@ -74,6 +74,11 @@ static bool is_full(const struct tombstones *d, uint64_t now_ms)
     return d->all.count && d->bytes / (now_ms < d->overdraft_until_ms ? OVERDRAFT : 1) > d->bytes_max;
 }
 
+bool tombstones_have_room(const struct tombstones *d, uint64_t now_ms)
+{
+    return d->bytes / (now_ms < d->overdraft_until_ms ? OVERDRAFT : 1) < d->bytes_max / 8 * 7;
+}
+
 static void forget_oldest(struct tombstones *d)
 {
     const struct tombstone *oldest = at_link(d->all.all.next);

@@ -39,6 +39,8 @@ void tombstones_deinit(struct tombstones *);
 
 /* `hash` stands for the name, and must be keyed and 64 bits wide. Copies. The greater version stays. */
 void tombstones_put(struct tombstones *, uint64_t hash, const struct tombstone *, uint64_t now_ms);
+/* Return whether over an eighth of the table is free. */
+bool tombstones_have_room(const struct tombstones *, uint64_t now_ms);
 /* Borrowed until the table changes. NULL: none. */
 const struct tombstone *tombstones_find(const struct tombstones *, uint64_t hash, uint64_t now_ms);
 void tombstones_remove(struct tombstones *, const struct tombstone *);

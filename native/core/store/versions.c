@@ -132,15 +132,27 @@ void store_keep_floors(struct store *s, uint64_t since_ms, uint64_t until_ms)
     s->floors_until_ms = until_ms;
 }
 
-void store_retire(struct store *s, struct entry *e, uint64_t now_ms)
+void store_leave_floor(struct store *s, const struct entry *e, uint64_t now_ms)
 {
     struct tombstone floor = {key_of(e), e->channel_hash, e->version, now_ms, false};
 
+    tombstones_put(&s->lasting, siphash_span(&s->hash_key, floor.name), &floor, now_ms);
+    chores_report(s);
+}
+
+void store_outdate_floor(struct store *s, struct span key, uint64_t version)
+{
+    struct tombstone *t = (struct tombstone *)tombstones_find(&s->lasting, siphash_span(&s->hash_key, key), 0);
+
+    if (t && t->version + 2 <= version)     /* versions are even */
+        t->version += 2;
+}
+
+void store_retire(struct store *s, struct entry *e, uint64_t now_ms)
+{
     if (e->version && e->queue != COPIES && now_ms < s->floors_until_ms &&
-        (e->stored_ms >= s->floors_since_ms || e->updated)) {
-        tombstones_put(&s->lasting, siphash_span(&s->hash_key, floor.name), &floor, now_ms);
-        chores_report(s);
-    }
+        (e->stored_ms >= s->floors_since_ms || e->updated))
+        store_leave_floor(s, e, now_ms);
     traces_note_retired(s, e, now_ms);
     store_remove(s, e);
 }

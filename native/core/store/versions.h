@@ -44,6 +44,12 @@ struct tombstones *store_tombstones(struct store *, bool lasting);
 typedef void store_evicted(void *context, const struct tombstone *);
 void store_watch_evictions(struct store *, store_evicted *, void *context);
 
+/* Put a floor for an entry that is about to go. */
+void store_leave_floor(struct store *, const struct entry *, uint64_t now_ms);
+/* Raise the key's lasting tombstone by one step, because a value of the later `version` is about to hide it. If it is a
+ * floor, it then no longer lets its own value pass, even when the later one has gone without a trace. */
+void store_outdate_floor(struct store *, struct span key, uint64_t version);
+
 /* Make the entries that were written since since_ms leave a floor, if they go before until_ms. */
 void store_keep_floors(struct store *, uint64_t since_ms, uint64_t until_ms);
 

@@ -5,6 +5,8 @@
     FLEET.MASTER.guests.journal     the writes since, of a worker that steps back or a guest of release 0.2.0
     FLEET.MASTER.TAG.journal        a sentinel of the journal (journal_folder.py)
     FLEET.MASTER.RANDOM.rejected    of no use to the last worker that tried; kept until the next snapshot
+    FLEET.MASTER.last.hosts         the other hosts at the last stop (host_files.py)
+    FLEET.MASTER.RANDOM.spares      set values that a worker has also handed off
 
 A file counts while the process MASTER lives; in PEER_STATE_DIR that is "any". Writers and claimers hold `flock`
 on the files themselves, so a crash leaves no lock behind.
@@ -30,6 +32,7 @@ from .._masters import has_ended, identity, is_private_folder
 from .._servers import SERVERS
 
 ANY_MASTER = "any"
+SNAPSHOT, HOSTS, SPARES = ".snapshot", ".hosts", ".spares"
 WAIT_S = 20.0           # the longest wait for another process's lock; servers commonly kill a worker after 30 s
 POLL_S = 0.005
 ABANDONED_S = 600.0     # the age at which a partial file counts as abandoned
@@ -47,14 +50,14 @@ def places_of(settings: Mapping[str, Any], master_pid: int) -> list[SnapshotFile
 class PartialSnapshot:
     """A snapshot that is being written."""
 
-    def __init__(self, path: Path, fd: int, is_durable: bool) -> None:
-        self._path, self.fd, self._is_durable = path, fd, is_durable
+    def __init__(self, path: Path, final: Path, fd: int, is_durable: bool) -> None:
+        self._path, self._final, self.fd, self._is_durable = path, final, fd, is_durable
 
     def complete(self) -> Path:
         """Give the file its final name, by which readers find it, and return that."""
         if self._is_durable:
             os.fsync(self.fd)
-        snapshot = self._path.rename(self._path.with_suffix(".snapshot"))
+        snapshot = self._path.rename(self._final)
         if self._is_durable:
             _sync_folder(self._path.parent)
         return snapshot
@@ -87,7 +90,7 @@ class SnapshotFiles:
 
     def pending(self) -> list[Path]:
         """Return the snapshots and logs of writes that wait to be restored, or are being written."""
-        return [path for path in self._find(".partial", ".snapshot", ".journal") if not _is_sentinel(path)]
+        return [path for path in self.find(".partial", ".snapshot", ".journal") if not _is_sentinel(path)]
 
     def has_snapshots(self) -> bool:
         with contextlib.suppress(OSError):      # whoever opens them reports it
@@ -95,15 +98,15 @@ class SnapshotFiles:
         return False
 
     def sentinels(self) -> list[Path]:
-        return [path for path in self._find(".journal") if _is_sentinel(path)]
+        return [path for path in self.find(".journal") if _is_sentinel(path)]
 
-    def _find(self, *suffixes: str) -> list[Path]:
+    def find(self, *suffixes: str) -> list[Path]:
         """Return this fleet's files with these suffixes, and remove the abandoned files of any fleet."""
         if not self.is_private():
             return []
         found = []
         for path in sorted(self.folder.iterdir()):
-            if path.name.count(".") != 3 or path.suffix not in (".partial", ".snapshot", ".journal", ".rejected"):
+            if path.name.count(".") != 3 or path.suffix not in (".partial", ".snapshot", ".journal", ".rejected", HOSTS, SPARES):
                 continue
             if self._is_abandoned(path):
                 self._abandon(path)
@@ -157,6 +160,13 @@ class SnapshotFiles:
             time.sleep(POLL_S)
         raise TimeoutError(f"another process has held them for {WAIT_S:.0f} s")
 
+    def claim_each(self, suffix: str) -> Iterator[tuple[Path, int]]:
+        """Open each file with this suffix that no other process claims, and remove it after its use."""
+        for path in self.find(suffix):
+            with contextlib.suppress(BlockingIOError, FileNotFoundError), _locked(path, exclusively=True) as fd:
+                yield path, fd
+                path.unlink()
+
     def restore(self, native: _native.Node, opened: Opened) -> None:
         """Merge all of the files into the node, or none: one may hold the tombstones for the values in another.
 
@@ -183,15 +193,17 @@ class SnapshotFiles:
                 _sync_folder(made.parent)
 
     @contextlib.contextmanager
-    def created(self) -> Iterator[PartialSnapshot]:
+    def created(self, suffix: str = SNAPSHOT) -> Iterator[PartialSnapshot]:
         """Create a snapshot. Readers wait for it until the block ends, and see it if the block completes it."""
         self.make_folder()
-        self.remove(self._find(".rejected"))
+        if suffix == SNAPSHOT:
+            self.remove(self.find(".rejected"))
         path = self.folder / f"{self.fleet}.{self.next_master()}.{secrets.token_hex(8)}.partial"
+        final = path.with_suffix("").with_suffix(f".last{HOSTS}") if suffix == HOSTS else path.with_suffix(suffix)
         fd = self._create(path, os.O_EXCL)
         try:
             fcntl.flock(fd, fcntl.LOCK_EX)
-            yield PartialSnapshot(path, fd, self.is_durable)
+            yield PartialSnapshot(path, final, fd, self.is_durable)
         finally:
             path.unlink(missing_ok=True)
             _release(fd)
@@ -228,7 +240,7 @@ class SnapshotFiles:
 
     def reject(self) -> None:
         """Set the snapshots and their logs aside, so that no later start restores them."""
-        for path in sorted(self._find(".snapshot", ".journal"), key=is_journal):
+        for path in sorted(self.find(".snapshot", ".journal"), key=is_journal):
             if not _is_sentinel(path):
                 try:
                     path.replace(path.with_suffix(".rejected"))

@@ -26,6 +26,7 @@ from .._servers.base import Heartbeat
 from .._shortage import is_shortage
 from .custody import JOURNAL_FILLING, JOURNAL_OFF, JOURNAL_WHOLE, Custody
 from .heartbeat_keeper import HeartbeatKeeper
+from .host_files import HostFiles
 from .journal_folder import JournalFolder
 from .last_worker import warn_if_last
 from .roster import Roster, is_apart
@@ -71,6 +72,7 @@ class WarmRestart:
         self._keeper = HeartbeatKeeper(native)
         self._step_back: StepBack | None = None     # while the state is STEPPED_BACK
         self._successors: Successors | None = None      # of a worker that has a master
+        self._host_files: HostFiles | None = None       # of a worker that can save files
         self.stranded: StrandedWrites | None = None
 
     @property
@@ -151,6 +153,10 @@ class WarmRestart:
             self._roster.open(self._native)
         if places:
             self._keep_journal(places[0])
+        if places and places[0].master and not is_guest:
+            self._host_files = HostFiles(self._native, places[0], bool(self._settings.get("peers")) or self._has_redis)
+            if self._custody().has_access:
+                self._host_files.restore()
         with contextlib.ExitStack() as claims:
             for files in places if not is_guest and self._custody().has_access else ():
                 claims.enter_context(self._claimed(files))
@@ -196,6 +202,8 @@ class WarmRestart:
             if self._state is not State.STOPPED and (places := self._places()):
                 self._roster.make()
                 self._keep_journal(places[0])
+            if self._state is not State.STOPPED and self._host_files:
+                self._host_files.expire()
             if self._state is not State.STOPPED and self._site:
                 self._site.set_claimed(self._custody().has_access or not is_apart(self._native))
             if self._state is not State.STOPPED and self.is_due():
@@ -315,6 +323,8 @@ class WarmRestart:
                 self._native.close(drain_ms)
                 return
             with signals_deferred():
+                if self._host_files:
+                    self._host_files.save_hosts()
                 if self._successors and state is State.RUNNING and drain_ms >= DRAIN_S_MAX * 1000:
                     self._successors.hand_off()
                 until = time.monotonic() + min(drain_ms / 1000, DRAIN_S_MAX)
@@ -325,6 +335,9 @@ class WarmRestart:
                     self._pass_journal_on(places[0])
                 elif writable and not any(map(os.path.exists, self._borrowed)):
                     self._save(writable, until)
+                if self._host_files and writable:
+                    self._native.close(0)
+                    self._host_files.save_spares()
             self._native.close(0 if is_kept or writable else _ms_left(until))
 
     def _guest_may_save(self, state: State) -> bool:

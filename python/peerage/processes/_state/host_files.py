@@ -1,0 +1,77 @@
+"""Saves and restores what a worker leaves to its successors if the fleet has several hosts.
+
+These are the list of the hosts to await, and the *spares*: set values for which the other hosts may have had no room.
+native/core/replication/restarts.h explains both. Neither file can bring a deleted value back, so a fault of one spoils
+no other file, and guests ignore them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import time
+from collections.abc import Callable
+
+from ... import _native
+from ..._interruptions import expected
+from .snapshot_files import HOSTS, SPARES, SnapshotFiles
+
+log = logging.getLogger("peerage")
+
+START_WAIT_S = 20.0     # how long a fleet waits for its hosts, as in the engine
+
+
+class HostFiles:
+    """Manages one worker's part of these files. The methods block, and log the faults of the disk."""
+
+    def __init__(self, native: _native.Node, files: SnapshotFiles, seeks_hosts: bool) -> None:
+        self._native, self._files, self._seeks_hosts = native, files, seeks_hosts
+        self._list_ends: float | None = None        # when the list that this worker has read is of no more use
+
+    def restore(self) -> None:
+        """Read the list of hosts, and claim the spares. Call it before the node reads snapshots or starts."""
+        with contextlib.suppress(OSError):      # whoever opens the snapshots reports it
+            for path in self._files.find(HOSTS):
+                self._list_ends = time.monotonic() + START_WAIT_S
+                if self._seeks_hosts:
+                    with path.open("rb") as file:
+                        self._read(file.fileno(), path.name)
+        with contextlib.suppress(OSError):
+            for path, fd in self._files.claim_each(SPARES):
+                self._read(fd, path.name)
+
+    def _read(self, fd: int, name: str) -> None:
+        if problem := self._native.restore(fd, False, False):
+            log.warning("Starting without %s, which %s", self._files.folder / name, problem)
+
+    def expire(self) -> None:
+        """Remove the list once the wait is over, or a start after a crash would await the hosts of an earlier stop."""
+        if self._list_ends and time.monotonic() > self._list_ends:
+            self._list_ends = None
+            self._remove_list()
+
+    def _remove_list(self) -> None:
+        with contextlib.suppress(OSError):
+            self._files.remove(self._files.find(HOSTS))
+
+    def save_hosts(self) -> None:
+        """Replace the list of hosts. Call it before the handoff, because a successor may start during that."""
+        has_hosts, _ = self._native.host_files()
+        if self._seeks_hosts and has_hosts:
+            self._save(HOSTS, self._native.save_hosts, "the next start may miss sessions until all hosts have joined")
+        else:
+            self._remove_list()
+
+    def save_spares(self) -> None:
+        """Save the spares, if there are any. Call it after the node has closed."""
+        _, has_spares = self._native.host_files()
+        if has_spares:
+            self._save(SPARES, self._native.save_spares, "the set values that the other hosts have no room for are lost")
+
+    def _save(self, suffix: str, write: Callable[[int], object], consequence: str) -> None:
+        try:
+            with self._files.created(suffix) as partial:
+                write(partial.fd)
+                partial.complete()
+        except expected(OSError, MemoryError) as error:
+            log.warning("A file in %s can't be written (%s), so %s", self._files.folder, str(error), consequence)
