@@ -13,7 +13,6 @@ eventlet and trio can't be used yet, and say so instead of hanging.
 
 from __future__ import annotations
 
-import contextlib
 import contextvars
 import sys
 import threading
@@ -22,6 +21,7 @@ from collections.abc import Callable, Coroutine
 from types import FrameType
 from typing import Any, TypeVar, cast
 
+from ._interruptions import ignoring
 from ._native import Hit, Load, LoopClient, Node, UnsupportedError
 
 PATCHED = ("thread", "threading", "select", "socket", "os")
@@ -39,7 +39,7 @@ def refuse() -> None:
             "peerage does not work with eventlet, and eventlet has patched this process: use gevent, threads or "
             "asyncio (gunicorn -k gevent, -k gthread, -k uvicorn_worker.UvicornWorker)")
     trio = sys.modules.get("trio.lowlevel")
-    with contextlib.suppress(RuntimeError):     # no token: trio does not run here
+    with ignoring(RuntimeError):     # no token: trio does not run here
         if trio is not None and trio.current_trio_token():
             raise UnsupportedError(
                 "peerage does not work with trio: use asyncio, or call plain functions in a thread "
@@ -142,7 +142,7 @@ class Wakeup:
         self._lock.acquire()
 
     def set(self) -> None:
-        with contextlib.suppress(RuntimeError):     # it is set already
+        with ignoring(RuntimeError):     # it is set already
             self._lock.release()
 
     def wait(self, timeout: float) -> bool:

@@ -17,7 +17,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
-from .._interruptions import expected, ignoring
+from .._interruptions import expected, ignoring, is_interruption
 
 LIBPQ_IDLE, LIBPQ_ACTIVE, LIBPQ_FAILED, LIBPQ_BROKEN = 0, 1, 3, 4
 PG_TERMINATED = "57P"       # PostgreSQL's error codes with this prefix say that the server has ended the session
@@ -115,6 +115,8 @@ class Driver(NamedTuple):
         """Return whether the server has certainly finished a statement. `error` is None if that has succeeded.
 
         After a timeout, a cancellation or a lost connection, the server may still carry the statement out."""
+        if error is not None and is_interruption(error):
+            return self.is_inside() is False
         if not isinstance(error, Exception):
             return error is None
         if isinstance(error, (TimeoutError, asyncio.TimeoutError)):

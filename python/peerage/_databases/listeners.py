@@ -52,6 +52,14 @@ def listener_of(patch: str) -> Callable[[Callable[P, None]], Callable[P, None]]:
     return decorate
 
 
+def note_unfollowed_rows(patch: str, error: Exception) -> None:
+    """Log the error for which one statement counts for its whole tables. The next statement follows rows again."""
+    if isinstance(error, LIBRARY_HAS_CHANGED):
+        note_failure(patch, error)
+    else:
+        warn_once(f"A statement counts for whole tables, because following its rows raised {type(error).__name__}")
+
+
 def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:
     """Wrap a listener, so that its expected errors are logged and not raised. The listener still gets later events."""
     @functools.wraps(listener)

@@ -20,6 +20,7 @@ import sys
 from collections.abc import Iterable, Iterator, Sequence
 
 from .._changes import DELETE, Change, Place
+from .._interruptions import ignoring
 from .._native import Error, Node
 from ..keys import Key
 
@@ -101,7 +102,7 @@ def repeating(invalidations: Iterable[tuple[Node, Sequence[Change]]]) -> Iterato
     yield
     for node, places, before in filter(None, begun):
         # The deque of notes raises RuntimeError if another thread of the request adds a note while it is searched.
-        with contextlib.suppress(Error, RuntimeError):
+        with ignoring(Error, RuntimeError):
             after = node.last_invalidations(places)
             if found and after[-1] - before[-1] <= len(places):
                 numbers = _numbers_of(found[0], places, before)

@@ -15,6 +15,7 @@ import weakref
 from collections.abc import Hashable
 
 from .. import greenlets
+from .._interruptions import ignoring
 from .._keys.variants import plain
 from .._native import Error
 from ..usage import Usage
@@ -75,7 +76,7 @@ class Detector:
         """Ask the fleet about a function without a hit, once it has UNHIT_RUNS if all workers run it as often."""
         if usage.is_reported or usage.totals().hits or usage in self._hit_elsewhere:
             return
-        with contextlib.suppress(Error, RuntimeError):      # the node has closed, or no thread can be started
+        with ignoring(Error, RuntimeError):      # the node has closed, or no thread can be started
             workers = len(self._node.native.members())
             if workers <= 1 and runs >= UNHIT_RUNS:
                 self._report_verdict(usage, runs)

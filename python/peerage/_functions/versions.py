@@ -22,6 +22,7 @@ from typing import Any
 
 from .. import greenlets
 from .._changes import Change, Item, Verb
+from .._interruptions import expected
 from .._native import HASTY, MISS, RESULT, SKIP_LOADS, Error, UnreachableError, digest, encode
 from ..asking import alookup, change, lookup
 from ..keys import Names, without_versions
@@ -137,7 +138,7 @@ class Versions:
             try:
                 greenlets.start_apart(threading.Thread(
                     target=self._catch_up, args=(known,), name="peerage-versions", daemon=False))
-            except RuntimeError:        # the interpreter is shutting down
+            except expected(RuntimeError):        # the interpreter is shutting down
                 self._catch_up(known)
         return known
 

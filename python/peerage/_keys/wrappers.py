@@ -15,6 +15,7 @@ from enum import Enum
 from types import CellType, CodeType, FunctionType
 from typing import Any
 
+from .._interruptions import expected
 from .signatures import POSITIONAL, Outer, signature_of
 
 # Functions of these names call their argument with the arguments that follow it.
@@ -93,7 +94,7 @@ def _read_source(wrapper: CodeType, module: str, inner: str) -> tuple[frozenset[
     function = FunctionType(wrapper, {"__name__": module}, closure=tuple(CellType() for _ in wrapper.co_freevars))
     try:
         tree = ast.parse(textwrap.dedent(inspect.getsource(function))).body[0]
-    except (OSError, SyntaxError, IndexError):
+    except expected(OSError, SyntaxError, IndexError):
         return None, False
     if not isinstance(tree, ast.FunctionDef | ast.AsyncFunctionDef):
         return None, False

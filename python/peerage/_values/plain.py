@@ -20,6 +20,8 @@ from types import GetSetDescriptorType, MemberDescriptorType
 from typing import Any, TypeVar
 from uuid import UUID
 
+from .._interruptions import ignoring
+
 Moment = TypeVar("Moment", datetime, time)
 SCALARS = {type(None), bool, str, bytes, int, float}
 WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)      # the text of such a value describes it completely
@@ -116,7 +118,7 @@ def in_standard_zone(moment: Moment) -> Moment | None:
     except NotImplementedError:
         return None
     if name := zone_name(moment.tzinfo):
-        with contextlib.suppress(LookupError, ValueError, OSError):
+        with ignoring(LookupError, ValueError, OSError):
             named = moment.replace(tzinfo=zoneinfo.ZoneInfo(name))
             if named == moment:
                 return named

@@ -118,7 +118,7 @@ async def ask(function: Callable[[], Any], *, has_deadline: bool = True) -> Any:
         warn_once("An async call was cancelled, as by a timeout, while it waited for its request's thread, which may "
                   f"have its tenant. {CURE}")
         raise
-    except RuntimeError:        # asgiref has no thread for this task
+    except expected(RuntimeError):        # asgiref has no thread for this task
         return Failure.NO_THREAD
     finally:
         if deadline is not None:

@@ -7,12 +7,12 @@ times as fast.
 
 from __future__ import annotations
 
-import contextlib
 import gc
 from collections.abc import Iterable
 from itertools import chain, islice
 from typing import Any, cast
 
+from ..._interruptions import ignoring
 from ..._keys.rows.arguments import has_members, members_of
 from ..._keys.rows.models import model_of
 
@@ -26,7 +26,7 @@ def search(argument: object, values_max: int) -> tuple[list[Any], bool]:
     level = [argument]
     while level:
         members, unread = [], _members_below(level, found, seen)
-        with contextlib.suppress(RuntimeError):     # raised if another thread changes a collection meanwhile
+        with ignoring(RuntimeError):     # raised if another thread changes a collection meanwhile
             members = list(islice(unread, values_max + 1))
         values_max -= len(members)
         # A value that the garbage collector does not track, such as a string, can't contain a row.

@@ -9,9 +9,10 @@ from typing import Any
 from django.db.models.sql.compiler import SQLCompiler, SQLDeleteCompiler, SQLInsertCompiler, SQLUpdateCompiler
 
 from ..._interruptions import expected
-from ..._patches import failures, install, note_failure
+from ..._patches import install
 from ...usage import Overhead
 from ..drivers import LostConnection
+from ..listeners import note_unfollowed_rows
 from ..slices.connection import ConnectionSlices
 from ..tables import run_reads
 from .selects import Selects
@@ -46,7 +47,7 @@ class _Select(Statement):
 
 def _statement_of(compiler: Any) -> Statement | None:
     connection = compiler.connection
-    if connection.vendor != "postgresql" or PATCH in failures or "as_sql" in vars(compiler):
+    if connection.vendor != "postgresql" or "as_sql" in vars(compiler):
         return None
     if not isinstance(compiler, (SQLInsertCompiler, SQLUpdateCompiler, SQLDeleteCompiler)):
         return None if run_reads.current() is None else _Select(compiler)
@@ -62,7 +63,7 @@ def _following(execute_sql: Callable[..., object]) -> Callable[..., object]:
             statement = _statement_of(compiler)
         except expected() as error:
             statement = None
-            note_failure(PATCH, error)
+            note_unfollowed_rows(PATCH, error)
         if statement is None:
             return execute_sql(compiler, *args, **kwargs)
         return statement.run(functools.partial(execute_sql, compiler, *args, **kwargs))

@@ -20,7 +20,7 @@ from django.db.models.fields.related_lookups import RelatedExact, RelatedIn
 from django.db.models.sql.where import AND, WhereNode
 
 from ..._interruptions import expected
-from ..._patches import note_failure
+from ..listeners import note_unfollowed_rows
 from ..slices.connection import ConnectionSlices
 from ..sql import restrictions
 from .transactions import tables_of
@@ -44,11 +44,11 @@ Compiled = tuple[str, Sequence[object]]     # the SQL of a statement, and its pa
 
 @contextlib.contextmanager
 def guard() -> Iterator[None]:
-    """Log an error of the enclosed code instead of raising it. The statement then counts for its whole tables."""
+    """Log an expected error of the enclosed code, and go on. The statement then counts for its whole tables."""
     try:
         yield
     except expected() as error:
-        note_failure(PATCH, error)
+        note_unfollowed_rows(PATCH, error)
 
 
 # -- restrictions ----------------------------------------------------------------------------------------

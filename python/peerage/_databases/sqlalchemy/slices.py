@@ -17,7 +17,7 @@ from sqlalchemy.engine.default import DefaultExecutionContext
 from sqlalchemy.sql import crud
 from sqlalchemy.sql.compiler import SQLCompiler
 
-from ..._patches import failures, install
+from ..._patches import install, installed
 from ...usage import Overhead
 from ..drivers import LostConnection
 from ..slices.connection import ConnectionSlices
@@ -83,7 +83,7 @@ def _making_cursor(create: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(create)
     def create_cursor(context: Any, *args: object, **kwargs: object) -> object:
         cursor, shape = create(context, *args, **kwargs), getattr(getattr(context, "compiled", None), SHAPE, None)
-        if shape is not None and shape.write is not None and PATCH not in failures:
+        if shape is not None and shape.write is not None:
             with guard():
                 return cursor_for(context, shape.write, cursor)
         return cursor
@@ -98,7 +98,7 @@ def _on_statement(_cursor: object, text: str, *rest: Any) -> None:
     class before those of an instance."""
     context = rest[-1]
     shape = getattr(getattr(context, "compiled", None), SHAPE, None)
-    if shape is None or (shape.write is None and run_reads.current() is None) or PATCH in failures:
+    if shape is None or (shape.write is None and run_reads.current() is None):
         return
     with guard():
         record = record_of(context.root_connection).tables
@@ -146,7 +146,7 @@ def _look_up(query: Query, reference: Callable[[], Any], *args: object, **kwargs
 
 def watch(engine: Engine) -> None:
     """Start to follow rows for an engine. Its cached statements are dropped, so that each gets a `_Shape`."""
-    if engine.dialect.name == "postgresql" and engine.dialect not in _dialects and PATCH not in failures:
+    if engine.dialect.name == "postgresql" and engine.dialect not in _dialects and PATCH in installed:
         with install(PATCH):
             for name in "do_execute", "do_executemany", "do_execute_no_params":
                 event.listen(engine, name, _on_statement)

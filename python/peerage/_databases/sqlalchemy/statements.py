@@ -10,7 +10,7 @@ from sqlalchemy.sql import operators
 from sqlalchemy.sql.elements import BinaryExpression, BindParameter, BooleanClauseList, ColumnClause, Grouping
 
 from ..._interruptions import expected
-from ..._patches import note_failure
+from ..listeners import note_unfollowed_rows
 from ..slices.occurrences import UNKNOWN, Occurrence
 
 PATCH = "sqlalchemy.slices"
@@ -22,7 +22,7 @@ class Aborted(Exception):
 
 @contextlib.contextmanager
 def guard() -> Iterator[None]:
-    """Log an error of the enclosed code instead of raising it. The statement then counts for its whole tables.
+    """Log an expected error of the enclosed code, and go on. The statement then counts for its whole tables.
 
     A database error that has aborted the transaction is raised, such as a deadlock or a lock timeout. The application's
     statement would have met the same error, and can no longer succeed."""
@@ -31,7 +31,7 @@ def guard() -> Iterator[None]:
     except Aborted as aborted:
         raise aborted.args[0] from None
     except expected() as error:
-        note_failure(PATCH, error)
+        note_unfollowed_rows(PATCH, error)
 
 
 class From(NamedTuple):

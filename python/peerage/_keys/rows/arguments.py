@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import enum
 import functools
 import itertools
@@ -12,6 +11,7 @@ from collections import deque
 from collections.abc import Container, Iterable, Iterator
 from typing import Any, NamedTuple, cast
 
+from ..._interruptions import ignoring
 from ..._values.plain import DICTS, attributes_of
 from ..arguments import field_names
 from .models import Model, behind, is_lazy, model_of
@@ -143,7 +143,7 @@ def search(
         elif model_of(cls) is not None:
             yield value
         elif has_members(cls):
-            with contextlib.suppress(RuntimeError):     # another thread is changing the collection
+            with ignoring(RuntimeError):     # another thread is changing the collection
                 members = list(itertools.islice(members_of(value), values_max))
         elif opens_proxies and may_be_proxy(cls):
             members = [unwrapped(value)]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import gzip
 import json
 import re
@@ -13,6 +12,8 @@ from uuid import UUID
 from django.http.response import HttpResponseBase
 from django.middleware import csrf
 from django.utils.html import escape, escapejs
+
+from ...._interruptions import ignoring
 
 TEXTS = str, bytes, UUID        # the classes whose values can be searched for
 # A text with fewer bytes counts only as a whole word, because it may occur inside another word by chance.
@@ -31,7 +32,7 @@ class Shown:
     def __init__(self, response: HttpResponseBase) -> None:
         self.body: bytes = getattr(response, "content", b"") if has_body(response) else b""
         if response.get("Content-Encoding") == "gzip":
-            with contextlib.suppress(OSError, EOFError, zlib.error):
+            with ignoring(OSError, EOFError, zlib.error):
                 self.body = gzip.decompress(self.body)
         self._parts = self.body, "\n".join(response.headers.values()).encode(errors="replace")
 
