@@ -29,7 +29,7 @@ from pathlib import Path
 
 from benching import (
     application, arenas, batches, bus, chart, django_application, figures, first_request, fleet, holder, invalidation,
-    journal, kept, leases, local, lock, misses, other_writes, owner, page_hits, page_requests, patterns, pieces,
+    journal, kept, leases, local, lock, misses, net_gain, other_writes, owner, page_hits, page_requests, patterns, pieces,
     redis_load, relays, repair, restarts, row_arguments, sessions, shop, tables, transactions, verbs, watched_tables,
 )  # fmt: skip
 from benching.measure import Row, Size
@@ -76,6 +76,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "other_writes_cpu": other_writes.other_writes_cpu,
     **{f"miss_cost_{count}": partial(misses.miss_cost, workers=count) for count in misses.WORKERS},
     "miss_cost_rows": misses.rows_followed,
+    "net_gain": net_gain.net_gain,
     "row_arguments": row_arguments.row_arguments,
     "hit_ratio": kept.hit_ratio,
     "hit_ratio_public": kept.hit_ratio_public,

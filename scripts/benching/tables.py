@@ -132,6 +132,9 @@ TABLES = {
     }, {**{f"{label}, {workers} workers": f"miss_cost_{workers}_{kind}" for workers in (4, 40) for label, kind in (
             ("a plain function", "plain"), ("`tables=True`", "tables"), ("the same with a row as argument", "row"))},
         "rows followed, 4 workers": "miss_cost_rows_followed"}),
+    "net_gain": Table("net_gain", {"reported": "ours", "measured": "against", "ratio": "ratio"}, {
+        "two queries": "net_gain_pays", "a lazy `QuerySet`": "net_gain_lazy",
+        "one query, and no hits": "net_gain_never_hits", "cheaper than its hit": "net_gain_too_cheap"}),
     "rows": Table("row_arguments", BASELINE | {"ratio": "ratio"}, {
         "Django: a hit": "row_hit", "`invalidate`": "row_invalidation", "`invalidate_tag`": "row_tag_invalidation",
         "a query for one row": "row_get", "a query for 20 rows": "row_query", "SQLAlchemy: a hit": "row_hit_sqlalchemy",

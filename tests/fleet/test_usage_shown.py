@@ -115,7 +115,7 @@ def test_explain_reports_on_a_function_and_on_a_cache(site):
 
     of_cache = printed(site, "explain", "c").splitlines()
     assert of_cache[3].split()[:3] == ["shop.large", "1.1", "MiB"]
-    assert of_cache[-1].startswith("shop.stamped: The argument")
+    assert any(line.startswith("shop.stamped: The argument") for line in of_cache)
     assert printed(site, "explain", ODD).startswith(f"{ODD_SHOWN}, a function")
 
     without_arguments = json.loads(printed(site, "explain", "shop.menu", "--json"))
@@ -126,6 +126,15 @@ def test_explain_reports_on_a_function_and_on_a_cache(site):
     assert "has not been used" in printed(site, "explain", "shop.unused")
     misspelt = site.command("explain", "shop.stampde")
     assert misspelt.returncode == 2 and "there is shop.stamped" in misspelt.stderr
+
+
+def test_explain_and_the_doctor_name_a_function_that_loses_time(site):
+    site.start(SHOP)
+    site.everywhere("visit(), visit()")
+    report = printed(site, "explain", "shop.stamped")
+    assert "\n  net gain        -" in report and "Caching loses time" in report
+    said = printed(site, "doctor")
+    assert "shop.stamped: Caching loses time" in said and "shop.large" not in said
 
 
 def test_explain_reports_on_a_view(site):

@@ -175,7 +175,7 @@ def test_keys_and_copies_are_taken_from_the_time_saved():
     assert [costs_of(*costs)["why"] for costs in [(100, 20, 30), (1, 2, 2), (100, 100, 100)]] == [None, None, "costly"]
     says = costs_of(100, 20, 300)["says"]
     assert "a hit takes 320 µs, most of it for copying the result, and a run only 100 µs" in says
-    assert costs_of(300_000, 20, 0, hits=0)["saved_seconds"] == 0
+    assert costs_of(300_000, 20, 0, hits=0)["saved_seconds"] < 0
     both = costs_of(10, 300, 0, hits=0, runs=100, computed=100)
     assert both["why"] == "invalidated" and "Caching loses time" in both["says"] and both["saved_seconds"] < 0
 

@@ -34,7 +34,7 @@ def result(cause, pk, now=0):
     if cause == "not_stored":
         raise LookupError(pk)
     if cause == "healthy":
-        time.sleep(0.0005)      # or a hit would save nothing
+        time.sleep(0.01)        # or a hit would save nothing
     return threading.Lock() if cause == "not_shared" else bytes(BIG if cause == "evicted" else 100)
 
 

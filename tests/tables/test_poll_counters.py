@@ -131,7 +131,7 @@ def test_a_list_limits_the_polls_to_its_tables_and_their_partitions(polled):
         "CREATE TABLE late (n int); CREATE TABLE unlisted (n int)": {"late"},
     })
     choice = Choice("tables", ["item", "shown", "skipped", "it'; --"], ["skipped"])
-    assert Counters(polled.connect(), choice).poll().unmatched == ["it'; --", "shown", "skipped"]
+    assert Counters(polled.connect(), choice).poll().unmatched == ["it'; --", "skipped"]
 
 
 def test_a_session_that_never_rests_hides_its_commit_and_costs_no_other_result(polled):

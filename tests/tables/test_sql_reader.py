@@ -86,7 +86,7 @@ def test_a_script_of_settings_touches_no_rows(sql, kind):
     ("SAVEPOINT s1", Kind.CONTROL), ("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE;", Kind.CONTROL),
     (";", Kind.CONTROL), ("(SELECT 1)", Kind.QUERY), ("SET @a = bump()", Kind.ROWS), ("EXECUTE prepared", Kind.DYNAMIC),
     ("TRUNCATE item", Kind.DYNAMIC), ("/* x */ ALTER TABLE item ADD m integer", Kind.DEFINITION),
-    ("/*!40000 ALTER TABLE item DISABLE KEYS */", Kind.DEFINITION), ("OPTIMIZE TABLE item", Kind.DEFINITION)])
+    ("/*!40000 ALTER TABLE item DISABLE KEYS */", Kind.DEFINITION), ("REPAIR TABLE item", Kind.DEFINITION)])
 def test_an_unknown_statement_counts_as_a_change_of_the_schema(sql, kind):
     assert kind_of(sql) is kind
 

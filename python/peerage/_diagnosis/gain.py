@@ -68,4 +68,4 @@ def brief(seconds: float) -> str:
     """Format a duration that may be far below a millisecond."""
     if seconds < 0.001:
         return f"{seconds * 1e6:.{int(seconds < 10e-6)}f} µs"
-    return f"{seconds * 1000:.1f} ms" if seconds < 1 else f"{seconds:,.1f} s"
+    return f"{seconds * 1000:.1f} ms" if seconds < 0.9995 else f"{seconds:,.1f} s"
