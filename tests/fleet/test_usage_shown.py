@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import json
+import re
 import threading
 
 import pytest
@@ -26,15 +27,15 @@ spare = peerage.cache("spare")
 @cache.cached
 def stamped(query, now): return {PRIVATE!r}
 @cache.cached
-def large(number): return time.sleep(0.001) or bytes(200_000)
+def large(number): return time.sleep(0.01) or bytes(200_000)
 @cache.cached
-def menu(): return {PRIVATE!r}
+def menu(): return time.sleep(0.05) or {PRIVATE!r}
 @cache.cached
 def unused(number): return number
 @cache.cached(name={LONG!r})
-def total(number): return number
+def total(number): return time.sleep(0.05) or number
 @peerage.cache({ODD!r}).cached(name={ODD!r})
-def odd(number): return number
+def odd(number): return time.sleep(0.05) or number
 
 def visit():
     for number in range(120):
@@ -244,8 +245,11 @@ def test_the_page_shows_memory_causes_and_full_names(open_page, url):
         rows = page.locator("#usage tr.row")
         page.locator("#usage tr.note").wait_for()
         assert rows.first.locator("td").all_inner_texts()[:3] == ["shop.large", "1.1 MiB", "98.8 %"]
-        assert rows.first.locator("td").nth(3).inner_text().endswith("s")
         stamped = rows.filter(has_text="shop.stamped")
+        assert "Net gain" in page.locator("#usage th").nth(3).text_content()
+        assert re.fullmatch(r"[\d.]+ m?s", rows.first.locator("td").nth(3).inner_text())
+        assert re.fullmatch(r"−[\d.]+ m?s", stamped.locator("td").nth(3).inner_text())
+        assert "Caching loses time" in page.locator("#usage tr.note").inner_text()
         assert stamped.get_by_role("img").get_attribute("aria-label") == "Misses: 240 new key"
         assert page.locator("#usage tr.row:has(+ tr.note) button").all_inner_texts() == ["shop.stamped"]
         assert page.locator("#usage tr.note").inner_text().strip().startswith("The argument now has")
