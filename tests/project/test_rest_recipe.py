@@ -36,7 +36,7 @@ class NoteSerializer(serializers.ModelSerializer):
 """
 VISITS = """
 import logging, os, sys, django, peerage
-os.environ["DJANGO_SETTINGS_MODULE"] = "settings"
+os.environ.update(DJANGO_SETTINGS_MODULE="settings", ENABLE_PEERS="false")
 django.setup()
 from django.contrib.auth.models import User
 from django.core.management import call_command
