@@ -78,7 +78,7 @@ def runs(name):
 assert (runs("ann"), runs("bo")) == (5, 5)
 for number, edit in enumerate([
         lambda: client("ann").patch("/notes/1/", {"text": "more milk"}),
-        lambda: Folder.objects.filter(name="ann").update(name="kitchen"),
+        lambda: Folder.objects.filter(pk=1).update(name="kitchen"),
         lambda: Tag.objects.filter(pk=1).update(name="urgent"),
         lambda: Note.objects.get(pk=1).tags.create(name="new"),
         lambda: client("ann").delete("/notes/2/")]):

@@ -11,10 +11,15 @@ FOLDERS = sorted(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda folder: i
 PROGRAM = shutil.which("pg_ctl") or next((str(f / "pg_ctl") for f in reversed(FOLDERS)), None)
 
 
+def quick_place():
+    """Return a folder in memory if that has plenty of room, or None. A disk may take seconds to delete a cluster."""
+    return "/dev/shm" if os.path.isdir("/dev/shm") and shutil.disk_usage("/dev/shm").free > 8 << 30 else None
+
+
 class Postgres:
     def __init__(self, port, env=None):
         self.port, self.env = port, env or {}
-        self.folder = tempfile.mkdtemp(prefix="peerage-postgres-")
+        self.folder = tempfile.mkdtemp(prefix="peerage-postgres-", dir=quick_place())
         self.user = None
         if os.getuid() == 0:                # it refuses to run as root
             self.user = pwd.getpwnam("postgres")
