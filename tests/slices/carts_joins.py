@@ -24,6 +24,8 @@ DJANGO_JOINS = """
     rows(carts.filter(~Exists(its_lines.filter(n__gt=9)), person={p}))
     rows(carts.filter(Exists(its_lines.filter(person={p}))))
     rows(carts.filter(person={p}).annotate(x=Subquery(its_lines.order_by('-n').values('n')[:1])), 'x')
+    rows(Person.objects.filter(pk__in=lines.filter(cart__person={p}).values('person')))
+    rows(lines.filter(cart__person={p}).annotate(x=Window(Sum('n'))).filter(x__gt=9), 'id', 'x')
     carts.filter(line__person={p}, n__gt=9).distinct().count()
     rows(carts.filter(~Exists(its_lines.filter(person={p})))) # cart
     rows(carts.annotate(x=Exists(its_lines.filter(person={p}))), 'n', 'x') # cart
@@ -43,6 +45,7 @@ SQLALCHEMY_JOINS = """
     fetch(CARTS.where(C.buyers.any(P.id == {p})))
     fetch(LINES.where(L.cart_id.in_(sa.select(C.id).where(C.person_id == {p}))))
     fetch(mine({p}).where(C.id.in_(sa.select(L.cart_id).where(L.n > 9))))
+    fetch(mine({p}).add_columns(sa.select(sa.func.sum(L.n)).where(L.cart_id == C.id).scalar_subquery()))
     buyers_of({p}, orm.joinedload)
     buyers_of({p}, orm.joinedload, limit=1)
     buyers_of({p}, orm.selectinload)

@@ -52,8 +52,7 @@ class Selects:
 
     def found_in(self, text: str) -> tuple[dict[int, Occurrence], list[Tie]]:
         """Return the occurrences and ties of the final SQL. Django compiles some subqueries and then omits them."""
-        kept = [each for part, times in self._by_text.items()
-                if len(times) == (1 if part == text else text.count(f"({part})")) for each in times]
+        kept = [each for part, times in self._by_text.items() if len(times) == _count(part, text) for each in times]
         occurrences = {number: occurrence for each in kept for number, occurrence in each.occurrences.items()}
         return occurrences, [tie for each in kept for tie in each.select.ties()] if len(occurrences) > 1 else []
 
@@ -121,6 +120,11 @@ class _Compilation:
                 self.select.required.append(inner)
             case [(text, [inner])] if _is_in_subquery(condition) and text.endswith(f" IN ({inner.text})"):
                 self.select.memberships.append((_reference(condition.lhs), inner))
+
+
+def _count(select: str, text: str) -> int:
+    """Return how often a SELECT occurs in a statement. A filter on a window function puts spaces around it."""
+    return 1 if select == text else text.count(f"({select})") + text.count(f"( {select} )")
 
 
 def _reference(column: Any) -> Reference:

@@ -22,6 +22,7 @@ from ..drivers import Driver, LostConnection
 from . import reasons
 from .cuts import Cut, Joined
 from .keys import READ_VALUES_MAX
+from .returning import NOT_SERIALIZABLE
 
 ROWS_MAX = READ_VALUES_MAX
 SMALL_BYTES = 256 << 10     # a table of this size holds fewer than ROWS_MAX rows, so a step may scan it
@@ -107,9 +108,7 @@ class Lookup:
         outputs = [f"peerage_count_{number}" for number in range(len(steps))]
         outputs += [f"array_to_string(peerage_values_{at}, ' ') AS peerage_values_{at}"
                     for at in map(self._columns.index, self._wanted)]
-        # The server tests a condition without columns before it reads anything.
-        return (f"SELECT {', '.join(outputs)} FROM {', '.join(steps)} "
-                "WHERE current_setting('transaction_isolation') <> 'serializable'"), parameters
+        return f"SELECT {', '.join(outputs)} FROM {', '.join(steps)} WHERE {NOT_SERIALIZABLE}", parameters
 
     def _step(self, number: int, values: str, guards: list[str]) -> str:
         """Return a step as a part of the FROM. Its count is NULL if the table has no index and is not small."""

@@ -19,12 +19,13 @@ _UPSERT = re.compile(r"\bdo\s+update\b")
 
 
 def count_mentions(text: str, table: str) -> int:
-    """Count how often a text may name a table, also in strings. A name before a dot only qualifies a column."""
+    """Count how often a text may name a table, also in strings. A name before a dot or after AS reads none."""
     return (_count_mentions if len(text) > REMEMBERED_CHARACTERS_MAX else _remembered_mentions)(text, table)
 
 
 def _count_mentions(text: str, table: str) -> int:
-    return len(re.findall(rf'\b{re.escape(table)}\b(?!"?\.| by\b)', text.casefold()))
+    name = re.escape(table)     # it comes first in the pattern, because a search for a fixed start is much faster
+    return len(re.findall(rf'{name}\b(?<!\w{name})(?<! as {name})(?<! as "{name})(?!"?\.| by\b)', text.casefold()))
 
 
 _remembered_mentions = functools.lru_cache(maxsize=2000)(_count_mentions)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from sqlalchemy.sql import operators, selectable
@@ -17,8 +17,9 @@ from sqlalchemy.sql.elements import BinaryExpression, ColumnClause, Grouping, La
 from ..slices.occurrences import Occurrence, plain_name
 from ..slices.ties import Equality, Join, Reference, Select, Tie
 from ..sql import restrictions
-from .statements import From, conditions_of, conjuncts_of, guard, is_plain, occurrence_of
+from .statements import From, conditions_of, conjuncts_of, is_plain, occurrence_of
 
+SELECT = "peerage_select"       # our key in an entry of a compiler's stack
 SCHEMA_TOKEN = "__[SCHEMA_"     # begins a schema that `schema_translate_map` replaces at each execution
 
 _NAME = r'(?:"[^"]+"|[\w\[\]]+)'
@@ -33,21 +34,14 @@ class Selects:
     def __init__(self) -> None:
         self._tables: list[tuple[From, str]] = []       # each occurrence, with its table's name in the SQL
         self._compiled: list[tuple[object, Select]] = []        # each SELECT, after the object that it was made from
-        self._current: Select | None = None
 
-    def compile(self, compiler: Any, arguments: Sequence[Any], compose: Callable[[], str]) -> str:
-        """Call the compiler's `_compose_select_body`, which has these arguments, and record the SELECT."""
-        outer, first, select = self._current, len(self._compiled), Select(self._current)
-        try:
-            self._current = select
-            select.text = compose()
-        finally:
-            self._current = outer
-        with guard():
-            _, statement, state, columns, froms, *_ = arguments
-            _Reader(compiler, select, self._tables, self._compiled, first).read(statement, columns, froms)
-            self._compiled.append((getattr(state, "select_statement", statement), select))
-        return select.text
+    def add(self, compiler: Any, arguments: Sequence[Any], text: str) -> None:
+        """Record the SELECT that the compiler's `_compose_select_body` has just made of these arguments."""
+        _, statement, state, columns, froms, *_ = arguments
+        select = _select_of(compiler.stack)
+        select.text = text
+        _Reader(compiler, select, self._tables, self._compiled).read(statement, columns, froms)
+        self._compiled.append((getattr(state, "select_statement", statement), select))
 
     @functools.cached_property
     def ties(self) -> list[Tie]:
@@ -65,13 +59,21 @@ class Selects:
         return found
 
 
+def _select_of(stack: Sequence[dict[str, Any]]) -> Select:
+    """Return the record for the last entry of a compiler's stack, which has one entry for each unfinished statement."""
+    if SELECT not in stack[-1]:
+        stack[-1][SELECT] = Select(_select_of(stack[:-1]) if len(stack) > 1 else None)
+    select: Select = stack[-1][SELECT]
+    return select
+
+
 class _Reader:
     """Fills in one `Select` after it and its subqueries have been compiled."""
 
     def __init__(self, compiler: Any, select: Select, tables: list[tuple[From, str]],
-                 compiled: list[tuple[object, Select]], first_subquery: int) -> None:
+                 compiled: list[tuple[object, Select]]) -> None:
         self._compiler, self._select, self._tables, self._compiled = compiler, select, tables, compiled
-        self._subqueries = [(made_from, each) for made_from, each in compiled[first_subquery:] if each.outer is select]
+        self._subqueries = [(made_from, each) for made_from, each in compiled if each.outer is select]
         self._trusts_joins = False
 
     def read(self, statement: Any, columns: Sequence[str], froms: Sequence[Any]) -> None:

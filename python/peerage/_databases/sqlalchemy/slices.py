@@ -54,10 +54,11 @@ def _shape_of(compiled: SQLCompiler) -> _Shape:
 def _noting_select(compose: Callable[..., str]) -> Callable[..., str]:
     @functools.wraps(compose)
     def compose_select_body(compiler: SQLCompiler, *args: Any, **kwargs: object) -> str:
+        text = compose(compiler, *args, **kwargs)
         if compiler.dialect in _dialects:
-            composing = functools.partial(compose, compiler, *args, **kwargs)
-            return _shape_of(compiler).selects.compile(compiler, args, composing)
-        return compose(compiler, *args, **kwargs)
+            with guard():
+                _shape_of(compiler).selects.add(compiler, args, text)
+        return text
 
     return compose_select_body
 
