@@ -68,10 +68,11 @@ def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: b
         try:
             return read(rows)
         except Exception:
-            cursor.execute(f"ROLLBACK TO SAVEPOINT {SAVEPOINT}")
+            with ignoring():        # a failure here or in the RELEASE must not hide the exception that came before it
+                cursor.execute(f"ROLLBACK TO SAVEPOINT {SAVEPOINT}")
             raise
         finally:
-            with ignoring():  # a failure of the RELEASE must not hide the error that came before it
+            with ignoring():
                 cursor.execute(f"RELEASE SAVEPOINT {SAVEPOINT}")
 
 

@@ -98,12 +98,13 @@ class Statement:
     def run(self, execute_sql: Callable[[], object]) -> object:
         compiler, wrappers = self.compiler, self.compiler.connection.execute_wrappers
         spies = self.spies()
-        vars(compiler).update(spies)
-        wrappers.append(self)
         try:
+            vars(compiler).update(spies)
+            wrappers.append(self)
             return execute_sql()
         finally:
-            wrappers.remove(self)
+            if self in wrappers:
+                wrappers.remove(self)
             for name in spies:
                 vars(compiler).pop(name, None)
 

@@ -20,7 +20,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 from django.db.utils import DatabaseErrorWrapper
 
-from ..._interruptions import ignoring
+from ..._interruptions import INTERRUPTIONS, expected, ignoring, is_interruption
 from ..._native import collecting
 from ..._patches import failures, install
 from .. import own_invalidations
@@ -199,9 +199,19 @@ class _ConnectionWatch:
 
     def _autocommit_by(self, connection: BaseDatabaseWrapper, switch: Callable[..., None], /, *args: object,
                        **kwargs: object) -> None:
-        if LIBRARY.tables is not None:
-            self._before_autocommit(connection)
-        self._switch_by(connection, switch, *args, **kwargs)
+        was_on = connection.autocommit
+        try:
+            if LIBRARY.tables is not None:
+                self._before_autocommit(connection)
+            self._switch_by(connection, switch, *args, **kwargs)
+        except BaseException as error:
+            # If autocommit stayed off before or after an atomic block, no later write would ever be committed.
+            if is_interruption(error) and connection.connection is not None and (was_on or args == (True,)):
+                with ignoring():
+                    if was_on:
+                        connection.rollback()
+                    self._switch_by(connection, switch, True)
+            raise
 
     @guarded
     def _before_autocommit(self, connection: BaseDatabaseWrapper) -> None:
@@ -226,30 +236,39 @@ class _ConnectionWatch:
     def _end_by(self, connection: BaseDatabaseWrapper, end: Callable[..., None], commits: bool, /, *args: object,
                 **kwargs: object) -> None:
         """Call the connection's own `commit` or `rollback`, and then end our record of the transaction."""
-        if commits and self._tables is not None and not connection.in_atomic_block:
-            try:
-                self._tables.announce()
-            except BaseException:       # Django would leave the transaction open after an interruption
-                with ignoring():
-                    connection.rollback()
-                raise
-        ending, has_succeeded, is_known = self._before_end(connection), False, True
+        ending, is_sent, has_succeeded, is_known = None, False, False, True
         try:
+            if commits and self._tables is not None and not connection.in_atomic_block:
+                self._tables.announce()
+            ending, is_sent = self._before_end(connection), True
             end(*args, **kwargs)
             has_succeeded = True
         except BaseException as error:
-            if commits and self._tables is not None and connection.connection is not None:
+            if not is_sent or is_interruption(error):       # Django would leave the transaction open
+                with ignoring():
+                    type(connection).rollback(connection)
+            ending = ending or self._before_end(connection)
+            if commits and is_sent and self._tables is not None and connection.connection is not None:
                 is_known = driver_of(connection).knows_outcome(error)
             raise
         finally:
-            # Invalidate the tables before the transaction repeats its own invalidations. Otherwise a tagged result
-            # could be computed again from a result with tables=True that is still old.
             try:
-                if self._tables is not None and not connection.in_atomic_block:
-                    self._tables.end(is_outcome_known=is_known)
-            finally:
-                if ending is not None:
-                    self._after_end(ending, commits, has_succeeded)
+                self._end_records(connection, ending, commits, has_succeeded, is_known)
+            except INTERRUPTIONS:
+                self._end_records(connection, ending, commits, has_succeeded, is_known)
+                raise
+
+    def _end_records(self, connection: BaseDatabaseWrapper, ending: _Atomic | None, commits: bool, has_succeeded: bool,
+                     is_known: bool) -> None:
+        """End the records of a transaction. A second call does what an interruption has kept the first from doing."""
+        # Invalidate the tables before the transaction repeats its own invalidations. Otherwise a tagged result could be
+        # computed again from a result with tables=True that is still old.
+        try:
+            if self._tables is not None and not connection.in_atomic_block:
+                self._tables.end(is_outcome_known=is_known)
+        finally:
+            if ending is not None and not ending.has_ended:
+                self._after_end(ending, commits, has_succeeded)
 
     @guarded
     def _before_end(self, connection: BaseDatabaseWrapper) -> _Atomic | None:
@@ -285,7 +304,9 @@ class _ConnectionWatch:
                     statement = functools.partial(execute, sql, params, many, context)
                     return tables.execute(statement, context["cursor"], text, transaction)
             return execute(sql, params, many, context)
-        except BaseException:
+        except BaseException as error:
+            if self._tables is not None and isinstance(error, INTERRUPTIONS) and not expected():
+                self._tables.recover(connection, text, transaction, error)
             if transaction is not None:
                 guarded(transaction.note_failed_statement)()
             raise

@@ -8,6 +8,7 @@ result depends on all tables that the session has read before.
 from __future__ import annotations
 
 import asyncio
+import functools
 import weakref
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -20,6 +21,7 @@ from sqlalchemy.orm import Mapper, Session, SessionTransaction
 from sqlalchemy.sql.util import find_tables
 from sqlalchemy.util import await_only
 
+from ..._interruptions import INTERRUPTIONS, expected
 from ..._native import collecting
 from ..._patches import install
 from ..catalog.refresh import Database, Options
@@ -59,6 +61,7 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
     def __init__(self, database: Database, *, is_async: bool) -> None:
         super().__init__(database)
         self._is_async = is_async
+        self.last_text = ""
         self.sessions: list[weakref.ref[Session]] = []    # the sessions that use this connection's current transaction
 
     def wait_for(self, function: Callable[[], object]) -> None:
@@ -89,6 +92,7 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
 
     def follow(self, context: DefaultExecutionContext, sql: str, transaction: Transaction | None) -> None:
         """Note a statement that is about to run. If `after` must be called for it, hook that into its `post_exec`."""
+        self.last_text = sql
         if collecting.get() is not None:
             # A context that only fetches a column's default or a sequence's value has no `parameters`.
             parameters = getattr(context, "parameters", ())
@@ -148,6 +152,27 @@ class _Statement:
             if attributes.get("post_exec") is self:
                 del attributes["post_exec"]
             self._record.after(self._context.root_connection, self._sql, self._transaction, error)
+
+
+def _recovering(execute: Callable[..., object]) -> Callable[..., object]:
+    """Wrap the method that runs a statement, because no event reports an exception from after the driver's call."""
+    @functools.wraps(execute)
+    def execute_context(connection: sqlalchemy.Connection, /, *args: object, **kwargs: object) -> object:
+        try:
+            return execute(connection, *args, **kwargs)
+        except INTERRUPTIONS as error:
+            if not expected():
+                _recover(connection, error)
+            raise
+
+    return execute_context
+
+
+@guarded
+def _recover(connection: sqlalchemy.Connection, error: BaseException) -> None:
+    if not (connection.closed or connection.invalidated) and (tables := (record := record_of(connection)).tables):
+        transaction = record.transaction if record.transaction and record.transaction.is_open() else None
+        tables.recover(connection, tables.last_text, transaction, error)
 
 
 # -- sessions --------------------------------------------------------------------------------------------
@@ -245,6 +270,7 @@ def _on_lookup(session: Session, /, mapper: Mapper[object], *_: object, **__: ob
 
 with install("sqlalchemy.tables") as _patch:
     _patch.wrap(Session, "_identity_lookup", calling(before=_on_lookup, only_if=collecting.get), takes=("mapper",))
+    _patch.wrap(sqlalchemy.Connection, "_execute_context", _recovering)
     serializable.watch(_patch, _databases)
     event.listen(Session, "after_begin", guarded(_on_session_connect))
     event.listen(Session, "after_transaction_end", guarded(_on_session_end))

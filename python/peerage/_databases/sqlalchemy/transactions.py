@@ -25,7 +25,7 @@ from sqlalchemy.orm import Session, SessionTransaction
 from sqlalchemy.pool import PoolProxiedConnection
 from sqlalchemy.util import await_only
 
-from ..._interruptions import ignoring
+from ..._interruptions import INTERRUPTIONS, ignoring, is_interruption
 from ..._patches import failures, install
 from ..drivers import Driver, Fate, text_of
 from ..listeners import calling, guarded
@@ -283,37 +283,49 @@ def _wrap_ends(dialect: Dialect) -> None:
 
 def _end_by(dialect: Dialect, end: Callable[..., None], is_commit: bool, connection: Connection | PoolProxiedConnection,
             *args: object, **kwargs: object) -> None:
-    if kwargs.get("recover") and is_commit and isinstance(connection, Connection):
-        _note_recovery(connection)
-    if (record := _existing_record(connection)) is None:
-        return end(connection, *args, **kwargs)
-    if is_commit and record.tables is not None:
-        try:
-            record.tables.announce()
-        except BaseException:       # after a failed commit, SQLAlchemy may put the connection back without a rollback
-            if not isinstance(connection, Connection):
-                with ignoring():
-                    dialect.do_rollback(connection)
-            raise
-    ending, has_succeeded, is_known = record.transaction and _before_end(record.transaction, is_commit), False, True
+    """Call the dialect's own method for a commit or rollback, and then end our records of the transaction."""
+    record, ending, is_sent, has_succeeded, is_known = None, None, False, False, True
     try:
+        if kwargs.get("recover") and is_commit and isinstance(connection, Connection):
+            _note_recovery(connection)
+        if (record := _existing_record(connection)) is not None:
+            if is_commit and record.tables is not None:
+                record.tables.announce()
+            ending = record.transaction and _before_end(record.transaction, is_commit)
+        is_sent = True
         end(connection, *args, **kwargs)
         has_succeeded = True
     except BaseException as error:
-        is_known = not (is_commit and record.tables) or _knows_outcome(dialect, connection, error)
+        # After a failed commit, SQLAlchemy may put the connection back into its pool without a rollback.
+        if (not is_sent or is_interruption(error)) and not isinstance(connection, Connection):
+            with ignoring():
+                type(dialect).do_rollback(dialect, connection)
+        if (record := record or _existing_record(connection)) is not None:
+            ending = ending or (record.transaction and _before_end(record.transaction, is_commit))
+            is_known = not (is_commit and is_sent and record.tables) or _knows_outcome(dialect, connection, error)
         raise
     finally:
-        # An async task may be cancelled while it waits for the invalidation of its tables. The inner `finally` still
-        # ends its transaction then.
-        try:
-            if record.tables is not None:
-                record.tables.sessions = []
-                record.tables.end(is_outcome_known=is_known)
-            if record.migration is not None:
-                record.migration.end()
-        finally:
-            if ending is not None:
-                _after_end(ending, is_commit, has_succeeded)
+        if record is not None:
+            try:
+                _end_records(record, ending, is_commit, has_succeeded, is_known)
+            except INTERRUPTIONS:
+                _end_records(record, ending, is_commit, has_succeeded, is_known)
+                raise
+
+
+def _end_records(record: ConnectionRecord, ending: Tracked | None, is_commit: bool, has_succeeded: bool,
+                 is_known: bool) -> None:
+    """End the records of a transaction. A second call does what an interruption has kept the first from doing."""
+    # An async task may be cancelled while it waits for the invalidation of its tables. Its transaction still ends then.
+    try:
+        if record.tables is not None:
+            record.tables.sessions = []
+            record.tables.end(is_outcome_known=is_known)
+        if record.migration is not None:
+            record.migration.end()
+    finally:
+        if ending is not None and not ending.has_ended:
+            _after_end(ending, is_commit, has_succeeded)
 
 
 @guarded

@@ -24,7 +24,7 @@ from collections.abc import Callable
 from typing import Generic, TypeVar
 
 from ... import greenlets
-from ..._interruptions import expected
+from ..._interruptions import INTERRUPTIONS, expected
 from ..._log_lines import printable
 from ..._native import collecting
 from ..._warnings import warn_once
@@ -398,6 +398,13 @@ class Connection(Generic[Handle]):
             if effects.may_commit(text) or (reported is None and self._may_have_committed_unseen(text)):
                 self._invalidate(self.writes.tables)
 
+    @guarded
+    def recover(self, connection: Handle, text: str, transaction: Transaction | None, error: BaseException) -> None:
+        """Complete `before` and `after` for a statement that an interruption has ended at an unknown point."""
+        if self._last.writes:
+            self._note_writes(self._last, transaction)
+        self.after(connection, text, transaction, error)
+
     def _state_after(self, connection: Handle, text: str, is_inside: bool | None) -> State:
         """Return the connection's state after a statement.
 
@@ -435,6 +442,10 @@ class Connection(Generic[Handle]):
             self.database.site.invalidate_repeatedly(self.writes)
         try:
             self._invalidate(self.writes.tables)
+        except INTERRUPTIONS:
+            if self.writes.tables:
+                self.database.site.invalidate_soon(self.writes)
+            raise
         finally:
             self.writes, self._state, self._begun = NO_WRITES, State.IDLE, None
             self._checked = None

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ... import greenlets
 from ..._changes import Place
+from ..._interruptions import INTERRUPTIONS
 from ..._native import Error, collecting
 from .. import own_invalidations
 from ..drivers import Driver, Fate
@@ -339,10 +340,15 @@ class Transaction:
         self.has_committed = is_certain and not self.is_aborted
         invalidations = self.invalidations if self.writes or self.autocommitted or EVERYTHING in self._off else []
         results = list(dict.fromkeys(self.results.values())) if self.has_committed else []
-        self.end()
-        if invalidations or results:
-            with own_invalidations.repeating((each.node, each.changes) for each in invalidations):
-                greenlets.run_blocking(self._publish, invalidations, results)
+        try:
+            self.end()
+            if invalidations or results:
+                with own_invalidations.repeating((each.node, each.changes) for each in invalidations):
+                    greenlets.run_blocking(self._publish, invalidations, results)
+        except INTERRUPTIONS:
+            self.end()
+            greenlets.run_blocking(repeat, invalidations)
+            raise
 
     def _publish(self, invalidations: list[PastInvalidation], results: list[HeldResult]) -> None:
         """Repeat the invalidations, and share the results. No failure here may reach the caller of the commit."""
