@@ -147,7 +147,7 @@ def test_without_a_patch_for_tables_their_functions_run_uncached(patch, setting,
 
 SLICES = [
     ("django.slices", DJANGO, "del models.fields.related_lookups.RelatedIn"),
-    ("sqlalchemy.slices", SQLALCHEMY, "del sa.sql.selectable.FromGrouping"),
+    ("sqlalchemy.slices", SQLALCHEMY, "del sa.sql.elements.Grouping"),
 ]
 
 
