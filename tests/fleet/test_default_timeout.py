@@ -4,6 +4,7 @@ On a busy machine a healthy node may look silent at that timeout. So these tests
 """
 
 import contextlib
+import time
 
 import pytest
 from rig import until
@@ -64,6 +65,26 @@ def test_callers_share_a_load_when_its_owner_fails(start, fault):
         # Each caller may find the stalled owner silent. Any further silence may cost a load.
         further = max(0, total(others, "asks_silent") - (len(others) if fault is stalled else 0))
         assert 1 <= sum(worker("loaded").get(key, 0) for worker in others) <= 1 + further
+
+
+def test_a_caller_that_is_late_itself_waits_for_a_slow_owner(start):
+    """Short stops stand in for a host without CPU time. The owner answers only once the caller's timeout has passed."""
+    owner, caller, *_ = workers = start()
+    keys = owner("owned", 50, "key")
+
+    def waits_for_the_owner():
+        until(lambda: agree(workers))
+        before = caller("stats")
+        with stalled([caller]):
+            time.sleep(1.2)
+        with stalled([owner]):
+            answer = caller.ask("many", "value", [keys.pop()], 0, 0)
+            until(lambda: answer.done() or caller("stats")["waits_stretched"] > before["waits_stretched"])
+            has_waited = not answer.done()
+        answer.result(60)
+        return has_waited and caller("stats")["asks_silent"] == before["asks_silent"]
+
+    until(waits_for_the_owner)
 
 
 def test_confirmed_values_outlive_a_crash(start):

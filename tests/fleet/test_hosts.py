@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 from rig import try_fetch, until
-from rig.cluster import Cluster, agree
+from rig.cluster import Cluster, agree, preloading
 from rig.hosts import why_not
 
 KEYS = [f"k{i}" for i in range(30)]
@@ -97,6 +97,16 @@ def test_a_name_that_does_not_resolve_has_not_answered(make_cluster):
     workers = make_cluster(2, PEERS="peers.invalid").start([0, 0])      # these hosts have no route to a name server
     until(lambda: agree(workers))
     assert states(workers) == {(False, True, True)}
+
+
+def test_a_name_whose_lookup_hangs_does_not_hold_up_the_next(make_cluster, ports, tmp_path):
+    cluster = make_cluster(1)
+    [first] = cluster.start([0])
+    cluster.env |= preloading("hanging_name", tmp_path) | {
+        "PEERS": f"hangs.test,web.test:{first.address.rpartition(':')[2]}",
+        "PEER_PORT": str(ports.base + ports.count - 1), "PEER_PORT_RANGE": "1"}
+    [second] = cluster.start([0])
+    until(lambda: len(second("members")) == 2)
 
 
 def test_a_host_whose_peers_name_only_itself_is_ready(make_cluster):

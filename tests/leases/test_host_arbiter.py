@@ -1,5 +1,6 @@
 """The host arbiter across restarts, users, releases and forks."""
 
+import contextlib
 import os
 import subprocess
 import tarfile
@@ -7,9 +8,10 @@ import tarfile
 import pytest
 from rig import clean_environment, releases
 from rig.lease_programs import run
+from rounds import Asker
 
 import peerage
-from peerage.leases import host
+from peerage.leases import _lock_files, host
 
 
 @pytest.fixture
@@ -47,6 +49,29 @@ def test_a_process_that_became_another_user_gets_leases(label):
         with peers.lease("job").hold(wait=60): print("held")
         """, "host", label)
     assert process.communicate()[0] == "held\n"
+
+
+def test_a_holder_whose_keeper_stalls_loses_its_lease_with_the_lock_file(monkeypatch, tmp_path, label):
+    monkeypatch.setattr(host, "FOLDER", tmp_path / "locks")
+    monkeypatch.setattr(host, "SETTLES_S", 0.0)
+    with peerage.Peers(label=label) as peers, contextlib.suppress(peerage.LeaseLost):
+        with peers.lease("job").hold() as held, _lock_files.lock:
+            validity = [held.is_valid]
+            (tmp_path / "locks/leases").unlink()
+            validity.append(held.is_valid)
+    assert validity == [True, False]
+
+
+def test_a_lock_in_a_file_that_was_just_deleted_grants_nothing(monkeypatch, tmp_path, label):
+    monkeypatch.setattr(host, "FOLDER", tmp_path / "locks")
+    monkeypatch.setattr(host, "SETTLES_S", 0.0)
+    peers, take = peerage.Peers(label=label), _lock_files.LockFile.take
+    with contextlib.closing(peers._leases.keeper(False).arbiter) as arbiter:
+        asker = Asker(arbiter)
+        with monkeypatch.context() as patch:
+            patch.setattr(_lock_files.LockFile, "take", lambda file, offsets: file.path.unlink() or take(file, offsets))
+            assert not asker.turn("job").granted
+        assert "job" in asker.turn(after=1).granted
 
 
 RIVAL = """

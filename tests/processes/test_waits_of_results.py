@@ -2,6 +2,7 @@
 
 import os
 import signal
+import threading
 
 from rig import until
 
@@ -113,3 +114,24 @@ def test_an_invalidation_beside_frozen_workers_reaches_other_versions_later(shel
         for worker in others:
             os.kill(worker.pid, signal.SIGCONT)
     until(lambda: others[0]("not any(cache.lookup(price.key(1)) for price in prices)"))
+
+
+def test_a_guests_invalidation_has_reached_other_versions_when_it_returns(shell, tmp_path):
+    settings = {"PEER_STATE_DIR": tmp_path / "state", "PEER_LOAD_TIMEOUT": 3600, "PEER_TIMEOUT": 0.25}
+    define = "prices = [cache.cached(name=f'price{{n}}', version={})(lambda id: 5) for n in range(24)]; 0"
+    first, *frozen = workers = [shell(**settings, PEER_ROLE="worker") for _ in range(3)]
+    for worker in workers:
+        worker("peers.start(); " + define.format(2))
+    until(lambda: all(each("len(peers.members()) == 3 and peers.state == 'ready'") for each in workers))
+    first("[price(1) for price in prices]")
+    job = shell(**settings)
+    job("from concurrent.futures import ThreadPoolExecutor as Pool; cache.get('joins'); " + define.format(1))
+    until(lambda: job("len(peers.members())") == 4 and not any(w("peers.stats()['rebalancing']") for w in workers))
+    for worker in frozen:
+        os.kill(worker.pid, signal.SIGSTOP)
+    thaw = threading.Timer(3, lambda: [os.kill(worker.pid, signal.SIGCONT) for worker in frozen])
+    thaw.start()
+    job("list(Pool(24).map(lambda price: price.invalidate(1), prices)); 0")
+    job.kill()
+    thaw.join()
+    until(lambda: first("not any(cache.lookup(price.key(1)) for price in prices)"))

@@ -80,8 +80,13 @@ class Cluster:
 
 def fatal_sends(folder):
     """Build fatal_send.c in the folder, and return the environment for workers that can die at a chosen send."""
-    library = folder / "fatal_send.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("fatal_send.c")], check=True,
+    return preloading("fatal_send", folder)
+
+
+def preloading(name, folder):
+    """Build a C file of this package in the folder, and return the environment that preloads it."""
+    library = folder / f"{name}.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name(f"{name}.c")], check=True,
                    env={name: value for name, value in os.environ.items() if name != "LD_PRELOAD"})
     return {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}".strip()}
 

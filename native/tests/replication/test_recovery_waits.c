@@ -285,6 +285,28 @@ static void a_function_runs_apart_when_a_recovery_takes_long(void **state)
     fleet_free(f);
 }
 
+static void callers_that_give_up_on_a_recovery_share_one_run_in_each_process(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = four_workers(&journal);
+    const struct fleet_ask *calls[20];
+
+    (void)state;
+    fleet_crash(f, FOUR_WORKERS);
+    journal->read_ms = LOAD_TIMEOUT_MS / 2;
+    fleet_boot(f, FOUR_WORKERS);
+    fleet_run(f, 2000);
+    for (unsigned round = 1; round <= 2; round++) {
+        for (unsigned k = 0; k < ARRAY_COUNT(calls); k++)
+            calls[k] = fleet_ask(f, k % 4, result(0), FLEET_LOADS, TTL_MS, 0);
+        fleet_run(f, (round == 1 ? LOAD_TIMEOUT_MS : 0) + 200);
+        for (unsigned k = 0; k < ARRAY_COUNT(calls); k++)
+            assert_true(calls[k]->done && calls[k]->outcome == OUTCOME_VALUE);
+        assert_int_equal(fleet_loads(f, result(0)), 4 * round);
+    }
+    fleet_free(f);
+}
+
 static void a_function_waits_for_a_short_recovery_and_runs_once(void **state)
 {
     struct fleet_journal_config *journal;
@@ -473,6 +495,7 @@ int main(void)
         cmocka_unit_test(reads_and_deletes_wait_as_long_as_the_recovery_goes_on),
         cmocka_unit_test(a_former_owner_lets_no_function_run_while_the_replicas_recover),
         cmocka_unit_test(a_function_runs_apart_when_a_recovery_takes_long),
+        cmocka_unit_test(callers_that_give_up_on_a_recovery_share_one_run_in_each_process),
         cmocka_unit_test(a_function_waits_for_a_short_recovery_and_runs_once),
         cmocka_unit_test(an_invalidation_waits_for_frozen_workers_no_longer_than_a_set),
         cmocka_unit_test(a_set_during_a_long_recovery_wins_although_the_clock_was_set_back),

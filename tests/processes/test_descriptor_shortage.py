@@ -1,0 +1,55 @@
+"""A moment without free file descriptors has no lasting effect."""
+
+import os
+
+from rig import until
+
+SHORTAGE = """
+import contextlib, os, resource
+
+def with_free_descriptors(count, function, *arguments):
+    resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
+    with contextlib.ExitStack() as stack:
+        held = []
+        with contextlib.suppress(OSError):
+            while True:
+                held.append(stack.enter_context(open(os.devnull)))
+        for file in held[:count]:
+            file.close()
+        try:
+            return function(*arguments)
+        except OSError as error:
+            return error.errno
+"""
+
+
+def short_of_descriptors(shell, **settings):
+    worker = shell(**settings)
+    worker(f"exec({SHORTAGE!r}); from peerage.health import health; 0")
+    return worker
+
+
+def test_the_journal_stays_on(shell, tmp_path):
+    settings = {"PEER_STATE_DIR": tmp_path / "state", "PEER_ROLE": "worker"}
+    first, short = shell(**settings), short_of_descriptors(shell, **settings)
+    first("sessions.set('ann', 1); 0")
+    short("[with_free_descriptors(count, sessions.get, 'ann') for count in range(3)]")
+    assert short("sessions.get('ann')") == 1
+    until(lambda: short("health(peers)['members'] == 2 and health(peers)['journal']") == "on")
+    short("sessions.set('bob', 2); 0")
+    first.kill(), short.kill()
+    assert shell(**settings)("[sessions.get('ann'), sessions.get('bob')]") == [1, 2]
+
+
+def test_snapshots_stay_for_the_next_attempt(shell, tmp_path):
+    settings = {"PEER_STATE_DIR": tmp_path / "state", "PEER_ROLE": "worker", "PEER_JOURNAL": "false"}
+    shell(**settings)("sessions.set('ann', 1); peers.close()")
+    short = short_of_descriptors(shell, **settings)
+    short("[with_free_descriptors(count, sessions.get, 'ann') for count in (0, 1, 2, 3, 1, 2)]")
+    assert short("sessions.get('ann')") == 1
+
+
+def test_a_living_master_does_not_count_as_ended(shell):
+    short = short_of_descriptors(shell)
+    short(f"from peerage.processes._masters import has_ended, identity; master = identity({os.getpid()}); 0")
+    assert short("with_free_descriptors(0, has_ended, master)") is False
