@@ -15,7 +15,12 @@
 #   guard   drop packets from anywhere else, before Docker translates their address. The usual INPUT rules do
 #           not see packets to ports that Docker publishes. (With ufw this rule is not needed: ufw denies by
 #           default, and the compose file publishes on the private address only.)
-# The rules survive a reboot. With nftables, a reload no longer flushes the rules of other programs, such as Docker.
+# To change the rules, run the script again with other values. They survive a reboot, in these places:
+#   nftables   /etc/nftables.d/peerage.nft, which /etc/nftables.conf includes
+#   iptables   /etc/iptables/rules.v4 and rules.v6
+#   ufw        among ufw's own rules
+# With nftables, the script replaces `flush ruleset` in /etc/nftables.conf, which would remove Docker's rules at each
+# reload. If you later add a table to that file, run the script again.
 set -euo pipefail
 
 die()

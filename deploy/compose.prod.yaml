@@ -2,7 +2,7 @@
 #
 # It needs two files of NAME=value lines beside it, which may be empty: app.env has the settings of the
 # application, and .env those of the release. If both have a setting, .env wins. remote-deploy.sh writes both.
-# Values in app.env are literal, or Compose would cut a secret at its first $.
+# Values in app.env are literal, or Compose would cut a secret at its first $. So remove quotes and trailing comments.
 #
 # For another application, change IMAGE, APPLICATION and HEALTH_PATH. The image of deploy/Dockerfile sets
 # MALLOC_ARENA_MAX=1 (docs/SIZING.md). If yours is not built on it, put that line into app.env.
