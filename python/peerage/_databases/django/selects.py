@@ -34,7 +34,7 @@ class Selects:
         outer, own = self._current, vars(compiler)
         if "get_from_clause" in own or "compile" in own:
             return as_sql()
-        compilation = _Compilation(compiler, outer and outer.select)
+        compilation = _Compilation(compiler, outer.select if outer else None)
         try:
             self._current, own["get_from_clause"] = compilation, compilation.get_from_clause
             made = as_sql()
@@ -108,7 +108,7 @@ class _Compilation:
         if self._sources and len(compiler.select) == 1:
             [(column, (column_text, _), _)] = compiler.select
             if type(column) is Col and column_text == compiler.compile(column)[0]:
-                select.outputs[column.target.column] = _reference(column)
+                select.outputs[column_text] = _reference(column)
         for each in self._conjuncts:
             self._add_condition(each)
 
