@@ -22,7 +22,16 @@ def finding(path: str, uid: int | None) -> tuple[str, str, str]:
     return "ok", f"the holder at {path} answers", ""
 
 
+class _Visitor(HolderClient):
+    """Tells a holder that refuses the doctor's user, and so is alive, from one that fails."""
+
+    def fail(self, code: str, message: str) -> None:
+        super().fail(code, message)
+        if code == "user":
+            self.error = PermissionError("it serves another user")
+
+
 async def _list_nothing(address: HolderAddress) -> None:
-    client = HolderClient()
+    client = _Visitor()
     await client.request(address, FrameKind.LIST, group="")
     await client.rest()
