@@ -23,7 +23,8 @@ def test_a_commit_sends_one_invalidation_and_a_crash_invalidates_all(database, s
     writer("from peerage import asking\nchanges, change = [], asking.change\n"
            "asking.change = lambda node, *given: changes.extend(given) or change(node, *given)", "exec")
     writer(f"begin(), [sql(f'UPDATE {{table}} SET n = n + 1') for table in {TABLES}], commit()")
-    assert writer("[(len(each.places), len({channel for _, channel in each.places})) for each in changes]") == [[5, 1]]
+    *announced, invalidation = writer("[(len(each.places), len({*dict(each.places).values()})) for each in changes]")
+    assert (announced[0], invalidation) == ([6, 1], [5, 1]) and invalidation not in announced
     assert reader(READ) == [[[2]], 1]
 
     leaving("peers.close()")
@@ -48,7 +49,7 @@ def test_a_command_that_only_writes_invalidates_its_table_alone(database, shops,
 
 
 def test_a_commit_does_not_block_the_event_loop(database, shops):
-    """The invalidation goes on only once the loop has run a callback, and the commit waits for it."""
+    """The announcement and the invalidation go on only once the loop has run a callback. The commit waits for both."""
     place = database("sqlite")
     writer, reader = shops("async", place, 2)
     cache(writer, reader)
@@ -56,13 +57,15 @@ def test_a_commit_does_not_block_the_event_loop(database, shops):
     writer("from peerage import asking\n"
            "steps, change, has_run = [], asking.change, threading.Event()\n"
            "def held_change(*given):\n"
+           "    if threading.current_thread().name.startswith('peerage-callback'): return change(*given)\n"   # a renewal
+           "    has_run.clear()\n"
            "    loop.call_soon_threadsafe(lambda: (steps.append('loop'), has_run.set()))\n"
            "    has_run.wait()\n"
            "    outcome = change(*given)\n"
-           "    steps.append('invalidated')\n"
+           "    steps.append('sent')\n"
            "    return outcome\n"
            "asking.change = held_change", "exec")
-    assert writer("commit(), steps.append('committed'), steps")[-1] == ["loop", "invalidated", "committed"]
+    assert writer("commit(), steps.append('committed'), steps")[-1] == ["loop", "sent", "loop", "sent", "committed"]
     assert reader(READ) == [[[1]], 1]
 
 

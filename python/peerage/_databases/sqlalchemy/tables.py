@@ -251,6 +251,7 @@ def tables_of(row: object) -> set[str]:
 def _on_session_connect(session: Session, _transaction: SessionTransaction, connection: sqlalchemy.Connection) -> None:
     if connection.dialect in _databases and (record := transactions.tables_of(connection, record_of(connection))):
         record.sessions = [*(each for each in record.sessions if each() not in (None, session)), weakref.ref(session)]
+        record.check_level(connection, record_of(connection).transaction)
 
 
 def _on_session_end(session: Session, transaction: SessionTransaction) -> None:
