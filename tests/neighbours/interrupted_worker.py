@@ -85,19 +85,25 @@ ACTIONS = {
 }
 
 
+SUSPENDED = "YIELD_VALUE", "RETURN_GENERATOR", "POP_TOP"      # a generator that is being closed stands at one of these
+
+
 def moment_of(frame, event):
     """Return a name for this moment, or None if it is not in peerage, or if no handler can run at it."""
-    is_thrown_in = event == "call" and dis.opname[frame.f_code.co_code[frame.f_lasti]] == "YIELD_VALUE"
+    is_thrown_in = event == "call" and dis.opname[frame.f_code.co_code[frame.f_lasti]] in SUSPENDED
     if event not in ("call", "c_return") or is_thrown_in:
         return None
     # No code can guard its own first instruction. A signal there is like one at the start of the library's own method.
-    if event == "call" and "method" in (frame.f_code.co_name, frame.f_back.f_code.co_name):
+    names = frame.f_code.co_name, frame.f_back.f_code.co_name
+    if event == "call" and ("method" in names or names[0] == "on_transaction_end"):
         return None
     own = frame
     while (package := own.f_globals.get("__name__", "").partition(".")[0]) in ("contextlib", "weakref"):
         own = own.f_back
     if package != "peerage" and frame.f_code is not Count.__setstate__.__code__:
         return None
+    if any(each.f_code.co_name == "_finalize_fairy" for each, _ in traceback.walk_stack(frame)):
+        return None     # SQLAlchemy's pool discards any exception while it resets a connection
     return tuple((each.f_code, each.f_lasti) for each in (frame, frame.f_back, frame.f_back.f_back))
 
 

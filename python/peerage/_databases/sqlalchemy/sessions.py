@@ -13,6 +13,7 @@ from sqlalchemy.orm import InstanceState, Session, class_mapper, was_deleted
 from sqlalchemy.orm.attributes import instance_state
 from sqlalchemy.util import ScopedRegistry
 
+from ..._interruptions import INTERRUPTIONS
 from ..weak_keys import WeakKeys
 
 if TYPE_CHECKING:
@@ -44,6 +45,20 @@ _records: WeakKeys[Session, SessionRecord] = WeakKeys()
 
 def record_of_session(session: Session) -> SessionRecord:
     return _records.get(session) or _records.setdefault(session, SessionRecord())
+
+
+def at_transaction_end(listener: Callable[..., object]) -> Callable[..., None]:
+    """Wrap a listener of `after_transaction_end`, so that it survives an interruption, and the caller gets that."""
+    def on_transaction_end(session: Session, transaction: Any, *more: object) -> None:
+        try:
+            listener(session, transaction, *more)
+        except INTERRUPTIONS:
+            # `with session.begin()` would roll the closed transaction back, and raise an error about that instead.
+            transaction._rollback_can_be_called = lambda: False
+            listener(session, transaction, *more)
+            raise
+
+    return on_transaction_end
 
 
 def count_unflushed(session: Session | None) -> tuple[int, int]:

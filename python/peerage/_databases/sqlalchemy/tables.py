@@ -35,7 +35,7 @@ from ..transactions.transaction import Transaction
 from . import other_engines, serializable, transactions
 from .ages import has_rows
 from .connections import ask_for_level, driver_of, has_autocommit_on, record_of
-from .sessions import count_unflushed, record_of_session
+from .sessions import at_transaction_end, count_unflushed, record_of_session
 
 STATEMENT = "_peerage_statement"        # the attribute under which an execution context holds our `_Statement`
 
@@ -274,5 +274,5 @@ with install("sqlalchemy.tables") as _patch:
     _patch.wrap(sqlalchemy.Connection, "_execute_context", _recovering)
     serializable.watch(_patch, _databases)
     event.listen(Session, "after_begin", guarded(_on_session_connect))
-    event.listen(Session, "after_transaction_end", guarded(_on_session_end))
+    event.listen(Session, "after_transaction_end", at_transaction_end(guarded(_on_session_end)))
     event.listen(Session, "detached_to_persistent", guarded(_on_attach))

@@ -37,7 +37,7 @@ from ..transactions.invalidations import PastInvalidation
 from ..transactions.transaction import Savepoint, Transaction, note_query, numbers, watchers
 from . import LIBRARY, sessions
 from .connections import KEY, ConnectionRecord, ask_for_level, driver_in_pool, driver_of, has_autocommit_on, record_of
-from .sessions import count_unflushed, record_of_session
+from .sessions import at_transaction_end, count_unflushed, record_of_session
 
 if TYPE_CHECKING:
     from .tables import WatchedConnection
@@ -454,7 +454,7 @@ LISTENERS: list[tuple[type[Engine | Session], str, Callable[..., None]]] = [
     (Session, "after_transaction_create", guarded(_on_session_begin)),
     (Session, "after_begin", guarded(_on_session_connect)),
     (Session, "after_soft_rollback", guarded(_on_session_rollback)),
-    (Session, "after_transaction_end", guarded(_on_session_end)),
+    (Session, "after_transaction_end", at_transaction_end(guarded(_on_session_end))),
 ]
 
 keep_from_new_threads()

@@ -21,7 +21,8 @@ class WriteCursor:
     """Passes everything on to the driver's cursor, apart from the one statement that `replace` has announced."""
 
     def __init__(self, cursor: Any) -> None:
-        vars(self).update(_real=cursor, _shown=cursor, _replacement=None)
+        # SQLAlchemy discards an exception from `close`, even that of a signal handler. So no code of ours runs there.
+        vars(self).update(_real=cursor, _shown=cursor, _replacement=None, close=cursor.close)
 
     def replace(self, replacement: Replacement) -> None:
         vars(self)["_replacement"] = replacement
