@@ -286,12 +286,29 @@ static void build(struct site *s, uint64_t seed, uint32_t broken_rules)
     config.backup = below(s, 2);
     s->all = (1u << config.nodes) - 1;
     s->session_count = s->is_full ? SESSIONS_PER_WORKER * config.nodes : 40;
-    for (unsigned k = 0; k < s->session_count; k++)
-        snprintf(s->sessions[k].key, sizeof s->sessions[k].key, "%ssessions=%u", k % 4 ? "(" : "", k);
     s->fleet = fleet_on_hosts(&config, hosts, NULL);
     fleet_files_enable(s->fleet);
     if (below(s, 2))
         fleet_journal_enable(s->fleet, &(struct fleet_journal_config){.nodes = s->hosts[0], .log_bytes_max = CACHE_BYTES});
+}
+
+/* Draw the sessions' keys, a quarter of them with copies. They are so few that chance could give one worker more than the
+ * protected half of its cache, so none gets over 46%. */
+static void name_sessions(struct site *s)
+{
+    struct cache *cache = node_cache(fleet_node(s->fleet, 0));
+    unsigned held[FLEET_NODES_MAX] = {0}, at[RANKS_MAX];
+
+    for (unsigned k = 0; k < s->session_count;) {
+        char *key = s->sessions[k].key;
+        snprintf(key, sizeof s->sessions[k].key, "%ssessions=%u-%u", k % 4 ? "(" : "", k, below(s, 1000));
+        member_list_rank(cache_members(cache), cache_channel_hash(cache, span_text(key)), 2, at);
+        if (max_u64(held[at[0]], held[at[1]]) < 2 * SESSIONS_PER_WORKER * 46 / 42) {
+            held[at[0]]++;
+            held[at[1]]++;
+            k++;
+        }
+    }
 }
 
 static void play(struct site *s)
@@ -306,6 +323,7 @@ static void play(struct site *s)
     await_all(s);
     work(s, below(s, 2) ? 1000 : START_WAIT_MS);
     s->serving = s->all;
+    name_sessions(s);
     call_all(s, SET);
     for (unsigned left = 2; left > 0 && !s->failure[0]; left--) {
         unsigned event = below(s, ARRAY_COUNT(events));

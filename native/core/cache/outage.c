@@ -80,17 +80,21 @@ static bool waits_on(struct cache *s, const struct flight *f, enum knowledge kno
     return patience_lasts(&s->view.patience, f->started_ms, now_ms);
 }
 
+/* Return whether the fleet awaits hosts, and the caller need not, because it asks for a result that can be made again. A
+ * hasty caller waits for nothing anyway, and must learn that nobody knows. */
+static bool does_without_hosts(const struct cache *s, const struct flight *f, const struct waiter *w)
+{
+    return s->view.awaits_hosts && !w->is_hasty && (w->wants_result || marks_function_of(f->key).bytes);
+}
+
 void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
     bool has_heard = s->view.list && f->heard_epoch == s->view.list->epoch;
     enum knowledge known = f->fresh ? KNOWLEDGE_FULL : knowledge_of(&s->view, f->channel_hash, has_heard, now_ms);
-    bool awaits_hosts = s->view.awaits_hosts && !marks_function_of(f->key).bytes;
+    bool may_wait = knowledge_is_awaited(&s->view, key_has_copies(f->key)) || s->view.awaits_hosts;
 
     FOREACH_WAITER(f, w) {
-        bool may_wait = knowledge_is_awaited(&s->view, key_has_copies(f->key)) || (awaits_hosts && !w->wants_result);
-        /* A result can be made again, so its caller waits for no host, nor for replicas that do. */
-        bool does_without = w->wants_result && !w->is_hasty && s->view.awaits_hosts && known != KNOWLEDGE_LACKS_FILES;
-        if (known == KNOWLEDGE_FULL || does_without || (known == KNOWLEDGE_LACKS_HOSTS && !awaits_hosts))
+        if (known == KNOWLEDGE_FULL || (known != KNOWLEDGE_LACKS_FILES && does_without_hosts(s, f, w)))
             outage_note_answer(s, w, now_ms);
         else if (may_wait && (w->remote || w->is_hasty))
             complete(s, w, &(struct answer){.outcome = OUTCOME_NOT_ME}, now_ms, fx);

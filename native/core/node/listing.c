@@ -1,7 +1,9 @@
 /* Decoding a request for keys, and filling its page (see listing.h). */
 #include "core/node/listing.h"
 
-enum { OWNED_ONLY = 1, ANY_CHANNEL = 2, WHEN_SETTLED = 4 };
+#include "core/replication/restarts.h"
+
+enum { OWNED_ONLY = 1, ANY_CHANNEL = 2, WHEN_SETTLED = 4, FOR_DELETE = 8 };
 
 bool listing_read(struct listing *out, struct span request)
 {
@@ -12,6 +14,7 @@ bool listing_read(struct listing *out, struct span request)
     out->owned_only = flags & OWNED_ONLY;
     out->any_channel = flags & ANY_CHANNEL;
     out->when_settled = flags & WHEN_SETTLED;
+    out->for_delete = flags & FOR_DELETE;
     out->channel = take_span(&r, take_u8(&r));
     out->prefix = take_span(&r, reader_left(&r));
     return !r.failed;
@@ -51,5 +54,7 @@ bool listing_step(struct node *n, struct listing *l, uint64_t now_ms, struct wri
     l->cursor = store_walk(cache_store(cache), l->cursor, now_ms, &key, &channel_hash, &hit);
     if (l->cursor && !hit.gone && is_listed(cache, l, key, &hit))
         listing_put_key(page, key);
+    if (!l->cursor && l->for_delete)
+        spares_revoke(node_replication(n), l->prefix, now_ms);
     return l->cursor != 0;
 }

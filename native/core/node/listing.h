@@ -16,6 +16,7 @@ struct listing {
     struct span channel;        /* list only this channel; empty: the keys that are their own channel */
     bool any_channel;
     bool when_settled;          /* give no page while keys are still on their way to this node */
+    bool for_delete;            /* the caller deletes the keys that match its pattern */
     struct span prefix;
 };
 

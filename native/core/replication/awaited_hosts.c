@@ -51,8 +51,8 @@ void awaited_hosts_follow(struct replication *r)
     const struct member_list *list = r->view->list;
 
     if (list && list->self >= 0) {
-        if (!r->hosts.wait_until_ms)
-            r->hosts.wait_until_ms = r->now_ms + START_WAIT_MS;
+        if (!r->hosts.wait_until_ms)        /* a guest may outlive the workers, and goes by what the next ones say */
+            r->hosts.wait_until_ms = list->members[list->self].guest ? NEVER_MS : r->now_ms + START_WAIT_MS;
         for (const struct listed_member *m = list->members; m < list->members + list->count; m++) {
             if (is_worker(m) && member_list_is_elsewhere(list, m))
                 add_host(r, &(struct known_host){.addr = m->addr, .state = HOST_PRESENT});
@@ -69,7 +69,7 @@ void awaited_hosts_check_names(struct replication *r, const struct swim *swim)
 {
     const struct member_list *list = r->view->list;
 
-    if (!list || list->self < 0 || list->phase == PHASE_DISCOVERING)
+    if (!list || list->self < 0)
         return;
     FOREACH_HOST(r, h) {
         if (h->state == HOST_PRESENT) {
@@ -79,6 +79,15 @@ void awaited_hosts_check_names(struct replication *r, const struct swim *swim)
             note_presence(r, h);
         }
     }
+}
+
+bool awaited_hosts_is_container(struct replication *r, const struct addr *addr)
+{
+    FOREACH_HOST(r, h) {
+        if (h->is_container && addr_same_host(&h->addr, addr))
+            return true;
+    }
+    return false;
 }
 
 /* The wait. */
@@ -100,7 +109,8 @@ static bool follow_elders(struct replication *r)
         if (!partner_is_met(p) || !is_worker(p->member) || p->member->draining)
             continue;
         uint64_t run_ms = min_u64(wall_ms(r) - min_u64(p->member->started_ms, wall_ms(r)), START_WAIT_MS);
-        r->hosts.wait_until_ms = min_u64(r->hosts.wait_until_ms, r->now_ms + START_WAIT_MS - run_ms);
+        if (r->hosts.wait_until_ms != NEVER_MS)
+            r->hosts.wait_until_ms = min_u64(r->hosts.wait_until_ms, r->now_ms + START_WAIT_MS - run_ms);
         if (has_outlived_stop(r, p))
             r->hosts.stopped_wall_ms = 0;
     }
@@ -133,13 +143,15 @@ void awaited_hosts_tick(struct replication *r)
     r->hosts.waits = v->awaits_hosts = false;
     if (!v->list || v->list->self < 0)
         return;
+    if (!is_worker(&v->list->members[v->list->self]))       /* a command must not wait while all workers are stopped */
+        r->hosts.stopped_wall_ms = 0;
     bool has_stopped = r->now_ms < r->hosts.wait_until_ms && follow_elders(r);
     bool lacks_values = lacks_host(r) || (has_stopped && spares_are_pending(r));
     if (r->now_ms >= r->hosts.wait_until_ms || !keeps_rule(r, RULE_AWAIT_HOSTS))
         return;
     r->hosts.waits = v->awaits_hosts = has_stopped && lacks_values;
     FOREACH_PARTNER(r, p)
-        v->awaits_hosts |= p->sync.waits;
+        v->awaits_hosts |= p->sync.waits && wall_ms(r) < p->member->started_ms + START_WAIT_MS + POLL_MS;
     if (v->awaits_hosts) {
         v->awaited_hosts_ms = r->now_ms;
         patience_note_progress(&v->patience, r->now_ms);        /* this wait has a limit of its own */

@@ -52,6 +52,8 @@ struct spares {
 /* awaited_hosts.c */
 /* Update the known hosts for the view's new member list. */
 void awaited_hosts_follow(struct replication *);
+/* Return whether this address is that of another container of this host. */
+bool awaited_hosts_is_container(struct replication *, const struct addr *);
 /* Decide whether this node waits, and whether its view does. */
 void awaited_hosts_tick(struct replication *);
 

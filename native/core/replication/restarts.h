@@ -58,5 +58,8 @@ struct blob *spares_export(struct replication *, struct export_cursor *, uint64_
 /* Keep a page that was exported `elapsed_ms` ago until its values have been offered. Returns false if it is malformed,
  * or memory is short. */
 bool spares_import(struct replication *, struct span page, uint64_t elapsed_ms, uint64_t now_ms);
+/* Keep all spares out whose keys have this prefix, because a delete by pattern has just listed the keys, and could not
+ * see the evicted ones. */
+void spares_revoke(struct replication *, struct span prefix, uint64_t now_ms);
 
 #endif

@@ -53,15 +53,22 @@ void shortage_follow(struct replication *r)
     const struct listed_member *previous = NULL;
     struct shortage *s = &r->shortage;
     unsigned hosts = 0, workers = 0;
+    bool has_own_host = false;
 
     for (unsigned i = 0; list && i < list->candidates; i++) {
         const struct listed_member *m = &list->members[list->places[i]];        /* in the order of their addresses */
         if (m->guest)
             continue;
-        hosts += hosts < HOSTS_MAX && !(previous && addr_same_host(&previous->addr, &m->addr));
         workers++;
+        if (previous && addr_same_host(&previous->addr, &m->addr))
+            continue;
         previous = m;
+        if (list->self >= 0 && member_list_is_elsewhere(list, m) && !awaited_hosts_is_container(r, &m->addr))
+            hosts++;
+        else
+            has_own_host = true;
     }
+    hosts = (unsigned)min_u64(hosts + has_own_host, HOSTS_MAX);
     if (hosts < s->hosts)
         shortage_expect_hosts(r, s->hosts);
     if (hosts > s->hosts && shortage_lacks_hosts(r) && list->phase == PHASE_READY)

@@ -160,6 +160,22 @@ void spares_frame(struct replication *r, struct asker asker, const struct messag
     requests_answer(r, asker, &answer, page_take(&wanted));
 }
 
+void spares_revoke(struct replication *r, struct span prefix, uint64_t now_ms)
+{
+    const struct tombstones *all = store_tombstones(r->store, true);
+    struct store_hit held;
+
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    for (const struct tombstone *t = NULL; shortage_has_spares(r) && (t = tombstones_after(all, t));) {
+        bool has_prefix = span_equal(prefix, span_of(t->name.at, min_size(t->name.bytes, prefix.bytes)));
+        if (!has_prefix || t->of_channel || store_peek(r->store, t->name, r->now_ms, &held))
+            continue;
+        store_outdate_floor(r->store, t->name, VERSION_MAX - 1);
+        struct replica raised = replica_of_tombstone(r, t);
+        wal_record_state(r, &raised);
+    }
+}
+
 /* The holder's side. */
 
 bool spares_are_pending(const struct replication *r)

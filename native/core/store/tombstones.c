@@ -129,6 +129,13 @@ void tombstones_put(struct tombstones *d, uint64_t hash, const struct tombstone 
     map_add(&d->all, &k->link, hash);
 }
 
+const struct tombstone *tombstones_after(const struct tombstones *d, const struct tombstone *t)
+{
+    struct list *next = t ? CONTAINER_OF(t, struct kept_tombstone, it)->link.of.next : d->all.all.next;
+
+    return next == &d->all.all ? NULL : at_link(next);
+}
+
 void tombstones_rewind(struct tombstones *d, enum tombstones_walk walk)
 {
     d->visited[walk] = &d->all.all;

@@ -52,6 +52,9 @@ void tombstones_trim(struct tombstones *, uint64_t now_ms, unsigned steps);
 /* Empty the table at once. Each link of the list is then the start of a block for mem_free. */
 void tombstones_move_all(struct tombstones *, struct list *to);
 
+/* Return the tombstone that has arrived after `t`, or the first if that is NULL. NULL: there is none. */
+const struct tombstone *tombstones_after(const struct tombstones *, const struct tombstone *t);
+
 void tombstones_rewind(struct tombstones *, enum tombstones_walk);
 /* NULL: none for now. The walk also meets those that arrive later. */
 const struct tombstone *tombstones_next(struct tombstones *, enum tombstones_walk);

@@ -33,11 +33,12 @@ class ListRequest(NamedTuple):
     channel: bytes | None       # None matches any channel, and b"" the keys that are their own channel
     owned_only: bool
     settle_until: float = 0.0   # until this monotonic time, wait for keys that are on their way to the source
+    for_delete: bool = False    # the source then also gives up the evicted values that another host has saved
 
     def encode(self, cursor: bytes) -> bytes:
         channel = self.channel or b""
         flags = self.owned_only | (self.channel is None) << 1 | (time.monotonic() < self.settle_until) << 2
-        return cursor + bytes([flags, len(channel)]) + channel + self.prefix
+        return cursor + bytes([flags | self.for_delete << 3, len(channel)]) + channel + self.prefix
 
 
 def members(node: Node) -> dict[Source, bool]:

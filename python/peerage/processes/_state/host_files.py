@@ -2,7 +2,7 @@
 
 These are the list of the hosts to await, and the *spares*: set values for which the other hosts may have had no room.
 native/core/replication/restarts.h explains both. Neither file can bring a deleted value back, so a fault of one spoils
-no other file, and guests ignore them.
+no other file. A guest only reads the list, which tells it whether spares exist.
 """
 
 from __future__ import annotations
@@ -22,27 +22,27 @@ START_WAIT_S = 20.0     # how long a fleet waits for its hosts, as in the engine
 
 
 class HostFiles:
-    """Manages one worker's part of these files. The methods block, and log the faults of the disk."""
+    """Manages one node's part of these files. The methods block, and log the faults of the disk."""
 
     def __init__(self, native: _native.Node, files: SnapshotFiles, seeks_hosts: bool) -> None:
         self._native, self._files, self._seeks_hosts = native, files, seeks_hosts
         self._list_ends: float | None = None        # when the list that this worker has read is of no more use
 
-    def restore(self) -> None:
-        """Read the list of hosts, and claim the spares. Call it before the node reads snapshots or starts."""
+    def read_hosts(self) -> None:
+        """Read the list of hosts. Call it before the node reads snapshots or starts."""
         with contextlib.suppress(OSError):      # whoever opens the snapshots reports it
             for path in self._files.find(HOSTS):
                 self._list_ends = time.monotonic() + START_WAIT_S
                 if self._seeks_hosts:
                     with path.open("rb") as file:
-                        self._read(file.fileno(), path.name)
+                        self._native.restore(file.fileno(), False, False)       # without it, nothing is awaited
+
+    def claim_spares(self) -> None:
+        """Read the spares of this host's former workers, and remove their files. Call it before the node starts."""
         with contextlib.suppress(OSError):
             for path, fd in self._files.claim_each(SPARES):
-                self._read(fd, path.name)
-
-    def _read(self, fd: int, name: str) -> None:
-        if problem := self._native.restore(fd, False, False):
-            log.warning("Starting without %s, which %s", self._files.folder / name, problem)
+                if problem := self._native.restore(fd, False, False):
+                    log.warning("Starting without the spares in %s, which %s", path, problem)
 
     def expire(self) -> None:
         """Remove the list once the wait is over, or a start after a crash would await the hosts of an earlier stop."""

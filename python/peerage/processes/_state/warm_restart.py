@@ -153,10 +153,7 @@ class WarmRestart:
             self._roster.open(self._native)
         if places:
             self._keep_journal(places[0])
-        if places and places[0].master and not is_guest:
-            self._host_files = HostFiles(self._native, places[0], bool(self._settings.get("peers")) or self._has_redis)
-            if self._custody().has_access:
-                self._host_files.restore()
+            self._read_host_files(places[0])
         with contextlib.ExitStack() as claims:
             for files in places if not is_guest and self._custody().has_access else ():
                 claims.enter_context(self._claimed(files))
@@ -167,6 +164,14 @@ class WarmRestart:
         if places and is_guest and self._state is State.RUNNING and not self._borrowed:
             # A worker is about to take over. Until then this guest would own keys without their values.
             self._wait_while_owning(TAKEOVER_S, lambda: were_pending or self._has_joining_worker())
+
+    def _read_host_files(self, files: SnapshotFiles) -> None:
+        host_files = HostFiles(self._native, files, bool(self._settings.get("peers")) or self._has_redis)
+        host_files.read_hosts()
+        if files.master and not self._role.is_guest:
+            self._host_files = host_files
+            if self._custody().has_access:
+                host_files.claim_spares()
 
     def _has_joining_worker(self) -> bool:
         return any(member.joining and not (member.guest or member.observer) for member in self._native.members())

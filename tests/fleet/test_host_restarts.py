@@ -1,0 +1,92 @@
+"""Whole hosts stop and start, each with a state directory. native/sim/host_restarts.c draws many more cases."""
+
+import contextlib
+
+import pytest
+from rig import DEADLINE_S, settled, until
+from rig.cluster import Cluster, stalled
+from rig.hosts import Hosts, why_not
+from rig.releases import PRESENT, python
+
+pytestmark = pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
+
+PROGRAM = """
+import peer_worker
+from peer_worker import peers
+
+sessions, views = peers.cache("sessions", ttl="1h", copies=False), peers.cache("views", ttl="1h")
+
+@views.cached(version=2)
+def double(number):
+    return 2 * number
+
+peer_worker.main({"eval": lambda code: eval(code)})
+"""
+
+
+@pytest.fixture
+def start(peer_env, tmp_path, launch):
+    """Return a function that starts a worker on each of the given hosts."""
+    env = peer_env(PEER_CACHE_BYTES="2MiB")
+
+    def start(*places, **changes):
+        workers = [launch(env | {"PEERS": hosts.peers, "PEER_STATE_DIR": str(tmp_path / f"state{host}")} | changes
+                          | dict.fromkeys(["PEER_LISTEN", "PEER_ADVERTISE_ADDR"], hosts.address(host)),
+                          hosts.command(host, *python(PRESENT, PROGRAM))) for host in places]
+        return Cluster.start_nodes(workers)
+
+    with contextlib.closing(Hosts(3)) as hosts:
+        yield start
+
+
+def stop_in_turn(workers):
+    for worker in workers:
+        worker("close")
+
+
+def test_a_read_waits_for_the_host_that_stopped_last_and_a_function_does_not(start):
+    workers = settled(start(0, 1))
+    workers[0]("eval", "sessions.set('ann', 1), views.set('home', 7)")
+    stop_in_turn(workers)
+
+    [first] = start(0)
+    waiting = [first.ask("eval", code) for code in ("sessions.get('ann')", "views.incr('home', initial=0)")]
+    until(lambda: first("stats")["reads_held"])
+    assert first("eval", "double(4)") == 8
+    assert not any(each.done() for each in waiting)
+    [last] = start(1)
+    assert [each.result(DEADLINE_S) for each in waiting] == [1, 8]
+
+    stop_in_turn(settled([first, last]))
+    [alone] = settled(start(0, PEERS=f"{Hosts.address(0)},{Hosts.address(2)}"))
+    assert alone("eval", "sessions.get('bob')") is None
+    assert alone("stats")["reads_held"] == 0        # PEERS no longer names the other host
+
+
+def test_what_the_last_host_has_no_room_for_returns_unless_it_was_deleted(start, tmp_path):
+    def count(worker, kind):
+        return worker("eval", f"len(sessions.get_many(f'{kind}{{n}}' for n in range(380)))")
+
+    *others, last = settled(start(0, 1, 2))
+    last("eval", "sessions.set_many({f'{kind}{n}': 'x' * 2000 for n in range(380) for kind in 'abc'})")
+    stop_in_turn(others)
+    assert all(count(last, kind) < 380 for kind in "abc")
+    last("eval", "sessions.delete_many(f'b{n}' for n in range(380)), sessions.delete_pattern('c*')")
+    last("close")
+
+    workers = settled(start(0, 1, 2))
+    until(lambda: count(workers[0], "a") == 380)
+    assert count(workers[0], "b") == count(workers[0], "c") == 0
+    assert not list(tmp_path.glob("state*/*.spares"))
+
+
+def test_an_incr_keeps_the_ttl_of_a_count_that_was_loaded_while_its_replicas_hung(start):
+    survivor, *replicas = settled(start(0, 0, 0, PEER_JOURNAL="false", PEER_TIMEOUT="0.5"))
+    key = survivor("eval", "next(key for key in map(str, range(999)) if peers.address not in "
+                           "[each.address for each in peers.explain(views.key(key)).workers[:2]])")
+    with stalled(replicas):
+        survivor("eval", f"views.get_or_load({key!r}, lambda: 100)")
+        for each in replicas:
+            each.process.kill()
+    assert survivor("eval", f"views.incr({key!r}, initial=100)") == 101
+    assert survivor("eval", f"views.lookup({key!r}).ttl_ms") > 3_000_000
