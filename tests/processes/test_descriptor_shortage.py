@@ -5,7 +5,7 @@ import os
 from rig import until
 
 SHORTAGE = """
-import contextlib, os, resource
+import contextlib, os, resource, peerage
 
 def with_free_descriptors(count, function, *arguments):
     resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
@@ -18,7 +18,7 @@ def with_free_descriptors(count, function, *arguments):
             file.close()
         try:
             return function(*arguments)
-        except OSError as error:
+        except peerage.Error as error:
             return error.errno
 """
 

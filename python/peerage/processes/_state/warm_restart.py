@@ -23,7 +23,7 @@ from .._exits import signals_deferred
 from .._masters import vouch_for
 from .._role import Role
 from .._servers.base import Heartbeat
-from .._shortage import is_shortage
+from .._shortage import as_engine_error, is_shortage
 from .custody import JOURNAL_FILLING, JOURNAL_OFF, JOURNAL_WHOLE, Custody
 from .heartbeat_keeper import HeartbeatKeeper
 from .host_files import HostFiles
@@ -120,6 +120,7 @@ class WarmRestart:
 
     # -- restoring -------------------------------------------------------------------------------
 
+    @as_engine_error()
     def start(self, demanded: bool) -> None:
         """Start the native node, and restore its cache.
 
