@@ -120,10 +120,10 @@ def _attributes(a: object, b: object) -> Parts | None:
 
 def _state_of(value: Any) -> dict[str, Any] | None:
     """Return the attributes that pickle sees, and all its other state under "". Return None if it sees none."""
-    if dataclasses.is_dataclass(type(value)) and type(value).__eq__ is not object.__eq__:
+    if getattr(getattr(type(value), "__dataclass_params__", None), "eq", False):
         return {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value) if field.compare}
     try:
-        _, arguments, state, *items = *value.__reduce_ex__(2), None
+        _, arguments, state, *items = [*value.__reduce_ex__(2), None][:5]
     except expected(Exception):
         return None
     rest = [arguments, *(list(each) for each in items if isinstance(each, Iterator))]

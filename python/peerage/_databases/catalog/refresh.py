@@ -87,6 +87,7 @@ class Reading:
         self.plain: dict[str, Touched] = {}
         # Statements with equal tables share one `Touched`, to save memory: a query may read a thousand partitions.
         self._distinct: dict[Touched, Touched] = {}
+        self._outdated: set[str] = set()        # the statements that `replace_catalog` has taken out of `memo`
         self._characters = 0
         self._has_forgotten = False     # true once `memo` has been emptied because it was full
 
@@ -100,7 +101,9 @@ class Reading:
             found = found._replace(reads=reads, writes=writes, skips=reads != found.reads)
             if self._characters > MEMO_CHARACTERS_MAX:
                 self.memo, self.plain, self._distinct, self._characters, self._has_forgotten = {}, {}, {}, 0, True
-            self._characters += len(sql) + 500 + (0 if found in self._distinct else 64 * len(found.reads))
+                self._outdated = set()
+            self._characters += 0 if sql in self._outdated else len(sql) + 500
+            self._characters += 0 if found in self._distinct else 64 * len(found.reads)
             found = self.memo[sql] = self._distinct.setdefault(found, found)
             if (kind is Kind.QUERY and not found.has_calls) or (found.writes and is_plain_write(sql)):
                 self.plain[sql] = found
@@ -112,6 +115,7 @@ class Reading:
         self.catalog = catalog
         for sql, found in self.memo.copy().items():
             if found.has_calls or found.reads & names or any(word in sql.casefold() for word in words):
+                self._outdated.add(sql)
                 self.memo.pop(sql, None)
                 self.plain.pop(sql, None)
 
@@ -122,7 +126,7 @@ class Reading:
             return False
         if self._has_forgotten or len(new) > SEARCHED_MAX:
             return True
-        text = "\n".join(list(self.memo)).casefold()
+        text = "\n".join([*self.memo, *self._outdated]).casefold()
         return any(all(word in text for word in words) for words in new)
 
     def agrees_with(self, other: Reading | None) -> bool:

@@ -40,7 +40,8 @@ def _frames(task: asyncio.Task[Any] | None) -> Iterator[FrameType]:
         return
     if (greenlet := sys.modules.get("greenlet")) and (parent := greenlet.getcurrent().parent):
         yield from callers(parent.gr_frame)
-    waiting, awaited = [], task.get_coro()
+    waiting: list[FrameType] = []
+    awaited: object = task.get_coro()
     while (frame := getattr(awaited, "cr_frame", None)) is not None:
         waiting.append(frame)
         awaited = getattr(awaited, "cr_await", None)
