@@ -40,7 +40,7 @@ class Removal(NamedTuple):
 QUERIES, TIES, CUTS, LOOKUPS = (f"slices/{name}.py" for name in ("queries", "ties", "cuts", "lookups"))
 DJANGO_SELECTS, SQLALCHEMY_SELECTS = "django/selects.py", "sqlalchemy/selects.py"
 WRITES, NAMES, CONNECTION = (f"slices/{name}.py" for name in ("writes", "names", "connection"))
-DJANGO, SQLALCHEMY, TEXT = "django/slices.py", "sqlalchemy/slices.py", "sql/restrictions.py"
+RETURNING, KEY_LOOKUPS, TEXT = "slices/returning.py", "sqlalchemy/key_lookups.py", "sql/restrictions.py"
 
 REMOVALS = {
     "1: each occurrence": Removal(
@@ -66,7 +66,7 @@ REMOVALS = {
         "sqlalchemy/statements.py", "column.table._deannotate() is source._deannotate()", "True"),
     "1: SQLAlchemy, no suffix": Removal(SQLALCHEMY_SELECTS, "[] if statement._suffixes else ", ""),
     "2: old slices": Removal(WRITES, "union(self._old.get(column), self._new.get(column))",
-                             "(self._new if column in self.assigned else self._old).get(column)"),
+                             "self._latest(column).get(column)"),
     "2: new slices": Removal(WRITES, "union(self._old.get(column), self._new.get(column))", "self._old.get(column)"),
     "2: readers of the whole table": Removal(NAMES, "yield of_whole_table(table.name)", "pass"),
     "2: unknown values": Removal(NAMES, 'yield f"{table.name}#{column}"\n    yield from', "\n    yield from"),
@@ -74,24 +74,24 @@ REMOVALS = {
                                        "== VALUES_MAX:\n                break"),
     "2: all statements of a commit": Removal(
         WRITES, "union(earlier[column], values.get(column))", "values.get(column)"),
-    "3: no old value from an instance": Removal(
-        WRITES, "known = self._new if column in self.assigned else self._old",
-        "known = self._new if column in self.assigned else self._old; self._old.setdefault(column, values)"),
-    "3: Django, the test of xmax": Removal(DJANGO, "AND peerage_old.xmax = {table}.xmin ", ""),
-    "3: SQLAlchemy, only unassigned keys": Removal(SQLALCHEMY, " if column not in change.assigned}", "}"),
-    "3: SQLAlchemy, the lock before a delete": Removal(SQLALCHEMY, "{order} FOR UPDATE", "{order}"),
+    "3: no new value for an old one": Removal(
+        WRITES, "self._latest(column)[column] =", "self._old[column] = self._new[column] ="),
+    "3: the test of xmax": Removal(RETURNING, "AND peerage_old.xmax = {row}.xmin ", ""),
+    "3: SQLAlchemy, the lock before a delete": Removal(KEY_LOOKUPS, "' FOR UPDATE'", "''"),
     "3: SQLAlchemy, no query in autocommit mode": Removal(
-        SQLALCHEMY, "in _STYLES and not has_autocommit_on(context.root_connection)", "in _STYLES"),
-    "3: SQLAlchemy, a missing row": Removal(SQLALCHEMY, "if len(rows) == len(set(ids)):", "if True:"),
-    "3: SQLAlchemy, the tenant's table": Removal(
-        SQLALCHEMY, "table = restrictions.target_of(context.statement)", "table = write.table.name"),
-    "5: unexplained statements": Removal(WRITES, "if not self._unexplained[name]}", "}"),
+        "sqlalchemy/written_rows.py", "executemany or has_autocommit_on(context.root_connection)", "executemany"),
+    "3: SQLAlchemy, a missing row": Removal(KEY_LOOKUPS, "if len(found) == len(self.rows):", "if True:"),
+    "3: SQLAlchemy, the tenant's table": Removal(KEY_LOOKUPS, "clauses.target", "change.table.name"),
+    "no row: only without one": Removal(RETURNING, "has_rows=count != 0", "has_rows=count > 1"),
+    "no row: earlier statements stay": Removal(
+        WRITES, "self._unexplained.subtract(tables)", "self._unexplained.subtract(tables); self._values.clear()"),
+    "5: unexplained statements": Removal(WRITES, " if not count}", "}"),
     "5: readers use the table's name": Removal("tables/run_reads.py", "            self.run.add_mark(name, name if",
                                                "            self.slices or self.run.add_mark(name, name if"),
     "5: upserts": Removal(TEXT, '_UPSERT.search(text.lower())', "False"),
     "5: a write's bare OR": Removal(TEXT, "return not doubt_about(text) and not", "return not"),
-    "5: a write's further mention": Removal(TEXT, " or count_mentions(text, table) != 1", ""),
-    "5: cascades": Removal(CONNECTION, " - write[1].indirect", ""),
+    "5: conditions in a subquery": Removal("django/written_rows.py", "[] if has_moved else ", ""),
+    "5: cascades": Removal(CONNECTION, "table._replace(keys={}) if name in touched.indirect else ", ""),
     "5: triggers": Removal("slices/keys.py", "WHERE NOT tgisinternal", "WHERE false"),
     "5: a column that has become a key": Removal(NAMES, "for column in table.candidates:", "for column in table.keys:"),
     "5: a new column": Removal(NAMES, 'yield f"{table.name}#{table.width}"', "pass"),
@@ -119,6 +119,7 @@ JOIN_REMOVALS = {
     "tie: SQLAlchemy, no bare OR": Removal(SQLALCHEMY_SELECTS, " or restrictions.doubt_about_joins(select.text)", ""),
     "tie: SQLAlchemy, no suffix": Removal(
         SQLALCHEMY_SELECTS, "statement._suffixes or statement._statement_hints", "False"),
+    "too many names: the whole table's": Removal("../_dependent/runs.py", "*self.widening", 'self.widening[0], b""'),
     "lookup: needed for another column": Removal(CUTS, "source_column == source.column", "True"),
     "lookup: complete": Removal(LOOKUPS, "int(count) > ROWS_MAX", "False"),
     "lookup: complete in each step": Removal(LOOKUPS, "for each in _chain(joined) if", "for each in [joined] if"),
@@ -135,7 +136,7 @@ import ast, gc, importlib, pathlib, types
 from peerage._databases.sql import restrictions
 from peerage._databases.tables.invalidation import sites
 
-SOURCES = {str(path): path.read_text() for path in pathlib.Path(peerage.__path__[0], "_databases").rglob("*.py")}
+SOURCES = {str(path): path.read_text() for path in pathlib.Path(peerage.__path__[0]).rglob("*.py")}
 
 def codes_in(code):
     yield (code.co_name, code.co_firstlineno), code
@@ -145,7 +146,7 @@ def codes_in(code):
 def replace(file, text, replacement, *, reads_catalog):
     if Now.block or Now.session:
         end(commits=False)
-    module = importlib.import_module("peerage._databases." + file.removesuffix(".py").replace("/", "."))
+    module = importlib.import_module(os.path.normpath(f"peerage/_databases/{file[:-3]}").replace("/", "."))
     source = SOURCES[module.__file__]
     assert not text or source.count(text) == 1, f"{file} does not have {text!r} once; update this script"
     tree = ast.parse(source.replace(text, replacement))
@@ -183,7 +184,7 @@ def first_failure(removal: Removal, seeds: int, workers: list[Worker], connectio
     finally:
         replace("", "")
         workers[3]("(Now.block or Now.session) and end(commits=False)")
-        workers[0]("answer.invalidate_all() and None")      # its results may not even follow their tables
+        workers[0]("[each.invalidate_all() for each in (answer, report)] and None")    # they may follow no table
 
 
 def main() -> int:

@@ -71,6 +71,10 @@ DJANGO_WRITES = """
     carts.filter(person=4).update(n={n})
     carts.filter(n__lt={n}).update(n={n})
     carts.filter(line__person={p}).update(n={n})
+    carts.filter(line__person={p}).update(person={q})
+    carts.filter(pk__in=carts.filter(person={p})).update(shop=S[{s}], n={n})
+    carts.filter(pk={c}).update(n={n}), carts.filter(n=-1).update(n=0)
+    carts.filter(pk={c}, n=-1).delete()
     carts.bulk_update([Cart({c}, {p}, n={n}), Cart({d}, {q}, n={n})], ['person', 'n'])
     Cart({c}, {p}).delete()
     carts.filter(person=4).delete()
@@ -102,12 +106,20 @@ SQLALCHEMY_WRITES = """
     db(lambda s: s.delete(stale(s, C, id={c}, person_id={p})))
     db(lambda s: [s.delete(stale(s, L, id=each, cart_id=None, person_id=None)) for each in {{{c}, {d}}}])
     run(sa.delete(C).where(C.person_id == {p}))
+    run(sa.update(C).where(C.id.in_(sa.select(Other.id).where(Other.person_id == {p}))).values(person_id={q}))
+    run(sa.update(C).where(C.id == L.cart_id, L.person_id == {p}).values(n={n}))
+    run(sa.delete(L).where(L.cart.has(person_id={p})))
+    run(sa.delete(C).where(C.n == -1))
+    run(postgresql.insert(C).values(id={c}, person_id={p}).on_conflict_do_nothing())
+    run_for_ids(C.__table__.update().values(n={n}), {c}, 1000)
+    run_for_ids(L.__table__.update().values(id=L.id + 1000 * {n}), {c}, {d})
     db(lambda s: s.add(T(person_id={p}, n={n})))"""
 # These wait for a transaction that moves cart {c}.
 WAITING_WRITES = {
     "django": ["Cart({c}, {p}, S[{s}], {n}).save()", "carts.filter(pk={c}).update(n={n})", "Cart({c}, {p}).delete()",
                "carts.filter(person={c}, line__n__gt=0).delete()"],     # the join moves the condition into a subquery
-    "sqlalchemy": ["run(sa.update(C).where(C.id == {c}).values(n={n}))", "run(sa.delete(C).where(C.id == {c}))"]}
+    "sqlalchemy": ["run(sa.update(C).where(C.lines.any(id={c})).values(person_id={p}))",
+                   "run(sa.update(C).where(C.id == {c}).values(n={n}))", "run(sa.delete(C).where(C.id == {c}))"]}
 
 READS = {"django": DJANGO_READS, "sqlalchemy": SQLALCHEMY_READS}
 WRITES = {"django": DJANGO_WRITES, "sqlalchemy": SQLALCHEMY_WRITES}
@@ -214,17 +226,17 @@ class History:
         self.check(mover, reads)
 
     def overtake(self):
-        """Between peerage's query for a cart's keys and the DELETE of that cart, another worker moves or adds it."""
+        """Between peerage's query for the keys of two lines and their DELETE, another worker moves or adds one."""
         saver, deleter = self.random.sample(self.workers[:2], 2)
-        cart, owner = self.random.choice((self.random.randint(1, 4), 1000)), self.random.randint(1, 3)
-        delete, driver = f"run_late(sa.delete(C).where(C.id == {cart}))", self.random.choice(("psycopg", "autocommit"))
-        line, reads = f"attempt({delete!r}, {self.tenant!r}, {driver!r})", [(f"own({owner})", self.tenant)]
+        moved, owner = self.random.choice((self.random.randint(1, 3), 1000)), self.random.randint(1, 3)
+        line = f"attempt('delete_lines_late({moved}, 4)', {self.tenant!r}, {self.random.choice(DRIVERS[::3])!r})"
+        reads = [(f"rows(lines.filter(person={owner}))", self.tenant)]
         self.log.append(f"{self.workers.index(deleter)}: begins {line}")
         with self.connection.transaction():
             self.connection.execute("SELECT pg_advisory_xact_lock(1)")
             deleting = deleter.ask(line)
             until(lambda: deleting.done() or has_waiter(self.connection))
-            self.do(saver, f"attempt('save_unless_locked(Cart({cart}, {owner}))', {self.tenant!r})")
+            self.do(saver, f"attempt('save_unless_locked(Line({moved}, None, {owner}))', {self.tenant!r})")
             self.check(saver, reads)
         self.log.append(f"the DELETE ends -> {deleting.result(DEADLINE_S)}")
         self.check(saver, reads)

@@ -168,16 +168,21 @@ def buyers_of(person, load, limit=None):
     return db(lambda session: [sorted({each.n for each in cart.buyers}) for cart in session.scalars(query).unique()])
 
 
-def run_late(statement):
-    """Run a statement of SQLAlchemy. After peerage's own query, and before the statement, wait for advisory lock 1."""
+def run_for_ids(statement, *ids):
+    """Run a statement of SQLAlchemy's Core for each of these ids, by one `executemany`."""
+    run(statement.where(statement.table.c.id == sa.bindparam("pk")), [{"pk": each} for each in ids])
+
+
+def delete_lines_late(*ids):
+    """Delete lines through SQLAlchemy. After peerage's own query, and before the DELETE, wait for advisory lock 1."""
     def wait(cursor, *_):
         cursor.execute("SELECT pg_advisory_xact_lock_shared(1)")
 
-    sa.event.listen(engines["psycopg"], "do_execute", wait)
+    sa.event.listen(engines["psycopg"], "do_executemany", wait)
     try:
-        run(statement)
+        run_for_ids(L.__table__.delete(), *ids)
     finally:
-        sa.event.remove(engines["psycopg"], "do_execute", wait)
+        sa.event.remove(engines["psycopg"], "do_executemany", wait)
 
 
 def save_unless_locked(row):
@@ -222,17 +227,13 @@ def without_lines(line, tenant="public", driver="psycopg"):
     return within(tenant, driver, line)
 
 
-@cache.cached(tables=True, name="many_shops")
-def many_shops(first):
-    return Shop.objects.filter(pk__in=range(first, first + 6000)).count()
-
-
 @cache.cached(dependent=True, name="report")
 def report(line, tenant="public", driver="psycopg"):
-    """Return an answer after using other results that have 36,000 names."""
-    for first in range(0, 36_000, 6000):
-        many_shops(first)
-    return answer(line, tenant, driver)
+    """Return an inner answer from a run that has no room for the names of rows."""
+    answer("[each.objects.filter(pk__in=range(-9, 0)).count() for each in (Person, Cart, Line)]")
+    found = answer(line, tenant, driver)
+    peerage._native.collecting.get().fit(0)
+    return found
 
 
 def probe(line, tenant="public", driver="psycopg"):
