@@ -14,10 +14,11 @@ These rules keep the results correct:
        restricted keys, any one is enough, so the narrowest is taken (cuts.py).
     2. A write invalidates the slices that its rows were in before it and are in after it, for every key. It also
        invalidates all results that have read the whole table. If the values of a key are unknown, or more than
-       VALUES_MAX, it invalidates all slices of that key (writes.py).
+       VALUES_MAX, it invalidates all slices of that key. A write of no row invalidates nothing (writes.py).
     3. A row's old values come from the statement's WHERE or from the database. They never come from a model instance,
-       which may be stale.
-    4. Looking up these values takes no lock that the write would not take at that point, and begins no transaction.
+       which may be stale, or from the conditions of a subquery, which a concurrent write can outdate (returning.py).
+    4. Looking up these values takes no lock that the write would not take at that point, and begins no transaction. It
+       reads each written row at most once more, by a unique key, and widens no conflict under SERIALIZABLE.
     5. Every other write, such as raw SQL, an upsert or a cascade, invalidates the whole table.
     6. If a process writes so many slices that the ledger could overflow, it invalidates whole tables (names.py).
     7. A result depends on a whole table if its transaction has written that table, or if it uses objects of that table
@@ -29,6 +30,8 @@ These rules keep the results correct:
        a skipped table, and the ties that are used form no cycle (cuts.py).
    10. One statement directly after the query looks up these values. If it fails or reaches its bound, the tied tables
        count whole (lookups.py).
+   11. A run that gathers too many names takes whole tables in place of their slices. By rules 2 and 5, each write
+       invalidates one of a table's two names. Step 11 of native/core/store/ledger.h covers those that arrive late.
 
 Take a result R that has read a slice, and a write W that changes what R's query returns. By rule 1, W has changed a row
 that is in the slice before or after W. By rules 2, 3 and 5, W invalidates the slice, all slices of its key, or its
