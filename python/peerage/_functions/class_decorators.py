@@ -65,8 +65,11 @@ class ClassDecoration:
     def _tolerant(self, operation: str) -> Callable[..., Any]:
         """Return a version of `invalidate` or the like that notices if its object is missing, or is there twice."""
         def call(*args: Any, **kwargs: Any) -> Any:
-            if len(args) > 1 and self._is_object(args[1]) and not self._fits(args, kwargs):
-                return original(*args[1:], **kwargs)        # the application passes the object by itself
+            if self._may_repeat_object(args, kwargs):
+                if args[1] is args[0] or not self._fits(args, kwargs):
+                    return original(*args[1:], **kwargs)
+                if operation.endswith("invalidate"):
+                    return getattr(self._definition, f"{operation}_all")()
             if not self._may_lack_object(args, kwargs):
                 return original(*args, **kwargs)
             is_certain = not self._fits(args, kwargs, is_whole=True)
@@ -88,6 +91,11 @@ class ClassDecoration:
         original, signature = getattr(self._definition, operation), self._definition.signature
         ignores_object = signature.parameters[0].name in signature.ignored
         return functools.wraps(original)(acall if inspect.iscoroutinefunction(original) else call)
+
+    def _may_repeat_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+        """Return whether the application may have passed an object, or None for it, after the one that was bound."""
+        return (len(args) > 1 and (args[1] is None or self._is_object(args[1]))
+                and self._fits(args[1:], kwargs, is_whole=True) and self._bind(type(args[0]).__mro__))
 
     def _may_lack_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
         if (args and (args[0] is None or self._is_object(args[0]))) or not self._fits((None, *args), kwargs):
@@ -128,4 +136,5 @@ class _Binding:
 
 
 def _with_subclasses(cls: type) -> list[type]:
-    return [cls, *(each for subclass in type.__subclasses__(cls) for each in _with_subclasses(subclass))]
+    subclasses: list[type] = type.__subclasses__(cls)
+    return [cls, *(each for subclass in subclasses for each in _with_subclasses(subclass))]

@@ -2,6 +2,7 @@
 # release: 0.8.0
 
 import asyncio
+import functools
 from unittest import mock
 
 from _site import configure
@@ -29,7 +30,13 @@ class North(PeerageCache):
         return super().get_many([f"north.{key}", f"south.{key}"])
 
 
-cache.set_many({"stock": 5})
+@functools.wraps(PeerageCache.incr)
+def incr(self, key):
+    return PeerageCache.incr(self, f"north.{key}")
+
+
+North.incr = incr
+print(cache.set_many({"stock": 5}), cache.incr("stock"))
 print(cache.decr("stock"), cache.of_all_shops("stock"), asyncio.run(cache.aget("stock", shop="south")))
 with mock.patch.object(PeerageCache, "get_many", return_value="mocked") as double:
     print(cache.get_many(["stock"]), double.mock_calls)

@@ -30,14 +30,16 @@ for decorator, metaclass in (by_decorator, type), (lambda cls: cls, by_metaclass
     @decorator
     class Query(metaclass=metaclass):
         @cache.cached(ignore=["root"])
-        def revenue(root, year):
+        def revenue(root, year, month=0):
             print("runs")
 
-        @cache.cached_many(ignore=["parent"])
-        def salaries(parent, ids):
+        @cache.cached_many(ignore=["cls"])
+        def salaries(cls, ids):
             return dict.fromkeys(ids, 1)
 
     query = Query()
     for query.is_staff in False, True, False:
         print(query.revenue(2020), query.salaries([7]))
-    print(query.revenue.invalidate(query, 2020).existed)
+    query.is_staff = True
+    for operation in query.revenue.invalidate, query.revenue.refresh:
+        operation(query, 2020), print(query.revenue(2020))

@@ -26,8 +26,8 @@ class Shop(str):
         print("runs", root, product)
 
     @cache.cached_many
-    def stock(root, ids):
-        return dict.fromkeys(ids, print("runs", root, ids))
+    def stock(cls, ids):
+        return dict.fromkeys(ids, print("runs", cls, ids))
 
     def __cache_key__(self):
         return str(self)

@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import functools
 import inspect
+from collections.abc import Collection, Iterator
 from contextvars import ContextVar
 from types import MethodType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ._key_makers import member_of
 from ._verbs_through import BASIC, THROUGH, TWINS, Verb
@@ -22,10 +23,18 @@ if TYPE_CHECKING:
 VERBS = frozenset({*TWINS, *THROUGH})
 INHERITED, WRAPPED, WRITTEN = range(3)      # how much of a verb is the subclass's own
 
+
+class _Entry(NamedTuple):
+    """Describes a call from outside, while it passes through patches on its way to the base class."""
+
+    backend: object
+    verb: str
+    keys: object        # those of the call, if a wrapper of the subclass may add the tenant to them, and else None
+
+
 # The backend whose `get`, `set`, `add` or `delete` is running. The sync verbs that it calls take no detour.
 _overriding: ContextVar[object] = ContextVar("peerage.django.overriding", default=None)
-# The backend and the verb of a call from outside, while it passes through patches on its way to the base class.
-_entering: ContextVar[object] = ContextVar("peerage.django.entering", default=None)
+_entering: ContextVar[_Entry | None] = ContextVar("peerage.django.entering", default=None)
 _originals: dict[str, Verb] = {}
 
 
@@ -38,17 +47,25 @@ def add_detours(base: type) -> None:
 
 def _with_detour(name: str, direct: Verb) -> Verb:
     def call(self: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
-        return ((self._is_subclass and detour(self, name)) or direct)(self, *args, **kwargs)
+        return ((self._is_subclass and detour(self, name, args)) or direct)(self, *args, **kwargs)
 
     async def acall(self: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
-        return await ((self._is_subclass and detour(self, name)) or direct)(self, *args, **kwargs)
+        return await ((self._is_subclass and detour(self, name, args)) or direct)(self, *args, **kwargs)
 
     return functools.wraps(direct)(acall if inspect.iscoroutinefunction(direct) else call)
 
 
-def detour(backend: PeerageCache, name: str) -> Verb | None:
+def detour(backend: PeerageCache, name: str, args: tuple[Any, ...]) -> Verb | None:
     """Return the verb that goes through the overrides, if the present call of the base class must use it."""
-    return _entered_as(None, THROUGH[name][0], _is_async(name)) if _entering.get() == (backend, name) else None
+    if (entry := _entering.get()) is None or entry.backend is not backend or entry.verb != name:
+        return None
+    has_new_keys = entry.keys is not None and args and entry.keys != _keys_in(args)
+    return None if has_new_keys else _entered_as(None, THROUGH[name][0], _is_async(name))
+
+
+def _keys_in(args: tuple[Any, ...]) -> object:
+    first = args[0] if args else None
+    return list(first) if isinstance(first, Collection) else None if isinstance(first, Iterator) else first
 
 
 def route(backend: PeerageCache, base: type) -> None:
@@ -72,14 +89,14 @@ def _wrappers(cls: type, own: frozenset[tuple[str, int]]) -> dict[str, Verb]:
     wrappers = {name: _noting_override(name) for name in BASIC if ranks[name]}
     for name, (_, used) in THROUGH.items():
         if highest := max(ranks[verb] for verb in used):
-            wrappers[name] = _entrance(name, is_own=ranks[name] >= highest)
+            wrappers[name] = _entrance(name, ranks[name], is_own=ranks[name] >= highest)
     for name, wrapper in wrappers.items():
         if inspect.isfunction(member := getattr(cls, name)):
             functools.update_wrapper(wrapper, member, updated=())
     return wrappers
 
 
-def _entrance(name: str, *, is_own: bool) -> Verb:
+def _entrance(name: str, rank: int, *, is_own: bool) -> Verb:
     def call(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
         member = member_of(type(backend), name)
         # What seemed to be the subclass's own verb may have been a patch that has ended.
@@ -87,7 +104,8 @@ def _entrance(name: str, *, is_own: bool) -> Verb:
             return _entered_as(None, _bound(member, backend), is_async)(*args, **kwargs)
         if member is _originals[name]:
             return THROUGH[name][0](backend, *args, **kwargs)
-        return _entered_as((backend, name), _bound(member, backend), is_async)(*args, **kwargs)
+        entry = _Entry(backend, name, _keys_in(args) if rank == WRAPPED else None)
+        return _entered_as(entry, _bound(member, backend), is_async)(*args, **kwargs)
 
     async def acall(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
         return await call(backend, *args, **kwargs)
@@ -107,7 +125,7 @@ def _noting_override(name: str) -> Verb:
     return call
 
 
-def _entered_as(value: object, verb: Verb, is_async: bool) -> Verb:
+def _entered_as(value: _Entry | None, verb: Verb, is_async: bool) -> Verb:
     """Return a verb that runs with this value of `_entering`."""
     def call(*args: Any, **kwargs: Any) -> Any:
         token = _entering.set(value)

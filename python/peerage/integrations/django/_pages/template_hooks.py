@@ -69,7 +69,8 @@ def _may_be_used_up(part: Any) -> bool:
 def _parts_of_context(response: SimpleTemplateResponse) -> list[object]:
     """List the objects that a template can reach, without running code of the application."""
     own = vars(response)
-    parts, seen = [own.get(name) for name in RENDERED_FROM], set()
+    parts = [own.get(name) for name in RENDERED_FROM]
+    seen: set[int] = set()
     level = [own.get("context_data"), own.get("data"), own.get("_request")]
     parts += parts[0] if type(parts[0]) is list else ()     # a hook may add a template to try
     for _ in range(DEPTH):
