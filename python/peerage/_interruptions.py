@@ -13,11 +13,11 @@ None of them may enclose the application's own statement.
 
 from __future__ import annotations
 
+import functools
 import inspect
 import itertools
 import signal
 import sys
-import traceback
 from types import FrameType
 from typing import TypeVar, overload
 
@@ -58,15 +58,22 @@ class ignoring:  # noqa: N801  (it is used like `contextlib.suppress`)
 
 def is_interruption(error: BaseException) -> bool:
     """Return whether a signal handler has raised this exception, or the one that a library has wrapped in it."""
-    return any(_is_handler(frame) for each in (error, error.__cause__) if each is not None
-               for frame, _ in traceback.walk_tb(each.__traceback__))
+    for each in error, error.__cause__:
+        trace = None if each is None else each.__traceback__
+        while trace is not None:
+            if _is_handler(trace.tb_frame):
+                return True
+            trace = trace.tb_next
+    return False
 
 
 def _is_expected(error: BaseException, classes: tuple[type[BaseException], ...]) -> bool:
-    fits = isinstance(error, classes) if classes else isinstance(error, Exception) and _is_of_hook(type(error))
+    cls: type = type(error)
+    fits = isinstance(error, classes) if classes else isinstance(error, Exception) and _is_of_hook(cls)
     return fits and not is_interruption(error)
 
 
+@functools.lru_cache
 def _is_of_hook(cls: type) -> bool:
     modules = [name for base in cls.__mro__ if base not in Exception.__mro__
                for name in itertools.accumulate(base.__module__.split("."), "{}.{}".format)]
