@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Restarts three hosts under load, and counts the sessions that are lost. Hosts are network namespaces, so it needs root.
+"""Restarts three hosts under load, and counts the lost sessions. Hosts are network namespaces, so it needs root.
 
     scripts/host_restarts.py restarts gunicorn     ten reloads of all hosts, a rolling deploy, and a stop in turn
     scripts/host_restarts.py restarts uvicorn
@@ -7,8 +7,8 @@
 
 Sessions take about 42% of the caches, and pages fill the rest. A session counts as lost if any request has missed it.
 
-Exit status: 0 if no session was lost or came back after its logout, 1 if not. An upgrade or a rollback may lose as many as
-a rolling deploy of the last release alone.
+Exit status: 0 if no session was lost or came back after its logout, 1 if not. An upgrade or a rollback may lose as
+many as a rolling deploy of the last release alone.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class Site:
         self._logged_out: set[int] = set()
 
     def start(self, host: int, release: str = PRESENT) -> None:
-        env = self._env | {"PEER_LISTEN": self._hosts.address(host), "PEER_STATE_DIR": str(self._folder / f"state{host}"),
+        env = self._env | {"PEER_LISTEN": self._hosts.address(host), "PEER_STATE_DIR": f"{self._folder}/state{host}",
                            "PYTHONPATH": str(built(release) / "python"), "IMPORT_S": str(host)}
         self._servers[host] = Process(self._hosts.container(host, sys.executable, "-m", *self._command), env,
                                       self._folder / f"{host}.log", cwd=self._folder, start_new_session=True)
@@ -156,7 +156,8 @@ def restart(server: str, reloads: int) -> bool:
 def upgrade(server: str) -> bool:
     with site_of(server, LAST) as site:
         alone = site.count_wrong("the last release alone", lambda: site.roll(LAST))
-        return max(site.count_wrong("upgrade", site.roll), site.count_wrong("rollback", lambda: site.roll(LAST))) <= alone
+        upgraded = site.count_wrong("upgrade", site.roll)
+        return max(upgraded, site.count_wrong("rollback", lambda: site.roll(LAST))) <= alone
 
 
 def main() -> int:

@@ -1,4 +1,4 @@
-"""An application whose sessions and pages fill its cache, for `host_restarts.py`. It adds to the actions of `site.py`."""
+"""An application whose sessions and pages fill its cache, for `host_restarts.py`. It adds actions to `site.py`."""
 
 from __future__ import annotations
 

@@ -66,7 +66,7 @@ class HostFiles:
         """Save the spares, if there are any. Call it after the node has closed."""
         _, has_spares = self._native.host_files()
         if has_spares:
-            self._save(SPARES, self._native.save_spares, "the set values that the other hosts have no room for are lost")
+            self._save(SPARES, self._native.save_spares, "set values that find no room elsewhere are lost")
 
     def _save(self, suffix: str, write: Callable[[int], object], consequence: str) -> None:
         try:

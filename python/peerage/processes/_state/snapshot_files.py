@@ -33,6 +33,7 @@ from .._servers import SERVERS
 
 ANY_MASTER = "any"
 SNAPSHOT, HOSTS, SPARES = ".snapshot", ".hosts", ".spares"
+SUFFIXES = SNAPSHOT, HOSTS, SPARES, ".partial", ".journal", ".rejected"
 WAIT_S = 20.0           # the longest wait for another process's lock; servers commonly kill a worker after 30 s
 POLL_S = 0.005
 ABANDONED_S = 600.0     # the age at which a partial file counts as abandoned
@@ -106,7 +107,7 @@ class SnapshotFiles:
             return []
         found = []
         for path in sorted(self.folder.iterdir()):
-            if path.name.count(".") != 3 or path.suffix not in (".partial", ".snapshot", ".journal", ".rejected", HOSTS, SPARES):
+            if path.name.count(".") != 3 or path.suffix not in SUFFIXES:
                 continue
             if self._is_abandoned(path):
                 self._abandon(path)
