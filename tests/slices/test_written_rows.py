@@ -55,6 +55,7 @@ def test_subqueries_generated_columns_and_writes_of_no_row_spare_other_results(s
         ("carts.filter(line__person=1).update(n=5)", ["own(1)"]),
         ("carts.filter(pk__in=carts.filter(person=1)).update(person=2)", ["own(1)", "own(2)"]),
         ("carts.create(person_id=1, n=Subquery(carts.filter(pk=4).values('n')))", ["own(1)"]),
+        ("Cart(5, 2, n=F('n') + 1).save()", ["own(1)", "own(2)"]),      # Django 6 gives it a RETURNING of its own
         ("carts.filter(person__n=0, n=3).delete()", ["own(3)"]),
     ]:
         check(worker, write, [TOTAL, *ends], QUIET)

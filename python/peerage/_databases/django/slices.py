@@ -90,3 +90,5 @@ with install(PATCH) as _patch:
     _patch.wrap(SQLCompiler, "as_sql", _noting_select)
     _patch.wrap(SQLCompiler, "execute_sql", _following)
     _patch.wrap(SQLInsertCompiler, "execute_sql", _following)
+    if hasattr(SQLUpdateCompiler, "execute_returning_sql"):     # Django 6 saves expressions such as F() by this method
+        _patch.wrap(SQLUpdateCompiler, "execute_returning_sql", _following)
