@@ -233,12 +233,21 @@ static void in_turn(struct site *s, void (*step)(struct site *, uint32_t host), 
 
 /* Events. */
 
-static void start_all(struct site *s) { in_turn(s, start_host, START_WAIT_MS / 2 / (s->host_count - 1)); }
-
+/* Stop and start each host. In every second reload, one may be back before another has stopped. */
 static void reload_all(struct site *s)
 {
-    in_turn(s, stop_host, 500);
-    start_all(s);
+    uint32_t old = (1u << s->host_count) - 1, stopped = 0;
+    bool overlaps = below(s, 2);
+
+    s->lacks_memory = s->is_full;
+    while (old | stopped) {
+        unsigned next = pick(s, old && !overlaps ? old : old | stopped);
+        bool stops = old >> next & 1;
+        (stops ? stop_host : start_host)(s, s->hosts[next]);
+        old &= ~(1u << next);
+        stopped ^= 1u << next;
+        work(s, delay_ms(s, stops ? 500 : 2500));
+    }
 }
 
 static void stop_in_turn(struct site *s)
@@ -246,7 +255,7 @@ static void stop_in_turn(struct site *s)
     in_turn(s, stop_host, 12000);
     await_stop(s, s->all);
     fleet_run(s->fleet, below(s, 3) ? delay_ms(s, 10000) : 3 * SHORT_HORIZON_MS);
-    start_all(s);
+    in_turn(s, start_host, START_WAIT_MS / 2 / (s->host_count - 1));
 }
 
 /* Restart a host. While it is away, another may recycle a worker, which has then not seen it go. */

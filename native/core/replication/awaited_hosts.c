@@ -220,6 +220,8 @@ bool awaited_hosts_import(struct replication *r, struct span page, uint64_t elap
     }
     r->hosts.count_at_stop = count + 1;
     r->hosts.stopped_wall_ms = wall_ms(r) - min_u64(elapsed_ms, wall_ms(r));
+    if (elapsed_ms > r->config.horizon_ms / 2)
+        r->hosts.renews_until_ms = r->now_ms + r->config.horizon_ms / 2;
     shortage_expect_hosts(r, count + 1);
     shortage_hear(r, take_span(&in, reader_left(&in)));
     shortage_tick(r);

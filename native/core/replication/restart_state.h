@@ -24,6 +24,7 @@ struct known_hosts {
     unsigned count_at_stop;     /* how many hosts the imported list stands for, with this one; 0: there was no list */
     uint64_t stopped_wall_ms;   /* when that list was saved; 0 once it is known that the fleet has never stopped */
     uint64_t wait_until_ms;     /* until then the fleet has just started; 0: this node is no member yet */
+    uint64_t renews_until_ms;   /* the stop was long, so until then tombstones from files get a new lifetime (merge.c) */
     bool waits;                 /* this node awaits a host, or has spares to offer to a fleet that has just started */
 };
 

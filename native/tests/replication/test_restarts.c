@@ -79,6 +79,7 @@ static void drawn_restarts_lose_nothing(void **state)
 {
     (void)state;
     assert_int_equal(host_restarts(1, SEEDS_OF(12), 0, stdout), 0);
+    assert_int_equal(host_restarts(77, 1, 0, stdout), 0);       /* a snapshot, a later delete elsewhere, and a long stop */
 }
 
 static void each_rule_is_needed(void **state)
