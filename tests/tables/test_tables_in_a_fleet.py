@@ -57,7 +57,7 @@ def test_a_commit_does_not_block_the_event_loop(database, shops):
     writer("from peerage import asking\n"
            "steps, change, has_run = [], asking.change, threading.Event()\n"
            "def held_change(*given):\n"
-           "    if threading.current_thread().name.startswith('peerage-callback'): return change(*given)\n"   # a renewal
+           "    if threading.current_thread().name == 'peerage-callbacks': return change(*given)\n"   # a renewal
            "    has_run.clear()\n"
            "    loop.call_soon_threadsafe(lambda: (steps.append('loop'), has_run.set()))\n"
            "    has_run.wait()\n"

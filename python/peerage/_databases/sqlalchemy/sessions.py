@@ -80,7 +80,7 @@ def unflushed_tables(session: Session | None) -> frozenset[str]:
         return frozenset()
     if changed or added > ADDED_MAX:
         return frozenset("*")
-    mappers = [class_mapper(cls) for cls in set(map(type, session.new))]
+    mappers: list[Any] = [class_mapper(cls) for cls in set(map(type, session.new))]
     tables = [table for each in mappers for table in (*each.tables, *(link.secondary for link in each.relationships))]
     return frozenset(getattr(table, "name", "*").casefold() for table in tables if table is not None)
 
