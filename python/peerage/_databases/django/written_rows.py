@@ -72,4 +72,6 @@ class ChangeStatement(Statement):
         has_moved = not assigned and restrictions.count_mentions(self._noted, name) > 1
         where = Occurrence(name, [] if has_moved else conditions_of(self.compiler, query.where, query.base_table))
         change = slices.take_change(self._noted, where, [each.column for each in meta.local_concrete_fields], assigned)
-        return change and Returning(change, self._noted, has_one_condition=len(list(query.where.leaves())) == 1)
+        if change is None:
+            return None
+        return Returning(change, self._noted, has_one_condition=len(list(query.where.leaves())) == 1)
