@@ -22,7 +22,6 @@ from sqlalchemy.dialects import postgresql  # noqa: F401  (commands use it)
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 
 import peerage
-from peerage._databases.tables.invalidation import sites
 from peerage.integrations.sqlalchemy import watch_tables
 
 logging.basicConfig(stream=sys.stderr, level="WARNING")
@@ -260,14 +259,14 @@ def attempt(line, tenant="public", driver="psycopg"):
 
 def without_invalidation(line):
     """Evaluate a write, and keep its invalidations for `send_invalidation`."""
-    [site] = sites.values()
+    [site] = peerage._databases.tables.invalidation.sites.values()
     with mock.patch.object(site, "invalidate", lambda writes: unsent.append(writes) or True):
         return eval(line)
 
 
 def send_invalidation(choice):
     """Send one of the kept invalidations, and return how many remain."""
-    [site] = sites.values()
+    [site] = peerage._databases.tables.invalidation.sites.values()
     if unsent:
         site.invalidate(unsent.pop(choice % len(unsent)))
     return len(unsent)
