@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import weakref
 from collections.abc import Callable, Container
 from typing import Any
 
@@ -12,6 +11,7 @@ from sqlalchemy.orm import Session
 from ..._patches import Changes
 from ..listeners import calling, guarded
 from ..locks.holders import StandIn, hold, release
+from ..weak_keys import WeakKeys
 from . import sessions
 
 
@@ -34,7 +34,7 @@ class _Serializable(StandIn):
         return self.subject in found if found else not self.is_closed
 
 
-_known: weakref.WeakKeyDictionary[Session | Connection, _Serializable] = weakref.WeakKeyDictionary()
+_known: WeakKeys[Session | Connection, _Serializable] = WeakKeys()
 
 
 def _note(subject: Session | Connection, *, is_serializable: bool) -> None:
