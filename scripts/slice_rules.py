@@ -70,8 +70,8 @@ REMOVALS = {
     "2: new slices": Removal(WRITES, "union(self._old.get(column), self._new.get(column))", "self._old.get(column)"),
     "2: readers of the whole table": Removal(NAMES, "yield of_whole_table(table.name)", "pass"),
     "2: unknown values": Removal(NAMES, 'yield f"{table.name}#{column}"\n    yield from', "\n    yield from"),
-    "2: more than 256 values": Removal("slices/keys.py", "> VALUES_MAX:\n                return None",
-                                       "== VALUES_MAX:\n                break"),
+    "2: more than 256 values": Removal("slices/keys.py", "> limit:\n                return None",
+                                       "== limit:\n                break"),
     "2: all statements of a commit": Removal(
         WRITES, "union(earlier[column], values.get(column))", "values.get(column)"),
     "3: no new value for an old one": Removal(
