@@ -29,8 +29,9 @@ from pathlib import Path
 
 from benching import (
     application, arenas, batches, bus, chart, django_application, figures, first_request, fleet, holder, invalidation,
-    journal, kept, leases, local, lock, misses, net_gain, other_writes, owner, page_hits, page_requests, patterns, pieces,
-    redis_load, relays, repair, restarts, row_arguments, sessions, shop, tables, transactions, verbs, watched_tables,
+    journal, kept, large_writes, leases, local, lock, misses, net_gain, other_writes, owner, page_hits, page_requests,
+    patterns, pieces, redis_load, relays, repair, restarts, row_arguments, sessions, shop, tables, transactions,
+    verbs, watched_tables,
 )  # fmt: skip
 from benching.measure import Row, Size
 from benching.rivals import Missing
@@ -70,8 +71,10 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "tables_hit": watched_tables.tables_hit,
     "tables_unfollowed": watched_tables.tables_unfollowed,
     **{f"tables_commit_{count}": partial(watched_tables.tables_commit, workers=count) for count in watched_tables.WORKERS},
-    "shop_requests": shop.shop,
+    **{f"shop_requests_{orm}": partial(shop.shop, orm=orm) for orm in shop.ORMS},
+    "shop_hit": shop.shop_hit,
     "shop_import": shop.shop_import,
+    "large_writes": large_writes.large_writes,
     "other_writes_delay": other_writes.other_writes_delay,
     "other_writes_cpu": other_writes.other_writes_cpu,
     **{f"miss_cost_{count}": partial(misses.miss_cost, workers=count) for count in misses.WORKERS},

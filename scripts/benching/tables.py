@@ -10,15 +10,16 @@ from pathlib import Path
 from string import ascii_uppercase
 from typing import Any, NamedTuple
 
-from . import other_writes
+from . import large_writes, other_writes
 from .figures import FILE, Figures, read
+from .shop import ORMS
 from .verbs import LIMITS, READ_LIMITS, WORKERS
 
 UNMEASURED = "–"
 UNITS = {"us": " µs", "us CPU": " µs", "us per entry": " µs", "ns": " ns", "ms": " ms", "ms more": " ms", "s": " s",
          "KB": " KB", "MB": " MB", "MiB": " MiB", "bytes": " B", "bytes per entry": " B", "requests/s": "/s",
          "writes/s": "/s", "hits/s": "/s",
-         "% hits": "%", "% of calls": "%", "% of a core": "%", "% of subscriptions": "%"}
+         "% hits": "%", "% CPU": "%", "% of calls": "%", "% of a core": "%", "% of subscriptions": "%"}
 
 
 class Table(NamedTuple):
@@ -60,7 +61,7 @@ TABLES = {
         "50 rows, with a copy for each caller": "result_hit_dicts"}),
     "followed_rows": Table("", {
         "following rows": "ours", "whole tables": "tables", "tags, invalidated by hand": "tags"}, {
-        "hit rate": "shop_hits"}),
+        "hit rate": "shop_django_hits", "CPU time of worker and database, against no cache": "shop_django_cpu"}),
     "remote_hit": Table("", {"peerage": "ours", "redis-py": "redis-py", "redis-py, Unix socket": "redis-py Unix"}, {
         "a result of 1 KB": "owner_hit_sync_1k", "a result of 56 KB": "owner_hit_sync_56k"}),
     "headline": Table("", DJANGO, {
@@ -119,8 +120,16 @@ TABLES = {
         **{f"a commit of {what}, {workers} workers": f"tables_commit_{workers}_{count}"
            for workers in (4, 40) for count, what in ((1, "one table"), (5, "five tables"))}}),
     "shop": Table("shop_requests", {
-        "rows": "ours", **{who: who for who in ("tables", "tags", "django-cacheops", "django-cachalot", "no cache")}}, {
-        "hits": "shop_hits", "statements": "shop_statements", "wrong answers": "shop_wrong", "a hit": "shop_hit"}),
+        "rows": "ours", **{who: who for who in ("tables", "tags", "django-cacheops", "django-cachalot")}}, {
+        f"{title}: {label}": f"shop_{orm}_{name}" for orm, title in ORMS.items()
+        for label, name in (("hits", "hits"), ("wrong answers", "wrong"), ("CPU time", "cpu"))}),
+    "shop_hit": Table("shop_hit", {"2,000 rows": "ours", "30 rows": "30 rows", "a whole table": "tables"}, {
+        "a repeated hit": "shop_hit"}),
+    "large_writes": Table("large_writes", {
+        "rows read": "{}:ours", "with whole tables": "{}:tables", "memory": "{}_memory:ours",
+        "memory with whole tables": "{}_memory:tables"
+    }, {f"{title}: {label}": f"large_writes_{orm}_{kind}" for orm, title in ORMS.items()
+        for kind, label in large_writes.KINDS.items()}),
     "shop_import": Table("shop_import", {"rows": "ours", "limit": "limit"}, {
         "the largest growth of a worker": "shop_import_memory", "results lost": "shop_import_lost"}),
     "other_writes_delay": Table("other_writes_delay", {"median delay": "ours", "worst": "worst"}, {
