@@ -5,10 +5,12 @@ from __future__ import annotations
 import functools
 import weakref
 from collections import defaultdict
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from .. import _native, tracing
-from .series import METRICS, Point
+
+if TYPE_CHECKING:
+    from .series import Point
 
 
 class SeriesSource(Protocol):
@@ -29,7 +31,9 @@ def export(source: SeriesSource, native: _native.Node) -> None:
     _sources[source] = native
     if not is_first:
         return
-    meter, collected = api.get_meter("peerage", _native.VERSION), _Collected(api)
+    from .series import METRICS
+
+    meter, collected = api.get_meter("peerage", _native.VERSION), _Collected(api, list(METRICS))
     for name, metric in METRICS.items():
         make = meter.create_observable_counter if metric.is_counter else meter.create_observable_gauge
         make(f"peerage.function.{name}", [functools.partial(collected.observe, name)], description=metric.help)
@@ -38,22 +42,22 @@ def export(source: SeriesSource, native: _native.Node) -> None:
 class _Collected:
     """Holds one reading of all nodes for all metrics of a collection, because a reading goes through every function."""
 
-    def __init__(self, api: Any) -> None:
-        self._api = api
+    def __init__(self, api: Any, metrics: list[str]) -> None:
+        self._api, self._metrics = api, metrics
         self._unread: dict[str, dict[tuple[str, str, str, str], float]] = {}
 
     def observe(self, metric: str, _options: object) -> list[Any]:
         """Return the observations of one metric. A metric that is asked for again begins a new reading."""
         values = self._unread.pop(metric, None)
         if values is None:
-            unread = _read_all()
+            unread = _read_all(self._metrics)
             values, self._unread = unread.pop(metric), unread
         return [self._api.Observation(value, _attributes(*labels)) for labels, value in values.items()]
 
 
-def _read_all() -> dict[str, dict[tuple[str, str, str, str], float]]:
+def _read_all(metrics: list[str]) -> dict[str, dict[tuple[str, str, str, str], float]]:
     """Return each metric's values by address, cache, function and cause. Nodes without an address are added up."""
-    values: dict[str, dict[tuple[str, str, str, str], float]] = {metric: defaultdict(float) for metric in METRICS}
+    values: dict[str, dict[tuple[str, str, str, str], float]] = {metric: defaultdict(float) for metric in metrics}
     for source, native in list(_sources.items()):
         address = native.address()
         for point in source.read_series():

@@ -6,15 +6,12 @@ Neither the SQL nor a parameter of a query is kept beyond the run.
 from __future__ import annotations
 
 import asyncio
-import fnmatch
 import functools
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from ..._diagnosis.rows import WHOLE, QuerySite, Subject
 from ...usage import Usage, shown, usages_running
-from ..slices import reasons
-from ..slices.keys import NO_KEY
 from .call_sites import place_of_query
 
 if TYPE_CHECKING:
@@ -26,17 +23,7 @@ QUERIES_MAX = 256   # of one run
 SITES_MAX = 512     # of one function
 
 ROWS_ARE_OFF, NO_POSTGRESQL = "rows are not followed", "rows can be followed only on PostgreSQL"
-
-# The reasons for reading a whole table, by the name of their cure in _diagnosis/table_advice.py.
-_CURED_BY = {
-    "follow_rows": [ROWS_ARE_OFF],
-    "restrict": [reasons.UNRESTRICTED, reasons.UNTIED],
-    "use_orm": [reasons.UNEXPLAINED, reasons.MENTIONED, reasons.DOUBTFUL, reasons.INDIRECT],
-    "add_key": [NO_KEY, reasons.NOT_A_KEY],
-    "add_index": [reasons.NO_INDEX],
-    "query_apart": [reasons.TOO_MANY_JOINED, reasons.LOOKUP_FAILED],
-    "query_once": [reasons.MANY_LOOKUPS],
-}
+_CURES_WITHOUT_ROWS = {WHOLE + ROWS_ARE_OFF: "follow_rows", WHOLE + NO_POSTGRESQL: ""}
 
 
 def sample_of(usage: Usage) -> Sample | None:
@@ -69,14 +56,15 @@ class Sample:
         for place, tables, query in self._queries:
             for table in tables & followed.keys():
                 reads = WHOLE + query if isinstance(query, str) else query.describe(table)
-                if reads != WHOLE + reasons.READ_WHOLE:
+                if _cure_of(reads) is not None:
                     by_table.setdefault(table, set()).add((place, reads))
         for table, found in by_table.items():
             whole = {(place, reads) for place, reads in found if reads.startswith(WHOLE)}
             if not whole and followed[table].startswith(WHOLE):      # the queries have read too much together
                 whole = {(place, followed[table]) for place, _ in found}
             for place, reads in whole or found:
-                self._count(QuerySite(place, shown(table), shown(reads), _cure_of(reads)), 1 / len(whole or found))
+                site = QuerySite(place, shown(table), shown(reads), _cure_of(reads) or "")
+                self._count(site, 1 / len(whole or found))
 
     def _count(self, site: QuerySite, share: float) -> None:
         for usage in self._usages:
@@ -85,8 +73,9 @@ class Sample:
 
 
 @functools.lru_cache(maxsize=1024)
-def _cure_of(reads: str) -> str:
-    if not reads.startswith(WHOLE):
-        return "narrow_writes"
-    return next((cure for cure, texts in _CURED_BY.items() for text in texts
-                 if fnmatch.fnmatchcase(reads, WHOLE + text.replace("{}", "*"))), "")
+def _cure_of(reads: str) -> str | None:
+    if reads in _CURES_WITHOUT_ROWS:
+        return _CURES_WITHOUT_ROWS[reads]
+    from ..slices.cures import cure_of  # a process that follows no rows does not load that package
+
+    return cure_of(reads)

@@ -1,0 +1,29 @@
+"""Chooses the cure that `peerage explain` gives for a query whose rows are followed, or could be."""
+
+from __future__ import annotations
+
+import fnmatch
+
+from ..._diagnosis.rows import WHOLE
+from . import reasons
+from .keys import NO_KEY
+
+# The reasons for reading a whole table, by the name of their cure in _diagnosis/table_advice.py.
+_CURED_BY = {
+    "restrict": [reasons.UNRESTRICTED, reasons.UNTIED],
+    "use_orm": [reasons.UNEXPLAINED, reasons.MENTIONED, reasons.DOUBTFUL, reasons.INDIRECT],
+    "add_key": [NO_KEY, reasons.NOT_A_KEY],
+    "add_index": [reasons.NO_INDEX],
+    "query_apart": [reasons.TOO_MANY_JOINED, reasons.LOOKUP_FAILED],
+    "query_once": [reasons.MANY_LOOKUPS],
+}
+
+
+def cure_of(reads: str) -> str | None:
+    """Return the name of the cure for what a query reads, "" if there is none, or None if another query is at fault."""
+    if reads == WHOLE + reasons.READ_WHOLE:
+        return None
+    if not reads.startswith(WHOLE):
+        return "narrow_writes"
+    return next((cure for cure, texts in _CURED_BY.items() for text in texts
+                 if fnmatch.fnmatchcase(reads, WHOLE + text.replace("{}", "*"))), "")
