@@ -10,6 +10,7 @@ import contextlib
 import json
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 from rig import output_of, postgres
@@ -32,7 +33,8 @@ def net_gain(size: Size) -> Iterator[Row]:
         raise Missing("PostgreSQL is not installed")
     with contextlib.closing(postgres.Postgres(free_port())) as server:
         program = f"from benching.net_gain import compare; compare({server.port}, {size.calls(100, 2)})"
-        for name, (reported, measured, hits) in json.loads(output_of("-c", program, timeout=600)).items():
+        printed = output_of("-c", program, timeout=600, cwd=Path(__file__).parents[1])
+        for name, (reported, measured, hits) in json.loads(printed).items():
             yield Row(f"net_gain_{name}", "us", reported, {"measured": measured}, "measured", note=f"{hits:.0%} hits")
 
 
@@ -55,7 +57,7 @@ def compare(port: int, turns: int) -> None:
         for turn in range(turns):
             users = [turn * CALLS + call if name == "never_hits" else call % USERS for call in range(CALLS)]
             for user in range(USERS // 3):
-                notes.filter(person_id=user, pk__lte=USERS).update(text=str(turn))
+                page(user)[0].save()
             gained += _seconds_of(plain, users) - _seconds_of(cached, users)
         [row] = inquiry.ask_fleet(peerage.get_peers()._node, name)
         found[name] = [figure / row["requests"] for figure in (1e6 * row["saved_seconds"], 1e6 * gained, row["hits"])]
