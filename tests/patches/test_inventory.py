@@ -25,6 +25,7 @@ NO_PATCHES = {
     "__init__.py": {"sys.modules[].__class__"},
     "_patches/__init__.py": {"signal.connect"},
     "_databases/sqlalchemy/transactions.py": {"context.post_exec"},
+    "processes/_connections.py": {"mock.patch.object"},
     "processes/_exits.py": {"signal.signal"},
     "owned/_upstream/holder.py": {"signal.signal", "loop.add_signal_handler"},      # it is a program of its own
     "integrations/django/_pages/declarations.py": {"receiver"},
