@@ -88,5 +88,6 @@ def _set_up(port: int) -> Any:
         class Meta:
             app_label, db_table = "peerage", "note"
 
+    Note.__qualname__, globals()["Note"] = "Note", Note     # the pickle of a QuerySet names its model
     connection.cursor().execute(SCHEMA)
     return Note.objects
