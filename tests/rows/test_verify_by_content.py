@@ -22,6 +22,9 @@ DIFFERENCES = {
     "Lenient(n=nodes.get(pk=2).n), float('nan')": None,
     "dict(nodes.order_by('n').values_list('pk', 'parent'))": None,
     "nodes.only('id' if nodes.get(pk=2).n == 5 else 'n').get(pk=1)": None,
+    # A row that was just created has its values as they were given, and psycopg2 returns such a memoryview.
+    "Node(pk=9, n='7' if nodes.get(pk=2).n == 20 else 7)": None,
+    "Node(pk=9, n=memoryview(b'7').cast('c'))": None,
 }
 
 

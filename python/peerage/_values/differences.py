@@ -13,7 +13,7 @@ from collections import OrderedDict
 from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple
 
-from .._interruptions import expected
+from .._interruptions import expected, ignoring
 from .plain import DATA
 
 
@@ -64,13 +64,23 @@ def _is_a(value: object, module: str, name: str) -> bool:
 def _content_of_row(value: Any) -> dict[str, Any] | None:
     """Return what a row of Django or SQLAlchemy has loaded, by name, or None for any other value."""
     if _is_a(value, "django.db.models", "Model"):
-        columns = {field.attname for field in value._meta.concrete_fields}
+        columns = {field.attname: _as_loaded(field, vars(value)[field.attname])
+                   for field in value._meta.concrete_fields if field.attname in vars(value)}
         related = {**value._state.fields_cache, **vars(value).get("_prefetched_objects_cache", {})}
     elif hasattr(type(value), "_sa_class_manager"):
-        columns, related = set(type(value)._sa_class_manager), {}
+        columns, related = {name: part for name, part in vars(value).items() if name in value._sa_class_manager}, {}
     else:
         return None
-    return {name: part for name, part in vars(value).items() if name in columns or not name.startswith("_")} | related
+    return {name: part for name, part in vars(value).items() if not name.startswith("_")} | columns | related
+
+
+def _as_loaded(field: Any, value: object) -> object:
+    """Return a column's value in the type of its field. A row that Django has just created has it as it was given."""
+    if isinstance(value, memoryview):       # that of psycopg2 does not equal its own copy
+        return bytes(value)
+    with ignoring(Exception):
+        return field.to_python(value) if isinstance(value, DATA) else value
+    return value
 
 
 def _parts(a: Any, b: Any) -> Parts | None:
