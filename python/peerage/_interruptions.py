@@ -26,8 +26,8 @@ E = TypeVar("E", bound=BaseException)
 # An interruption has one of these classes. Code that raises no error of its own can catch them to complete its work.
 INTERRUPTIONS = Exception, KeyboardInterrupt, SystemExit
 
-# A hook calls these packages and a DB-API driver. asyncpg is the only supported driver that is none.
-_CALLED_BY_HOOKS = sys.stdlib_module_names | {"peerage", "django", "sqlalchemy", "asyncpg"}
+# A hook calls these packages and a DB-API driver. These two drivers of SQLAlchemy are none.
+_CALLED_BY_HOOKS = sys.stdlib_module_names | {"peerage", "django", "sqlalchemy", "asyncpg", "asyncmy"}
 
 
 @overload

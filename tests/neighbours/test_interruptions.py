@@ -81,6 +81,7 @@ def test_no_class_is_expected_from_a_signal_handler(handle, handler, classes):
 @pytest.mark.quick
 @pytest.mark.parametrize(("kind", "is_expected"), [
     (AttributeError, True), (sqlite3.Error, True), (psycopg.errors.QueryCanceled, True), (peerage.Error, True),
+    (type("MySQLError", (Exception,), {"__module__": "asyncmy.errors"}), True),
     (TimeLimit, False), (Exception, False), (KeyboardInterrupt, False)])
 def test_a_hook_expects_only_the_errors_of_what_it_calls(kind, is_expected):
     try:
