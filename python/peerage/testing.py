@@ -10,6 +10,7 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from . import _native, checks, node
+from ._databases.locks import holders
 from ._databases.transactions import callers
 from ._log_lines import printable
 from ._native import Hit
@@ -36,6 +37,7 @@ def clean() -> None:
         configure()     # or the first cache would read the environment
     node.isolate_all()
     callers.share_among_callers()
+    holders.forget_results()
 
 
 def advance(by: Seconds) -> None:
@@ -43,6 +45,7 @@ def advance(by: Seconds) -> None:
     back. Other processes and Redis keep their time, so use it without them."""
     # A hit reads a clock that may be some ms behind the one that its ttl was counted from.
     _native.advance_clock(to_ttl_ms(checks.duration("by", by)) + 10)
+    holders.forget_results()
 
 
 @contextmanager

@@ -224,7 +224,9 @@ def own_result_does_not_hide_unflushed_rows():
         sql(db, UPDATE.format(2))
         assert (sold(db, 2), query(db, taxes.read)) == (0, 1)
         db.add(orm.Seat(concert_id=2, n=1))
-        assert (counted(query, db, taxes.read), sold(db, 2)) == ((1, 0), 1)
+        assert (counted(query, db, taxes.read), sold(db, 2)) == ((1, 1), 1)     # the first flush may write anything
+        db.add(orm.Seat(concert_id=2, n=2))
+        assert (counted(query, db, taxes.read), sold(db, 2)) == ((1, 0), 2)
 
 
 def serializable_session_on_demand_gets_no_hit():

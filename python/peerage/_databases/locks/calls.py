@@ -10,6 +10,8 @@ from ..._dependent.headers import Header
 from ..._dependent.runs import Run
 from ..._diagnosis.rows import TABLE_SOURCE
 from ..._native import PASS_TYPE, Hit, Node, labels_of
+from .. import libraries
+from ..transactions.callers import current
 from ..transactions.isolation import Calls
 from . import announcements, holders
 from .announcements import UNNAMED, Doubt
@@ -36,6 +38,7 @@ class CallerLocks:
                        for each in found]
         self.is_serializable = any(each.is_serializable for each in found)
         self._moment = 0
+        self._unflushed_before_run: frozenset[str] = frozenset()
 
     @property
     def reason(self) -> str:
@@ -63,24 +66,29 @@ class CallerLocks:
     def _writes(self) -> int:
         return sum(each.writes for each in self._transactions)
 
+    def _unflushed(self) -> frozenset[str]:
+        # A session that has joined a connection's transaction, as in a test's fixture, is no holder itself.
+        return frozenset().union(*(each.unflushed_tables() for each in current(libraries.ALL)))
+
     def recall(self, keys: Iterable[Hashable], written: frozenset[str]) -> dict[Hashable, Hit]:
         """Return the results for these keys that the holders have computed, and that are still right for them."""
         results, places, found = self._results(), self._calls.places, {}
         kept = {key: result for key in keys if (result := results.get((self._node, places[key][0])))}
         if not kept:
             return {}
-        # A run would flush these rows, and see them.
-        unflushed = frozenset().union(*(each.unflushed_tables() for each in self._transactions))
+        unflushed = self._unflushed()
         sessions, writes, changed = self._sessions(), None if unflushed else self._writes(), written | unflushed
         for key, result in kept.items():
             is_changed = changed and (UNNAMED in result.tables or not changed.isdisjoint(result.tables))
-            if not is_changed and result.sessions == sessions and result.writes in (None, writes):
+            if is_changed or not unflushed <= result.unflushed:
+                continue
+            if result.sessions == sessions and result.writes in (None, writes):
                 if (hit := result.hit(self._node, self._calls.terms, places[key])) is not None:
                     found[key] = hit
         return found
 
     def begin_run(self) -> None:
-        self._moment = self._node.moment()
+        self._moment, self._unflushed_before_run = self._node.moment(), self._unflushed()
 
     def keep(self, made: Mapping[Hashable, Item], run: Run, header: Header, after: CallerLocks) -> None:
         """Keep the results of a run, unless the holders are in another state `after` it."""
@@ -92,5 +100,5 @@ class CallerLocks:
         for key, item in made.items():
             if item.value_type >= 0 and item.value_type != PASS_TYPE:       # a negative type is an error
                 expires = time.monotonic() + header.limit(item.ttl_ms) / 1000
-                results.keep(self._node, self._calls.places[key][0],
-                             OwnResult(item, header.names, tables, moment, expires, sessions, writes))
+                results.keep(self._node, self._calls.places[key][0], OwnResult(
+                    item, header.names, tables, moment, expires, sessions, writes, self._unflushed_before_run))

@@ -63,6 +63,12 @@ def release(transaction: Transaction) -> None:
         transaction.end()
 
 
+def forget_results() -> None:
+    """Drop the holders' own results, because a test has emptied the caches or moved the clock."""
+    for holder in list(holders.values()):
+        holder.results = None
+
+
 def _prune() -> None:
     """Forget the holders whose end nobody has reported, as when their connection was lost."""
     for transaction in list(holders):

@@ -26,6 +26,9 @@ class OwnResult(NamedTuple):
     sessions: frozenset[object]     # those among its call's arguments
     # If it has read something unfollowed: how many writes its transactions had made. Any further one may outdate it.
     writes: int | None
+    # The tables that had unflushed rows when this run or an earlier one of its call began. The flush of any other table
+    # may write anything, by a trigger or a listener.
+    unflushed: frozenset[str]
 
     def hit(self, node: Node, terms: Terms, place: Place) -> Hit | None:
         """Return the result, or None if it has expired, or if it or anything that it has used was invalidated."""
@@ -50,5 +53,9 @@ class OwnResults(dict[tuple[Node, bytes], OwnResult]):
         if len(self) >= RESULTS_MAX or self._bytes > RESULT_BYTES_MAX:
             self.clear()
             self._bytes = 0
+        if (earlier := self.get((node, key))) is not None:
+            # A run that has flushed depends on the written tables, so only the earlier result can serve again.
+            usable = result if result.tables.isdisjoint(result.unflushed) else earlier
+            result = usable._replace(unflushed=result.unflushed | earlier.unflushed)
         self[node, key] = result
         self._bytes += len(result.item.content) + len(result.names)

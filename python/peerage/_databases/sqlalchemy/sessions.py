@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 # because of the object's `__dict__`.
 SEARCH_DEPTH = 8
 SEARCH_OBJECTS = 200
-ADDED_MAX = 1000        # `unflushed_tables` looks at no more rows, or an import would take quadratic time
+ROWS_MAX = 1000     # `unflushed_tables` looks at no more rows, or an import would take quadratic time
 
 # `sessions_in` does not look into objects of these classes, because they lead to the sessions of all requests.
 _SHARED = type, types.ModuleType, Engine, ScopedRegistry
@@ -74,13 +74,16 @@ def count_unflushed(session: Session | None) -> tuple[int, int]:
 
 
 def unflushed_tables(session: Session | None) -> frozenset[str]:
-    """Return the tables to which the session's next query would add rows first, or `*` if it may do more than that."""
+    """Return the tables whose unflushed rows the session's next query would see, or `*` if it may update or delete.
+
+    Without autoflush, a query sees no added row, but it returns the session's edited objects."""
     added, changed = count_unflushed(session)
-    if session is None or not (session.autoflush and added + changed):
+    if session is None or not (count := changed + (added if session.autoflush else 0)):
         return frozenset()
-    if changed or added > ADDED_MAX:
+    if (changed and session.autoflush) or count > ROWS_MAX:
         return frozenset("*")
-    mappers: list[Any] = [class_mapper(cls) for cls in set(map(type, session.new))]
+    rows = session.new if session.autoflush else session.dirty
+    mappers: list[Any] = [class_mapper(cls) for cls in set(map(type, rows))]
     tables = [table for each in mappers for table in (*each.tables, *(link.secondary for link in each.relationships))]
     return frozenset(getattr(table, "name", "*").casefold() for table in tables if table is not None)
 

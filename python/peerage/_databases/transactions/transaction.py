@@ -136,7 +136,7 @@ class Transaction:
         return self.writes > 0
 
     def unflushed_tables(self) -> frozenset[str]:
-        """Return the tables that the session's next query would write first. They are `*` if that is not known."""
+        """Return the tables whose unflushed rows a query would see. They are `*` if that is not known."""
         return frozenset()
 
     def has_changes(self) -> bool:
