@@ -21,7 +21,7 @@ def test_the_forms_of_a_name(database, kind, schema):
 
 
 def test_lists_of_skipped_and_polled_tables(shop, stack):
-    shop = shop("django", "postgresql", TEST_SKIP="public.audit erp.* notes")
+    shop = shop("django", "postgresql", TEST_SKIP="public.audit erp.* notes outer_view")
     shop.place.execute(*ERP)
     stack.callback(shop.place.execute, "DROP SCHEMA erp CASCADE")
     shop.define("@cached(ttl='1h', tables=True, skip_tables=['inner_view'])\n"
@@ -30,7 +30,8 @@ def test_lists_of_skipped_and_polled_tables(shop, stack):
     shop.cache(*lines)
     shop.sql("DELETE FROM audit", "DELETE FROM erp.stock", BUMP)
     assert [shop.ask(line)[1] for line in lines] == [0, 0, 0, 1]
-    for warning in "notes (did you mean note?)", "erp.* does not skip item", "inner_view is a view":
+    for warning in ("notes (did you mean note?)", "erp.* does not skip item", "inner_view is a view",
+                    "outer_view is a view, so its tables are not skipped"):
         assert shop.log.count(warning) == 1
 
     catalog = catalog_of(shop.place)

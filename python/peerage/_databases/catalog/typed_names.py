@@ -71,13 +71,16 @@ def matcher_of(patterns: tuple[str, ...], tables: frozenset[str] = frozenset()) 
     return re.compile("|".join(map(fnmatch.translate, (*patterns, *map(glob.escape, tables))))) if patterns else None
 
 
-def skipped_by(skip_tables: tuple[str, ...], catalogs: Sequence[Catalog]) -> Matcher:
-    """Return a matcher for a `skip_tables`. Schemas are not told apart, so a table with a namesake stays followed."""
+def skipped_by(skip_tables: tuple[str, ...], catalogs: Sequence[Catalog], *, with_views: bool = False) -> Matcher:
+    """Return a matcher for a `skip_tables`. Schemas are not told apart, so a table with a namesake stays followed.
+
+    Only a function's list is read `with_views`. In the site's, a view would leave every result of its tables old."""
     meanings = [meaning_of(typed, catalogs) for typed in skip_tables]
-    return matcher_of(skip_tables, frozenset().union(*(each.tables - each.namesakes for each in meanings)))
+    tables = [each.tables - each.namesakes for each in meanings if with_views or not each.is_view]
+    return matcher_of(skip_tables, frozenset().union(*tables))
 
 
-def doubt_about_skipping(typed: str, catalogs: Sequence[Catalog]) -> str:
+def doubt_about_skipping(typed: str, catalogs: Sequence[Catalog], *, with_views: bool) -> str:
     """Return a warning if an entry of a `skip_tables` may not do what its author expects, and else ""."""
     tables, namesakes, is_view = meaning_of(typed, catalogs)
     if not tables:
@@ -86,6 +89,7 @@ def doubt_about_skipping(typed: str, catalogs: Sequence[Catalog]) -> str:
         return (f"{checks.line(typed)} does not skip {checks.line(min(namesakes))}, because another schema has a table "
                 "of that name. Leave the schema out to skip both")
     if is_view:
-        return (f"{checks.line(typed)} is a view, so its tables are skipped in other queries too. Name them in its "
+        effect = "skipped in other queries too" if with_views else "not skipped for the whole site"
+        return (f"{checks.line(typed)} is a view, so its tables are {effect}. Name them in its "
                 f"place: {checks.line(', '.join(sorted(tables)))}")
     return ""

@@ -22,7 +22,7 @@ def skipped_in(database: Database, skip_tables: tuple[str, ...]) -> typed_names.
     if skip_tables not in known:
         catalogs = database.site.catalogs()
         for typed in (*skip_tables, *database.options.skip_tables):
-            if doubt := typed_names.doubt_about_skipping(typed, catalogs):
+            if doubt := typed_names.doubt_about_skipping(typed, catalogs, with_views=typed in skip_tables):
                 warn_once(f"Check skip_tables or PEERAGE_SKIP_TABLES: {doubt}")
-        known[skip_tables] = typed_names.skipped_by(skip_tables, catalogs)
+        known[skip_tables] = typed_names.skipped_by(skip_tables, catalogs, with_views=True)
     return known[skip_tables]
