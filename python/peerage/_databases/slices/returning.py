@@ -17,6 +17,7 @@ transaction or savepoint has locked the row, because xmax then names a group of 
 from __future__ import annotations
 
 import itertools
+import types
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
@@ -83,7 +84,7 @@ class Returning:
             rows = cursor.fetchmany(VALUES_MAX + 1)
             arrays = [row[next(reversed(row))] if isinstance(row, dict) else row[-1] for row in rows]
             count = len(rows) if len(rows) <= VALUES_MAX else int((arrays[0] and arrays[0][0]) or cursor.rowcount)
-            cursor = _OriginalResult(cursor, count, rows if self._has_own_rows else None)
+            cursor = _OriginalResult(self, cursor, count, rows if self._has_own_rows else None)
         with guard():
             if arrays:
                 self._learn(arrays)
@@ -103,13 +104,32 @@ def _array(items: Iterable[str]) -> str:
 
 
 class _OriginalResult:
-    """Stands in for a cursor, and shows its result without our column, and with the number of written rows."""
+    """Stands in for a cursor, and shows the text, the rows and the count of the original statement."""
 
-    def __init__(self, cursor: Any, count: int, fetched: Sequence[Any] | None) -> None:
+    def __init__(self, statement: Returning, cursor: Any, count: int, fetched: Sequence[Any] | None) -> None:
         """`fetched` are the rows that were taken from the cursor, or None if the original statement returns none."""
-        self._cursor, self.rowcount = cursor, count
+        self._statement, self._cursor, self.rowcount = statement, cursor, count
         self.description = None if fetched is None else cursor.description[:-1]
         self._rows = _own_rows(cursor, fetched or ())
+
+    @property
+    def statusmessage(self) -> str | None:
+        return f"{self._statement.original.split()[0]} {self.rowcount}" if self._cursor.statusmessage else None
+
+    @property
+    def query(self) -> bytes:
+        """The statement with its values, where psycopg2 has it. Django takes `connection.queries` from here."""
+        return self._without_ours(self._cursor.query)
+
+    @property
+    def _query(self) -> object:
+        """The same for psycopg."""
+        sent = self._cursor._query
+        return sent and types.SimpleNamespace(query=self._without_ours(sent.query), params=sent.params)
+
+    def _without_ours(self, sent: bytes) -> bytes:
+        before, _, after = self._statement.text.partition(self._statement.original)
+        return sent.replace(before.encode(), b"", 1).replace(after.encode(), b"", 1)
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._cursor, name)
