@@ -98,7 +98,7 @@ class Table(NamedTuple):
 
     def count_values(self, key: str) -> int:
         """Estimate how many different values a key can have."""
-        return self.statistics.rows if key == self.primary else self.statistics.referenced_rows.get(key, 1)
+        return self.statistics.rows if key == self.primary else self.statistics.values.get(key, 1)
 
 
 def union(*parts: Values) -> Values:
