@@ -41,6 +41,7 @@ SQLALCHEMY_JOINS = """
     fetch(mine({p}).add_columns(Other.n).join(Other, Other.shop_id == C.shop_id))
     fetch(LINES.where(L.cart.has(person_id={p})))
     fetch(LINES.where(sa.and_(L.n > 0, L.cart.has(person_id={p}))))
+    fetch(LINES.where(sa.select(sa.literal(1)).where(C.id == L.cart_id, C.person_id == {p}).exists()))
     fetch(mine({p}).where(~C.lines.any(L.n > 9)))
     fetch(CARTS.where(C.buyers.any(P.id == {p})))
     fetch(LINES.where(L.cart_id.in_(sa.select(C.id).where(C.person_id == {p}))))

@@ -24,7 +24,7 @@ from .occurrences import plain_name
 # These search the SQL text, because a query tree can hold such clauses as raw SQL.
 _COMPARES_ROWS = re.compile(r"\b(?:limit|offset|fetch|over|distinct\s+on|rollup|cube|grouping)\b")
 # An aggregate returns a row even if nothing matches. It needs parentheses before the FROM, or one of these clauses.
-_SELECTS_NO_CALL = re.compile(r'select [\w\s.,"%*]*\sfrom ')
+_SELECTS_NO_CALL = re.compile(r'select (?:%\(\w+\)s|[\w\s.,:"%*])*\sfrom ')      # %(name)s is a parameter
 _MAY_AGGREGATE = re.compile(r"\b(?:group\s+by|having|order\s+by|distinct\s+from|union)\b")
 
 
