@@ -6,7 +6,7 @@ import pytest
 from rig import DEADLINE_S, settled, until
 from rig.cluster import Cluster, stalled
 from rig.hosts import Hosts, why_not
-from rig.releases import PRESENT, python
+from rig.releases import PRESENT, V0_8, python
 
 pytestmark = pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
 
@@ -29,10 +29,10 @@ def start(peer_env, tmp_path, launch):
     """Return a function that starts a worker on each of the given hosts."""
     env = peer_env(PEER_CACHE_BYTES="2MiB")
 
-    def start(*places, **changes):
+    def start(*places, release=PRESENT, **changes):
         workers = [launch(env | {"PEERS": hosts.peers, "PEER_STATE_DIR": str(tmp_path / f"state{host}")} | changes
                           | dict.fromkeys(["PEER_LISTEN", "PEER_ADVERTISE_ADDR"], hosts.address(host)),
-                          hosts.command(host, *python(PRESENT, PROGRAM))) for host in places]
+                          hosts.command(host, *python(release, PROGRAM))) for host in places]
         return Cluster.start_nodes(workers)
 
     with contextlib.closing(Hosts(3)) as hosts:
@@ -78,6 +78,21 @@ def test_what_the_last_host_has_no_room_for_returns_unless_it_was_deleted(start,
     until(lambda: count(workers[0], "a") == 380)
     assert count(workers[0], "b") == count(workers[0], "c") == 0
     assert not list(tmp_path.glob("state*/*.spares"))
+
+
+def test_what_was_deleted_by_pattern_during_a_rollback_does_not_return(start, tmp_path):
+    keys = "[f'c{n}' for n in range(1140)]"
+    workers = settled(start(0, 1, 2))
+    workers[0]("eval", f"sessions.set_many(dict.fromkeys({keys}, 'x' * 2000))")
+    stop_in_turn(workers)
+    assert list(tmp_path.glob("state0/*.spares"))
+
+    first, *others = settled(start(0, 1, 2, release=V0_8))
+    assert first("eval", "sessions.delete_pattern('c*')") > 500
+    stop_in_turn([*others, first])
+    workers = settled(start(0, 1, 2))
+    assert not list(tmp_path.glob("state*/*.spares"))
+    assert workers[0]("eval", f"len(sessions.get_many({keys}))") == 0
 
 
 def test_an_incr_keeps_the_ttl_of_a_count_that_was_loaded_while_its_replicas_hung(start):

@@ -40,7 +40,7 @@ class HostFiles:
     def claim_spares(self) -> None:
         """Read the spares of this host's former workers, and remove their files. Call it before the node starts."""
         with contextlib.suppress(OSError):
-            for path, fd in self._files.claim_each(SPARES):
+            for path, fd in self._files.claim_spares():
                 if problem := self._native.restore(fd, False, False):
                     log.warning("Starting without the spares in %s, which %s", path, problem)
 

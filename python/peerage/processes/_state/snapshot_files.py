@@ -7,6 +7,7 @@
     FLEET.MASTER.RANDOM.rejected    of no use to the last worker that tried; kept until the next snapshot
     FLEET.MASTER.last.hosts         the other hosts at the last stop (host_files.py)
     FLEET.MASTER.RANDOM.spares      set values that a worker has also handed off
+    witness.any.RANDOM.partial      empty; releases up to 0.8.0 remove it as abandoned, which voids those spares
 
 A file counts while the process MASTER lives; in PEER_STATE_DIR that is "any". Writers and claimers hold `flock`
 on the files themselves, so a crash leaves no lock behind.
@@ -33,6 +34,7 @@ from .._servers import SERVERS
 
 ANY_MASTER = "any"
 SNAPSHOT, HOSTS, SPARES = ".snapshot", ".hosts", ".spares"
+WITNESS = "witness."
 SUFFIXES = SNAPSHOT, HOSTS, SPARES, ".partial", ".journal", ".rejected"
 WAIT_S = 20.0           # the longest wait for another process's lock; servers commonly kill a worker after 30 s
 POLL_S = 0.005
@@ -58,6 +60,9 @@ class PartialSnapshot:
         """Give the file its final name, by which readers find it, and return that."""
         if self._is_durable:
             os.fsync(self.fd)
+        if self._final.suffix == SPARES:
+            (witness := _witness_of(self._final)).touch(0o600)
+            os.utime(witness, (time.time(), time.time() - 2 * ABANDONED_S))
         snapshot = self._path.rename(self._final)
         if self._is_durable:
             _sync_folder(self._path.parent)
@@ -107,7 +112,7 @@ class SnapshotFiles:
             return []
         found = []
         for path in sorted(self.folder.iterdir()):
-            if path.name.count(".") != 3 or path.suffix not in SUFFIXES:
+            if path.name.count(".") != 3 or path.suffix not in SUFFIXES or path.name.startswith(WITNESS):
                 continue
             if self._is_abandoned(path):
                 self._abandon(path)
@@ -127,6 +132,7 @@ class SnapshotFiles:
     def _abandon(self, path: Path) -> None:
         """Remove an abandoned file. If it is a sentinel, and no other master has one, remove its journal too."""
         path.unlink(missing_ok=True)
+        _witness_of(path).unlink(missing_ok=True)
         master, tag = path.name.split(".")[1:3]
         if not _is_sentinel(path) or not tag.isalnum():
             return
@@ -161,12 +167,15 @@ class SnapshotFiles:
             time.sleep(POLL_S)
         raise TimeoutError(f"another process has held them for {WAIT_S:.0f} s")
 
-    def claim_each(self, suffix: str) -> Iterator[tuple[Path, int]]:
-        """Open each file with this suffix that no other process claims, and remove it after its use."""
-        for path in self.find(suffix):
+    def claim_spares(self) -> Iterator[tuple[Path, int]]:
+        """Open each file of spares that no other process claims, and remove it after its use.
+
+        It is only removed if an earlier release has run here since, whose deletes by pattern don't revoke spares."""
+        for path in self.find(SPARES):
             with contextlib.suppress(BlockingIOError, FileNotFoundError), _locked(path, exclusively=True) as fd:
-                yield path, fd
-                path.unlink()
+                if _witness_of(path).exists():
+                    yield path, fd
+                self._abandon(path)
 
     def restore(self, native: _native.Node, opened: Opened) -> None:
         """Merge all of the files into the node, or none: one may hold the tombstones for the values in another.
@@ -266,6 +275,10 @@ def _sync_folder(folder: Path) -> None:
 
 def is_journal(path: Path) -> bool:
     return path.suffix == ".journal"
+
+
+def _witness_of(path: Path) -> Path:
+    return path.with_name(f"{WITNESS}{ANY_MASTER}.{path.name.split('.')[2]}.partial")
 
 
 def _is_sentinel(path: Path) -> bool:
