@@ -26,6 +26,8 @@ class ClassDecoration:
     def __init__(self, definition: Any) -> None:
         self._definition, self._class = definition, str((definition.class_body or {}).get("__qualname__"))
         self._name = ""     # its name in the class, once it may have been wrapped
+        self._first_types: set[str] = set()     # the classes of the first arguments of its calls
+        self._takes_second_object = False
 
     def warn_of_skip(self, asker: FrameType | None) -> None:
         """Warn if the code of this frame tests whether a public method is a function, and hears that it is not."""
@@ -49,7 +51,10 @@ class ClassDecoration:
                     setattr(definition.cached, operation, self._tolerant(operation))
 
     def note_call(self, args: tuple[Any, ...]) -> None:
+        """Learn from a call that has missed what a complete list of arguments looks like."""
         if self._name and args:
+            self._first_types.add(type(args[0]).__qualname__)
+            self._takes_second_object |= any(map(self._is_object, args[1:2]))
             self._bind(type(args[0]).__mro__)
 
     def _bind(self, classes: Iterable[type]) -> bool:
@@ -94,16 +99,23 @@ class ClassDecoration:
 
     def _may_repeat_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
         """Return whether the application may have passed an object, or None for it, after the one that was bound."""
+        if self._takes_second_object and self._fits(args, kwargs):
+            return False
         return (len(args) > 1 and (args[1] is None or self._is_object(args[1]))
                 and self._fits(args[1:], kwargs, is_whole=True) and self._bind(type(args[0]).__mro__))
 
     def _may_lack_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
-        if (args and (args[0] is None or self._is_object(args[0]))) or not self._fits((None, *args), kwargs):
+        if (args and self._may_come_first(args[0])) or not self._fits((None, *args), kwargs):
             return False
         cls: object = sys.modules.get(self._definition.class_body.get("__module__"))
         for name in self._class.split("."):
             cls = getattr(cls, name, None)
         return not isinstance(cls, type) or self._bind(_with_subclasses(cls))    # a local class can't be looked up
+
+    def _may_come_first(self, value: object) -> bool:
+        """Return whether the first parameter takes such a value, to judge by its class, annotation or past calls."""
+        annotation, name = self._definition.signature.parameters[0].annotation, type(value).__qualname__
+        return value is None or self._is_object(value) or annotation in (type(value), name) or name in self._first_types
 
     def _is_object(self, value: object) -> bool:
         return any(cls.__qualname__ == self._class for cls in type(value).__mro__)

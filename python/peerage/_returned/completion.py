@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Iterator
 from typing import Any
 
 from sqlalchemy import and_, or_
@@ -14,8 +15,23 @@ from .lost_columns import lacking_columns
 BATCH_ROWS = 500
 
 
-def complete(states: list[Any]) -> None:
-    """Load the lacking columns of rows that belong to a session. If that fails, the rows stay as they are."""
+@contextlib.contextmanager
+def completed(states: list[Any]) -> Iterator[None]:
+    """Give a session's rows their lacking columns during the block, if those can be loaded.
+
+    Afterwards they lack them again, so that the caller loads what the database has when it reads one."""
+    lacking = [state.expired_attributes.difference(state.dict) for state in states]
+    try:
+        _complete(states)
+        yield
+    finally:
+        for state, names in zip(states, lacking, strict=True):
+            state.expired_attributes.update(names)      # `session.expire` would make them count as lost
+            for name in names:
+                state.dict.pop(name, None)
+
+
+def _complete(states: list[Any]) -> None:
     groups: dict[tuple[Any, Any], list[Any]] = {}
     for state in states:
         if state.async_session is not None and not in_greenlet():       # nothing can be awaited here
@@ -40,7 +56,9 @@ def _load(session: Any, mapper: Any, states: list[Any]) -> None:
 
 
 def _sparing_transaction(session: Any, state: Any) -> contextlib.AbstractContextManager[object]:
-    """Return a savepoint if a failed query would otherwise abort the application's transaction."""
+    """Return a context in which a query neither leaves a transaction open, nor aborts the application's."""
+    if not session.in_transaction():
+        return contextlib.closing(session.begin())      # a commit or rollback would expire the session's rows
     connection = session.connection(bind_arguments={"mapper": state.mapper})
     is_at_risk = connection.dialect.name == "postgresql" and not getattr(connection.connection, "autocommit", False)
     return connection.begin_nested() if is_at_risk else contextlib.nullcontext()

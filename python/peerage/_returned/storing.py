@@ -52,15 +52,15 @@ def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callab
             warn_once(f"A result of {function_name} is not stored, because it holds a {state.class_.__name__} {flaw}")
             return None
     if named is None and (partial := [state for state in states if lacking_columns(state) and state.persistent]):
-        from .completion import complete
+        from .completion import completed
 
-        complete(partial)
-        if failed := next(filter(lacking_columns, partial), None):
-            warn_once(f"A result of {function_name} is not stored, because it holds a {failed.class_.__name__} whose "
-                      f"column {lacking_columns(failed)[0]!r} was not selected, and could not be loaded. Select it, "
-                      "or name the session with session=")
-            return None
-        pickled = pickle_again()
+        with completed(partial):
+            if failed := next(filter(lacking_columns, partial), None):
+                warn_once(f"A result of {function_name} is not stored, because it holds a {failed.class_.__name__} "
+                          f"whose column {lacking_columns(failed)[0]!r} was not selected, and could not be loaded. "
+                          "Select it, or name the session with session=")
+                return None
+            pickled = pickle_again()
     if named is None and (attached := next((state for state in states if state.session is not None), None)):
         warn_once(f"{function_name} returns a {attached.class_.__name__} that belongs to a session. On a hit it "
                   "belongs to none, so its edits are not saved and its relations don't load. "

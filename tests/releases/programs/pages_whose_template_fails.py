@@ -1,6 +1,7 @@
 """A template fails on a site with a template hook, and a second rendering would hide that."""
 # release: 0.7.0
 
+from dataclasses import make_dataclass
 from types import SimpleNamespace
 
 from _site import configure, visit
@@ -25,13 +26,14 @@ def hidden(items):
     return lambda: list(items)
 
 
-def page(orders):
+def page(orders, shop=SimpleNamespace):
     template = engines["django"].from_string("{% for order in shop.orders %}{{ order }}{% empty %}none{% endfor %}")
-    return lambda request: TemplateResponse(request, template, {"shop": SimpleNamespace(orders=orders())})
+    return lambda request: TemplateResponse(request, template, {"shop": shop(orders=orders())})
 
 
 configure("Hook")
 visit("generator", page(lambda: feed(RuntimeError)))
+visit("slots", page(lambda: feed(RuntimeError), make_dataclass("Shop", ["orders"], slots=True)))
 visit("map", page(lambda: map(int, "1x")))
 visit("io", page(lambda: hidden(feed(TimeoutError))))
 visit("unchanged", page(lambda: hidden(feed(RuntimeError))))

@@ -10,8 +10,16 @@ CHANGES = {
     "shop": lambda request, response, shop: response.context_data.update(shop=shop),
     "menu.0": lambda request, response, shop: response.context_data["menu"].append(shop),
     "request.shop": lambda request, response, shop: setattr(request, "shop", shop),
+    "request.user": lambda request, response, shop: setattr(request, "user", shop),
+    "request.META.shop": lambda request, response, shop: request.META.update(shop=shop),
+    "private": lambda request, response, shop: setattr(request, "_shop", shop),
+    "frame.shop": lambda request, response, shop: setattr(response.context_data["frame"], "shop", shop),
     "template": lambda request, response, shop: setattr(response, "template_name", engines["django"].from_string(shop)),
 }
+
+
+class Frame:
+    __slots__ = ("shop",)
 
 
 class Hook(MiddlewareMixin):
@@ -22,7 +30,8 @@ class Hook(MiddlewareMixin):
 
 def view(request):
     template = engines["django"].from_string("{{ nothing|default:" + request.path[1:] + " }}{{ rows|join:'' }}")
-    return TemplateResponse(request, template, {"menu": [], "request": request, "rows": (row for row in "12")})
+    return TemplateResponse(request, template, {"menu": [], "request": request, "rows": (row for row in "12"),
+                                                "frame": Frame(), "private": lambda: request._shop})
 
 
 configure("Hook")

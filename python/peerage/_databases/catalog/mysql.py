@@ -75,9 +75,9 @@ def _views_of_hidden_tables(facts: list[Fact], is_mariadb: bool) -> list[Fact]:
     seen = {name.casefold() for kind, name, _ in facts if kind in ("table", "view")}
 
     def is_hidden(name: str, text: str) -> bool:
-        # The server quotes each table in a view's text, so a bare word, as in FROM TIMESTAMP, is none.
-        is_quoted = "`" + name.replace("`", "``") + "`" in text.casefold()
-        return is_quoted and not (is_mariadb and _NUMBERS.fullmatch(name))
+        # The server quotes or qualifies each table in a view's text, so a bare word, as in FROM TIMESTAMP, is none.
+        is_table = any(form in text.casefold() for form in ("`" + name.replace("`", "``") + "`", f".{name}"))
+        return is_table and not (is_mariadb and _NUMBERS.fullmatch(name))
 
     return [("view", name, None) for kind, name, text in facts
             if kind == "view" and text and any(is_hidden(source, text) for source in sources_of(text, "mysql") - seen)]

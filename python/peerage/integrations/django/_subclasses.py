@@ -11,7 +11,7 @@ import functools
 import inspect
 from collections.abc import Collection, Iterator
 from contextvars import ContextVar
-from types import MethodType
+from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ._key_makers import member_of
@@ -79,6 +79,8 @@ def route(backend: PeerageCache, base: type) -> None:
 def _rank(cls: type, base: type, name: str) -> int:
     if (member := member_of(cls, name)) is member_of(base, name) or member is _originals[name]:
         return INHERITED
+    if type(member) is FunctionType and {"super", name} <= {*member.__code__.co_names}:
+        return WRITTEN      # although it may have taken its docstring by `functools.wraps`
     inner = inspect.unwrap(verb := getattr(cls, name))
     return WRAPPED if inner is not verb and inner is inspect.unwrap(getattr(base, name)) else WRITTEN
 

@@ -6,7 +6,7 @@ import contextlib
 import functools
 import inspect
 from collections.abc import Iterator
-from types import GeneratorType, ModuleType
+from types import GeneratorType, MemberDescriptorType, ModuleType
 from typing import Any
 
 from django.conf import settings
@@ -18,6 +18,7 @@ from django.utils.module_loading import import_string
 from ...._interruptions import expected
 from ...._warnings import warn_once
 from .inputs import OF_FRAMEWORKS
+from .noting import unwatched
 
 RENDERED_FROM = "template_name", "using", "context_data", "data"        # the last one is REST framework's
 DEPTH = 5       # how far the search for changes and iterators follows the items and attributes of a context
@@ -87,14 +88,26 @@ def _held_by(holder: Any) -> list[object]:
     for container in list, tuple, set:
         if issubclass(cls, container):
             return list(container.__iter__(holder))
-    if not cls.__dictoffset__ or issubclass(cls, (type, ModuleType)):
+    if issubclass(cls, (type, ModuleType)):
         return []
-    with contextlib.suppress(AttributeError):
-        attributes = dict(object.__getattribute__(holder, "__dict__"))
-        if issubclass(cls, HttpRequest):
-            return [part for name, part in attributes.items() if name not in OF_FRAMEWORKS and name[:1] != "_"]
+    attributes = _attributes_of(holder)
+    if not issubclass(cls, HttpRequest):
         return [part for name, part in attributes.items() if name != "_peerage_read"]
-    return []
+    texts = [part for part in unwatched(attributes.get("META", {})).values() if type(part) is str]      # no streams
+    return [attributes.get("user"), *texts, *(part for name, part in attributes.items() if name not in OF_FRAMEWORKS)]
+
+
+def _attributes_of(holder: object) -> dict[str, object]:
+    """Return what an object has in its `__dict__` and its `__slots__`."""
+    found: dict[str, object] = {}
+    with contextlib.suppress(AttributeError):
+        found.update(object.__getattribute__(holder, "__dict__") if type(holder).__dictoffset__ else ())
+    for members in map(vars, type(holder).__mro__):
+        for name, member in list(members.items()) if members.get("__slots__") else ():
+            if type(member) is MemberDescriptorType:
+                with contextlib.suppress(AttributeError):       # the slot is empty
+                    found[name] = member.__get__(holder)
+    return found
 
 
 @functools.lru_cache(maxsize=16)

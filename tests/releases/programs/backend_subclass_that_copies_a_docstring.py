@@ -1,0 +1,24 @@
+"""A subclass encodes values in two overrides, of which one takes its docstring from the base class."""
+# release: 0.8.0
+
+import functools
+
+from _site import configure
+
+configure(BACKEND="__main__.Texts")
+from django.core.cache import cache
+
+from peerage.integrations.django import PeerageCache
+
+
+class Texts(PeerageCache):
+    def set(self, key, value, *args, **kwargs):
+        return super().set(key, repr(value), *args, **kwargs)
+
+    @functools.wraps(PeerageCache.set_many)
+    def set_many(self, data, *args, **kwargs):
+        return super().set_many({key: repr(value) for key, value in data.items()}, *args, **kwargs)
+
+
+cache.set("a", 1), cache.set_many({"b": 1})
+print(cache.get_many("ab"))
