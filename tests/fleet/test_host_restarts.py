@@ -13,6 +13,7 @@ pytestmark = pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
 PROGRAM = """
 import peer_worker
 from peer_worker import peers
+from peerage._listing import search
 
 sessions, views = peers.cache("sessions", ttl="1h", copies=False), peers.cache("views", ttl="1h")
 
@@ -46,16 +47,18 @@ def stop_in_turn(workers):
 
 def test_a_read_waits_for_the_host_that_stopped_last_and_a_function_does_not(start):
     workers = settled(start(0, 1))
-    workers[0]("eval", "sessions.set('ann', 1), views.set('home', 7)")
+    workers[0]("eval", "sessions.set_many({'ann': 1, 'zoe': 2}), views.set('home', 7)")
     stop_in_turn(workers)
 
     [first] = start(0)
-    waiting = [first.ask("eval", code) for code in ("sessions.get('ann')", "views.incr('home', initial=0)")]
+    first("eval", "setattr(search, 'SETTLE_S', 0)")     # as if the other host took longer than any handoff
+    waiting = [first.ask("eval", code) for code in (
+        "sessions.get('ann')", "views.incr('home', initial=0)", "sessions.delete_pattern('z*')")]
     until(lambda: first("stats")["reads_held"])
     assert first("eval", "double(4)") == 8
     assert not any(each.done() for each in waiting)
     [last] = start(1)
-    assert [each.result(DEADLINE_S) for each in waiting] == [1, 8]
+    assert [each.result(DEADLINE_S) for each in waiting] == [1, 8, 1]
 
     stop_in_turn(settled([first, last]))
     [alone] = settled(start(0, PEERS=f"{Hosts.address(0)},{Hosts.address(2)}"))

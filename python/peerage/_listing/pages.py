@@ -69,7 +69,7 @@ def read(node: Node, source: Source, request: ListRequest) -> Iterator[list[byte
 
 
 def _fetch(node: Node, source: Source, request: ListRequest, cursor: bytes) -> bytes | None:
-    deadline = time.monotonic() + PAGE_TIMEOUT_S
+    deadline = max(time.monotonic() + PAGE_TIMEOUT_S, request.settle_until + PAGE_TIMEOUT_S / 2)
     while not (page := greenlets.run_blocking(node.native.list_keys, source.address, request.encode(cursor))):
         node.check_open()
         if not (uses_redis(node) if source == REDIS else source in members(node)):
