@@ -88,6 +88,25 @@ unsigned view_times_kept(const struct view *v, uint64_t channel_hash, uint64_t n
     return times;
 }
 
+static bool is_listed(const struct member_list *list, uint64_t node_id)
+{
+    for (unsigned i = 0; i < list->count; i++) {
+        if (list->members[i].node_id == node_id)
+            return true;
+    }
+    return false;
+}
+
+bool view_rescues_result(const struct view *v, uint64_t channel_hash)
+{
+    uint64_t then[2];
+
+    if (!v->doubts || !v->rescues_results || !v->moves || v->moves > v->past_count)
+        return false;
+    replicas_of(v->past[v->past_count - v->moves], channel_hash, then);
+    return !is_listed(v->list, then[0]) && is_listed(v->list, then[1]);
+}
+
 bool view_owes_files(const struct view *v, uint64_t node_id, uint64_t now_ms)
 {
     if (now_ms >= v->files_until_ms && !(v->files_until_ms && view_is_recovering(v, now_ms)))

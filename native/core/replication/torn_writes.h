@@ -18,7 +18,9 @@
  *   8. A copy is handed off without receipts, because any receipts that its node still keeps belong to an older value.
  *
  * With the journal, a write is in a file before anybody hears of it, and the recovery warns all members if it finds a
- * recent one (wal_recovery.c). So notices don't wait, and workers keep their copies.
+ * recent one (wal_recovery.c). So notices don't wait, and workers keep their copies unless they are warned. That warning
+ * comes before the handoff. So a result that has lost its owner stays for the handoff, but no longer as a copy, and it
+ * gives no local hits (view_rescues_result).
  *
  * These rules need no messages beyond those of the repair. A node of 0.7.0 or earlier still sends the notices of a
  * delete without waiting for the backup.

@@ -62,6 +62,17 @@ static void the_promises_hold_in_rare_overlaps(void **state)
         assert_true(write_chaos(seeds[i], 1, &(struct write_options){.fault = "mix", .explains = true, .out = stdout}));
 }
 
+/* These seeds draw the journal and PEER_BACKUP=false, and the only copy is with a node that does not become a replica. */
+static void a_result_without_an_owner_outlasts_the_warning_of_a_recovery(void **state)
+{
+    static const uint64_t seeds[] = {41, 82, 118, 150};
+    const struct write_options options = {.fault = "orphaned-result", .explains = true, .out = stdout};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(seeds); i++)
+        assert_true(write_chaos(seeds[i], 1, &options));
+}
+
 static void without_any_one_rule_a_promise_breaks(void **state)
 {
     static const struct {
@@ -205,6 +216,7 @@ int main(void)
         cmocka_unit_test(the_promises_hold_under_every_fault),
         cmocka_unit_test(the_promises_hold_in_rare_schedules),
         cmocka_unit_test(the_promises_hold_in_rare_overlaps),
+        cmocka_unit_test(a_result_without_an_owner_outlasts_the_warning_of_a_recovery),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
         cmocka_unit_test(the_simulator_notices_each_missing_rule_for_torn_writes),
         cmocka_unit_test(a_write_without_copies_takes_two_requests_at_4_and_at_1000_members),
