@@ -14,6 +14,7 @@ from ._databases.locks import holders
 from ._databases.transactions import callers
 from ._log_lines import printable
 from ._native import Hit
+from ._values import annotated
 from ._values.differences import find_difference
 from ._values.sameness import are_same
 from ._loading.work import Work, loaded
@@ -60,6 +61,7 @@ def verify() -> Iterator[None]:
     def watch(key: bytes, value: Any, as_stored: Any) -> None:
         shared.setdefault(id(value), (key, value, as_stored))
 
+    annotated.watch()
     Definition.verifier = _compare
     _native.bypass_hits(True)
     _native.watch_shared(watch)

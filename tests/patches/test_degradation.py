@@ -158,6 +158,20 @@ def test_without_a_patch_for_slices_whole_tables_are_followed(patch, setting, ch
     assert run(only_one_library + setting + change + watched) == (["10", "10", "11", "2"], [patch])
 
 
+VERIFIED = """
+import peerage.testing
+price = peerage.cache(ttl=60).cached(name="price")(lambda: load().price)
+with peerage.testing.verify():
+    print(price(), price())
+"""
+ANNOTATIONS = [("django.annotations", DJANGO, "del models.query.RawQuerySet.resolve_model_init_order")]
+
+
+@cases(ANNOTATIONS)
+def test_without_the_patch_for_annotations_a_right_result_is_verified(patch, setting, change):
+    assert run(setting + change + VERIFIED) == (["10", "10"], [patch])
+
+
 EDITED = """
 import threading, peerage
 runs = []
@@ -374,5 +388,5 @@ def test_a_program_goes_on_without_a_patch(patch, setting, change):
 
 @pytest.mark.quick
 def test_each_patch_is_broken_by_a_case_of_this_file():
-    tables = TRANSACTIONS + TABLES + SLICES + ROWS + RENEWAL + EXPIRY + REQUESTS + SERVERS + OTHERS
+    tables = TRANSACTIONS + TABLES + SLICES + ANNOTATIONS + ROWS + RENEWAL + EXPIRY + REQUESTS + SERVERS + OTHERS
     assert {case[0] for case in tables} == set(CATALOG)

@@ -12,6 +12,8 @@ DIFFERENCES = {
     "set(nodes.all())": "{...}.n" + CHANGED,
     "nodes.annotate(most=models.Max('children__n')).get(pk=1)": ".most" + CHANGED,
     "nodes.prefetch_related('children').get(pk=1)": ".children[0].n" + CHANGED,
+    "nodes.prefetch_related(models.Prefetch('children', to_attr='kids')).get(pk=1)": ".kids[0].n" + CHANGED,
+    "nodes.raw('SELECT id, n AS m FROM node')[1]": ".m" + CHANGED,
     "SimpleNamespace(by_id=nodes.in_bulk())": ".by_id[2].n" + CHANGED,
     "list(nodes.order_by('n').only('id'))": "[0].id was 1, and is 2.",
     "fetch(sa.select(N))": "[1][0].n" + CHANGED,

@@ -4,6 +4,7 @@ import dataclasses
 import itertools
 import json
 import sys
+import time
 from types import SimpleNamespace
 
 import django
@@ -27,6 +28,10 @@ class Node(models.Model):
 
     class Meta:
         db_table, ordering = "node", ["pk"]
+
+    def __init__(self, *args, **kwargs):
+        super().__init__(*args, **kwargs)
+        self.loaded_at = time.monotonic_ns()        # differs even between right results
 
 
 class N(orm.declarative_base()):

@@ -2,7 +2,8 @@
 
 Values that are equal by `==` are the same, unless rows within them differ, because a Django model compares only its
 primary key. Values that are not equal are compared part by part, because many classes have no `__eq__`. Two rows are
-compared by the columns, relations and public attributes that both have loaded.
+compared by the columns, relations and annotations that both have loaded. Their other public attributes, which may hold
+the time of loading, are compared like those of any object: not at all if the rows are equal, apart from rows in them.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple
 
 from .._interruptions import expected, ignoring
+from . import annotated
 from .plain import DATA
 
 
@@ -37,12 +39,14 @@ def find_difference(first: object, second: object) -> Pair | None:
         place, a, b, is_vouched_for = pair = pairs.pop()
         if a is b or seen.setdefault((id(a), id(b), is_vouched_for), pair) is not pair:
             continue
+        is_vouched_for = is_vouched_for or _are_equal(a, b)
         if (row := _content_of_row(a)) is not None and (other := _content_of_row(b)) is not None:
             if type(a) is not type(b) and not _are_equal(a, b):
                 return pair
+            pairs += [Pair(f"{place}.{name}", part, vars(b)[name], is_vouched_for) for name, part in vars(a).items()
+                      if name in vars(b) and name not in row and not name.startswith("_")]
             pairs += [Pair(f"{place}.{name}", row[name], other[name]) for name in reversed(row) if name in other]
             continue
-        is_vouched_for = is_vouched_for or _are_equal(a, b)
         if (parts := _parts(a, b)) is None and not is_vouched_for:
             return pair
         pairs += [Pair(place + step, x, y, is_vouched_for) for step, x, y in reversed(parts or [])]
@@ -66,12 +70,12 @@ def _content_of_row(value: Any) -> dict[str, Any] | None:
     if _is_a(value, "django.db.models", "Model"):
         columns = {field.attname: _as_loaded(field, vars(value)[field.attname])
                    for field in value._meta.concrete_fields if field.attname in vars(value)}
-        related = {**value._state.fields_cache, **vars(value).get("_prefetched_objects_cache", {})}
-    elif hasattr(type(value), "_sa_class_manager"):
-        columns, related = {name: part for name, part in vars(value).items() if name in value._sa_class_manager}, {}
-    else:
-        return None
-    return {name: part for name, part in vars(value).items() if not name.startswith("_")} | columns | related
+        names = annotated.by_model.get(type(value), ())
+        selected = {name: part for name, part in vars(value).items() if name in names and name not in columns}
+        return {**columns, **selected, **value._state.fields_cache, **vars(value).get("_prefetched_objects_cache", {})}
+    if hasattr(type(value), "_sa_class_manager"):
+        return {name: part for name, part in vars(value).items() if name in value._sa_class_manager}
+    return None
 
 
 def _as_loaded(field: Any, value: object) -> object:
