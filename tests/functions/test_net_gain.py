@@ -6,7 +6,7 @@ import types
 
 import pytest
 
-from peerage import _call_costs, usage
+from peerage import _call_costs, terms, usage
 from peerage._diagnosis import inquiry, verdicts
 from peerage._diagnosis.rows import Subject, empty_row
 
@@ -73,6 +73,23 @@ def test_following_is_a_cost_and_the_catalog_is_no_part_of_any_run(peers, cache)
         outer(), inner()
     gains = {row["name"]: round(row["saved_seconds"]) for row in inquiry.ask_fleet(peers._node) if row["name"]}
     assert gains == {"inner": 11 * 1 - 2, "outer": 10 * 3}
+
+
+def test_following_a_lazy_query_is_a_cost_too(peers, cache, monkeypatch):
+    class Lazy:
+        def __reduce__(self):
+            Clock.now += 1
+            with usage.Overhead():
+                Clock.now += 2
+                with usage.Preparation():
+                    Clock.now += 100
+            return str, ("_result_cache",)
+
+    monkeypatch.setattr(terms, "time", usage.time)
+    lazy = cache.cached(name="lazy", pickle=True)(lambda _: Lazy())
+    for number in range(25):
+        lazy(number % 10)
+    assert round(inquiry.ask_fleet(peers._node, "lazy")[0]["saved_seconds"]) == 15 * 1 - 10 * 2
 
 
 def test_callers_who_share_runs_are_no_loss_but_slow_fetches_are():
