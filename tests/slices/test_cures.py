@@ -7,6 +7,7 @@ import pytest
 from rig import until
 
 from peerage._diagnosis.table_advice import CURES, MOVE_COLUMN, STOP_POLLING
+from peerage._usage_text import report
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -106,6 +107,15 @@ def test_each_cure_of_a_query_brings_hits(start, direct):
     check("query_apart", JOINED.replace("person=1", "person=3"), LINE,
           "[len(c.line_set.all()) for c in carts.filter(person=3).order_by('pk').prefetch_related('line_set')[:2]]")
     assert cured == CURES.keys()
+
+
+def test_a_cure_fits_the_writes_and_stands_once(start):
+    worker, read = start(), "rows(carts.filter(pk=2)), rows(lines.filter(pk=2))"
+    raw = "sql(f'UPDATE {[\"cart\", \"line\"][next(numbers) % 2]} SET n = 2 WHERE id = 1')"
+    for write, count in (f"{CART} if next(numbers) % 2 else {LINE}", 0), (raw, 1):
+        for times in 5, 25:     # without a verdict, and with one
+            row = worker(f"tried({read!r}, {write!r}, {times})")
+            assert (len(row["queries"]), "".join(report(row)).count(CURES["narrow_writes"])) == (2, count)
 
 
 def test_each_cure_of_a_function_brings_hits(start):

@@ -6,7 +6,7 @@ The text of each `of_` function continues the words "Most runs". tests/slices/te
 from __future__ import annotations
 
 from ..usage import OWN_WRITE
-from .rows import WHOLE, BlamedQuery, QuerySite, WorkerRow
+from .rows import TABLE_SOURCE, WHOLE, BlamedQuery, QuerySite, WorkerRow
 
 # A function with a single key has at most this many `new` misses: the first one, and another if the key's owner
 # changes.
@@ -24,8 +24,8 @@ CURES = {
     "add_index": "Create that index.",
     "query_apart": "Load its rows by a query of their own, as `prefetch_related` and `selectinload` do.",
     "query_once": "Replace the loop of queries by one query with IN.",
-    "narrow_writes": "If those rows are seldom written, replace the raw SQL, upserts, cascades and large writes that "
-                     "reach all rows by writes through the ORM that name a key.",
+    "narrow_writes": "Some writes invalidate all rows of the table, as raw SQL, upserts, cascades and large writes do. "
+                     "Replace them by writes through the ORM that name a key.",
 }
 STOP_POLLING = ("That table is polled, so each of your own writes invalidates it twice, and as a whole even if rows "
                 "are followed. If no other program writes it, leave it out of the list in "
@@ -46,10 +46,18 @@ def of_own_writes(total: WorkerRow, cause: str) -> str | None:
 
 
 def cure_for(site: QuerySite, total: WorkerRow) -> str:
-    """Return the advice for one query."""
+    """Return the advice for one query. There is none if it misses because its own rows are written."""
     if site.table in total["polled"]:
         return STOP_POLLING
+    if site.cure == "narrow_writes" and not _is_written_widely(total, site.table):
+        return ""
     return CURES.get(site.cure) or _of_not_following(total, site.table)
+
+
+def _is_written_widely(total: WorkerRow, table: str) -> bool:
+    """Return whether writes of all rows can explain most of a table's invalidations. Each ends one result per key."""
+    most = total["wide_writes"].get(table, 0) * max(total["misses"]["new"], 1)
+    return 2 * most > min(total["outdated_by"].get(TABLE_SOURCE + table, 0), total["misses"]["invalidated"])
 
 
 def of_busy_table(total: WorkerRow, table: str, blamed: list[BlamedQuery]) -> str:
@@ -64,7 +72,7 @@ def of_busy_table(total: WorkerRow, table: str, blamed: list[BlamedQuery]) -> st
     # A function with only one result usually needs all rows of the table.
     if table in total["tables"] and total["misses"]["new"] <= SOLE_KEY_NEW_MAX:
         sentences.append(MOVE_COLUMN)
-    return " ".join(dict.fromkeys([*sentences, last_resort]))
+    return " ".join(dict.fromkeys(filter(None, [*sentences, last_resort])))
 
 
 def _what_is_read(query: BlamedQuery) -> str:

@@ -33,11 +33,11 @@ from ..catalog.facts import read_with
 from ..catalog.refresh import Database
 from ..catalog.typed_names import Matcher
 from ..drivers import Driver, LostConnection
-from ..tables.invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, Site
+from ..tables.invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, Site, Writes
 from .connection import ConnectionSlices
 from .keys import Table, read_tables
 from .lookups import Pauses
-from .names import Budget, of_whole_table
+from .names import Budget, has_value, of_whole_table
 from .reads import RunSlices
 
 OLDER_RELEASE = (
@@ -85,6 +85,13 @@ class SiteSlices:
     def affordable(self, written: Mapping[str, Collection[str]]) -> dict[str, Collection[str]]:
         """Return the part of `written` that fits the limit on sent names. The other tables are invalidated whole."""
         return {table: names for table, names in written.items() if self._budget.allows(table, names)}
+
+    def count_wide(self, writes: Writes) -> None:
+        """Count, for `peerage explain`, the tables of which a commit invalidates all rows."""
+        for table in writes.tables:
+            names = (writes.slices or {}).get(table, [table])
+            if names and not any(has_value(table, name) for name in names):
+                self._site.node.count_wide_write(table)
 
     def _count_members(self) -> int:
         return len(self._site.node.native.members()) if self._site.node.is_running else 1

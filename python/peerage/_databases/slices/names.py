@@ -28,6 +28,11 @@ def of_whole_table(table: str) -> str:
     return f"{table}#"
 
 
+def has_value(table: str, name: str) -> bool:
+    """Return whether a name stands for the rows with one value of a key."""
+    return name.count("#", len(table)) > 1
+
+
 def of_read(table: Table, column: str, values: Iterable[str]) -> Iterator[str]:
     """Yield the names on which a result depends if it has read the rows with these values in this column."""
     yield f"{table.name}#{column}"
