@@ -112,6 +112,45 @@ def import_reuses_its_own_result():
         assert query(db, taxes.read) == 7
 
 
+def import_reuses_an_outer_result():
+    taxes = Spare()
+    for number, option in enumerate(["tables", "dependent"], 2):
+        @orm.cached(name=f"outer with {option}", **{option: True})
+        def outer(db, depth):
+            return ran(outer(db, depth - 1) if depth else query(db, taxes.read))
+
+        alone(sql, taxes.bump)
+        before = alone(outer, 1)
+        with contextlib.suppress(KeyError), transaction() as db:
+            sql(db, LOCK)
+            assert [counted(outer, db, 2)[1] for _ in range(2)] == [4, 0], option
+            assert [orm.add_ticket(db, 1, 0) or counted(outer, db, 3)[1] for _ in range(3)] == [1, 0, 0], option
+            orm.concurrently([lambda: query.invalidate(None, taxes.read)])
+            assert counted(outer, db, 1) == (before, 3), option
+            sql(db, LOCK)
+            assert counted(outer, db, 1) == (before, 3)
+            sql(db, f"INSERT INTO {taxes.name} VALUES ({number}, 70)")
+            assert (outer(db, 1), elsewhere(outer, 1)) == (70, before)
+            raise KeyError      # rolls back
+        assert alone(outer, 3) == before
+
+
+def outer_result_ends_with_what_it_has_read():
+    @orm.cached(tables=True)
+    def through_inner(db):
+        return query(db, count)
+
+    @orm.cached(dependent=True)
+    def by_itself(db):
+        return query(db, taxes.read) * sql(db, count)
+
+    taxes, count, ids = Spare().edit(), "SELECT count(id) FROM skipped", itertools.count(100)
+    with transaction() as db:
+        for function in [through_inner, by_itself] * 2:
+            sql(db, f"INSERT INTO skipped VALUES ({next(ids)}, 0)")
+            assert function(db) == sql(db, count)
+
+
 def later_write_drops_what_is_unfollowed():
     @orm.cached(tables=True, skip_tables=["spare*"])
     def skipping(db, text):

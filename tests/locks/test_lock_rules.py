@@ -10,7 +10,8 @@ ANYWHERE = [
     "each_way_to_commit_announces", "each_lock_doubts_only_announced_tables", "import_reuses_its_own_result",
     "later_write_drops_what_is_unfollowed", "holder_waits_for_no_run", "interrupted_announcement_commits_nothing",
     "bypass_cures_a_call_before_the_lock", "bypass_cures_a_function_without_tables",
-    "bypass_cures_a_writer_that_does_not_announce",
+    "bypass_cures_a_writer_that_does_not_announce", "import_reuses_an_outer_result",
+    "outer_result_ends_with_what_it_has_read",
 ]
 ON_SERVERS = ["serializable_reads_for_itself", "run_that_locks_is_not_stored", "lock_concerns_only_its_own_request",
               "holder_keeps_stale_results_and_cached_errors"]

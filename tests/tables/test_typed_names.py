@@ -30,7 +30,7 @@ def test_lists_of_skipped_and_polled_tables(shop, stack):
     shop.cache(*lines)
     shop.sql("DELETE FROM audit", "DELETE FROM erp.stock", BUMP)
     assert [shop.ask(line)[1] for line in lines] == [0, 0, 0, 1]
-    for warning in ("notes (did you mean note?)", "erp.* does not skip item", "inner_view is a view",
+    for warning in ("notes (did you mean note?)", "erp.* does not skip item",
                     "outer_view is a view, so its tables are not skipped"):
         assert shop.log.count(warning) == 1
 
@@ -38,6 +38,18 @@ def test_lists_of_skipped_and_polled_tables(shop, stack):
     choice = Choice("tables", ["erp.*", "pubic.note"], []).resolved([catalog])
     polled = {table for table in catalog.tables if choice.covers([table])}
     assert (polled, choice.unmatched(polled)) == ({"stock", "item", "note"}, ["pubic.note"])
+
+
+@pytest.mark.parametrize("kind", ["postgresql", "sqlite"])
+def test_a_skipped_view_leaves_direct_queries_of_its_tables_followed(shop, kind):
+    shop = shop("django", kind)
+    shop.define("@cached(ttl='1h', tables=True, skip_tables=['inner_view'])\n"
+                "def counts(*sources): return ran([sql(f'SELECT count(*) FROM {each}') for each in sources])")
+    runs = {"counts('inner_view')": 0, "counts('outer_view')": 0, "counts('item')": 1,
+            "counts('inner_view', 'item')": 1, "counts('inner_view, item')": 1}
+    shop.cache(*runs)
+    shop.sql(BUMP)
+    assert {line: shop.ask(line)[1] for line in runs} == runs
 
 
 def test_an_unknown_name_invalidates_all_tables(database, shops, peer_env):

@@ -66,10 +66,6 @@ class HeldHeader:
         committed."""
         self._header, self._is_committed, self._sealed = header, is_committed, time.monotonic()
 
-    @property
-    def header(self) -> Header:
-        return self._header
-
     def release(self, node: Node, place: Place) -> Header | None:
         """Return the header with the ttl that is left, or None if its result must not be shared."""
         names, ttl_ms = self._header

@@ -5,7 +5,7 @@ A local hit adds itself to the run in C. The miss of an inner call (_loading) re
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Any, ClassVar
 
 from .._changes import Item, Place
@@ -27,7 +27,7 @@ TOO_LARGE = "a dependent result may take 8 MiB, and the ids of one list may use 
 class Run(Collector):
     """Holds the names that one run has used, and the reasons not to store its result."""
 
-    __slots__ = ("is_private", "oldest_moment", "refusal", "tables", "terms")
+    __slots__ = ("has_unfollowed_reads", "is_private", "lock_state", "oldest_moment", "refusal", "tables", "terms")
     # Once rows are followed, this says how a run with too many names takes whole tables in place of their rows
     # (`struct widening` in native/core/cache/collector.h).
     widening: ClassVar[tuple[bytes, bytes] | None] = None
@@ -42,11 +42,23 @@ class Run(Collector):
         # When the oldest data that the run may have used was read (_databases/moments.py).
         self.oldest_moment: int | None = None
         self.refusal = ""                       # why no run of this call can be stored
+        self.has_unfollowed_reads = False       # it has read a table that its result does not follow
+        self.lock_state: object = None          # see `note_own_result`
 
     @property
     def follows_all_reads(self) -> bool:
         """Whether the result depends on each table that the run's own queries have read."""
-        return self.tables is not None and not self.tables.has_skipped
+        return self.tables is not None and not self.has_unfollowed_reads
+
+    def note_own_result(self, lock_state: object, moment: int, *, has_unfollowed_reads: bool) -> None:
+        """Note an inner result that is only for transactions in this state (_databases/locks/own_results.py).
+
+        They may reuse the result of this run in the same way, and nobody else gets it."""
+        if self.lock_state not in (None, lock_state):
+            self.withhold()
+        self.lock_state, self.is_private = lock_state, True
+        self.has_unfollowed_reads |= has_unfollowed_reads
+        self.note_age(moment)
 
     def withhold(self) -> None:
         """Give the result to its own caller alone, because it is made of uncommitted or outdated data."""
@@ -140,16 +152,18 @@ class Uses:
         self.run.tables = None
         restore(self._token)
 
-    def seal(self, made: Collection[list[Item]], place: Place, *, is_withheld: bool) -> bool:
+    def seal(self, made: Collection[list[Item]], place: Place, *, is_withheld: bool,
+             keep: Callable[[Run, Header], bool] | None = None) -> bool:
         """Put the header in front of each value in `made`, in place. Return False if others must not get them now.
 
         `place` is the place of any one of the run's calls. `is_withheld` says that a result is kept from others
-        already, because of a transaction or an outdated argument.
+        already, because of a transaction or an outdated argument. `keep` offers the results to the caller's
+        transactions for reuse, and returns whether it has added them all to the outer run as their own.
         """
         run, outer, self._is_sealed = self.run, self._outer, True
-        if is_withheld and outer is not None:
-            outer.withhold()
         if not self._terms.dependent:
+            if is_withheld and outer is not None:
+                outer.withhold()
             return True
         if run.tables is not None:
             run.tables.finish(sum(map(len, made)))
@@ -161,8 +175,12 @@ class Uses:
         refusal = run.refusal or REASONS.get(run.flaws & UNHEARD or run.flaws & TOO_MANY, "")
         refusal = refusal or (TOO_LARGE if len(header.names) > room else "")
         if header.names and not refusal:
+            if keep is not None and keep(run, header):
+                outer = None
             header = self._hold_or_share(header, items)
         if outer is not None:
+            if is_withheld or run.lock_state is not None:
+                outer.withhold()
             outer.add_call(self._node, *place, b"", header.ttl_ms, header.names)
             outer.add_flaws(run.flaws)
             outer.refuse(run.refusal)
@@ -179,6 +197,9 @@ class Uses:
 
         If the run may have read uncommitted rows, the returned header has no names, so the result is not shared yet.
         """
+        if self.run.lock_state is not None:
+            self.run.withhold()
+            return header._replace(names=b"")
         if (tables := self.run.tables) is None:
             self.held.keep(header, lambda: True)
             return header

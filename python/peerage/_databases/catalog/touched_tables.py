@@ -117,14 +117,14 @@ class Catalog:
     def knows(self, name: str) -> bool:
         return name in self.relations.all or name in self.routines.all
 
-    def touched_by(self, sql: str, kind: Kind) -> Touched:
+    def touched_by(self, sql: str, kind: Kind, skipped_views: frozenset[str] = frozenset()) -> Touched:
         """Return the tables of a statement whose kind is QUERY, ROWS or SCRIPT."""
-        walk = _Walk(self, strings_are_code=False)
+        walk = _Walk(self, skipped_views, strings_are_code=False)
         touched = walk.follow(sql, kind)
         # Some code that the statement reaches runs SQL from a string. That may be any string, so walk again, and read
         # all strings as SQL.
         if walk.runs_text:
-            again = _Walk(self, strings_are_code=True).follow(sql, kind)
+            again = _Walk(self, skipped_views, strings_are_code=True).follow(sql, kind)
             touched = again._replace(cause="" if again.redefines else touched.cause or again.cause)
         return touched
 
@@ -213,9 +213,9 @@ class _Walk:
 
     It visits each object once, and each table once for each kind of write."""
 
-    def __init__(self, catalog: Catalog, *, strings_are_code: bool) -> None:
+    def __init__(self, catalog: Catalog, skipped_views: frozenset[str], *, strings_are_code: bool) -> None:
         self._catalog, self._strings_are_code = catalog, strings_are_code
-        self._read: set[str] = set()
+        self._read = set(skipped_views)     # the walk does not enter what it has read already
         self._indirect: set[str] = set()
         self._checked: set[str] = set()     # the tables that the database reads to check foreign keys
         self._written: set[_Write] = set()

@@ -27,7 +27,7 @@ class Meaning(NamedTuple):
 
     tables: frozenset[str]
     namesakes: frozenset[str]       # those of them whose name also occurs in a schema that was not named
-    is_view: bool
+    views: frozenset[str]           # the views that it names
 
 
 def meaning_of(typed: str, catalogs: Iterable[Catalog]) -> Meaning:
@@ -36,7 +36,7 @@ def meaning_of(typed: str, catalogs: Iterable[Catalog]) -> Meaning:
     *qualifiers, last = (part.strip('"`') for part in typed.split("."))
     tables: set[str] = set()
     namesakes: set[str] = set()
-    is_view = False
+    views: set[str] = set()
     for catalog in catalogs:
         named = _matching(typed.strip('"`'), catalog)       # a table's own name may have a dot
         if qualifiers and not named:
@@ -46,8 +46,8 @@ def meaning_of(typed: str, catalogs: Iterable[Catalog]) -> Meaning:
         tables |= named & catalog.tables
         for view in named - catalog.tables:
             tables |= catalog.touched_by(f'"{view}"', Kind.QUERY).reads or {view}
-            is_view = True
-    return Meaning(frozenset(tables), frozenset(namesakes), is_view)
+            views.add(view)
+    return Meaning(frozenset(tables), frozenset(namesakes), frozenset(views))
 
 
 def _matching(name: str, catalog: Catalog) -> frozenset[str]:
@@ -71,25 +71,24 @@ def matcher_of(patterns: tuple[str, ...], tables: frozenset[str] = frozenset()) 
     return re.compile("|".join(map(fnmatch.translate, (*patterns, *map(glob.escape, tables))))) if patterns else None
 
 
-def skipped_by(skip_tables: tuple[str, ...], catalogs: Sequence[Catalog], *, with_views: bool = False) -> Matcher:
+def skipped_by(skip_tables: tuple[str, ...], catalogs: Sequence[Catalog]) -> Matcher:
     """Return a matcher for a `skip_tables`. Schemas are not told apart, so a table with a namesake stays followed.
 
-    Only a function's list is read `with_views`. In the site's, a view would leave every result of its tables old."""
+    It leaves out the tables of views, because other queries may read those directly."""
     meanings = [meaning_of(typed, catalogs) for typed in skip_tables]
-    tables = [each.tables - each.namesakes for each in meanings if with_views or not each.is_view]
+    tables = [each.tables - each.namesakes for each in meanings if not each.views]
     return matcher_of(skip_tables, frozenset().union(*tables))
 
 
 def doubt_about_skipping(typed: str, catalogs: Sequence[Catalog], *, with_views: bool) -> str:
     """Return a warning if an entry of a `skip_tables` may not do what its author expects, and else ""."""
-    tables, namesakes, is_view = meaning_of(typed, catalogs)
+    tables, namesakes, views = meaning_of(typed, catalogs)
     if not tables:
         return f"no known table matches {with_suggestion(typed, nearest_table(typed, catalogs))}"
     if namesakes:
         return (f"{checks.line(typed)} does not skip {checks.line(min(namesakes))}, because another schema has a table "
                 "of that name. Leave the schema out to skip both")
-    if is_view:
-        effect = "skipped in other queries too" if with_views else "not skipped for the whole site"
-        return (f"{checks.line(typed)} is a view, so its tables are {effect}. Name them in its "
+    if views and not with_views:
+        return (f"{checks.line(typed)} is a view, so its tables are not skipped for the whole site. Name them in its "
                 f"place: {checks.line(', '.join(sorted(tables)))}")
     return ""

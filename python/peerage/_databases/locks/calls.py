@@ -70,7 +70,7 @@ class CallerLocks:
         # A session that has joined a connection's transaction, as in a test's fixture, is no holder itself.
         return frozenset().union(*(each.unflushed_tables() for each in current(libraries.ALL)))
 
-    def recall(self, keys: Iterable[Hashable], written: frozenset[str]) -> dict[Hashable, Hit]:
+    def recall(self, keys: Iterable[Hashable], written: frozenset[str], outer: Run | None) -> dict[Hashable, Hit]:
         """Return the results for these keys that the holders have computed, and that are still right for them."""
         results, places, found = self._results(), self._calls.places, {}
         kept = {key: result for key in keys if (result := results.get((self._node, places[key][0])))}
@@ -85,20 +85,33 @@ class CallerLocks:
             if result.sessions == sessions and result.writes in (None, writes):
                 if (hit := result.hit(self._node, self._calls.terms, places[key])) is not None:
                     found[key] = hit
+                    self._add_to(outer, key, result)
         return found
 
     def begin_run(self) -> None:
         self._moment, self._unflushed_before_run = self._node.moment(), self._unflushed()
 
-    def keep(self, made: Mapping[Hashable, Item], run: Run, header: Header, after: CallerLocks) -> None:
-        """Keep the results of a run, unless the holders are in another state `after` it."""
-        if not header.names or after._state != self._state:
-            return
+    def keep(self, made: Mapping[Hashable, list[Item]], after: CallerLocks, outer: Run | None, run: Run,
+             header: Header) -> bool:
+        """Keep the results of a run, unless the holders' state has changed in it. Return whether all were kept."""
+        if after._state != self._state or run.lock_state not in (None, self._state):
+            return False
         results, tables, sessions = self._results(), tables_in(header.names), self._sessions()
         moment = self._moment if run.oldest_moment is None else min(self._moment, run.oldest_moment)
-        writes = None if run.follows_all_reads else self._writes()
-        for key, item in made.items():
-            if item.value_type >= 0 and item.value_type != PASS_TYPE:       # a negative type is an error
-                expires = time.monotonic() + header.limit(item.ttl_ms) / 1000
-                results.keep(self._node, self._calls.places[key][0], OwnResult(
-                    item, header.names, tables, moment, expires, sessions, writes, self._unflushed_before_run))
+        writes = self._writes() if run.has_unfollowed_reads else None
+        values = {key: item for key, items in made.items() for item in items[:1]
+                  if item.value_type >= 0 and item.value_type != PASS_TYPE}       # a negative type is an error
+        for key, item in values.items():
+            expires = time.monotonic() + header.limit(item.ttl_ms) / 1000
+            result = OwnResult(
+                item, header.names, tables, moment, expires, sessions, writes, self._unflushed_before_run)
+            results.keep(self._node, self._calls.places[key][0], result)
+            self._add_to(outer, key, result)
+        return 0 < len(values) == len(made)
+
+    def _add_to(self, outer: Run | None, key: Hashable, result: OwnResult) -> None:
+        """Make all that ends an own result also end that of the run around its call."""
+        if outer is not None:
+            left_ms = max(int((result.expires - time.monotonic()) * 1000), 1)
+            outer.add_call(self._node, *self._calls.places[key], result.item.tags, left_ms, result.names)
+            outer.note_own_result(self._state, result.moment, has_unfollowed_reads=result.writes is not None)

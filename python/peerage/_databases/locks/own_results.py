@@ -2,6 +2,7 @@
 
 Without that, an import that begins just after an edit would run its function for each row. Such a result has read no
 table that its transaction has written, so it is as good as a stored one, and is known to be younger than the lock.
+A dependent result that is made of such results is one too, and ends with any of them.
 """
 
 from __future__ import annotations

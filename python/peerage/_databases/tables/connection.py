@@ -155,7 +155,7 @@ class Connection(Generic[Handle]):
 
     def _examine(self, connection: Handle, text: str, transaction: Transaction | None) -> Touched:
         """Return the tables of a statement, and report those that it reads to the running cached function."""
-        reads = run_reads.current()
+        reads = run_reads.note_statement()
         try:
             if not self.writes.tables and self.database.site.has_yet_to_join and (
                     (self.database.options.skipped is None and effects.is_plain_write(text))
@@ -169,8 +169,8 @@ class Connection(Generic[Handle]):
             if touched.reads:
                 self.note_reads(connection, touched.reads, reads)
                 if reads is not None:
-                    self._note_query(reads, connection, text, touched)
-                    self._tell(reads, connection, text, touched.reads, transaction)
+                    tables = self._note_query(reads, connection, text, touched)
+                    self._tell(reads, connection, text, tables, transaction)
             return touched
         except expected() as error:
             warn_once(f"A statement counts for all tables, because watching it raised {type(error).__name__}")
@@ -178,13 +178,14 @@ class Connection(Generic[Handle]):
                 reads.run.withhold()
             return ANYTHING
 
-    def _note_query(self, reads: run_reads.Reads, connection: Handle, text: str, touched: Touched) -> None:
-        reads.resolve_skipped(self.database)
-        query = None
+    def _note_query(self, reads: run_reads.Reads, connection: Handle, text: str, touched: Touched) -> frozenset[str]:
+        """Report a query's rows and its line to the run, and return the tables that count for the result."""
+        tables, query = reads.resolve_skipped(self.database, text, touched), None
         if self.slices is not None and reads.slices is not None:
             query = self.slices.note_query(text, touched, self.writes.tables, reads.slices)
         if reads.sample is not None:
-            reads.sample.note_query(touched.reads, query, self.driver(connection).database)
+            reads.sample.note_query(tables, query, self.driver(connection).database)
+        return tables
 
     def _look_up(self, connection: Handle, text: str, transaction: Transaction | None, *,
                  has_run: bool = False) -> Touched:

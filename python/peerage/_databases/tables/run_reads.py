@@ -69,8 +69,15 @@ def current() -> Reads | None:
     return run.tables if run is not None and run.is_open else None
 
 
+def note_statement() -> Reads | None:
+    """Return `current()` for a statement that is about to run. A run without `tables=True` does not follow it."""
+    if (run := collecting.get()) is not None and run.tables is None:
+        run.has_unfollowed_reads = True
+    return current()
+
+
 def note_unwatched_query() -> None:
-    if (reads := current()) is not None:
+    if (reads := note_statement()) is not None:
         reads.run.refuse(UNWATCHED)
 
 
@@ -87,7 +94,6 @@ class Reads:
             raise RuntimeError(f"{run.terms.function_name} has tables=True, but no database is watched. {HOW_TO_WATCH}")
         self.node, self.run, self._skipped = node, run, matcher_of(run.terms.skip_tables)
         self._tables: set[str] = set()
-        self.has_skipped = False        # the run has read a table that its result does not follow
         self._written: frozenset[str] = frozenset()     # the tables that the run itself has written
         self.writers, self.unfollowed = Writers(), unfollowed.Unfollowed(run.terms)
         self.sample = sampling.sample_of(run.terms.usage)
@@ -99,12 +105,16 @@ class Reads:
         run.add_mark(SCHEMA if self.slices is None else ROWS_SCHEMA, SCHEMA)
         run.add_mark(_ALL_NAME, _ALL_NAME)
 
-    def resolve_skipped(self, database: Database) -> None:
-        """Read `skip_tables` by the catalog of a database that the run is about to query."""
-        if self.run.terms.skip_tables or database.options.skip_tables:
-            self._skipped = skipping.skipped_in(database, self.run.terms.skip_tables)
-            if self.slices is not None:
-                self.slices.progress.skipped = self._skipped
+    def resolve_skipped(self, database: Database, text: str, touched: Touched) -> frozenset[str]:
+        """Read `skip_tables` by the catalog of a query's database. Return the tables that no skipped view hides."""
+        if not (self.run.terms.skip_tables or database.options.skip_tables):
+            return touched.reads
+        skips = skipping.skipped_in(database, self.run.terms.skip_tables)
+        self._skipped, behind_views = skips.tables, skips.behind_views(text) if touched.indirect else frozenset()
+        if self.slices is not None:
+            self.slices.progress.skipped = self._skipped
+        self.run.has_unfollowed_reads |= bool(behind_views)
+        return touched.reads - behind_views
 
     def add(self, tables: frozenset[str], since: Moments | None = None, *, are_whole: bool = True) -> None:
         """Make the result depend on these tables. Call it before they are read.
@@ -113,7 +123,8 @@ class Reads:
         seen the query, and decides on which of the tables' rows the result depends."""
         if are_whole and self.slices is not None:
             self.slices.add_whole(tables)
-        self.has_skipped |= (skips := self._skipped is not None and without(self._skipped, tables) != tables)
+        skips = self._skipped is not None and without(self._skipped, tables) != tables
+        self.run.has_unfollowed_reads |= skips
         if skips and HIDDEN in tables:
             # Every write invalidates the name HIDDEN. If the result depended on it, a write to a table in `skip_tables`
             # would invalidate the result after all.
@@ -129,7 +140,7 @@ class Reads:
         """Record what a statement writes, locks and skips, and whether a view of it reads the clock."""
         if touched.lock is Lock.EXPLICIT:
             self.run.refuse(LOCKS)
-        self.has_skipped |= touched.skips
+        self.run.has_unfollowed_reads |= touched.skips
         self._written |= touched.writes
         if touched.hides_clock and self.unfollowed.clock is not None:
             self.unfollowed.clock.note_use()

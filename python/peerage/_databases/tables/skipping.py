@@ -7,22 +7,49 @@ import weakref
 from ..._warnings import warn_once
 from ..catalog import typed_names
 from ..catalog.refresh import Database, Reading
+from ..catalog.touched_tables import Catalog
+from ..sql.statement_kinds import kind_of
+
+STATEMENTS_MAX = 256
+
+
+class Skips:
+    """Holds what one function skips: tables in all its queries, and views only where a query reads through them."""
+
+    def __init__(self, tables: typed_names.Matcher, views: frozenset[str], catalog: Catalog | None) -> None:
+        self.tables, self._views, self.catalog = tables, views, catalog
+        self._behind: dict[str, frozenset[str]] = {}
+
+    def behind_views(self, text: str) -> frozenset[str]:
+        """Return the tables that a statement reads only through the skipped views."""
+        if not self._views or (catalog := self.catalog) is None:
+            return frozenset()
+        if (found := self._behind.get(text)) is None:
+            if len(self._behind) >= STATEMENTS_MAX:
+                self._behind.clear()
+            kind = kind_of(text, catalog.dialect)
+            found = catalog.touched_by(text, kind).reads - catalog.touched_by(text, kind, self._views).reads
+            self._behind[text] = found
+        return found
+
 
 # For each reading of a catalog, the lists that have been resolved since it was made.
-_resolved: weakref.WeakKeyDictionary[Reading, dict[tuple[str, ...], typed_names.Matcher]] = weakref.WeakKeyDictionary()
+_resolved: weakref.WeakKeyDictionary[Reading, dict[tuple[str, ...], Skips]] = weakref.WeakKeyDictionary()
 
 
-def skipped_in(database: Database, skip_tables: tuple[str, ...]) -> typed_names.Matcher:
-    """Return the matcher for a function's `skip_tables`, when that function queries this database.
+def skipped_in(database: Database, skip_tables: tuple[str, ...]) -> Skips:
+    """Return what a function's `skip_tables` means when that function queries this database.
 
     The site's list is checked only now, because during a first migration its tables don't exist yet."""
     if (reading := database.reading) is None:
-        return typed_names.matcher_of(skip_tables)
+        return Skips(typed_names.matcher_of(skip_tables), frozenset(), None)
     known = _resolved.setdefault(reading, {})
-    if skip_tables not in known:
+    if skip_tables not in known or known[skip_tables].catalog is not reading.catalog:
         catalogs = database.site.catalogs()
         for typed in (*skip_tables, *database.options.skip_tables):
             if doubt := typed_names.doubt_about_skipping(typed, catalogs, with_views=typed in skip_tables):
                 warn_once(f"Check skip_tables or PEERAGE_SKIP_TABLES: {doubt}")
-        known[skip_tables] = typed_names.skipped_by(skip_tables, catalogs, with_views=True)
+        meanings = [typed_names.meaning_of(typed, [reading.catalog]) for typed in skip_tables]
+        views = frozenset().union(*(each.views - each.namesakes for each in meanings))
+        known[skip_tables] = Skips(typed_names.skipped_by(skip_tables, catalogs), views, reading.catalog)
     return known[skip_tables]
