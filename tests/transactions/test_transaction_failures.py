@@ -331,7 +331,7 @@ def test_writers_wait_for_a_commit_until_their_time_is_over(make_shop, database,
 @pytest.mark.parametrize("broken", ["note_statement", "note_error", "note_failed_statement", "read_status", "commit",
                                     "roll_back"])
 def test_an_error_in_a_listener_skips_its_event(shop, broken, monkeypatch, caplog):
-    kind = type(f"{shop.alias}Error", (Exception,), {})
+    kind = type(f"{shop.alias}Error", (RuntimeError,), {})
 
     def fail(*args, **kwargs):
         raise kind
