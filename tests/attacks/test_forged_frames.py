@@ -354,7 +354,7 @@ def test_malformed_fields_of_a_member_are_refused(fleet, what):
         assert c.ends(c.frame(PEEK, fields=FIELDS[what]())) == b""
 
 
-LAST_KIND = 50          # of native/core/protocol/message.h
+LAST_KIND = 51          # of native/core/protocol/message.h
 
 
 def test_every_kind_of_frame_leaves_the_node_healthy(fleet):

@@ -15,6 +15,8 @@ import peerage
 
 pytestmark = pytest.mark.timeout(600)
 
+VARIABLES = {"DJANGO_SETTINGS_MODULE": "documented", "DATABASE_URL": "sqlite://", "SECRET_KEY": "test"}
+
 
 def pages_of(release):
     """For each page with examples: (page, line, code) of each."""
@@ -32,7 +34,7 @@ def run_as_documented(test_file, constant, inputs, folder):
     assert len(inputs) >= 2
     for given in inputs:
         done = subprocess.run([sys.executable, "-c", runner], input=given, text=True, capture_output=True, check=False,
-                              env=clean_environment() | {"DJANGO_SETTINGS_MODULE": "documented"}, cwd=folder)
+                              env=clean_environment() | VARIABLES, cwd=folder)
         assert done.returncode == 0, done.stderr
 
 
@@ -43,7 +45,14 @@ def test_the_examples_of_the_first_release_run(tmp_path):
 
 @pytest.mark.parametrize("release", since(PROTOCOL_1))
 def test_the_examples_of_later_releases_run(release, tmp_path):
-    pages = [json.dumps(page) for page in pages_of(release)]
+    """A page runs only for the first release that has its code."""
+    def code(page):
+        return [block for _, _, block in page]
+
+    known = [code(page) for earlier in since(PROTOCOL_1)[:-len(since(release))] for page in pages_of(earlier)]
+    # The guide for FastAPI ends with the files of a test, which import the application.
+    pages = [json.dumps([block for block in page if "from app import" not in block[2]])
+             for page in pages_of(release) if code(page) not in known]
     run_as_documented(source(release) / "tests/project/test_docs.py", "RUNNER", pages, tmp_path)
 
 

@@ -231,7 +231,8 @@ def report(line, tenant="public", driver="psycopg"):
     """Return an inner answer from a run that has no room for the names of rows."""
     answer("[each.objects.filter(pk__in=range(-9, 0)).count() for each in (Person, Cart, Line)]")
     found = answer(line, tenant, driver)
-    peerage._native.collecting.get().fit(0)
+    if peerage.__version__ != "0.8.0":
+        peerage._native.collecting.get().fit(0)
     return found
 
 
