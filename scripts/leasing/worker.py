@@ -81,6 +81,7 @@ def without_opening() -> None:
     make = rules.Session.round
     rules.Session.round = lambda self, *now: make(self, *now)._replace(opened=self._opening)
     host.SETTLES_S = 0.0
+    host.HostArbiter.still_holds = lambda self, name: name in self._claims      # a holder still relies on the wait
 
 
 def change_pace(change):

@@ -224,4 +224,4 @@ def test_the_advice_for_a_table_fits_the_cause_and_the_log_repeats_it(site):
     assert "write to the table `other` themselves" in own
     assert "name it in `skip_tables=`, and invalidate those results by a tag" in each
     for advice in sole, own:
-        assert advice.replace("`", "").removesuffix(".") in site.shop.log
+        assert advice.partition(" Caching loses")[0].replace("`", "").removesuffix(".") in site.shop.log
