@@ -21,7 +21,8 @@
  *
  *      a. An heir is *crowded* if the fleet is short, and set values take over half of the heir's cache. It says so in
  *         its answer to a HANDOFF. It will evict these values first, because no file has its own.
- *      b. The leaving worker then saves its set values, as *spares*.
+ *      b. The leaving worker then saves its set values, as *spares*. With a journal, it also does so if the fleet is short
+ *         and an answer is missing. It saves no snapshot then, and the heir's evictions take values out of the journal.
  *      c. While spares exist, an evicted set value leaves a floor: a tombstone with its version (store/versions.h).
  *      d. The next worker of that host reads the spares, but not into its store. It offers each to its replicas.
  *      e. A replica takes a spare only if the last that it knows of the key is a floor of exactly that version.

@@ -56,7 +56,13 @@ void spares_drop(struct replication *r)
 
 /* Files. */
 
-bool spares_exist(const struct replication *r) { return r->spares.has_crowded_heir || first_page(r); }
+/* A page that is still under way when the node has left will get no answer. */
+static bool saves_own(const struct replication *r)
+{
+    return r->spares.has_crowded_heir || (r->shortage.protects_sets && !list_empty(&r->pages) && keeps_rule(r, RULE_SPARES));
+}
+
+bool spares_exist(const struct replication *r) { return saves_own(r) || first_page(r); }
 
 /* Add the store's next entry to the page, if it is a set value. Returns false if no entry was left. */
 static bool export_own(struct replication *r, struct export_cursor *cursor, struct page *out)
@@ -88,7 +94,7 @@ struct blob *spares_export(struct replication *r, struct export_cursor *cursor, 
         return page_take(&out);
     }
     while (!cursor->done && !out.failed && out.bytes < PAGE_BYTES)
-        cursor->done = !r->spares.has_crowded_heir || !export_own(r, cursor, &out);
+        cursor->done = !saves_own(r) || !export_own(r, cursor, &out);
     return page_take(&out);
 }
 

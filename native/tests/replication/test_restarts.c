@@ -9,6 +9,7 @@
 #include "core/store/shortened.h"
 #include "sim/fleet_files.h"
 #include "sim/fleet_gossip.h"
+#include "sim/fleet_journal.h"
 #include "sim/host_restarts.h"
 #include "tests/support/seeds.h"
 
@@ -18,17 +19,21 @@
 #define HOST(n) (3u << 2 * (n))
 #define SESSIONS 390u           /* 42% of all caches */
 
-static struct fleet *three_hosts(void)
+static struct fleet *three_hosts_with_journal(uint32_t journaled)
 {
     struct fleet_config config = {.nodes = 6, .latency_ms = 1, .timeout_ms = 250, .load_timeout_ms = 5000, .seed = 1,
                                   .cache_bytes = 512u << 10, .horizon_ms = HORIZON_OF_TEST_MS};
     struct fleet *f = fleet_on_hosts(&config, (const unsigned[]){0, 0, 1, 1, 2, 2}, NULL);
 
     fleet_files_enable(f);
+    if (journaled)
+        fleet_journal_enable(f, &(struct fleet_journal_config){.nodes = journaled, .log_bytes_max = config.cache_bytes});
     fleet_boot(f, ALL);
     fleet_run(f, 5000);
     return f;
 }
+
+static struct fleet *three_hosts(void) { return three_hosts_with_journal(0); }
 
 static void stop(struct fleet *f, uint32_t nodes)
 {
@@ -215,6 +220,32 @@ static void spares_are_kept_for_a_host_that_is_late(void **state)
     assert_sessions_after_start(f, SESSIONS);
 }
 
+/* In both seeds, the last worker evicts a session, records that in the journal, and stops before its answer arrives. */
+static void spares_are_saved_if_the_heir_stops_before_its_answer_arrives(void **state)
+{
+    (void)state;
+    assert_int_equal(host_restarts(1623, 1, 0, stdout), 0);
+    assert_int_equal(host_restarts(1641, 1, 0, stdout), 0);
+}
+
+static void only_an_unanswered_handoff_leaves_spares_if_the_heirs_have_room(void **state)
+{
+    (void)state;
+    for (unsigned is_silent = 0; is_silent < 2; is_silent++) {
+        struct fleet *f = three_hosts_with_journal(HOST(0));
+        fleet_set(f, 0, key_of(0), "in", TTL_MS);
+        fleet_run(f, 100);
+        stop(f, HOST(1));
+        stop(f, HOST(2));
+        if (is_silent)
+            fleet_stall(f, 2, 60000);
+        fleet_shut_down(f, 1);
+        fleet_run(f, 30000);
+        assert_int_equal(fleet_files_spares_saved(f), is_silent);
+        fleet_free(f);
+    }
+}
+
 static void no_spare_returns_if_its_delete_was_lost_in_a_crash(void **state)
 {
     struct fleet *f = overfull_host();
@@ -283,6 +314,8 @@ int main(void)
         cmocka_unit_test(set_values_go_last_also_at_a_new_worker_until_the_horizon),
         cmocka_unit_test(spares_return_to_a_host_that_has_kept_running),
         cmocka_unit_test(spares_are_kept_for_a_host_that_is_late),
+        cmocka_unit_test(spares_are_saved_if_the_heir_stops_before_its_answer_arrives),
+        cmocka_unit_test(only_an_unanswered_handoff_leaves_spares_if_the_heirs_have_room),
         cmocka_unit_test(no_spare_returns_if_its_delete_was_lost_in_a_crash),
         cmocka_unit_test(no_spare_returns_after_a_clear_and_a_long_stop),
         cmocka_unit_test(no_spare_returns_after_a_later_value_has_expired),
