@@ -19,6 +19,7 @@ class MariaDB:
         self.port, self.log = port, Path(folder, "log")
         options = ["--no-defaults", f"--user={getpass.getuser()}", f"--datadir={folder}/data",
                    "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=16M", "--innodb-use-native-aio=0"]
+        options.append(f"--tmpdir={folder}")    # a server that starts deletes all temporary tables in that folder
         Path(folder, "data").mkdir()
         if MYSQLD:
             subprocess.run([MYSQLD, *options, "--initialize-insecure"], check=True, capture_output=True)
