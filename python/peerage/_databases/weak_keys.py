@@ -34,7 +34,7 @@ class WeakKeys(MutableMapping[K, V]):
     def __delitem__(self, key: K) -> None:
         del self._values[weakref.ref(key)]
 
-    def pop(self, key: K, *default: Any) -> Any:  # type: ignore[override]
+    def pop(self, key: K, *default: Any) -> Any:
         return self._values.pop(weakref.ref(key), *default)
 
     def __iter__(self) -> Iterator[K]:

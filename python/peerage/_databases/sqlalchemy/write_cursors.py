@@ -48,4 +48,5 @@ class WriteCursor:
         setattr(self._real, name, value)
 
     def __iter__(self) -> Iterator[Any]:
-        return iter(self._shown)
+        rows: Iterator[Any] = iter(self._shown)
+        return rows
