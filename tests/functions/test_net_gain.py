@@ -86,7 +86,7 @@ def test_following_a_lazy_query_is_a_cost_too(peers, cache, monkeypatch):
             return str, ("_result_cache",)
 
     monkeypatch.setattr(terms, "time", usage.time)
-    lazy = cache.cached(name="lazy", pickle=True)(lambda _: Lazy())
+    lazy = cache.cached(name="lazy", pickle=True, dependent=True)(lambda _: Lazy())
     for number in range(25):
         lazy(number % 10)
     assert round(inquiry.ask_fleet(peers._node, "lazy")[0]["saved_seconds"]) == 15 * 1 - 10 * 2
