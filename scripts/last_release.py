@@ -30,6 +30,7 @@ import rig.releases as releases
 
 ROOT = Path(__file__).resolve().parents[1]
 PARTS = "programs", "quick", "integrations"
+INTEGRATIONS = "integrations", "pages", "responses", "rows", "transactions", "functions"    # folders of tests
 NONE_SELECTED = 5       # pytest's exit status
 
 
@@ -58,7 +59,8 @@ def run_old_tests(part: str, release: str, candidate: str, arguments: list[str])
                      if path.parent.name != "project" and "mark.quick" in path.read_text()]
             chosen = ["-m", "quick", *(str(path.relative_to(folder)) for path in files)]
         else:
-            chosen = ["-m", "not quick", "tests/integrations"]
+            chosen = ["-m", "not quick",
+                      *(f"tests/{name}" for name in INTEGRATIONS if (folder / "tests" / name).exists())]
         return run_pytest(["-p", "release_plugin", *chosen, *arguments], folder, {
             "PYTHONPATH": str(package),
             "PEERAGE_TEST_DIFFERENCES": str(ROOT / "scripts" / "lib" / "release_differences.txt")})
