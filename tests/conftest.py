@@ -143,6 +143,15 @@ def keeps_the_clock(request):
         assert clock_lead_s() < before + 5, "a test that calls advance() needs the marker moves_clock"
 
 
+@pytest.fixture(autouse=True)
+def reopens_the_default_peers():
+    """The end of a lifespan closes every node of its process, also the one that later tests use by default."""
+    yield
+    default = sys.modules.get("peerage.default")
+    if default and default._made and default.get_peers()._node._closed:
+        default.configure()
+
+
 @pytest.fixture
 def caplog(caplog):
     """pytest's caplog, without what other libraries log in threads that earlier tests have left running."""
