@@ -53,8 +53,8 @@ def at_transaction_end(listener: Callable[..., object]) -> Callable[..., None]:
         try:
             listener(session, transaction, *more)
         except INTERRUPTIONS:
-            # `with session.begin()` would roll the closed transaction back, and raise an error about that instead.
-            transaction._rollback_can_be_called = lambda: False
+            # A flush or `with session.begin()` would roll the closed transaction back, and raise an error about that.
+            transaction.rollback = lambda *_, **__: None
             listener(session, transaction, *more)
             raise
 
