@@ -241,6 +241,15 @@ class History:
         self.log.append(f"the DELETE ends -> {deleting.result(DEADLINE_S)}")
         self.check(saver, reads)
 
+    def invalidate_late(self):
+        """Two workers commit, and their invalidations come later, in reverse order. Results are made in between."""
+        writers, read = self.random.sample(self.workers[:3], 2), f"len([judge(*each) for each in {self.reads}])"
+        for writer in writers * 2:
+            self.do(writer, f"delay_invalidations({self.draw_write(self.random.choice(list(WRITES)))!r})")
+        for writer in reversed(writers):
+            self.random.choice(self.workers[:2])(read)
+            self.do(writer, "len([delayed.pop()() for _ in list(delayed)])")
+
     def fill_tables(self):
         carts_schema.fill(self.connection)
 
@@ -260,6 +269,11 @@ class History:
                 self.refill()
             self.random.choice(self.steps())()
             self.check()
+        for _ in range(2):
+            self.refill()
+            self.invalidate_late()
+            for worker in self.workers[:2]:
+                self.check(worker)
 
 
 def has_waiter(connection):

@@ -28,7 +28,8 @@ logging.basicConfig(stream=sys.stderr, level="WARNING")
 PORT, OPTION = os.environ["TEST_PORT"], {} if "TEST_WHOLE" in os.environ else {"rows": True}
 settings.configure(
     DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres",
-                           "HOST": "127.0.0.1", "PORT": PORT}},
+                           "HOST": "127.0.0.1", "PORT": PORT,
+                           "DISABLE_SERVER_SIDE_CURSORS": "TEST_POOL" in os.environ}},
     INSTALLED_APPS=["peerage.integrations.django"], ALLOWED_HOSTS=["*"],
     CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
     **{"PEERAGE_WATCH_ROWS" if OPTION else "PEERAGE_WATCH_TABLES": True})
@@ -234,6 +235,19 @@ def report(line, tenant="public", driver="psycopg"):
     if peerage.__version__ != "0.8.0":
         peerage._native.collecting.get().fit(0)
     return found
+
+
+delayed = []
+
+
+def delay_invalidations(line):
+    """Evaluate a line, and keep the invalidations of its commits in `delayed` instead of sending them."""
+    site = sys.modules["peerage._databases.tables.invalidation"].sites[peers._node]
+    send, site.invalidate = site.invalidate, lambda writes: delayed.append(lambda: send(writes))
+    try:
+        return eval(line)
+    finally:
+        del site.invalidate
 
 
 def probe(line, tenant="public", driver="psycopg"):

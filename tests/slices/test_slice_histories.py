@@ -45,4 +45,4 @@ def test_no_call_after_a_commit_gets_an_older_answer(shop, direct, level):
 @pytest.mark.skipif(not (ARE_CHOSEN and pgbouncer.PROGRAM), reason="needs PEERAGE_TEST_SEEDS and pgbouncer")
 def test_the_same_holds_behind_pgbouncer(shop, direct, postgres, server_ports):
     with contextlib.closing(pgbouncer.PgBouncer(next(server_ports), postgres.port, ())) as pool:
-        run_histories(functools.partial(shop, TEST_PORT=pool.port), direct, LEVELS[0])
+        run_histories(functools.partial(shop, TEST_PORT=pool.port, TEST_POOL=1), direct, LEVELS[0])
