@@ -12,6 +12,7 @@
 
 #include "core/base/random.h"
 #include "sim/fleet.h"
+#include "tests/support/seeds.h"
 
 #define KEY_EVERY_MS 25u        /* there are always keys that are asked for the first time */
 #define KEYS (2 * JOINING_MS / KEY_EVERY_MS + 3)
@@ -20,7 +21,7 @@
 #define TOLD_WITHIN_MS 2u
 #define STEP_MS 4u
 #define ASKS_MAX 600u
-#define SEEDS 100u
+#define SEEDS SEEDS_OF(100u)
 
 struct figures {
     unsigned keys, loads, failed, peeks;

@@ -107,11 +107,11 @@ static void a_long_run_finishes_between_rare_calls(void **state)
         expect_recovery((struct traffic){.nodes = nodes, .run_ms = 800, .every_ms = 130, .slow_ms = 20});
 }
 
-/* Set TAKEOVER_SEEDS=100 to try more seeds. */
+/* Set PEERAGE_TEST_SEEDS=100 to try more seeds. */
 static void calls_succeed_two_deadlines_after_the_last_slow_run(void **state)
 {
     static const uint32_t nodes[] = {1, 2, 4, 16}, runs[] = {100, 600, 900}, gaps[] = {10, 33, 130, 450, 1000};
-    const char *wanted = getenv("TAKEOVER_SEEDS");
+    const char *wanted = getenv("PEERAGE_TEST_SEEDS");
     size_t cases = ARRAY_COUNT(nodes) * ARRAY_COUNT(runs) * ARRAY_COUNT(gaps);      /* pairwise coprime */
 
     (void)state;

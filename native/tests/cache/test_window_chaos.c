@@ -8,31 +8,25 @@
 
 #include "core/cache/windows.h"
 #include "sim/write_chaos.h"
+#include "tests/support/needed_rules.h"
 #include "tests/support/seeds.h"
 
-#define TRIES_MAX 200u
-
-/* The seed that fails must pass with the rule, or it would prove nothing about it. */
 static void the_simulator_notices_each_missing_rule(void **state)
 {
-    static const enum windows_rule rules[] = {
-        WINDOWS_RULE_BOTH_REPLICAS, WINDOWS_RULE_BOTH_LACK, WINDOWS_RULE_FLIGHTS, WINDOWS_RULE_NO_TIER,
-        WINDOWS_RULE_SETTLED, WINDOWS_RULE_KNOWS, WINDOWS_RULE_WHOLE_STEPS, WINDOWS_RULE_ADD_BOTH,
+    static const struct {
+        enum windows_rule rule;
+        uint64_t seed;
+    } needs[] = {
+        {WINDOWS_RULE_BOTH_REPLICAS, 1}, {WINDOWS_RULE_BOTH_LACK, 1}, {WINDOWS_RULE_FLIGHTS, 1},
+        {WINDOWS_RULE_NO_TIER, 16}, {WINDOWS_RULE_SETTLED, 1}, {WINDOWS_RULE_KNOWS, 13}, {WINDOWS_RULE_WHOLE_STEPS, 36},
+        {WINDOWS_RULE_ADD_BOTH, 15},
     };
-    struct write_options options = {.with_windows = true, .out = tmpfile()};
 
     (void)state;
-    for (size_t i = 0; i < ARRAY_COUNT(rules) && !IS_SANITIZED; i++) {
-        uint64_t seed = 1;
-        options.broken_window_rules = rules[i];
-        while (seed <= TRIES_MAX && write_chaos(seed, 1, &options))
-            seed++;
-        if (seed > TRIES_MAX)
-            fail_msg("no seed fails with --broken-windows %u", rules[i]);
-        options.broken_window_rules = 0;
-        assert_true(write_chaos(seed, 1, &options));
+    for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
+        struct write_options options = {.with_windows = true, .broken_window_rules = needs[i].rule};
+        assert_rule_is_needed(needs[i].seed, options);
     }
-    fclose(options.out);
 }
 
 int main(void)

@@ -9,9 +9,9 @@
 #include "core/store/ledger.h"
 #include "sim/fleet_gossip.h"
 #include "sim/write_chaos.h"
+#include "tests/support/needed_rules.h"
 #include "tests/support/seeds.h"
 
-#define TRIES_MAX 200u
 #define TTL_MS 600000u
 #define REPAIR_MS 5000u
 #define NODES 4u
@@ -261,18 +261,18 @@ static void no_result_outlives_the_invalidation_of_what_it_has_used(void **state
 
 static void the_checker_notices_each_missing_rule(void **state)
 {
-    static const enum ledger_rule rules[] = {LEDGER_RULE_OVERTAKEN, LEDGER_RULE_FETCH, LEDGER_RULE_EXCUSE};
-    struct write_options options = {.with_dependents = true, .out = tmpfile()};
+    static const struct {
+        enum ledger_rule rule;
+        uint64_t seed;
+    } needs[] = {
+        {LEDGER_RULE_OVERTAKEN, 4}, {LEDGER_RULE_FETCH, 23}, {LEDGER_RULE_EXCUSE, 22},
+    };
 
     (void)state;
-    for (size_t i = 0; i < sizeof rules / sizeof *rules && !IS_SANITIZED; i++) {
-        uint64_t seed = 1;
-        options.broken_ledger_rules = rules[i];
-        while (seed <= TRIES_MAX && write_chaos(seed, 1, &options))
-            seed++;
-        assert_true(seed <= TRIES_MAX);
+    for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
+        struct write_options options = {.with_dependents = true, .broken_ledger_rules = needs[i].rule};
+        assert_rule_is_needed(needs[i].seed, options);
     }
-    fclose(options.out);
 }
 
 int main(void)

@@ -8,11 +8,10 @@
 
 #include "core/journal/journal.h"
 #include "sim/write_chaos.h"
+#include "tests/support/needed_rules.h"
 #include "tests/support/seeds.h"
 
 #define SEEDS SEEDS_OF(40u)
-#define TRIES_MAX 2000u
-#define LATE_APPEND_SEED 651u   /* few seeds need JOURNAL_RULE_CALLERS, so the search begins at a known one */
 
 static void the_promises_hold_under_every_fault(void **state)
 {
@@ -47,31 +46,23 @@ static void without_any_one_rule_a_promise_breaks(void **state)
     static const struct {
         uint32_t rule;
         const char *fault;
+        uint64_t seed;
     } needs[] = {
-        {WRITE_CHAOS_NO_FILES, "slow-stop"}, {JOURNAL_RULE_APPEND, "slow-disk"}, {JOURNAL_RULE_CHECK, "stall-kill"},
-        {JOURNAL_RULE_ORPHANS, "kill-some"}, {JOURNAL_RULE_WAIT, "kill-some"}, {JOURNAL_RULE_OUTSIDERS, "second-host"},
-        {JOURNAL_RULE_SENTINEL, "rollback"}, {JOURNAL_RULE_FAILURE, "full-disk"}, {JOURNAL_RULE_SEED, "second-host"},
-        {JOURNAL_RULE_SYNC, "power-loss"}, {JOURNAL_RULE_CODES, "power-loss"}, {JOURNAL_RULE_PASSED_BY, "long-stall-kill"},
-        {JOURNAL_RULE_TOMBSTONES, "stall-kill"}, {JOURNAL_RULE_UNFILED, "slow-disk"}, {JOURNAL_RULE_CALLERS, "late-append"},
+        {WRITE_CHAOS_NO_FILES, "slow-stop", 1}, {JOURNAL_RULE_APPEND, "slow-disk", 1},
+        {JOURNAL_RULE_CHECK, "stall-kill", 1}, {JOURNAL_RULE_ORPHANS, "kill-some", 1},
+        {JOURNAL_RULE_WAIT, "kill-some", 1}, {JOURNAL_RULE_OUTSIDERS, "second-host", 2},
+        {JOURNAL_RULE_SENTINEL, "rollback", 1}, {JOURNAL_RULE_FAILURE, "full-disk", 1},
+        {JOURNAL_RULE_SEED, "second-host", 1}, {JOURNAL_RULE_SYNC, "power-loss", 1},
+        {JOURNAL_RULE_CODES, "power-loss", 2}, {JOURNAL_RULE_PASSED_BY, "long-stall-kill", 2},
+        {JOURNAL_RULE_TOMBSTONES, "stall-kill", 4}, {JOURNAL_RULE_UNFILED, "slow-disk", 3},
+        {JOURNAL_RULE_CALLERS, "late-append", 697},
     };
 
     (void)state;
-    if (IS_SANITIZED)
-        skip();
-    FILE *nowhere = fopen("/dev/null", "w");
-    assert_non_null(nowhere);
     for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
-        struct write_options options = {.fault = needs[i].fault, .is_tidy = true,
-                                        .broken_journal_rules = needs[i].rule, .out = nowhere};
-        uint64_t seed = needs[i].rule == JOURNAL_RULE_CALLERS ? LATE_APPEND_SEED : 1;
-        while (write_chaos(seed, 1, &options)) {
-            if (++seed > TRIES_MAX)
-                fail_msg("no seed needs rule %u", needs[i].rule);
-        }
-        options.broken_journal_rules = 0;
-        assert_true(write_chaos(seed, 1, &options));
+        struct write_options options = {.fault = needs[i].fault, .is_tidy = true, .broken_journal_rules = needs[i].rule};
+        assert_rule_is_needed(needs[i].seed, options);
     }
-    fclose(nowhere);
 }
 
 int main(void)

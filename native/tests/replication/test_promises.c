@@ -8,11 +8,10 @@
 
 #include "sim/fleet.h"
 #include "sim/write_chaos.h"
+#include "tests/support/needed_rules.h"
 #include "tests/support/seeds.h"
 
 #define SEEDS SEEDS_OF(70u)
-#define TRIES_MAX 300u
-#define TORN_TRIES_MAX 200u
 #define TTL_MS 60000u
 
 static const struct fleet_config usual = {
@@ -78,63 +77,45 @@ static void without_any_one_rule_a_promise_breaks(void **state)
     static const struct {
         enum replication_rule rule;
         const char *fault;
+        uint64_t seed;
     } needs[] = {
-        {RULE_ORDER, "split"}, {RULE_TOMBSTONES, "split"}, {RULE_COLLECT, "reload"},
-        {RULE_RECEIPTS, "stall"}, {RULE_REPAIR, "split"}, {RULE_DROP_COPIES, "split"},
-        {RULE_DEADLINE, "stall"}, {RULE_FENCE, "superseded"}, {RULE_FLOORS, "split-recycle"},
-        {RULE_HORIZON, "long-split"}, {RULE_MARKS, "split-recycle"}, {RULE_SUCCESSOR, "split-recycle"},
-        {RULE_CLOCK, "recycle"}, {RULE_ZONES, "host-loss"}, {RULE_RESTORES, "old-restore"},
-        {RULE_RESTORES, "two-restores"}, {RULE_TIER_STORE, "restart"}, {RULE_TIER_REPEAT, "kill-rest"},
-        {RULE_TIER_FILES, "long-outage"}, {RULE_FILED_SIDES, "long-restart"}, {RULE_FILED_FENCE, "superseded"},
-        {RULE_DOUBT_RESTORED, "late-host"}, {RULE_DOUBT_NEW_HOST, "hosts-in-turn"}, {RULE_ARRIVAL_MARKS, "restart"},
-        {RULE_ONLY_ZONE, "host-loss"},
+        {RULE_ORDER, "split", 1}, {RULE_TOMBSTONES, "split", 1}, {RULE_COLLECT, "reload", 5},
+        {RULE_RECEIPTS, "stall", 2}, {RULE_REPAIR, "split", 1}, {RULE_DROP_COPIES, "split", 3},
+        {RULE_DEADLINE, "stall", 1}, {RULE_FENCE, "superseded", 1}, {RULE_FLOORS, "split-recycle", 1},
+        {RULE_HORIZON, "long-split", 7}, {RULE_MARKS, "split-recycle", 1}, {RULE_SUCCESSOR, "split-recycle", 6},
+        {RULE_CLOCK, "recycle", 5}, {RULE_ZONES, "host-loss", 2}, {RULE_RESTORES, "old-restore", 1},
+        {RULE_RESTORES, "two-restores", 1}, {RULE_TIER_STORE, "restart", 2}, {RULE_TIER_REPEAT, "kill-rest", 7},
+        {RULE_TIER_FILES, "long-outage", 2}, {RULE_FILED_SIDES, "long-restart", 2},
+        {RULE_FILED_FENCE, "superseded", 19}, {RULE_DOUBT_RESTORED, "late-host", 3},
+        {RULE_DOUBT_NEW_HOST, "hosts-in-turn", 2}, {RULE_ARRIVAL_MARKS, "restart", 27},
+        {RULE_ONLY_ZONE, "host-loss", 4},
     };
 
     (void)state;
-    if (IS_SANITIZED)
-        skip();
-    FILE *nowhere = fopen("/dev/null", "w");
-    assert_non_null(nowhere);
     for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
-        struct write_options options = {.fault = needs[i].fault, .is_tidy = true, .broken_rules = needs[i].rule,
-                                        .out = nowhere};
-        uint64_t seed = 1;
-        while (write_chaos(seed, 1, &options)) {
-            if (++seed > TRIES_MAX)
-                fail_msg("no seed needs rule %u", needs[i].rule);
-        }
-        options.broken_rules = 0;
-        assert_true(write_chaos(seed, 1, &options));
+        struct write_options options = {.fault = needs[i].fault, .is_tidy = true, .broken_rules = needs[i].rule};
+        assert_rule_is_needed(needs[i].seed, options);
     }
-    fclose(nowhere);
 }
 
-/* The seed that fails must pass with the rule, or it would prove nothing about it. */
 static void the_simulator_notices_each_missing_rule_for_torn_writes(void **state)
 {
     static const struct {
         enum torn_rule rule;
         const char *fault;
+        uint64_t seed;
     } needs[] = {
-        {TORN_RULE_BACKUP_FIRST, "torn-crash"}, {TORN_RULE_DROP_COPIES, "torn-crash"},
-        {TORN_RULE_SETTLE_FIRST, "orphaned-result"}, {TORN_RULE_FLIGHTS, "torn-crash"}, {TORN_RULE_GUESTS, "torn-crash"},
-        {TORN_RULE_MARKS, "torn-crash"}, {TORN_RULE_PASS_ON, "torn-crash"}, {TORN_RULE_RECEIPTS, "late-retry"},
+        {TORN_RULE_BACKUP_FIRST, "torn-crash", 6}, {TORN_RULE_DROP_COPIES, "torn-crash", 15},
+        {TORN_RULE_SETTLE_FIRST, "orphaned-result", 8}, {TORN_RULE_FLIGHTS, "torn-crash", 181},
+        {TORN_RULE_GUESTS, "torn-crash", 122}, {TORN_RULE_MARKS, "torn-crash", 94},
+        {TORN_RULE_PASS_ON, "torn-crash", 12}, {TORN_RULE_RECEIPTS, "late-retry", 9},
     };
-    struct write_options options = {.out = tmpfile()};
 
     (void)state;
-    for (size_t i = 0; i < ARRAY_COUNT(needs) && !IS_SANITIZED; i++) {
-        uint64_t seed = 1;
-        options.fault = needs[i].fault;
-        options.broken_torn_rules = needs[i].rule;
-        while (seed <= TORN_TRIES_MAX && write_chaos(seed, 1, &options))
-            seed++;
-        if (seed > TORN_TRIES_MAX)
-            fail_msg("no seed fails with --broken-torn %u", needs[i].rule);
-        options.broken_torn_rules = 0;
-        assert_true(write_chaos(seed, 1, &options));
+    for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
+        struct write_options options = {.fault = needs[i].fault, .broken_torn_rules = needs[i].rule};
+        assert_rule_is_needed(needs[i].seed, options);
     }
-    fclose(options.out);
 }
 
 static size_t requests_of(struct fleet *f, unsigned caller, const struct fleet_write *write)
