@@ -34,15 +34,16 @@ def _dialect(starts: str, **tokens: str) -> re.Pattern[str]:
     return re.compile(f"(?=[{starts}])(?:{groups})", re.DOTALL)
 
 
-_LETTER = r"A-Za-z_\x80-\U0010ffff"
-_NO_NAME_BEFORE = rf"(?<![{_LETTER}0-9$])"
+# Every character beyond ASCII is a letter. A range of them would take milliseconds to compile, in each process.
+_LETTER = r"(?:[A-Za-z_]|[^\x00-\x7f])"
+_NO_NAME_BEFORE = rf"(?<!{_LETTER}|[0-9$])"
 
 # A `setting_string` is a string in which a setting of the server decides whether a backslash escapes. `unclosed`
 # matches a quote that is never closed, with all the rest of the text, which keeps the search linear.
 _POSTGRESQL = _dialect(
     "-/'\"$", comment=r"--[^\n\r]*", nested_comment=r"/\*", name=_quoted('"'),
     string=rf"(?<={_NO_NAME_BEFORE}[eE])" + _escaped("'"), setting_string=_quoted("'"),
-    dollar_string=rf"{_NO_NAME_BEFORE}\$(?:[{_LETTER}][{_LETTER}0-9]*)?\$", unclosed="['\"].*")
+    dollar_string=rf"{_NO_NAME_BEFORE}\$(?:{_LETTER}(?:{_LETTER}|[0-9])*)?\$", unclosed="['\"].*")
 _MYSQL = _dialect(
     "-/#'\"`", executable=r"/\*M?!.*?\*/", comment=r"(?:#|--(?![^\x00-\x20\x7f]))[^\n]*|/\*(?!M?!).*?\*/",
     name=_quoted("`"), setting_string=_escaped("'") + "|" + _escaped('"'), unclosed=r"(?:['\"`]|/\*).*")
