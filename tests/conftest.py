@@ -55,6 +55,16 @@ def pytest_sessionstart():
             compileall.compile_dir(ROOT / folder, quiet=2)
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Imports make little garbage, and looking for it takes a quarter of their time."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
+
+
 def pytest_collection_finish():
     """A full garbage collection over all imported frameworks would stall whichever test runs then."""
     gc.collect()

@@ -150,8 +150,8 @@ def test_the_release_before_writes_the_same_keys(root):
     """Or an invalidation would miss its results. It ignored the order of an OrderedDict."""
     code = f"""
 import collections, sys, peerage
-sys.path.append({str(root / "tests/cache")!r})
-from test_keys import VALUES
+sys.path.append({str(root / "tests/support")!r})
+from key_samples import VALUES
 key = peerage.Peers().cache().cached(name="one")(lambda value: None).key
 for value in [*VALUES, "".join(map(chr, range(300)))]:
     if type(value) is not collections.OrderedDict:

@@ -235,6 +235,7 @@ def test_every_source_file_begins_with_what_it_is():
     assert checked > 20
 
 
+@pytest.mark.slow
 def test_shellcheck_finds_nothing_in_the_scripts():
     if shutil.which("shellcheck") is None:
         pytest.skip("no shellcheck")
