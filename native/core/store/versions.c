@@ -120,6 +120,15 @@ bool store_bury(struct store *s, const struct tombstone *t, bool lasting, uint64
     return s->keys.items < before;
 }
 
+void store_unbury(struct store *s, const struct tombstone *t)
+{
+    uint64_t hash = t->of_channel ? hash_of_channel(s, t->channel_hash) : siphash_span(&s->hash_key, t->name);
+    const struct tombstone *kept = tombstones_find(&s->brief, hash, 0);
+
+    if (kept && kept->version == t->version)
+        tombstones_remove(&s->brief, kept);
+}
+
 void store_watch_evictions(struct store *s, store_evicted *call, void *context)
 {
     s->on_eviction = call;

@@ -32,6 +32,8 @@ bool store_look_up(struct store *, const struct store_item *name, uint64_t now_m
 
 /* Remove the older entries of the key or channel, and remember the tombstone. True: there were some. */
 bool store_bury(struct store *, const struct tombstone *, bool lasting, uint64_t now_ms);
+/* Forget this brief tombstone, so that older values pass again. One of another version stays. */
+void store_unbury(struct store *, const struct tombstone *);
 /* Return the version of the key's lasting tombstone, also if a later entry hides it, or 0. */
 uint64_t store_buried_version(const struct store *, struct span key, uint64_t now_ms);
 /* Return the greatest version that store_bury has been given. */

@@ -61,6 +61,25 @@ static void the_promises_hold_in_rare_overlaps(void **state)
         assert_true(write_chaos(seeds[i], 1, &(struct write_options){.fault = "mix", .explains = true, .out = stdout}));
 }
 
+static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
+{
+    static const struct {
+        const char *fault;
+        uint64_t seed;
+    } courses[] = {
+        {"hosts-in-turn", 955},     /* a write overtakes the last round in which a leaving worker looks for a value */
+        {"two-restores", 354},      /* an outdated side invalidates a tag, and meets the other a horizon later */
+        {"two-restores", 997},      /* a worker gets a notice of its former side just after it has emptied itself */
+        {"long-restart", 744},      /* a worker reads an outdated journal when only its sibling sees the other hosts */
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(courses); i++) {
+        const struct write_options options = {.fault = courses[i].fault, .explains = true, .out = stdout};
+        assert_true(write_chaos(courses[i].seed, 1, &options));
+    }
+}
+
 /* These seeds draw the journal and PEER_BACKUP=false, and the only copy is with a node that does not become a replica. */
 static void a_result_without_an_owner_outlasts_the_warning_of_a_recovery(void **state)
 {
@@ -197,6 +216,7 @@ int main(void)
         cmocka_unit_test(the_promises_hold_under_every_fault),
         cmocka_unit_test(the_promises_hold_in_rare_schedules),
         cmocka_unit_test(the_promises_hold_in_rare_overlaps),
+        cmocka_unit_test(the_promises_hold_in_rare_courses_of_one_fault),
         cmocka_unit_test(a_result_without_an_owner_outlasts_the_warning_of_a_recovery),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
         cmocka_unit_test(the_simulator_notices_each_missing_rule_for_torn_writes),
