@@ -6,17 +6,16 @@ import contextlib
 import functools
 import hashlib
 import os
-import time
 import weakref
 from typing import Any
 
-from ._databases.catalog.touched_tables import ALL, Catalog
+from ._databases.catalog.touched_tables import Catalog
 from ._databases.polling.choice import Choice
 from ._databases.polling.poller import Poller
 from ._databases.polling.shared import LocalStore, Store, Stores
 from ._databases.polling.source import Source
 from ._databases.polling.status import Report, Status
-from ._databases.tables.invalidation import Writes, sites
+from ._databases.tables.invalidation import sites
 from ._native import ClosedError, Error
 from .cache import Cache
 from .node import Node
@@ -24,7 +23,6 @@ from .node import Node
 # The format of the two values that the pollers share: the turn, which says who polls, and the snapshot of the last
 # poll. Workers with different formats share neither, so each format has its own poller.
 FORMAT = 1
-LINGER_S = 3.0      # a poller outlives its last engine by this time, because the next job may make another
 
 _of_nodes: dict[Node, Polls] = {}
 
@@ -32,7 +30,7 @@ _of_nodes: dict[Node, Polls] = {}
 def poll(node: Node, source: Source, choice: Choice) -> None:
     """Let this node take part in polling a database whose tables it watches.
 
-    All calls for the same database and tables share one poller, which ends when their sources have no user left.
+    All calls for the same database and tables share one poller. It outlives their engines, as the results do.
     """
     if node not in _of_nodes and (made := Polls(node)) is _of_nodes.setdefault(node, made):
         node.each_second(made.tick)
@@ -54,10 +52,7 @@ class Polls:
         self._life = self.left_life = -1
 
     def add(self, source: Source, choice: Choice) -> None:
-        key, database = _key_of(source.name, choice), None
-        while database is None or self._databases.get(key) is not database:     # `tick` may remove it meanwhile
-            database = self._databases.setdefault(key, PolledDatabase(self, source, choice))
-            database.add_user(source.user)
+        self._databases.setdefault(_key_of(source.name, choice), PolledDatabase(self, source, choice))
 
     def store_for(self, database: str, choice: Choice) -> Store:
         """Return the store for a database's name or identity.
@@ -70,19 +65,19 @@ class Polls:
         return self._local.setdefault((node.life, key), LocalStore())
 
     def tick(self) -> None:
-        """Start and end pollers.
+        """Start pollers, and end those that have lost their engine and only repeat an earlier one.
 
         This runs each second on the callback thread, so it must wait neither for the database nor for the fleet."""
         if self._life != self.node.life:
             self._life = self.node.life
             self.node.before_leaving(self._stop)
+        polled = set()
         for key, database in self._databases.copy().items():
-            if database.is_used():
+            if (subject := database.subject()) and subject in polled and database.is_abandoned():
+                self._databases.pop(key).is_retired = True
+            else:
+                polled.add(subject)
                 database.keep_polling()
-            elif database.retire():
-                del self._databases[key]
-                for user in database.users():       # another thread has just added it
-                    self._databases.setdefault(key, database).add_user(user)
 
     def _stop(self) -> None:
         self.left_life = self._life
@@ -96,23 +91,18 @@ class PolledDatabase:
     def __init__(self, polls: Polls, source: Source, choice: Choice) -> None:
         self._polls, self._node, self._source, self._choice = polls, polls.node, source, choice
         self._resolved: tuple[list[Catalog], Choice] = [], choice
-        self._users, self._used_at = {source.user}, time.monotonic()
+        self.is_retired = False
         self._poller: Poller | None = None
         self._life = -1     # the value of `node.life` for which the poller was started
 
-    def add_user(self, user: weakref.ref[Any]) -> None:
-        self._users.add(user)
-        self._used_at = time.monotonic()
+    def subject(self) -> str | None:
+        """Return a key for the database that has answered and its polled tables, or None if none has."""
+        poller = self._own_poller()
+        return _key_of(identity, self._choice) if poller and (identity := poller.identity) else None
 
-    def users(self) -> set[weakref.ref[Any]]:
-        self._users -= {user for user in self._users.copy() if user() is None}
-        return self._users.copy()
-
-    def is_used(self) -> bool:
-        if self.users():
-            self._used_at = time.monotonic()
-            return True
-        return not self._source.is_ambiguous and time.monotonic() < self._used_at + LINGER_S
+    def is_abandoned(self) -> bool:
+        """Return whether the source serves only one engine, which is gone."""
+        return self._source.is_ambiguous and self._source.user() is None
 
     def _own_poller(self) -> Poller | None:
         """Return the poller, unless it is from before a fork or a restart."""
@@ -144,21 +134,13 @@ class PolledDatabase:
                                       node.native.address() or f"process {os.getpid()}", lambda: self._is_wanted(life))
                 self._life = life
 
-    def retire(self) -> bool:
-        """Begin to end the polling, and return whether it has ended."""
-        if (poller := self._own_poller()) is not None:
-            poller.retire()
-            return not poller.is_alive
-        if self._is_wanted(self._node.life):    # the engine has gone before its first poll, but may have left results
-            sites[self._node].invalidate_soon(Writes(frozenset({ALL})))
-        return True
-
     def stop(self) -> None:
         if (poller := self._own_poller()) is not None:
             poller.stop()
 
     def _is_wanted(self, life: int) -> bool:
-        return self._node.life == life != self._polls.left_life and self._node.is_running and self._takes_part()
+        is_running = self._node.life == life != self._polls.left_life and self._node.is_running
+        return is_running and not self.is_retired and self._takes_part()
 
     def _takes_part(self) -> bool:
         """Return whether this process may poll.

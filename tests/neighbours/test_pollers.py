@@ -1,4 +1,4 @@
-"""A database has one polling connection, however its URL is written, and none after its last engine."""
+"""A database has one polling connection, however its URL is written, and however many engines come and go."""
 
 import pytest
 from rig import output_of
@@ -23,15 +23,9 @@ def watched(url="", **options):
     watch_tables(engine.execution_options(), other_writes=True)
     return engine
 
-class Tenant:
-    def __init__(self):
-        self.engine = watched(creator=lambda: self and psycopg.connect())
-
 @peerage.cache().cached(ttl="1h", tables=True)
 def total():
-    if not engines:
-        return "no longer cached"
-    with engines[-1].connect() as connection:
+    with reading.connect() as connection:
         return connection.scalar(sa.text("SELECT sum(n) FROM stock"))
 
 def check_polls(count):
@@ -40,19 +34,17 @@ def check_polls(count):
     direct.execute("UPDATE stock SET n = n + 1; SELECT pg_stat_force_next_flush()")
     until(lambda: total() == before + 2)
 
-engines = [watched()]
+watch_tables(reading := sa.create_engine("postgresql+psycopg://", poolclass=sa.NullPool))
+watched(), gc.collect()
 total(), check_polls(1)
-engines += Tenant().engine, watched(f"localhost:{PLACE}"), watched(f"127.0.0.1:{PLACE}")
+engines = [watched(), watched(creator=lambda: psycopg.connect()), watched(f"127.0.0.1:{PLACE}")]
 check_polls(4)
-del engines[:2]
-gc.collect(), check_polls(2)
-engines.clear(), gc.collect()
-until(lambda: not (connections() or figures.polls() or [each for each in threading.enumerate() if "poll" in each.name]))
-until(lambda: total() == "no longer cached")
+engines.clear(), gc.collect(), check_polls(2)
+until(lambda: sum(each.name == "peerage-poll" for each in threading.enumerate()) == 2)
 print("done")
 """
 
 
 @pytest.mark.parametrize("has_peers", ["true", "false"])
-def test_the_engines_of_a_database_share_a_poller_that_ends_with_the_last(stock_env, has_peers):
+def test_the_engines_of_a_database_share_a_poller_that_outlives_them(stock_env, has_peers):
     assert output_of("-c", PROGRAM, env=stock_env | {"ENABLE_PEERS": has_peers}) == "done\n"

@@ -24,8 +24,7 @@ from ... import greenlets
 from ..._log_lines import printable
 from ..._native import Error
 from ...errors import text_of
-from ..catalog.touched_tables import ALL
-from ..tables.invalidation import Site, Writes
+from ..tables.invalidation import Site
 from .choice import Choice
 from .counters import TIMEOUT_S, Poll, Replica, Unfit
 from .reader import Failure, Reader
@@ -44,7 +43,6 @@ ANSWER_S = TIMEOUT_S + 2.0      # a poll without an answer after this time count
 TURN_S = ANSWER_S + 2.0         # the right to poll expires this long after the next poll is due
 WARN_S = 60.0
 STAND_BY_S = 60.0   # after this time, a poller that stands by checks that its name still leads to the same database
-SUCCESSOR_S = 3.0   # another poller takes a free turn within this time
 CLOSE_S = 1.0       # how long to wait for a connection to close
 # A process opens no new connection while this many earlier ones still wait for a server that does not answer.
 STUCK_MAX = 3
@@ -59,8 +57,7 @@ class Poller:
         self._address, self._is_wanted = address, is_wanted
         self._stores, self._last = stores, LastSnapshot(stores.of_name)
         self._turn = Turn(LocalStore() if source.is_ambiguous else stores.of_name)
-        self._identity, self._identity_turn = "", Turn(LocalStore())        # these are set by a connection's first poll
-        self._is_retired = False
+        self.identity, self._identity_turn = "", Turn(LocalStore())        # these are set by a connection's first poll
         self._status = Status(began_at=time.time())
         self._reader: Reader | None = None      # None unless this worker is the one that polls
         self._stuck: list[Reader] = []
@@ -80,11 +77,6 @@ class Poller:
         self._wakeup.set()
         self._thread.join(CLOSE_S + 2.0)
 
-    def retire(self) -> None:
-        """End the polling because the process no longer uses the database, and don't wait."""
-        self._is_retired = True
-        self._wakeup.set()
-
     def _run(self) -> None:
         while self._goes_on():
             # If the other workers can't be reached, try again later. Our right to poll expires by itself meanwhile.
@@ -95,22 +87,9 @@ class Poller:
                     self._status = status
                     self._use_turn()
             self._wait(POLL_S)
-        if self._is_retired and not self._finds_successor():
-            # Nobody would notice the next write, so the results that have read these tables must not stay.
-            snapshot = self._last.snapshot
-            self._site.invalidate_soon(Writes(frozenset(snapshot.tables if snapshot else [ALL])))
-
-    def _finds_successor(self) -> bool:
-        until = time.monotonic() + SUCCESSOR_S
-        with contextlib.suppress(Error):
-            while time.monotonic() < until and not self._is_stopped:
-                if self._turn.of_another() or self._identity_turn.of_another():
-                    return True
-                self._wakeup.wait(POLL_S / 4)
-        return False
 
     def _goes_on(self) -> bool:
-        return not (self._is_stopped or self._is_retired) and self._is_wanted()
+        return not self._is_stopped and self._is_wanted()
 
     def _wait(self, seconds: float, reader: Reader | None = None) -> None:
         """Wait for `seconds`, or until the reader has an answer, or until the poller is stopped."""
@@ -119,7 +98,7 @@ class Poller:
             self._wakeup.wait(min(left, POLL_S))
 
     def _use_turn(self) -> None:
-        self._identity = ""
+        self.identity = ""
         failure = self._poll_until_failure()
         self._last.flush()
         self._identity_turn.give_up()
@@ -127,6 +106,7 @@ class Poller:
             self._stand_by()
             self._turn.give_up()
         else:
+            self.identity = ""
             self._pause_after(failure)
 
     def _poll_until_failure(self) -> Failure | None:
@@ -146,7 +126,7 @@ class Poller:
                     break
                 if not isinstance(answer := reader.answer, Poll):
                     return answer or Failure(TimeoutError(f"the server gave no answer within {ANSWER_S:g} s"))
-                if answer.database != self._identity and not self._take_identity(answer.database):
+                if answer.database != self.identity and not self._take_identity(answer.database):
                     break
                 self._invalidate(answer)
                 pause = max(POLL_S, REST * answer.seconds)
@@ -163,7 +143,7 @@ class Poller:
         """Take the turn of the database that has answered. Return False if it is polled under another name."""
         self._identity_turn.give_up()
         store = self._stores.of_identity(identity)
-        self._identity, self._identity_turn = identity, Turn(store)
+        self.identity, self._identity_turn = identity, Turn(store)
         if is_taken := self._identity_turn.take(self._status, TURN_S):
             self._last.load(store)
         return is_taken

@@ -31,9 +31,7 @@ class EngineSource:
             engine = engine._proxied
         self.name, self._is_async = _name_of(engine), engine.dialect.is_async
         self.is_ambiguous, self.user = engine.dialect in _numbers, weakref.ref(engine)
-        # Later engines with the same name share this source, so it must outlive its own. An ambiguous one serves no
-        # other engine, and must not hold a `creator` that may refer to its own.
-        self._create = None if self.is_ambiguous else _creator_of(engine)
+        self._create = cast("Callable[[None], Connection]", engine.pool._invoke_creator)
 
     def is_under_test(self) -> bool:
         return False        # unlike Django, SQLAlchemy has no test runner that polling could disturb
@@ -49,13 +47,7 @@ class EngineSource:
             loop.run_until_complete(greenlet_spawn(work))
 
     def connect(self) -> Connection:
-        return (self._create or _creator_of(self.user()))(None)
-
-
-def _creator_of(engine: Engine | None) -> Callable[[None], Connection]:
-    if engine is None:
-        raise ReferenceError("the engine no longer exists")
-    return cast("Callable[[None], Connection]", engine.pool._invoke_creator)
+        return self._create(None)
 
 
 def _name_of(engine: Engine) -> str:
