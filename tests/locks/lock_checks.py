@@ -268,6 +268,17 @@ def own_result_does_not_hide_unflushed_rows():
         assert (counted(query, db, taxes.read), sold(db, 2)) == ((1, 0), 2)
 
 
+def unflushed_update_is_a_lock():
+    taxes = Spare().edit()
+    with transaction("READ COMMITTED") as db, invalidations_held():
+        db.add(seat := orm.Seat(concert_id=2, n=0))
+        db.flush()
+        for number in 1, 2, 3:
+            seat.n = number
+            assert query(db, taxes.read) == number
+            elsewhere(sql, taxes.bump)
+
+
 def serializable_session_on_demand_gets_no_hit():
     from sqlalchemy.orm import scoped_session, sessionmaker
 

@@ -16,7 +16,7 @@ ANYWHERE = [
 ON_SERVERS = ["serializable_reads_for_itself", "run_that_locks_is_not_stored", "lock_concerns_only_its_own_request",
               "holder_keeps_stale_results_and_cached_errors"]
 WITH_SESSIONS = ["own_result_does_not_hide_unflushed_rows", "serializable_session_on_demand_gets_no_hit",
-                 "bypass_cures_a_lock_from_another_context"]
+                 "bypass_cures_a_lock_from_another_context", "unflushed_update_is_a_lock"]
 
 
 @pytest.mark.parametrize("kind", ["postgresql", "mariadb", "sqlite"])

@@ -88,8 +88,12 @@ class CallerLocks:
                     self._add_to(outer, key, result)
         return found
 
-    def begin_run(self) -> None:
-        self._moment, self._unflushed_before_run = self._node.moment(), self._unflushed()
+    def begin_run(self, run: Run, *, replaces_hit: bool) -> None:
+        """Note the start of a run. It `replaces_hit` if only these locks keep the caller from a shared result."""
+        self._moment = self._node.moment()
+        self._unflushed_before_run = self._unflushed() if replaces_hit else frozenset()
+        if self._unflushed_before_run and run.tables is not None:
+            run.tables.callers_rows = [row for each in current(libraries.ALL) if (row := each.last_added())]
 
     def keep(self, made: Mapping[Hashable, list[Item]], after: CallerLocks, outer: Run | None, run: Run,
              header: Header) -> bool:

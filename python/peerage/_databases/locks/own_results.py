@@ -3,6 +3,10 @@
 Without that, an import that begins just after an edit would run its function for each row. Such a result has read no
 table that its transaction has written, so it is as good as a stored one, and is known to be younger than the lock.
 A dependent result that is made of such results is one too, and ends with any of them.
+
+A hit flushes no session. So if a run only replaces a hit, the INSERTs of the rows that its caller has added don't count
+as its own, and its result also serves while more such rows wait. A changed row always needs a run, because its UPDATE
+may be the lock on which the caller relies.
 """
 
 from __future__ import annotations
@@ -55,7 +59,7 @@ class OwnResults(dict[tuple[Node, bytes], OwnResult]):
             self.clear()
             self._bytes = 0
         if (earlier := self.get((node, key))) is not None:
-            # A run that has flushed depends on the written tables, so only the earlier result can serve again.
+            # If the flush has counted for the run, as when a listener adds rows, only the earlier result can serve.
             usable = result if result.tables.isdisjoint(result.unflushed) else earlier
             result = usable._replace(unflushed=result.unflushed | earlier.unflushed)
         self[node, key] = result

@@ -73,6 +73,11 @@ def count_unflushed(session: Session | None) -> tuple[int, int]:
         return len(session.new), len(session.dirty) + len(session.deleted)
 
 
+def last_added(session: Session | None) -> object:
+    """Return an object that stands for the last of the added rows that wait for a flush, or None."""
+    return next(reversed(getattr(session, "_new", ())), None)
+
+
 def unflushed_tables(session: Session | None) -> frozenset[str]:
     """Return the tables whose unflushed rows the session's next query would see, or `*` if it may update or delete.
 

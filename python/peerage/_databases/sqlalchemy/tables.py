@@ -35,7 +35,7 @@ from ..transactions.transaction import Transaction
 from . import other_engines, serializable, transactions
 from .ages import has_rows
 from .connections import ask_for_level, driver_of, has_autocommit_on, record_of
-from .sessions import at_transaction_end, count_unflushed, record_of_session
+from .sessions import at_transaction_end, count_unflushed, last_added, record_of_session
 
 STATEMENT = "_peerage_statement"        # the attribute under which an execution context holds our `_Statement`
 
@@ -89,6 +89,9 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
         for reference in self.sessions:
             if (session := reference()) is not None:
                 _objects_of(session).note_query(session, tables, reads)
+
+    def is_flushing_up_to(self, rows: list[object]) -> bool:
+        return any(getattr(each(), "_flushing", False) and last_added(each()) in rows for each in self.sessions)
 
     def follow(self, context: DefaultExecutionContext, sql: str, transaction: Transaction | None) -> None:
         """Note a statement that is about to run. If `after` must be called for it, hook that into its `post_exec`."""

@@ -151,6 +151,9 @@ class Tracked(Transaction):
     def unflushed_tables(self) -> frozenset[str]:
         return sessions.unflushed_tables(self._session())
 
+    def last_added(self) -> object:
+        return sessions.last_added(self._session())
+
     def memory(self) -> Moments | None:
         """Return since when the session has held objects, or None. `get` and queries return those without reloading."""
         session = self._session()

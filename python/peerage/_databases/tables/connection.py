@@ -113,6 +113,10 @@ class Connection(Generic[Handle]):
     def note_reads(self, connection: Handle, tables: frozenset[str], reads: run_reads.Reads | None) -> None:
         """Let a subclass see the tables that a statement reads. `reads` is None outside of a cached function."""
 
+    def is_flushing_up_to(self, rows: list[object]) -> bool:
+        """Return whether a session is flushing, and the last row that was added to it is one of these."""
+        return False
+
     # -- before a statement ------------------------------------------------------------------------
 
     def before(self, connection: Handle, text: str, transaction: Transaction | None) -> bool:
@@ -164,6 +168,8 @@ class Connection(Generic[Handle]):
                 self.wait_for(self.database.site.join)
                 self.writes = NO_WRITES
             touched = self._look_up(connection, text, transaction)
+            if reads is not None and touched.lock is Lock.INSERT and self.is_flushing_up_to(reads.callers_rows):
+                reads = None
             if reads is not None:
                 reads.note_effects(touched)
             if touched.reads:

@@ -95,6 +95,8 @@ class Reads:
         self.node, self.run, self._skipped = node, run, matcher_of(run.terms.skip_tables)
         self._tables: set[str] = set()
         self._written: frozenset[str] = frozenset()     # the tables that the run itself has written
+        # The INSERTs of a flush that ends with one of these rows are the caller's (locks/own_results.py).
+        self.callers_rows: list[object] = []
         self.writers, self.unfollowed = Writers(), unfollowed.Unfollowed(run.terms)
         self.sample = sampling.sample_of(run.terms.usage)
         adapt()

@@ -139,6 +139,10 @@ class Transaction:
         """Return the tables whose unflushed rows a query would see. They are `*` if that is not known."""
         return frozenset()
 
+    def last_added(self) -> object:
+        """Return an object that stands for the last row that was added and is not flushed yet, or None."""
+        return None
+
     def has_changes(self) -> bool:
         """Return whether the transaction sees changes that others must not see yet."""
         return self.isolates and self.has_written()
