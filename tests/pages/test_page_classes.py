@@ -284,6 +284,15 @@ def test_an_error_of_the_database_leaves_the_view(get):
         urlpatterns[3].callback(visit("/down"))
 
 
+def test_no_callback_gets_a_page_that_hides_an_error(get):
+    pages, rows = [], map(int, "1x")
+    response = page("{{ rows }}", rows=lambda: list(rows))(request := visit("/rows"))
+    response.add_post_render_callback(pages.append)
+    with pytest.raises(ValueError, match="invalid literal"):
+        cache_page(60)(lambda _: response)(request)
+    assert not pages
+
+
 def test_a_site_without_hooks_gets_no_warning(get, caplog):
     with override_settings(MIDDLEWARE=[]):
         assert get("/news").content == b"news" and not caplog.messages

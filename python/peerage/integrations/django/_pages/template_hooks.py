@@ -18,17 +18,15 @@ from django.utils.module_loading import import_string
 from ...._interruptions import expected
 from ...._warnings import warn_once
 from .inputs import OF_FRAMEWORKS
-from .noting import unwatched
 
-RENDERED_FROM = "template_name", "using", "context_data", "data"        # the last one is REST framework's
-DEPTH = 5       # how far the search for changes and iterators follows the items and attributes of a context
+DEPTH = 5       # how far the search for iterators follows the items and attributes of a context
 
 
 def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
     """Render a response, and warn if that is too early for a hook of the site's middleware.
 
-    A template may fail because it lacks what such a hook adds. Its error stands, unless a hook then changes the
-    context, and a second rendering is safe. To find that out, the response is returned unrendered.
+    A template may fail because it lacks what such a hook adds. The response is then returned unrendered, so that Django
+    renders it after the hooks. The error stands if that later rendering could hide it without the help of a hook.
     """
     hooks = "" if getattr(response, "is_rendered", False) else _with_hooks(tuple(settings.MIDDLEWARE or ()))
     if not hooks:
@@ -42,18 +40,21 @@ def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
         # An error after the rendering has nothing to do with the hooks.
         if getattr(response, "is_rendered", True) or _is_of_io(error):
             raise
-        if any(map(_may_be_used_up, parts := _parts_of_context(response))):
+        if any(map(_may_be_used_up, _parts_of_context(response))) or not _fails_again(response, error):
             raise
-        vars(response)["render"] = functools.partial(_render_if_changed, response, parts, error)
         return response
 
 
-def _render_if_changed(response: SimpleTemplateResponse, before: list[object], error: Exception) -> HttpResponse:
-    """Stand in for `render` once. Raise the first rendering's error if the hooks have changed nothing."""
-    vars(response).pop("render", None)
-    if not response.is_rendered and list(map(id, _parts_of_context(response))) == list(map(id, before)):
-        raise error
-    return response.render()
+def _fails_again(response: Any, error: Exception) -> bool:
+    """Return whether another rendering fails in the same way. No callback gets its page, which may lack data."""
+    callbacks, response._post_render_callbacks = getattr(response, "_post_render_callbacks", []), []
+    try:
+        response.render()
+    except expected(Exception) as again:
+        return type(again) is type(error)
+    finally:
+        response._post_render_callbacks = callbacks
+    return False
 
 
 def _is_of_io(error: BaseException) -> bool:
@@ -69,11 +70,9 @@ def _may_be_used_up(part: Any) -> bool:
 
 def _parts_of_context(response: SimpleTemplateResponse) -> list[object]:
     """List the objects that a template can reach, without running code of the application."""
-    own = vars(response)
-    parts = [own.get(name) for name in RENDERED_FROM]
+    level = [vars(response).get(name) for name in ("context_data", "data", "_request")]     # REST framework has `data`
+    parts: list[object] = [*level]
     seen: set[int] = set()
-    level = [own.get("context_data"), own.get("data"), own.get("_request")]
-    parts += parts[0] if type(parts[0]) is list else ()     # a hook may add a template to try
     for _ in range(DEPTH):
         new = {id(holder): holder for holder in level if id(holder) not in seen}
         seen.update(new)
@@ -90,11 +89,8 @@ def _held_by(holder: Any) -> list[object]:
             return list(container.__iter__(holder))
     if issubclass(cls, (type, ModuleType)):
         return []
-    attributes = _attributes_of(holder)
-    if not issubclass(cls, HttpRequest):
-        return [part for name, part in attributes.items() if name != "_peerage_read"]
-    texts = [part for part in unwatched(attributes.get("META", {})).values() if type(part) is str]      # no streams
-    return [attributes.get("user"), *texts, *(part for name, part in attributes.items() if name not in OF_FRAMEWORKS)]
+    skipped = OF_FRAMEWORKS if issubclass(cls, HttpRequest) else {"_peerage_read"}
+    return [part for name, part in _attributes_of(holder).items() if name not in skipped]
 
 
 def _attributes_of(holder: object) -> dict[str, object]:
