@@ -20,5 +20,19 @@ class Texts(PeerageCache):
         return super().set_many({key: repr(value) for key, value in data.items()}, *args, **kwargs)
 
 
-cache.set("a", 1), cache.set_many({"b": 1})
-print(cache.get_many("ab"))
+class WithoutSuper(PeerageCache):
+    def set(self, key, value, *args, **kwargs):
+        return PeerageCache.set(self, key, repr(value), *args, **kwargs)
+
+    @functools.wraps(PeerageCache.set_many)
+    def set_many(self, data, *args, **kwargs):
+        return PeerageCache.set_many(self, {key: repr(value) for key, value in data.items()}, *args, **kwargs)
+
+
+class Traced(Texts):
+    set_many = functools.wraps(Texts.set_many)(lambda *args, verb=Texts.set_many: verb(*args))
+
+
+for backend in cache, WithoutSuper("", {}), Traced("", {}):
+    backend.set("a", 1), backend.set_many({"b": 1})
+    print(backend.get_many("ab"))

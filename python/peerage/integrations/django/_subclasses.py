@@ -79,10 +79,11 @@ def route(backend: PeerageCache, base: type) -> None:
 def _rank(cls: type, base: type, name: str) -> int:
     if (member := member_of(cls, name)) is member_of(base, name) or member is _originals[name]:
         return INHERITED
-    if type(member) is FunctionType and {"super", name} <= {*member.__code__.co_names}:
-        return WRITTEN      # although it may have taken its docstring by `functools.wraps`
-    inner = inspect.unwrap(verb := getattr(cls, name))
-    return WRAPPED if inner is not verb and inner is inspect.unwrap(getattr(base, name)) else WRITTEN
+    def is_override(layer: object) -> bool:     # it may have taken its docstring by `functools.wraps`
+        names = layer.__code__.co_names if type(layer) is FunctionType else ()
+        return name in names and ("super" in names or any(each.__name__ in names for each in cls.__mro__[:-1]))
+    inner, of_base = (inspect.unwrap(getattr(each, name), stop=is_override) for each in (cls, base))
+    return WRAPPED if inner is of_base and inner is not getattr(cls, name) else WRITTEN
 
 
 @functools.cache
