@@ -82,6 +82,8 @@ def _as_loaded(field: Any, value: object) -> object:
     """Return a column's value in the type of its field. A row that Django has just created has it as it was given."""
     if isinstance(value, memoryview):       # that of psycopg2 does not equal its own copy
         return bytes(value)
+    if _is_a(field, "django.db.models", "FileField"):       # no file is saved as ""
+        return str(value or "")
     with ignoring(Exception):
         return field.to_python(value) if isinstance(value, DATA) else value
     return value
