@@ -53,7 +53,8 @@ def wrapped_shop(cache, **options):
             return 1
 
         @cache.cached(**options)
-        def price(root, product): ...       # noqa: N805
+        def price(root, product):       # noqa: N805
+            return len(locals())
 
     Shop().price(1), Shop().price(2)
     assert inspect.isfunction(price := Shop.price)
@@ -70,6 +71,8 @@ def test_an_invalidation_without_its_object_still_deletes_the_result(cache, capl
     assert ("deletes the results of all objects" in caplog.text) == (not ignore)
 
 
-def test_a_refresh_without_its_object_says_how_to_pass_it(cache):
+@pytest.mark.parametrize("ignore", [[], ["root"]])
+def test_a_refresh_that_needs_its_object_says_how_to_pass_it(cache, caplog, ignore):
     with pytest.raises(TypeError, match="pass the object first"):
-        wrapped_shop(cache).price.refresh(1)
+        wrapped_shop(cache, ignore=ignore).price.refresh(1)
+    assert "a check of permissions" in caplog.text

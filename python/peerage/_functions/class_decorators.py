@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable
 from types import FrameType, FunctionType
 from typing import Any
 
+from .._keys.markers import may_read
 from .._warnings import warn_once
 from .members import METHODS_OF_A_CALL, BoundFunction
 
@@ -78,24 +79,31 @@ class ClassDecoration:
             if not self._may_lack_object(args, kwargs):
                 return original(*args, **kwargs)
             is_certain = not self._fits(args, kwargs, is_whole=True)
-            if is_certain and ignores_object and operation not in ("refresh", "lookup"):
+            if is_certain and not self._needs_object(operation):
                 return original(None, *args, **kwargs)
             problem = (f"{self._definition.origin[1]}.{operation}() has got no object, because a class decorator has "
-                       "wrapped the method. Call it on the class, and pass the object first")
+                       "wrapped the method, as a check of permissions must. Call it on the class, and pass the object "
+                       "first")
             if operation.endswith("invalidate"):
                 warn_once(f"{problem}. This call deletes the results of all objects")
                 return getattr(self._definition, f"{operation}_all")()
+            warn_once(problem)
             if is_certain:
                 raise TypeError(problem)
-            warn_once(problem)
             return original(*args, **kwargs)
 
         async def acall(*args: Any, **kwargs: Any) -> Any:
             return await call(*args, **kwargs)
 
-        original, signature = getattr(self._definition, operation), self._definition.signature
-        ignores_object = signature.parameters[0].name in signature.ignored
+        original = getattr(self._definition, operation)
         return functools.wraps(original)(acall if inspect.iscoroutinefunction(original) else call)
+
+    def _needs_object(self, operation: str) -> bool:
+        """Return whether the object is part of the key, or the operation may run code that reads it."""
+        definition = self._definition
+        if (name := definition.signature.parameters[0].name) not in definition.signature.ignored:
+            return True
+        return operation in ("refresh", "lookup") and bool(definition.session or may_read(definition.function, name))
 
     def _may_repeat_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
         """Return whether the application may have passed an object, or None for it, after the one that was bound."""

@@ -22,10 +22,10 @@ def is_marker(default: object) -> bool:
 
 def first_needed(function: Callable[..., Any], parameters: Iterable[Parameter]) -> str:
     """Return the name of the first parameter whose default is a marker and which the function may read, or ""."""
-    return next((each.name for each in parameters if is_marker(each.default) and _may_read(function, each.name)), "")
+    return next((each.name for each in parameters if is_marker(each.default) and may_read(function, each.name)), "")
 
 
-def _may_read(function: Callable[..., Any], name: str) -> bool:
+def may_read(function: Callable[..., Any], name: str) -> bool:
     """Return whether the function or one of its decorators may read this parameter.
 
     A route does not read a dependency that only checks the request, as in `_=Depends(require_login)`."""
@@ -33,7 +33,7 @@ def _may_read(function: Callable[..., Any], name: str) -> bool:
         return True
     if (inner := vars(function).get("__wrapped__")) is None:
         return uses_of(function.__code__, name) != []
-    return not _only_forwards(function, inner) or _may_read(inner, name)
+    return not _only_forwards(function, inner) or may_read(inner, name)
 
 
 def _only_forwards(wrapper: FunctionType, inner: object) -> bool:

@@ -10,7 +10,9 @@ ATTRIBUTE_READS = "LOAD_ATTR", "LOAD_METHOD"
 
 
 def uses_of(code: CodeType, name: str) -> list[dis.Instruction] | None:
-    """Return the instruction after each read of a variable, or None if an inner function can read it too."""
+    """Return the instruction after each read of a variable, or None if other code can read it too."""
+    if "locals" in code.co_names or ("super" in code.co_names and code.co_varnames[:1] == (name,)):
+        return None
     if any(type(inner) is CodeType and name in inner.co_freevars for inner in code.co_consts):
         return None
     uses = []
