@@ -8,6 +8,7 @@ The arguments are the name of an ORM, and the seeds.
 
 import dis
 import gc
+import inspect
 import logging
 import random
 import signal
@@ -85,12 +86,17 @@ ACTIONS = {
 }
 
 
-SUSPENDED = "YIELD_VALUE", "RETURN_GENERATOR", "POP_TOP"      # a generator that is being closed stands at one of these
+def may_be_closing(frame):
+    """Return whether a generator may be entered only to be closed. Python 3.10, and 3.13 and later, hide that."""
+    if not frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_COROUTINE):
+        return False
+    code, at = frame.f_code.co_code, frame.f_lasti
+    return dis.opname[code[at]] != "RESUME" or (sys.version_info >= (3, 13) and code[at + 1] != 0)
 
 
 def moment_of(frame, event):
     """Return a name for this moment, or None if it is not in peerage, or if no handler can run at it."""
-    is_thrown_in = event == "call" and dis.opname[frame.f_code.co_code[frame.f_lasti]] in SUSPENDED
+    is_thrown_in = event == "call" and may_be_closing(frame)
     if event not in ("call", "c_return") or is_thrown_in:
         return None
     # No code can guard its own first instruction. A signal there is like one at the start of the library's own method.
