@@ -223,6 +223,7 @@ facts()
         [[ " $(hostname -I) " == *" $address "* ]] || fail "PEER_ADVERTISE_ADDR: it has no address $address"
     fi
     echo "address=$address"
+    [ "$(setting ENABLE_PEERS current)" != true ] || echo "split_ttl=$(setting PEER_SPLIT_TTL current off)"
 
     wanted=("$web_port")
     if [ "$last" != - ]; then

@@ -30,7 +30,7 @@
 #   PEER_PORT              7946; each server uses one port per worker, and one more
 #   PEER_ALLOW_CIDR        default: private networks
 #   PEER_DOCKER_SUBNET     172.31.77.0/24, the network of the containers; no server may have an address in it
-#   PEER_SPLIT_TTL         5; off keeps the results of tables while a server is missing (docs/TABLES.md)
+#   PEER_SPLIT_TTL         what the servers have now, or 5 for a new fleet (docs/NETWORK.md)
 #   PEER_RELEASE, PEER_ENCRYPTION, PEER_LABEL, PEER_CACHE_BYTES, PEER_REDIS_URL, REDIS_URL, DEMO_UPSTREAM
 #   REMOTE_DIR             peerage, in the home folder of the server
 #   REMOTE_PYTHON          with process, without --wheel: a Python on the server that has your application,
@@ -301,6 +301,7 @@ for i in "${!hosts[@]}"; do
         "${advertised[i]:--}" "${REMOTE_PYTHON:--}" 2>"$errors") ||
         die "$host: $(last_line)"
     address[$host]=$(fact "$host" address)
+    PEER_SPLIT_TTL=${PEER_SPLIT_TTL:-$(fact "$host" split_ttl)}
     [ -n "$incompatible" ] || members[$host]=$(fact "$host" members)
     [ -z "${members[$host]:-}" ] || running+=("$host")
     if [ "$ENABLE_PEERS" = true ] && [ -z "$PEER_ALLOW_CIDR" ] && ! private "${address[$host]}"; then

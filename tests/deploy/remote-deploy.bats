@@ -130,6 +130,14 @@ nothing_changed()
     PEER_SECRET=${PEER_SECRET//a/b} deploy --dry-run "$ONE"
 }
 
+@test "a fleet that was deployed without PEER_SPLIT_TTL stays without it, also on a new server" {
+    deploy "$TWO"
+    sed -i /^PEER_SPLIT_TTL=/d "$(server_home 2)/peerage/current/.env"
+    deploy "$ONE" "$TWO"
+    env_of 1 | grep -qx PEER_SPLIT_TTL=off
+    env_of 2 | grep -qx PEER_SPLIT_TTL=off
+}
+
 @test "without the layer, the server gets all settings but the peers' addresses and ports" {
     local wanted settings=(ENABLE_PEERS=false PEER_SECRET="$PEER_SECRET" PEER_LABEL=shop PEER_CACHE_BYTES=1GiB
         PEER_ENCRYPTION=prefer PEER_DOCKER_SUBNET=172.30.0.0/24 PEER_REDIS_URL=redis://10.77.0.9)
