@@ -11,15 +11,25 @@ from rig.releases import PRESENT, V0_8, python
 pytestmark = pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
 
 PROGRAM = """
+import asyncio, os
 import peer_worker
 from peer_worker import peers
-from peerage._listing import search
+from peerage._listing import pages
 
 sessions, views = peers.cache("sessions", ttl="1h", copies=False), peers.cache("views", ttl="1h")
 
 @views.cached(version=2)
 def double(number):
     return 2 * number
+
+def define(name, version=os.environ.get("VERSION")):
+    return views.cached(name=name, version=version)(lambda: os.urandom(8).hex())
+
+stored, fresh, untouched, plain = define("stored"), define("fresh"), define("untouched"), define("plain", None)
+
+@views.cached
+async def awaited():
+    return 1
 
 peer_worker.main({"eval": lambda code: eval(code)})
 """
@@ -51,11 +61,12 @@ def test_a_read_waits_for_the_host_that_stopped_last_and_a_function_does_not(sta
     stop_in_turn(workers)
 
     [first] = start(0)
-    first("eval", "setattr(search, 'SETTLE_S', 0)")     # as if the other host took longer than any handoff
+    first("eval", "setattr(pages, 'SETTLE_S', 0.5)")   # as if the other host took longer than any handoff
     waiting = [first.ask("eval", code) for code in (
         "sessions.get('ann')", "views.incr('home', initial=0)", "sessions.delete_pattern('z*')")]
     until(lambda: first("stats")["reads_held"])
     assert first("eval", "double(4)") == 8
+    until(lambda: "Waiting for the hosts" in first.log.read_text())
     assert not any(each.done() for each in waiting)
     [last] = start(1)
     assert [each.result(DEADLINE_S) for each in waiting] == [1, 8, 1]
@@ -66,6 +77,25 @@ def test_a_read_waits_for_the_host_that_stopped_last_and_a_function_does_not(sta
     assert alone("stats")["reads_held"] == 0        # PEERS no longer names the other host
 
 
+def test_invalidations_await_no_host_and_still_reach_all_versions(start):
+    workers = settled(start(0, 1, VERSION="2"))
+    stored = workers[0]("eval", "stored()")
+    stop_in_turn(workers)
+
+    [first] = settled(start(0, VERSION="2"))
+    read = first.ask("eval", "sessions.get('ann')")
+    fresh, untouched = first("eval", "fresh(), untouched()")
+    [job] = start(0, VERSION="1", PEER_ROLE="guest")
+    job("eval", "stored.invalidate(), fresh.invalidate(), plain.refresh(), asyncio.run(awaited.ainvalidate())")
+    job("close")
+    assert first("eval", "fresh()") != fresh
+    assert not read.done()
+
+    _, last = settled([first, *start(1, VERSION="2")])
+    assert last("eval", "stored()") != stored
+    assert last("eval", "untouched()") == untouched
+
+
 def test_what_the_last_host_has_no_room_for_returns_unless_it_was_deleted(start, tmp_path):
     def count(worker, kind):
         return worker("eval", f"len(sessions.get_many(f'{kind}{{n}}' for n in range(380)))")
@@ -74,6 +104,7 @@ def test_what_the_last_host_has_no_room_for_returns_unless_it_was_deleted(start,
     last("eval", "sessions.set_many({f'{kind}{n}': 'x' * 2000 for n in range(380) for kind in 'abc'})")
     stop_in_turn(others)
     assert all(count(last, kind) < 380 for kind in "abc")
+    until(lambda: "Set values displace results" in last.log.read_text())
     last("eval", "sessions.delete_many(f'b{n}' for n in range(380)), sessions.delete_pattern('c*')")
     last("close")
 

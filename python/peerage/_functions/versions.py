@@ -10,6 +10,10 @@ late drops the results that it has stored meanwhile, because invalidations may h
 the list as it was last read. Once the list is available, a thread drops all results of the versions that the
 invalidation has missed. Only a guest's invalidation waits for the list, because a job may end by `os._exit` next.
 
+Nobody waits for the hosts of a fleet that has just started, although one of them may have the list. Whoever finds none
+then begins a *partial* list, which replaces that one. A version that a partial list lacks drops its results when it
+adds itself. A list is partial if it has a place for the prefix without versions, which invalidations always reach.
+
 The list has spaces between its places, and tabs between neighbours. Release 0.4.0 splits it at both.
 """
 
@@ -21,12 +25,13 @@ import time
 from typing import Any
 
 from .. import greenlets
-from .._changes import Change, Item, Verb
+from .._changes import Change, HastyChange, Item, Verb
 from .._interruptions import expected
 from .._native import HASTY, MISS, RESULT, SKIP_LOADS, Error, UnreachableError, digest, encode
-from ..asking import alookup, change, lookup
+from ..asking import achange, alookup, change, lookup
 from ..keys import Names, without_versions
 from ..node import Node
+from ..processes._state.custody import Custody
 from ..terms import FOREVER_MS, Terms
 
 PLACES_MAX = 4
@@ -93,11 +98,14 @@ class Versions:
         self._node_life = self._node.life
 
     def _try_to_enlist(self) -> bool:
-        node, hit = self._node, self._look_up()
+        node, hit = self._node, self._find(waits=False)
         places = self._read(hit)
         is_missing = not any(self.prefix in place for place in places)
         if self._is_new or is_missing:
-            places = _with_last(places, [prefix for prefix in self._defined_here() if prefix != self._plain])
+            own = [prefix for prefix in self._defined_here() if prefix != self._plain]
+            if [self._plain] in places:
+                change(node, *map(mark_of, set(own).difference(*places)))
+            places = _with_last(places, own)
         change(node, *(mark_of(prefix) for place in places[:-PLACES_MAX] for prefix in place))
         value = b" ".join(map(b"\t".join, places[-PLACES_MAX:]))
         entry = [(self._key, b"")], [Item(b"", *encode(value, False), FOREVER_MS if node.enabled else REDIS_MS)]
@@ -108,14 +116,10 @@ class Versions:
             change(node, mark_of(self.prefix))
         return hit is MISS or not node.has_redis or change(node, Change(Verb.TOUCH, *entry)).applied
 
-    @property
-    def _invalidation_flags(self) -> int:
-        return SKIP_LOADS if self._node.is_guest else _PROMPTLY
-
     def others(self) -> list[bytes]:
         """Return the prefixes of the function's other versions, which an invalidation must reach too."""
         try:
-            return self._others(self._look_up(self._invalidation_flags) if self._is_shared else MISS)
+            return self._others(self._find(waits=self._node.is_guest) if self._is_shared else MISS)
         except UnreachableError:
             return self._others_so_far()
 
@@ -123,7 +127,7 @@ class Versions:
         if not self._is_shared:
             return self._others(MISS)
         try:
-            return self._others(await alookup(self._node, _TERMS, self._key, b"", self._invalidation_flags))
+            return self._others(await self._afind(waits=self._node.is_guest))
         except UnreachableError:
             return self._others_so_far()
 
@@ -159,7 +163,34 @@ class Versions:
     def _defined_here(self) -> list[bytes]:
         return self._node.registry.prefixes_like(self.prefix)
 
-    def _look_up(self, flags: int = _PROMPTLY) -> Any:
+    def _find(self, *, waits: bool) -> Any:
+        """Return the list or MISS. If no worker can provide it, either wait or raise UnreachableError."""
+        try:
+            return self._look_up(_PROMPTLY)
+        except UnreachableError:
+            if Custody.of(self._node.native).awaits_hosts:
+                change(self._node, self._partial_list())
+            elif not waits:
+                raise
+        return self._look_up(SKIP_LOADS if waits else _PROMPTLY)
+
+    async def _afind(self, *, waits: bool) -> Any:
+        try:
+            return await alookup(self._node, _TERMS, self._key, b"", _PROMPTLY)
+        except UnreachableError:
+            if Custody.of(self._node.native).awaits_hosts:
+                await achange(self._node, self._partial_list())
+            elif not waits:
+                raise
+        return await alookup(self._node, _TERMS, self._key, b"", SKIP_LOADS if waits else _PROMPTLY)
+
+    def _partial_list(self) -> Change:
+        """Return the change that begins a partial list with the versions of this process."""
+        own = b"\t".join(sorted({self.prefix, *self._defined_here()} - {self._plain}))
+        value = b" ".join(filter(None, [self._plain, own]))
+        return HastyChange(Verb.ADD, [(self._key, b"")], [Item(b"", *encode(value, False), FOREVER_MS)])
+
+    def _look_up(self, flags: int) -> Any:
         return lookup(self._node, _TERMS, self._key, b"", flags, in_span=True)
 
     def _read(self, hit: Any) -> list[list[bytes]]:

@@ -9,8 +9,10 @@ from typing import NamedTuple
 from .. import greenlets
 from .._native import UnreachableError
 from ..node import Node
+from ..processes._state.custody import Custody
 
 PAGE_TIMEOUT_S = 20.0       # the longest wait for one page; the fleet detects a dead member sooner
+SETTLE_S = 5.0      # the longest wait for handoffs in one pass over the members
 RETRY_S = 0.05
 CURSOR_BYTES = 8
 REDIS_IN_USE = (1, 2, 3)        # these values of `redis_state` mean connecting, connected and unavailable
@@ -69,7 +71,7 @@ def read(node: Node, source: Source, request: ListRequest) -> Iterator[list[byte
 
 
 def _fetch(node: Node, source: Source, request: ListRequest, cursor: bytes) -> bytes | None:
-    deadline = max(time.monotonic() + PAGE_TIMEOUT_S, request.settle_until + PAGE_TIMEOUT_S / 2)
+    deadline = time.monotonic() + PAGE_TIMEOUT_S
     while not (page := greenlets.run_blocking(node.native.list_keys, source.address, request.encode(cursor))):
         node.check_open()
         if not (uses_redis(node) if source == REDIS else source in members(node)):
@@ -80,5 +82,8 @@ def _fetch(node: Node, source: Source, request: ListRequest, cursor: bytes) -> b
             raise UnreachableError(
                 f"{source.address or 'this worker'} did not list its keys: it stalls, or runs an older release; "
                 "try again, or upgrade it")
+        if request.for_delete and Custody.of(node.native).awaits_hosts:      # they may bring keys that match
+            request = request._replace(settle_until=time.monotonic() + SETTLE_S)
+            deadline = time.monotonic() + PAGE_TIMEOUT_S
         time.sleep(RETRY_S)
     return page

@@ -21,6 +21,7 @@ class Custody(NamedTuple):
     writes_stranded: int
     sets: int
     is_cut_off: bool
+    awaits_hosts: bool
 
     @classmethod
     def of(cls, native: _native.Node) -> Custody:
