@@ -48,7 +48,7 @@ struct side {
 struct side_notes {
     uint64_t verdict_until_ms;  /* some node has emptied itself, so until then the side does not grow */
     uint64_t record_due_ms;     /* the first write after this time also gets a side record in the journal */
-    uint64_t joined_ms;         /* when this node last became part of an older side; 0: never */
+    uint64_t listed_ms;         /* from then on, the member list shows the other hosts of the side that this node has joined */
     uint64_t woke_ms;           /* when the last stall ended */
     uint64_t before_stall;      /* the clock of versions before that stall; 0 once the view has settled */
     struct growth {             /* the size that counts from at_ms on; workers 0: none */
