@@ -1,3 +1,4 @@
+/* The search for a seed that fails without a rule (see needed_rules.h). */
 #include "tests/support/needed_rules.h"
 
 #include <inttypes.h>
