@@ -71,6 +71,11 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
         {"two-restores", 354},      /* an outdated side invalidates a tag, and meets the other a horizon later */
         {"two-restores", 997},      /* a worker gets a notice of its former side just after it has emptied itself */
         {"long-restart", 744},      /* a worker reads an outdated journal when only its sibling sees the other hosts */
+        {"late-network", 155},      /* a new worker asks a leaving one, while a third still has the value */
+        {"late-network", 326},      /* a new replica gets only the notice of a set, while it looks for the older value */
+        {"late-network", 540},      /* a new owner runs a set while it collects the receipt of a retried add */
+        {"uneven-network", 771},    /* a function's key is set just after both of its replicas have become reachable */
+        {"clock-all", 149},         /* the clock jumps while a caller hands its delete back to the owner */
     };
 
     (void)state;
