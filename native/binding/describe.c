@@ -179,15 +179,16 @@ PyObject *describe_stats(struct node_object *self, PyObject *unused)
     return out;
 }
 
-/* inquire(what, argument, everywhere) -> [(address, its answer or None)], this worker first */
+/* inquire(what, argument, everywhere, one_is_enough=False) -> [(address, its answer or None)], this worker first */
 PyObject *describe_inquire(struct node_object *self, PyObject *args)
 {
     struct peerage_worker found[PEERAGE_WORKERS_MAX];
-    struct peerage_inquiry asked;
+    struct peerage_inquiry asked = {0};
     Py_ssize_t bytes;
     int count;
 
-    if (!PyArg_ParseTuple(args, "sy#p", &asked.what, &asked.argument, &bytes, &asked.everywhere))
+    if (!PyArg_ParseTuple(args, "sy#p|p", &asked.what, &asked.argument, &bytes, &asked.everywhere,
+                          &asked.one_is_enough))
         return NULL;
     asked.argument_bytes = (size_t)bytes;
     struct native_node *native = node_enter(self);

@@ -4,6 +4,7 @@ import pytest
 from rig import run_python
 from rig.catalogs import catalog_of
 from rig.table_rules import AUDIT, BUMP, COUNT, READ, cache
+from rig.workers import gil_held
 
 from peerage._databases.catalog.typed_names import meaning_of
 from peerage._databases.polling.choice import Choice
@@ -74,3 +75,10 @@ def test_an_unknown_name_invalidates_all_tables(database, shops, peer_env):
     assert outcome(worker, "peerage.invalidate_tables('outer_view') and None") == (None, [1, 0])
     assert outcome(worker, "peerage.invalidate_tables('itme') and None") == (None, [1, 1])
     assert "itme (did you mean item?)" in worker.log.read_text()
+
+
+def test_the_lookup_of_a_known_name_waits_for_no_frozen_worker(database, shops):
+    reader, frozen, asker = shops("sqlalchemy", database("sqlite"), 3, PEER_TIMEOUT=60)
+    reader(READ)
+    with gil_held(frozen):
+        assert asker.ask("'item' in peerage._tables.named.find(peers._node, ['outer_view']).tables").result(50)

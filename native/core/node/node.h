@@ -97,6 +97,7 @@ struct stats_reply {
 struct stats_round {
     struct list of;
     unsigned count, waiting;        /* nodes asked, and calls that still run */
+    bool has_value;                 /* one of the replies has a value */
     struct stats_reply replies[STATS_NODES_MAX];
 };
 
@@ -104,6 +105,7 @@ struct stats_question {
     struct span what;               /* STATS_..., or a question that the application answers */
     struct blob *argument;          /* borrowed, may be NULL */
     bool everywhere;                /* also nodes of other hosts */
+    bool one_is_enough;             /* the asker waits only for the first value */
     const struct addr *only;        /* just this one; NULL: all */
 };
 

@@ -47,8 +47,15 @@ def find(node: Member, tables: Iterable[str]) -> Named:
            if (reading := database.current()) is not None]
     for batch in _batches(given):
         answers = [_look_up(batch, own)] if own else []
-        if not (answers and all(each.tables for each in answers[0])):
-            answers += [each for asker in list(sites) or [node] for each in _ask_workers(asker, batch)]
+        # One catalog that knows all names is enough, so only an unknown name waits for a frozen worker.
+        for one_is_enough in True, False:
+            if any(all(each.tables for each in answer) for answer in answers):
+                break
+            told = [each for asker in list(sites) or [node]
+                    for each in _ask_workers(asker, batch, one_is_enough=one_is_enough)]
+            if not told:
+                break
+            answers += told
         is_checked &= bool(answers)
         for name, *said in zip(batch, *answers, strict=True):
             found.update(names_for(name), *(each.tables for each in said))
@@ -70,15 +77,15 @@ def _look_up(names: Iterable[str], catalogs: Sequence[Catalog]) -> list[_Answer]
             for name, tables in found.items()]
 
 
-def _ask_workers(node: Member, names: Sequence[str]) -> list[list[_Answer]]:
-    """Return the answers of each other worker that has read a catalog. It blocks for up to PEER_TIMEOUT."""
+def _ask_workers(node: Member, names: Sequence[str], *, one_is_enough: bool) -> list[list[_Answer]]:
+    """Return the answers of the other workers that have read a catalog. It blocks for up to PEER_TIMEOUT."""
     if len(listed := json.dumps(names)) >= QUESTION_BYTES_MAX:      # no table has such a long name
         return [[_Answer([], None)]]
     with contextlib.suppress(Error):
         if node.enabled:
             node.ready()
             _, *others = greenlets.run_blocking(
-                functools.partial(node.native.inquire, f"{QUESTION} {listed}", b"", True))
+                functools.partial(node.native.inquire, f"{QUESTION} {listed}", b"", True, one_is_enough))
             return [[_Answer(*each) for each in json.loads(said)] for _, said in others if said]
     return []
 
