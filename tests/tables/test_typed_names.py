@@ -4,7 +4,6 @@ import pytest
 from rig import run_python
 from rig.catalogs import catalog_of
 from rig.table_rules import AUDIT, BUMP, COUNT, READ, cache
-from rig.workers import gil_held
 
 from peerage._databases.catalog.typed_names import meaning_of
 from peerage._databases.polling.choice import Choice
@@ -80,5 +79,8 @@ def test_an_unknown_name_invalidates_all_tables(database, shops, peer_env):
 def test_the_lookup_of_a_known_name_waits_for_no_frozen_worker(database, shops):
     reader, frozen, asker = shops("sqlalchemy", database("sqlite"), 3, PEER_TIMEOUT=60)
     reader(READ)
-    with gil_held(frozen):
+    frozen.ask("__import__('ctypes').PyDLL(None).sleep(100)")       # it holds the GIL, and so stays a member
+    try:
         assert asker.ask("'item' in peerage._tables.named.find(peers._node, ['outer_view']).tables").result(50)
+    finally:
+        frozen.process.kill()
