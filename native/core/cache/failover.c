@@ -277,6 +277,8 @@ static void note_verdict(struct cache *s, struct peer_health *h, enum peer_verdi
     } else {
         if (verdict == PEER_FINE && h->silent_until_ms)
             patience_note_progress(&s->view.patience, now_ms);
+        if (verdict == PEER_SILENT && now_ms >= h->silent_until_ms)
+            h->avoided_ms = now_ms;
         h->silent_until_ms = verdict == PEER_SILENT ? now_ms + AVOID_MS : 0;
         h->probe_until_ms = 0;
     }

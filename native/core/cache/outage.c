@@ -45,10 +45,10 @@ bool outage_awaits_successor(const struct cache *s, const struct flight *f, uint
         return true;
     bool has_just_failed = false;
     for (unsigned i = 0; i < count; i++) {
-        uint64_t until_ms = s->view.list->members[at[i]].health.silent_until_ms;
-        if (!until_ms)
+        const struct peer_health *health = &s->view.list->members[at[i]].health;
+        if (!health->silent_until_ms)
             return false;
-        has_just_failed |= now_ms + AVOID_MS < until_ms + s->config.timeout_ms;
+        has_just_failed |= now_ms < health->avoided_ms + s->config.timeout_ms;      /* parked reads fail all the time */
     }
     return has_just_failed;
 }
