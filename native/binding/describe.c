@@ -1,6 +1,8 @@
 /* A node's members, owners, address and statistics, as Python objects. */
 #include "binding.h"
 
+#include "shell/runtime/stats.h"
+
 #include <stdlib.h>
 
 #define RANKS 3
@@ -183,19 +185,18 @@ PyObject *describe_stats(struct node_object *self, PyObject *unused)
 PyObject *describe_inquire(struct node_object *self, PyObject *args)
 {
     struct peerage_worker found[PEERAGE_WORKERS_MAX];
-    struct peerage_inquiry asked = {0};
+    struct peerage_inquiry asked;
     Py_ssize_t bytes;
-    int count;
+    int count, one_is_enough = 0;
 
-    if (!PyArg_ParseTuple(args, "sy#p|p", &asked.what, &asked.argument, &bytes, &asked.everywhere,
-                          &asked.one_is_enough))
+    if (!PyArg_ParseTuple(args, "sy#p|p", &asked.what, &asked.argument, &bytes, &asked.everywhere, &one_is_enough))
         return NULL;
     asked.argument_bytes = (size_t)bytes;
     struct native_node *native = node_enter(self);
     if (!native)
         return NULL;
     Py_BEGIN_ALLOW_THREADS
-    count = peerage_inquire(native->p, &asked, found);
+    count = stats_inquire(native->p, &asked, one_is_enough, found);
     Py_END_ALLOW_THREADS
     node_leave(native);
     if (count < 0)

@@ -22,6 +22,11 @@ struct stats_round;
 /* Ask other nodes, and wait for at most timeout_ms. The round's values belong to the caller. */
 void stats_ask(struct peerage *, const struct stats_question *, struct stats_round *);
 
+struct peerage_inquiry;
+struct peerage_worker;
+/* Do peerage_inquire. With `one_is_enough`, return as soon as another worker has answered. */
+int stats_inquire(struct peerage *, const struct peerage_inquiry *, bool one_is_enough, struct peerage_worker *out);
+
 /* What decides whether a node restores, removes or writes a snapshot. */
 struct custody {
     uint64_t writes, pushes_taken;      /* applied here; entries that others have handed over */
