@@ -80,6 +80,8 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
         {"stall-many", 238},        /* parked reads keep failing at both replicas, while a function's caller pauses */
         {"stall-many", 451},        /* a woken owner gets the marks in the answer to a SYNC of an earlier round */
         {"long-stall", 582},        /* a woken worker sends an incr to one that is about to empty itself */
+        {"kill-all", 831},          /* a function's caller asks a worker that waits for the recovery of another */
+        {"kill-rest", 490},         /* an old value is touched during a short outage of Redis, and all workers die */
         {"full-tombstones", 236},   /* a worker with a short horizon learns that the other side has lost its siblings */
         {"full-tombstones", 277},   /* the last worker to record a death has sent the dead one no write */
     };
