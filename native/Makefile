@@ -106,7 +106,7 @@ $(BUILD)/command: FORCE
 $(BUILD)/%.o: %.c $(BUILD)/command
 	$(call say,cc   $@)
 	@mkdir -p $(@D)
-	$(Q)$(COMPILE) $(if $(filter tests/%,$<),-O0) -MMD -MP -MT $@ -c $< -o $@
+	$(Q)$(COMPILE) $(if $(findstring /test_,$<),-O0) -MMD -MP -MT $@ -c $< -o $@
 
 # An archive is made afresh: `ar r` would keep the objects of deleted sources.
 $(BUILD)/libpeerage.a: $(LIB_OBJECTS)
