@@ -82,6 +82,7 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
         {"long-stall", 582},        /* a woken worker sends an incr to one that is about to empty itself */
         {"kill-all", 831},          /* a function's caller asks a worker that waits for the recovery of another */
         {"kill-rest", 490},         /* an old value is touched during a short outage of Redis, and all workers die */
+        {"long-stall-kill", 132},   /* a compaction drops a stalled delete and its value before Redis hears of it */
         {"full-tombstones", 236},   /* a worker with a short horizon learns that the other side has lost its siblings */
         {"full-tombstones", 277},   /* the last worker to record a death has sent the dead one no write */
     };
