@@ -93,7 +93,7 @@ void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms, struct effe
     enum knowledge known = f->fresh ? KNOWLEDGE_FULL : knowledge_of(&s->view, f->channel_hash, has_heard, now_ms);
     bool may_wait = knowledge_is_awaited(&s->view, key_has_copies(f->key)) || s->view.awaits_hosts;
     /* A leaving node is not told who still has entries to hand over. The caller can find out by itself. */
-    bool has_retired = known == KNOWLEDGE_NO_REPLICA && s->view.list->phase == PHASE_DRAINING;
+    bool has_retired = known == KNOWLEDGE_NO_REPLICA && s->view.list && s->view.list->phase == PHASE_DRAINING;
 
     FOREACH_WAITER(f, w) {
         if (known == KNOWLEDGE_FULL || (known != KNOWLEDGE_LACKS_FILES && does_without_hosts(s, f, w)))
