@@ -11,6 +11,12 @@
 #include "tests/support/needed_rules.h"
 #include "tests/support/seeds.h"
 
+static void the_promises_hold_with_all_rules(void **state)
+{
+    (void)state;
+    assert_true(write_chaos(1, SEEDS_OF(12u), &(struct write_options){.with_windows = true, .explains = true, .out = stdout}));
+}
+
 static void the_simulator_notices_each_missing_rule(void **state)
 {
     static const struct {
@@ -31,7 +37,8 @@ static void the_simulator_notices_each_missing_rule(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(the_simulator_notices_each_missing_rule)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(the_promises_hold_with_all_rules),
+        cmocka_unit_test(the_simulator_notices_each_missing_rule)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -20,7 +20,7 @@ void assert_rule_is_needed(uint64_t first_seed, struct write_options options)
     uint64_t seed = first_seed;
 
     if (IS_SANITIZED)
-        return;
+        skip();
     options.out = tmpfile();
     assert_non_null(options.out);
     while (write_chaos(seed, 1, &options)) {
