@@ -37,8 +37,10 @@ static void the_simulator_notices_each_missing_rule(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(the_promises_hold_with_all_rules),
-        cmocka_unit_test(the_simulator_notices_each_missing_rule)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_promises_hold_with_all_rules),
+        cmocka_unit_test(the_simulator_notices_each_missing_rule),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
