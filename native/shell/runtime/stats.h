@@ -34,7 +34,7 @@ struct custody {
     bool has_recovered, has_access;     /* from the journal; to PEER_STATE_DIR, if there is one */
     uint64_t writes_stranded, sets;     /* of a guest, which no worker has; set values that it holds */
     bool is_cut_off;                    /* as in replication_stats */
-    bool awaits_hosts;                  /* the fleet does (replication/restarts.h), and this node lacks no files */
+    bool awaits_hosts;                  /* hosts are awaited (replication/restarts.h), and this node lacks no files */
 };
 struct custody stats_custody(struct peerage *);
 
