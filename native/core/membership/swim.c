@@ -177,8 +177,24 @@ static uint64_t probe_time_ms(const struct swim *s, uint32_t timeout_ms)
     return max_u64(s->p.period_ms, 3 * (uint64_t)timeout_ms);
 }
 
+/* Find out whether the process of a disputed suspect has ended. Nodes that hold its tombstone don't probe it, so they
+ * never confirm the suspicion. This dials one suspect that has had the shortest time to refute. */
+static void dial_disputed(struct swim *s)
+{
+    const struct suspicions *all = &s->suspicions;
+    for (uint32_t k = 0; k < all->count; k++) {
+        const struct suspicion *one = &all->at[(s->sequence + k) % all->count];
+        const struct member *m = members_at(&s->members, one->member);
+        if (m->marks & MARK_DISPUTED && s->now_ms >= one->since_ms + one->min_ms) {
+            swim_effect(s, SWIM_PROVE, &m->addr, m->node_id, SPAN_NONE);
+            return;
+        }
+    }
+}
+
 static void begin_probe(struct swim *s)
 {
+    dial_disputed(s);
     uint32_t scale = s->health + 1;
     uint32_t target = members_probe_next(&s->members, &s->prng);
     s->probe_ms = s->now_ms + (uint64_t)s->p.period_ms * scale;

@@ -413,6 +413,24 @@ static void witnesses_probe_a_suspect_next(void **state)
     }
 }
 
+/* Nobody answers here, so this node seems cut off, and its own probes accuse and dial nobody. */
+static void a_disputed_suspect_that_does_not_refute_is_dialed(void **state)
+{
+    (void)state;
+    for (int disputed = 0; disputed < 2; disputed++) {
+        struct desk d;
+        struct member_update u = desk_about(3, SWIM_SUSPECT, 1);
+        u.disputed = disputed;
+        desk_with_members(&d, 9);
+        desk_gossip(&d, 2, u);
+        desk_pass(&d, 2900);
+        assert_int_equal(desk_count_effects(&d, SWIM_PROVE), 0);
+        desk_pass(&d, 5000);
+        assert_int_equal(desk_count_effects(&d, SWIM_PROVE) > 0, disputed);
+        desk_close(&d);
+    }
+}
+
 /* Hints from TCP move a member to the front, and greet who sits in its place. */
 static void a_hint_chooses_the_next_probe(void **state)
 {
@@ -459,6 +477,7 @@ int main(void)
         cmocka_unit_test(a_helper_pings_for_another_node),
         cmocka_unit_test(only_the_target_can_ack_its_ping),
         cmocka_unit_test(witnesses_probe_a_suspect_next),
+        cmocka_unit_test(a_disputed_suspect_that_does_not_refute_is_dialed),
         cmocka_unit_test(a_hint_chooses_the_next_probe),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
