@@ -239,6 +239,35 @@ static void an_increment_keeps_the_expiry_of_a_value_that_was_read_without_its_r
     fleet_free(f);
 }
 
+/* A refused write leaves the key to the load, and any other outranks the load. */
+static void all_nodes_agree_after_an_atomic_write_during_a_load(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 2 * NODES; i++) {
+        bool counts = i >= NODES;
+        struct fleet *f = fleet_remembering(WRITE_SET, (struct memory){.later_by = -1});
+        for (unsigned node = 0; node < NODES; node++)
+            store_clear_tombstones(cache_store(node_cache(fleet_node(f, node))));
+        fleet_set_load_ms(f, 200);
+        const struct fleet_ask *load = fleet_ask(f, i % NODES, KEY, FLEET_LOADS, TTL_MS, 0);
+        fleet_run(f, 50);
+        const struct fleet_change *write = fleet_update(f, 0, KEY, counts ? WRITE_INCR : WRITE_ADD, 1, 100, TTL_MS);
+        fleet_run(f, SETTLED_MS);
+        assert_true(load->done && write->done);
+        assert_int_equal(fleet_loads(f, KEY), 1);
+        assert_int_equal(write->said, counts ? WRITE_YES : WRITE_NO);
+        for (unsigned node = 0; node < NODES; node++) {
+            const struct fleet_ask *read = fleet_ask(f, node, KEY, 0, 0, 0);
+            fleet_run(f, 50);
+            if (counts)
+                assert_int_equal(fleet_number(span_text(read->value)), 8);
+            else
+                assert_string_equal(read->value, load->value);
+        }
+        fleet_free(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -249,6 +278,7 @@ int main(void)
         cmocka_unit_test(an_increment_in_an_outage_outranks_the_swap_before_it),
         cmocka_unit_test(a_mark_from_before_a_restart_hides_no_later_value),
         cmocka_unit_test(an_increment_keeps_the_expiry_of_a_value_that_was_read_without_its_replicas),
+        cmocka_unit_test(all_nodes_agree_after_an_atomic_write_during_a_load),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
