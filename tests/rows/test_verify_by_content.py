@@ -11,6 +11,7 @@ DIFFERENCES = {
     "nodes.values('n')": "[1]['n']" + CHANGED,
     "set(nodes.all())": "{...}.n" + CHANGED,
     "nodes.annotate(most=models.Max('children__n')).get(pk=1)": ".most" + CHANGED,
+    "nodes.annotate(at=models.functions.Now(), m=nodes.filter(pk=2).values('n')).get(pk=1)": ".m" + CHANGED,
     "nodes.prefetch_related('children').get(pk=1)": ".children[0].n" + CHANGED,
     "nodes.prefetch_related(models.Prefetch('children', to_attr='kids')).get(pk=1)": ".kids[0].n" + CHANGED,
     "nodes.raw('SELECT id, n AS m FROM node')[1]": ".m" + CHANGED,

@@ -1,11 +1,14 @@
 """Learns which attributes of Django's rows come from queries, for `testing.verify`.
 
 A row does not say whether an attribute is an annotation, or was set by the application, as a time of loading is.
+An annotation that may come from the clock or from chance counts as the latter, because it differs in a right result.
 """
 
 from __future__ import annotations
 
+import datetime
 import functools
+import re
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -14,6 +17,8 @@ from .._interruptions import ignoring
 from .._patches import install
 
 by_model: dict[type, set[str]] = {}
+
+_VARYING_SQL = re.compile(r"\w\(\)|\bcurrent_time|\blocaltime|'now'", re.IGNORECASE)
 
 
 def watch() -> None:
@@ -26,18 +31,41 @@ def watch() -> None:
 def _patch(module: Any) -> None:
     with install("django.annotations") as patch:
         patch.wrap(module.ModelIterable, "__iter__", _noting(
-            lambda rows: (rows.queryset.model, [*rows.queryset.query.annotation_select, *rows.queryset.query.extra])))
-        patch.wrap(module.RawQuerySet, "resolve_model_init_order", _noting(lambda raw: (raw.model, raw.columns)))
+            lambda rows: (rows.queryset.model, _selected_by(rows.queryset.query))))
+        patch.wrap(module.RawQuerySet, "resolve_model_init_order", _noting(
+            lambda raw: (raw.model, dict.fromkeys(raw.columns, raw.raw_query))))
 
 
-def _noting(selected_by: Callable[[Any], tuple[type, list[str]]]) -> Callable[[Any], Any]:
+def _selected_by(query: Any) -> dict[str, Any]:
+    """Return the expression or the SQL text of each annotation."""
+    return {**query.annotation_select, **{name: sql for name, (sql, _) in query.extra.items()}}
+
+
+def _may_vary(expression: Any) -> bool:
+    """Return whether an expression or SQL text contains a time, or a function without arguments such as `Now()`."""
+    from django.db import models
+
+    if isinstance(sql := getattr(expression, "sql", expression), str):
+        return bool(_VARYING_SQL.search(sql))
+    if isinstance(expression, models.Value):
+        return isinstance(expression.value, datetime.datetime)
+    if hasattr(expression, "annotation_select"):        # a subquery
+        return any(map(_may_vary, _selected_by(expression).values()))
+    if parts := getattr(expression, "get_source_expressions", list)():
+        return any(map(_may_vary, parts))
+    return isinstance(expression, models.Func) and not expression.window_compatible
+
+
+def _noting(selected_by: Callable[[Any], tuple[type, dict[str, Any]]]) -> Callable[[Any], Any]:
     def wrap(method: Callable[..., object]) -> Callable[..., object]:
         @functools.wraps(method)
         def noting(self: object, *args: object, **kwargs: object) -> object:
             result = method(self, *args, **kwargs)
             with ignoring(AttributeError):
-                model, names = selected_by(self)
-                by_model.setdefault(model, set()).update(names)
+                model, selected = selected_by(self)
+                names = by_model.setdefault(model, set())
+                for name, expression in selected.items():
+                    (names.discard if _may_vary(expression) else names.add)(name)
             return result
 
         return noting
