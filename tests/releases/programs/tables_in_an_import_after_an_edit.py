@@ -20,10 +20,16 @@ class Tax(Base):
     id, n = sa.Column(sa.Integer, primary_key=True), sa.Column(sa.Integer)
 
 
+class Batch(Base):
+    __tablename__ = "import_batch"
+    id = sa.Column(sa.Integer, primary_key=True)
+
+
 class Sale(Base):
     __tablename__ = "import_sale"
     id, n = sa.Column(sa.Integer, primary_key=True), sa.Column(sa.Integer)
     tax_id = sa.Column(sa.ForeignKey(Tax.id), default=1)
+    batch_id, batch = sa.Column(sa.ForeignKey(Batch.id)), orm.relationship(Batch, backref="sales")
 
 
 @sa.event.listens_for(Sale, "after_insert")
@@ -49,13 +55,13 @@ def sales(db, _tax):
     return db.query(Sale).count()
 
 
-def load(function, tax, amounts):
+def load(function, tax, amounts, batch=None):
     with orm.Session(engine) as db:
-        db.add(Sale())
+        db.add(Sale(batch=batch))
         db.flush()
         for amount in amounts:
             if amount is not None:
-                db.add(Sale(n=amount))
+                db.add(Sale(n=amount, batch=batch))
             yield function(db, tax)
 
 
@@ -67,8 +73,9 @@ try:
     for function in rate, gross, sales:
         with orm.Session(engine) as db:
             function(db, 1)
-        runs.clear()
-        print(sum(load(function, 1, range(50))), "mostly hits" if len(runs) <= 2 else len(runs))
+        for batch in None, Batch():
+            runs.clear()
+            print(sum(load(function, 1, range(50), batch)), "mostly hits" if len(runs) <= 2 else len(runs))
     print("without a stored result:", *load(rate, 2, [None, 1, 1, -1]))
 finally:
     Base.metadata.drop_all(engine)

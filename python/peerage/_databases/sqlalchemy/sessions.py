@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 SEARCH_DEPTH = 8
 SEARCH_OBJECTS = 200
 ROWS_MAX = 1000     # `unflushed_tables` looks at no more rows, or an import would take quadratic time
+PARENTS_MAX = 50    # its limit for changed rows, which take longer to examine
 
 # `sessions_in` does not look into objects of these classes, because they lead to the sessions of all requests.
 _SHARED = type, types.ModuleType, Engine, ScopedRegistry
@@ -85,12 +86,27 @@ def unflushed_tables(session: Session | None) -> frozenset[str]:
     added, changed = count_unflushed(session)
     if session is None or not (count := changed + (added if session.autoflush else 0)):
         return frozenset()
-    if (changed and session.autoflush) or count > ROWS_MAX:
+    if count > ROWS_MAX or (changed and session.autoflush and (
+            changed > PARENTS_MAX or session.deleted or not all(map(_has_only_new_children, session.dirty)))):
         return frozenset("*")
-    rows = session.new if session.autoflush else session.dirty
+    rows = [*(session.new if session.autoflush else ()), *session.dirty]
     mappers: list[Any] = [class_mapper(cls) for cls in set(map(type, rows))]
     tables = [table for each in mappers for table in (*each.tables, *(link.secondary for link in each.relationships))]
     return frozenset(getattr(table, "name", "*").casefold() for table in tables if table is not None)
+
+
+def _has_only_new_children(row: object) -> bool:
+    """Return whether a row has changed only by new rows in its collections, which takes no UPDATE.
+
+    A collection that is not loaded has no history. Only a backref can change it, so the other row shows that change."""
+    state = instance_state(row)
+    for name in state.committed_state:
+        if (link := state.mapper.relationships.get(name)) is None or not link.uselist or link.post_update:
+            return False
+        added, _, removed = state.attrs[name].history
+        if removed or not all(child is not None and instance_state(child).pending for child in added or ()):
+            return False
+    return bool(state.committed_state)
 
 
 def _modified(row: object) -> dict[str, Any]:
