@@ -87,6 +87,9 @@ class ClassDecoration:
             if operation.endswith("invalidate"):
                 warn_once(f"{problem}. This call deletes the results of all objects")
                 return getattr(self._definition, f"{operation}_all")()
+            if operation == "refresh" and not is_certain:       # it may miss the result that was meant
+                warn_once(f"{problem}. This call takes its first argument for the object, and deletes all results")
+                return self._refresh_alone(args, kwargs)
             warn_once(problem)
             if is_certain:
                 raise TypeError(problem)
@@ -97,6 +100,17 @@ class ClassDecoration:
 
         original = getattr(self._definition, operation)
         return functools.wraps(original)(acall if inspect.iscoroutinefunction(original) else call)
+
+    def _refresh_alone(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        """Delete all results of the function, and then refresh one."""
+        async def arefresh() -> Any:
+            await definition.ainvalidate_all()
+            return await definition.refresh(*args, **kwargs)
+
+        if (definition := self._definition).is_async:
+            return arefresh()
+        definition.invalidate_all()
+        return definition.refresh(*args, **kwargs)
 
     def _needs_object(self, operation: str) -> bool:
         """Return whether the object is part of the key, or the operation may run code that reads it."""
