@@ -51,7 +51,7 @@ def _may_vary(expression: Any) -> bool:
         return isinstance(expression.value, datetime.datetime)
     if hasattr(expression, "annotation_select"):        # a subquery
         return any(map(_may_vary, _selected_by(expression).values()))
-    if parts := getattr(expression, "get_source_expressions", list)():
+    if hasattr(expression, "get_source_expressions") and (parts := expression.get_source_expressions()):
         return any(map(_may_vary, parts))
     return isinstance(expression, models.Func) and not expression.window_compatible
 

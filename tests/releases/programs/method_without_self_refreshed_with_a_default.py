@@ -1,4 +1,4 @@
-"""Under a class decorator, a first `refresh` leaves no old result, although its arguments also fit without an object."""
+"""Under a class decorator, a first `refresh` leaves no old result, although its arguments fit without an object."""
 # release: 0.8.0
 
 import asyncio
