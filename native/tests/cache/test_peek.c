@@ -1,4 +1,4 @@
-/* A new owner that looks for a value at other nodes, while they go on writing its key. */
+/* A new owner that looks for a value at other nodes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -72,10 +72,38 @@ static void a_read_that_writes_keep_overtaking_ends_without_an_error(void **stat
     cache_free(cache);
 }
 
+/* Two nodes that both take themselves for the owner may wait for each other. Their frames must not multiply. */
+static void the_news_of_a_recovery_is_not_echoed(void **state)
+{
+    uint64_t due_ms = NEVER_MS;
+    struct cache *cache = cache_new(&(struct cache_config){.label = span_text("test"), .cache_bytes = 1u << 20,
+                                                           .timeout_ms = 250, .load_timeout_ms = 10000, .due_ms = &due_ms});
+    struct message ask = {.kind = MESSAGE_ASK, .key = span_text("pages:hot"), .request_id = 1, .budget_ms = 250};
+    enum { ASKER = 1, PEEKER };
+    unsigned told[PEEKER + 1] = {0};
+    struct effects fx;
+
+    (void)state;
+    effects_init(&fx);
+    cache_set_members(cache, beside_former_owner(cache), NOW_MS, &fx);
+    cache_frame(cache, ASKER, &ask, NULL, NOW_MS, &fx);
+    assert_int_equal(fx.at[0].message.kind, MESSAGE_PEEK);
+    ask.kind = MESSAGE_PEEK;
+    cache_frame(cache, PEEKER, &ask, NULL, NOW_MS, &fx);
+    cache_reply(cache, fx.at[0].call_id, &(struct message){.kind = MESSAGE_WORKING, .flags = MESSAGE_MORE}, NULL, NOW_MS, &fx);
+    for (unsigned i = 1; i < fx.count; i++)
+        told[fx.at[i].conn_id] += fx.at[i].message.kind == MESSAGE_WORKING;
+    assert_int_equal(told[ASKER], 1);
+    assert_int_equal(told[PEEKER], 0);
+    effects_deinit(&fx);
+    cache_free(cache);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_read_that_writes_keep_overtaking_ends_without_an_error),
+        cmocka_unit_test(the_news_of_a_recovery_is_not_echoed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
