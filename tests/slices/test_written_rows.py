@@ -1,10 +1,14 @@
 """How writes learn the keys of their rows, and that neither the database nor the application suffers from that."""
 
+from types import SimpleNamespace
+
 import carts_schema
 import pytest
 from carts_checks import check, hits, warm
 from carts_histories import DRIVERS
 from rig import until
+
+from peerage._databases.tables.invalidation import Writes, name_of, send
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -151,3 +155,14 @@ def ask():
         other(write)
         assert maker("ask()")[:2] == other("ask()")[:2] == [total, total]
         until(lambda: maker("ask()")[2] == 0)
+
+
+def test_a_commit_sends_the_names_of_whole_tables_after_those_of_rows():
+    sent = []
+
+    def sender(change):
+        sent.extend(name for name, _ in change.places)
+        return SimpleNamespace(report=None)
+
+    send(sender, Writes(frozenset({"line"}), slices={"line": ["line#", "line#id#1"]}))
+    assert sent[:2] == [name_of("line#id#1"), name_of("line#")]

@@ -42,6 +42,7 @@ struct collector {
     struct map names, sources;
     size_t source_bytes;
     struct widening widening;
+    struct wide_news wide_news;     /* seal the run only if replication_catch_up returns true for this */
 };
 
 /* Begin to collect. Don't move the collector afterwards. */

@@ -24,6 +24,7 @@ struct ledgers {
     bool is_declared;           /* this node's own program has dependent results */
     enum hearing hearing;
     uint64_t first_asked_ms;    /* when the ledger's first request was sent; 0: none was; NEVER_MS: one is answered */
+    uint64_t catch_up_number;   /* the ledger's number when replication_catch_up last began a fetch */
     /* From this time on, a settled node begins an epoch, unless it is in `renewal_epoch` or a later one. 0: none is due. */
     uint64_t renewal_ms, renewal_epoch;
 };

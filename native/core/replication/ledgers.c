@@ -1,7 +1,8 @@
-/* Keeps the ledger complete: steps 4, 5 and 9 of store/ledger.h.
+/* Keeps the ledger complete: steps 4, 5, 9, 11 and 12 of store/ledger.h.
  *
  * Each write that this node merges is recorded. It fetches a partner's ledger when it first meets that partner, and those
- * of all partners whenever it may have missed a write. A calm fleet sends nothing. ledger_exchange.h has the states.
+ * of all partners whenever it may have missed a write, or a run relies on a wide name that was just written. Otherwise
+ * a calm fleet sends nothing. ledger_exchange.h has the states.
  *
  * There are three ways to find a gap:
  *
@@ -112,6 +113,18 @@ bool replication_ledger_is_current(struct replication *r)
     return ledger_of(r) && r->ledgers.hearing == HEARING_ALL;
 }
 
+bool replication_catch_up(struct replication *r, struct wide_news news, uint64_t now_ms)
+{
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    if (!r->view->list || !news.number || news.at + clock_span(LEDGER_UNHEARD_MS) < versions_now(r))
+        return true;
+    if (news.number > r->ledgers.catch_up_number) {
+        r->ledgers.catch_up_number = ledger_of(r)->number;
+        ledgers_want_all(r);
+    }
+    return replication_ledger_is_current(r);
+}
+
 void ledgers_restart(struct replication *r)
 {
     if (ledger_of(r))
@@ -136,7 +149,7 @@ void ledgers_follow_phase(struct replication *r)
 
 /* Recording. */
 
-/* End the widened results on all nodes, if news has come that one of them may hide (step 11 of store/ledger.h). */
+/* End the widened results on all nodes, if news has come that one of them may hide (step 12 of store/ledger.h). */
 static void heed_late_news(struct replication *r)
 {
     struct ledger *l = ledger_of(r);

@@ -99,12 +99,14 @@ bool ledger_note(struct ledger *l, struct news news)
     return true;
 }
 
-void ledger_rely_on(struct ledger *l, uint64_t name)
+void ledger_rely_on(struct ledger *l, uint64_t name, struct wide_news *last)
 {
-    uint64_t version = ledger_version(l, name, NULL);
+    const struct line *line = find_line(l, name);
 
-    if (version)
-        l->relied = max_u64(l->relied, version + ((uint64_t)LEDGER_BATCH_MS << VERSION_TIME_SHIFT));
+    if (!line)
+        return;
+    l->relied = max_u64(l->relied, line->version + ((uint64_t)LEDGER_BATCH_MS << VERSION_TIME_SHIFT));
+    *last = (struct wide_news){max_u64(last->number, line->number), max_u64(last->at, line->at)};
 }
 
 void ledger_end_widened(struct ledger *l, uint64_t version)

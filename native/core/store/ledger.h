@@ -32,16 +32,19 @@
  *  10. R then expires as soon as that result, or the repair begins a new epoch (replication/blind_loads.c).
  *
  * R may have *widened* a source: in place of its many narrow names, R has a few wide ones, of which W invalidates one
- * too. But the maker may have heard a later write of that wide name before W. Then R's version of it is not below W's.
- *  11. So R also has the name LEDGER_LATE, and its maker remembers the highest version of a wide name that it has relied
- *      on. When it hears any news up to that version, such as W's narrow name, it invalidates LEDGER_LATE, and has the
- *      others fetch that. They may serve R until then, as in step 5.
+ * too, and not before the narrow ones. But the maker may have heard a later write of that wide name before W. Then R's
+ * version of it is not below W's.
+ *  11. So R is shared only if no such W is still on its way. Either the later write is older than LEDGER_UNHEARD_MS, or
+ *      the maker has since fetched the other ledgers. One of them is the owner's, which had W before the later write.
+ *  12. R also has the name LEDGER_LATE, and its maker remembers the highest version of a wide name that it has relied
+ *      on. When it hears any news up to that version, such as W's narrow name, it invalidates LEDGER_LATE. That overtakes
+ *      the run. If R is shared already, the maker had missed W, as in step 5, and has the others fetch its ledger.
  *
  * A maker that has lost W can't name its version, and a node that still has W would refuse its results for ever. So a
  * result is *excused* from the news that its maker had lost. Nothing else excuses it: a maker that has just started or
  * woken up may simply not have heard W.
  *
- * Assumptions about time. Versions are compared only for one name, so 1 to 6 need no clock. For 7 and for the excuse,
+ * Assumptions about time. Versions are compared only for one name, so 1 to 6 need no clock. For 7, 11 and the excuse,
  * the clocks of versions must agree within LEDGER_UNHEARD_MS, and a write must reach a member within that time or count
  * as missed. Step 2 passes over news from before the inner load, because owners forget versions; step 9 covers it.
  *
@@ -59,7 +62,7 @@
 #define LEDGER_UNHEARD_MS 1000u
 #define LEDGER_BUCKETS 512u
 #define LEDGER_EVERYTHING 1u        /* the name of the mark that covers all entries */
-#define LEDGER_LATE 2u              /* the name of step 11 */
+#define LEDGER_LATE 2u              /* the name of step 12 */
 #define LEDGER_BATCH_MS 10u         /* the names of one write get their versions within this time */
 
 /* The simulator turns these rules off, one at a time, to show that each is needed. */
@@ -78,6 +81,11 @@ struct news {
     bool is_broadcast;          /* all members were told, so one that lacks it has missed it */
 };
 
+/* The last news of the wide names of one run (step 11). All zero if there is none. */
+struct wide_news {
+    uint64_t number, at;
+};
+
 struct ledger {
     struct map names;           /* in the order of their hearing */
     size_t names_max;
@@ -88,7 +96,7 @@ struct ledger {
     uint64_t epoch;
     uint64_t number;            /* of the last news, in the order of hearing */
     uint64_t forgotten;         /* news up to this number may be gone */
-    uint64_t relied;            /* news up to this version is late (step 11) */
+    uint64_t relied;            /* news up to this version is late (step 12) */
     bool has_late_news;
     unsigned broken_rules;
     uint32_t digests[LEDGER_BUCKETS];       /* of the news, by the time in their versions */
@@ -108,8 +116,8 @@ void ledger_restart(struct ledger *, uint64_t clock);
 /* Move on to this epoch, if it is later. Returns whether it was. */
 bool ledger_enter_epoch(struct ledger *, uint64_t epoch);
 
-/* Note that a result takes the present version of this wide name to cover all earlier writes (step 11). */
-void ledger_rely_on(struct ledger *, uint64_t name);
+/* Note that a result takes the present version of this wide name to cover all earlier writes, and update *last. */
+void ledger_rely_on(struct ledger *, uint64_t name, struct wide_news *last);
 /* Invalidate LEDGER_LATE with this new version. Call it if the ledger has late news. */
 void ledger_end_widened(struct ledger *, uint64_t version);
 

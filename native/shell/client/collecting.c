@@ -65,14 +65,30 @@ static bool lock_for(peerage *p, struct collector *c)
     return true;
 }
 
+/* Return whether the node has heard all writes that the run's wide names cover. If in doubt, it begins to fetch them. */
+static bool catch_up(peerage *p, const struct collector *c)
+{
+    struct locked t;
+
+    if (shell_is_foreign(p))
+        return false;
+    locked_begin(p, &t);
+    bool has_heard = replication_catch_up(node_replication(p->node), c->wide_news, t.now_ms);
+    locked_end(p, &t);
+    return has_heard;
+}
+
 void collecting_add_result(peerage *p, struct collector *c, struct used_result used, struct span channel)
 {
     if (!lock_for(p, c))
         return;
     if (channel.bytes)
         used.channel_hash = cache_channel_hash(node_cache(p->node), channel);
+    uint64_t wide_number = c->wide_news.number;
     collector_add_result(c, node_cache(p->node), &used, clock_coarse_ms());
     pthread_mutex_unlock(&p->lock);
+    if (c->wide_news.number != wide_number)
+        catch_up(p, c);     /* so that the fetch can end before the run does */
 }
 
 void collecting_add_mark(peerage *p, struct collector *c, struct span name, struct span label)
@@ -107,6 +123,8 @@ struct blob *collecting_seal(peerage *p, struct collector *c, uint64_t *ttl_ms)
     uint64_t now_ms = clock_now_ms();
 
     *ttl_ms = c->expires_ms == NEVER_MS ? NEVER_MS : c->expires_ms - min_u64(now_ms, c->expires_ms);
+    if (header && c->wide_news.number && !catch_up(p, c))
+        c->flaws |= FLAW_OVERTAKEN;
     if (header && lock_for(p, c)) {
         if (now_ms >= p->away_ms)       /* the process has stalled, and its loop thread has yet to catch up */
             c->flaws |= FLAW_OVERTAKEN;

@@ -1,4 +1,4 @@
-/* A result that has wide names in place of its narrow ones ends with every write to those (step 11 of store/ledger.h). */
+/* A result that has wide names in place of its narrow ones ends with every write to those (store/ledger.h, from step 11). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,6 +11,7 @@
 
 #define NODES 5u
 #define SETTLE_MS 5000u
+#define FETCH_MS 10u
 #define TABLE "tables/note"
 #define ROWS 20u
 
@@ -38,15 +39,23 @@ static void begin_run(struct collector *c, struct cache *s, const char *label, u
     }
 }
 
-static struct blob *widened_header(struct fleet *f, unsigned maker)
+/* Return the header of a run that goes on for so long after it has widened its source, or NULL if it can't be shared. */
+static struct blob *widened_header(struct fleet *f, unsigned maker, unsigned run_ms)
 {
+    struct replication *r = node_replication(fleet_node(f, maker));
     struct collector c;
 
     begin_run(&c, cache_at(f, maker), TABLE, ROWS);
     collector_fit(&c, cache_at(f, maker), ROWS / 2);
     assert_true(c.names.count <= ROWS / 2);
+    replication_catch_up(r, c.wide_news, fleet_now_ms(f));
+    fleet_run(f, run_ms);
     struct blob *header = collector_draft(&c);
-    assert_true(header && collector_seal(&c, cache_at(f, maker), header, fleet_now_ms(f)));
+    assert_non_null(header);
+    if (!replication_catch_up(r, c.wide_news, fleet_now_ms(f)) || !collector_seal(&c, cache_at(f, maker), header, fleet_now_ms(f))) {
+        blob_unref(header);
+        header = NULL;
+    }
     collector_deinit(&c);
     return header;
 }
@@ -55,7 +64,7 @@ static unsigned count_nodes_that_serve(struct fleet *f, const struct blob *heade
 {
     unsigned count = 0;
 
-    for (unsigned i = 0; i < NODES; i++)
+    for (unsigned i = 0; header && i < NODES; i++)
         count += !dependents_is_outdated(cache_store(cache_at(f, i)), VALUE_PLAIN, blob_span(header), LEDGER_JUST_MADE);
     return count;
 }
@@ -89,7 +98,7 @@ static void a_widened_result_ends_with_either_wide_name_and_no_other(void **stat
 
     (void)state;
     for (unsigned i = 0; i < 3; i++) {
-        struct blob *header = widened_header(f, 0);
+        struct blob *header = widened_header(f, 0, FETCH_MS);
         assert_int_equal(count_nodes_that_serve(f, header), NODES);
         fleet_delete(f, 1, names[i]);
         fleet_run(f, 100);
@@ -99,29 +108,44 @@ static void a_widened_result_ends_with_either_wide_name_and_no_other(void **stat
     fleet_free(f);
 }
 
-/* The first write's notice reaches the maker only after a second write, and after the run. Or it is lost. */
-static void a_write_that_a_later_one_has_overtaken_ends_a_widened_result(void **state)
+static bool has_heard_first_write(struct fleet *f, unsigned node)
+{
+    struct cache *s = cache_at(f, node);
+
+    return ledger_version(dependents_ledger(cache_store(s)), cache_channel_hash(s, span_text(TABLE "#1")), NULL);
+}
+
+/* Write two rows, and delay the first write's notice to one node. Return that node, once it has heard the second. */
+static unsigned reorder_writes(struct fleet *f, uint32_t delay_ms)
+{
+    unsigned node = fleet_rank(f, TABLE, 4), first = fleet_rank(f, TABLE, 2), second = fleet_rank(f, TABLE, 3);
+
+    write_row(f, first, TABLE "#1");
+    for (unsigned ms = 0; ms < 8; ms++) {
+        fleet_run(f, 1);
+        fleet_delay_frames(f, first, 1u << node, delay_ms);
+    }
+    write_row(f, second, TABLE "#2");
+    fleet_run(f, 20);
+    assert_false(has_heard_first_write(f, node));
+    return node;
+}
+
+/* The first write may return as soon as the maker has heard it. */
+static void no_widened_result_outlives_a_write_that_a_later_one_has_overtaken(void **state)
 {
     (void)state;
-    for (unsigned is_lost = 0; is_lost < 2; is_lost++) {
+    for (unsigned i = 0; i < 2 * FETCH_MS; i++) {
         struct fleet *f = settled_fleet();
-        unsigned maker = fleet_rank(f, TABLE, 4), first = fleet_rank(f, TABLE, 2), second = fleet_rank(f, TABLE, 3);
-        const struct ledger *ledger = dependents_ledger(cache_store(cache_at(f, maker)));
-        write_row(f, first, TABLE "#1");
-        for (unsigned ms = 0; ms < 8; ms++) {
+        unsigned maker = reorder_writes(f, i % 2 ? FLEET_FOR_EVER : 25);
+        struct blob *header = widened_header(f, maker, i / 2);
+        for (unsigned ms = 0; ms < SETTLE_MS && !has_heard_first_write(f, maker); ms++)
             fleet_run(f, 1);
-            fleet_delay_frames(f, first, 1u << maker, is_lost ? FLEET_FOR_EVER : 25);
-        }
-        write_row(f, second, TABLE "#2");
-        fleet_run(f, 20);
-        assert_false(ledger_version(ledger, cache_channel_hash(cache_at(f, maker), span_text(TABLE "#1")), NULL));
-        struct blob *header = widened_header(f, maker);
-        assert_int_equal(count_nodes_that_serve(f, header), NODES);
-        fleet_run(f, is_lost ? SETTLE_MS : 200);
         assert_int_equal(count_nodes_that_serve(f, header), 0);
         blob_unref(header);
 
-        header = widened_header(f, maker);
+        fleet_run(f, 200);
+        header = widened_header(f, maker, 0);
         fleet_run(f, SETTLE_MS);
         assert_int_equal(count_nodes_that_serve(f, header), NODES);
         blob_unref(header);
@@ -129,12 +153,32 @@ static void a_write_that_a_later_one_has_overtaken_ends_a_widened_result(void **
     }
 }
 
+static void a_result_of_a_quiet_table_is_shared_at_once_and_ends_with_a_missed_write(void **state)
+{
+    struct fleet *f = settled_fleet();
+    struct ledger *other = dependents_ledger(cache_store(cache_at(f, 1)));
+    struct news missed = {cache_channel_hash(cache_at(f, 1), span_text(TABLE "#1")), other->latest, other->latest, true};
+
+    (void)state;
+    write_row(f, 1, TABLE "#2");
+    fleet_run(f, LEDGER_UNHEARD_MS + 100);
+    struct blob *header = widened_header(f, 0, 0);
+    assert_int_equal(count_nodes_that_serve(f, header), NODES);
+    ledger_note(other, missed);
+    replication_catch_up(node_replication(fleet_node(f, 0)), (struct wide_news){UINT64_MAX, VERSION_MAX}, fleet_now_ms(f));
+    fleet_run(f, 200);
+    assert_int_equal(count_nodes_that_serve(f, header), 0);
+    blob_unref(header);
+    fleet_free(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_source_with_the_prefix_is_widened),
         cmocka_unit_test(a_widened_result_ends_with_either_wide_name_and_no_other),
-        cmocka_unit_test(a_write_that_a_later_one_has_overtaken_ends_a_widened_result),
+        cmocka_unit_test(no_widened_result_outlives_a_write_that_a_later_one_has_overtaken),
+        cmocka_unit_test(a_result_of_a_quiet_table_is_shared_at_once_and_ends_with_a_missed_write),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -31,7 +31,7 @@ These rules keep the results correct:
    10. One statement directly after the query looks up these values. If it fails or reaches its bound, the tied tables
        count whole (lookups.py).
    11. A run that gathers too many names takes whole tables in place of their slices. By rules 2 and 5, each write
-       invalidates one of a table's two names. Step 11 of native/core/store/ledger.h covers those that arrive late.
+       invalidates one of a table's two names. Steps 11 and 12 of native/core/store/ledger.h cover late arrivals.
 
 Take a result R that has read a slice, and a write W that changes what R's query returns. By rule 1, W has changed a row
 that is in the slice before or after W. By rules 2, 3 and 5, W invalidates the slice, all slices of its key, or its

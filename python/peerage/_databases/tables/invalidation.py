@@ -108,6 +108,9 @@ def send(sender: Sender, writes: Writes) -> Report:
     tables, slices = frozenset({ALL}) if ALL in writes.tables else writes.tables, writes.slices or {}
     names = [name_of(name) for table in tables for name in slices.get(table, [table])]
     if any(map(slices.get, tables)):
+        # A long list travels in parts. The name of a whole table must not arrive before those of its rows, because a
+        # result may take it in their place (rule 11 of slices/__init__.py).
+        names.sort(key=lambda name: name.endswith(b"#"))
         # This write deletes the keys of some rows in place of their table's key. A process that follows only whole
         # tables would miss that. All its results depend on the key SCHEMA, so they are all dropped, to be safe.
         names.append(SCHEMA)
