@@ -147,6 +147,37 @@ static void a_refusal_waits_no_longer_for_a_stalled_backup_than_the_set_does(voi
     fleet_free(f);
 }
 
+/* Return what an add says that waits for a silent owner, if the next owner has got a value before or during the call. */
+static int add_across_a_failover(bool is_set, bool is_earlier)
+{
+    struct fleet *f = new_fleet(3);
+    unsigned owner = fleet_rank(f, KEY, 0), backup = fleet_rank(f, KEY, 1), caller = fleet_rank(f, KEY, 2);
+
+    fleet_silence(f, owner, true);
+    const struct fleet_change *add = is_earlier ? NULL : begin(f, caller, KEY, WRITE_ADD, true);
+    if (is_set)
+        begin(f, backup, KEY, WRITE_SET, true);
+    else
+        fleet_ask(f, backup, KEY, FLEET_LOADS, TTL_MS, 0);
+    fleet_run(f, SETTLED_MS);
+    add = add ? add : begin(f, caller, KEY, WRITE_ADD, true);
+    fleet_run(f, 4 * TIMEOUT_MS);
+    assert_true(fleet_holds(f, backup, KEY) && !add->done);
+    fleet_kill(f, owner);
+    fleet_set_all_members(f, 1u << backup | 1u << caller);
+    int said = finish(f, add);
+    fleet_free(f);
+    return said;
+}
+
+static void a_retried_add_replaces_only_a_result_that_was_loaded_meanwhile(void **state)
+{
+    (void)state;
+    assert_int_equal(add_across_a_failover(false, false), WRITE_YES);
+    assert_int_equal(add_across_a_failover(false, true), WRITE_NO);
+    assert_int_equal(add_across_a_failover(true, false), WRITE_NO);
+}
+
 static size_t requests_of_a_refusal(struct fleet *f, unsigned caller)
 {
     size_t before = fleet_requests(f);
@@ -178,6 +209,7 @@ int main(void)
         cmocka_unit_test(each_key_of_a_batch_is_confirmed_by_itself),
         cmocka_unit_test(no_add_is_refused_between_two_attempts_of_another),
         cmocka_unit_test(a_refusal_waits_no_longer_for_a_stalled_backup_than_the_set_does),
+        cmocka_unit_test(a_retried_add_replaces_only_a_result_that_was_loaded_meanwhile),
         cmocka_unit_test(a_confirmed_state_refuses_with_one_request),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
