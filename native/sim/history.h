@@ -60,6 +60,9 @@ enum op_verb {
 /* What a call has returned: whether there was a value, or for add and incr whether they wrote. */
 enum op_result { RESULT_NO, RESULT_YES, RESULT_UNKNOWN };
 
+/* Whether an attempt of an atomic write has succeeded with a result that its caller did not get. Only the simulator knows. */
+enum op_attempts { ATTEMPTS_UNKNOWN, ATTEMPTS_AGREE, ATTEMPTS_DIFFER };
+
 struct op {
     enum op_verb verb;
     enum op_result result;
@@ -78,6 +81,7 @@ struct op {
     bool is_batch;              /* a set or delete of several keys at once */
     bool confirmed;             /* two nodes have confirmed it, and none was unreached */
     bool has_second;            /* two nodes have confirmed it, even if others were unreached */
+    enum op_attempts attempts;
     uint32_t witnesses;         /* the nodes that have confirmed it, as bits; 0: unknown */
     const struct fault_period *period;      /* set by the checker: the fault that the call overlaps */
     /* Set by the checker: how far that fault weakens the promises for the call. */

@@ -1,4 +1,5 @@
 /* The invariants that hold between any two calls from outside. The simulator checks them after each step of a node. */
+#include "core/replication/attempts.h"
 #include "core/replication/call_state.h"
 #include "core/replication/delegation.h"
 
@@ -149,4 +150,16 @@ const char *replication_check(struct replication *r)
     LIST_FOREACH(&r->calls.all, l)
         broken = broken ? broken : check_call(r, MAP_ELEMENT(l, struct write_call, of_waiter));
     return broken;
+}
+
+bool replication_has_attempt(const struct replication *r, const struct replication *caller, const struct waiter *w, int64_t *sum)
+{
+    struct map_link *l = map_find(&caller->calls, (uintptr_t)w);
+    const struct write_call *c = l ? CONTAINER_OF(l, struct write_call, of_waiter) : NULL;
+    struct report result = {.said = WRITE_NO};
+
+    if (!c || !receipts_find(receipts_of(r, c->items[0].it.item.key), &c->command, &result))
+        return false;
+    *sum = result.sum;
+    return result.said == WRITE_YES;
 }
