@@ -621,6 +621,13 @@ void swim_refused(struct swim *s, uint64_t now_ms, const struct addr *addr, uint
     swim_set_due(s);
 }
 
+bool swim_may_miss_goodbye(const struct swim *s, const struct addr *addr, bool was_reached)
+{
+    const struct member *m = swim_find(s, addr);
+    bool has_witness = s->members.live > 2;
+    return m && has_witness && self_of(s)->flags & SWIM_JOINING && (!was_reached || m->flags & SWIM_DRAINING);
+}
+
 /* This node's own phases. */
 
 void swim_leave(struct swim *s, uint64_t now_ms, struct swim_out *out)

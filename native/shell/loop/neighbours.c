@@ -6,6 +6,7 @@
 #include "shell/system/clock.h"
 
 #define WAIT_MS_MAX 2000u       /* between dials to a member that is silent or hangs up */
+#define GOODBYE_MS 1000u        /* when dials are this far apart, gossip has had time to bring a member's goodbye */
 
 static void end_watch(struct watch *w)
 {
@@ -69,6 +70,13 @@ static bool connected(struct request *r, struct stream *stream)
     return true;
 }
 
+static bool awaits_goodbye(const struct watch *w)
+{
+    const struct swim *swim = node_swim(w->loop->peerage->node);
+
+    return swim && w->wait_ms < GOODBYE_MS && swim_may_miss_goodbye(swim, &w->addr, w->closed);
+}
+
 static void ended(struct request *r, enum connection_end how, bool stale)
 {
     struct watch *w = CONTAINER_OF(r, struct watch, request);
@@ -78,7 +86,7 @@ static void ended(struct request *r, enum connection_end how, bool stale)
     if (r->id && clock_now_ms() - w->since_ms > WAIT_MS_MAX)
         w->wait_ms = 0;
     dial_again(w);
-    if (how == CONNECTION_REFUSED)
+    if (how == CONNECTION_REFUSED && !awaits_goodbye(w))
         loop_refused(w->loop, &w->addr, w->node_id, w->closed);     /* may end w */
 }
 

@@ -431,6 +431,29 @@ static void a_disputed_suspect_that_does_not_refute_is_dialed(void **state)
     }
 }
 
+static void only_a_joining_node_may_miss_a_goodbye(void **state)
+{
+    (void)state;
+    struct desk d;
+    struct addr member = desk_host(2);
+    struct member_update draining = desk_about(2, SWIM_ALIVE, 2);
+    draining.m.flags |= SWIM_DRAINING;
+
+    desk_open(&d);
+    desk_gossip(&d, 2, desk_about(2, SWIM_ALIVE, 1));
+    assert_false(swim_may_miss_goodbye(d.swim, &member, false));        /* nobody could pass it on */
+    desk_gossip(&d, 3, desk_about(3, SWIM_ALIVE, 1));
+    assert_true(swim_may_miss_goodbye(d.swim, &member, false));
+    assert_false(swim_may_miss_goodbye(d.swim, &member, true));
+    desk_gossip(&d, 3, draining);
+    assert_true(swim_may_miss_goodbye(d.swim, &member, true));
+    desk_close(&d);
+
+    desk_with_members(&d, 3);
+    assert_false(swim_may_miss_goodbye(d.swim, &member, false));
+    desk_close(&d);
+}
+
 /* Hints from TCP move a member to the front, and greet who sits in its place. */
 static void a_hint_chooses_the_next_probe(void **state)
 {
@@ -478,6 +501,7 @@ int main(void)
         cmocka_unit_test(only_the_target_can_ack_its_ping),
         cmocka_unit_test(witnesses_probe_a_suspect_next),
         cmocka_unit_test(a_disputed_suspect_that_does_not_refute_is_dialed),
+        cmocka_unit_test(only_a_joining_node_may_miss_a_goodbye),
         cmocka_unit_test(a_hint_chooses_the_next_probe),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
