@@ -43,7 +43,6 @@ struct fault_period {
     uint32_t lost;              /* the nodes that have ended without a handoff; 0: unknown */
     uint32_t lost_side;         /* a side of a partition whose only host was lost before the heal */
     uint32_t may_empty;         /* the smaller sides, if the absence came near the horizon */
-    uint32_t horizon_ms;        /* the shortest horizon of the side that stays, at the heal; 0: that of the timeline */
     bool must_empty;            /* the absence went well beyond the horizon, so those sides must empty themselves */
     bool has_journal;
     bool has_slow_disk;         /* the disk is slow, so a write may be retried although its owner lives */

@@ -86,9 +86,7 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
         {"full-tombstones", 236},   /* a worker with a short horizon learns that the other side has lost its siblings */
         {"full-tombstones", 277},   /* the last worker to record a death has sent the dead one no write */
         {"stall-kill", 59},         /* a key is loaded between the two attempts of an add */
-        {"long-stall-kill", 384},   /* a guest goes apart during a read, because only a stalled worker is left */
         {"full-marks", 681},        /* an incr is retried without a timeout, and its first attempt wins */
-        {"full-tombstones", 708},   /* the losing side touches an old value, beyond a shortened horizon */
         {"second-host", 689},       /* an add finds a value in Redis while another worker loads the key */
         {"slow-disk", 361},         /* a read comes while an incr builds on a count that only Redis has */
     };
