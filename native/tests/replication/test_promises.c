@@ -67,6 +67,7 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
         const char *fault;
         uint64_t seed;
     } courses[] = {
+        {"split-crash", 67},        /* a worker dies during a partition, and only its own side has seen that */
         {"hosts-in-turn", 955},     /* a write overtakes the last round in which a leaving worker looks for a value */
         {"two-restores", 354},      /* an outdated side invalidates a tag, and meets the other a horizon later */
         {"two-restores", 997},      /* a worker gets a notice of its former side just after it has emptied itself */
