@@ -10,7 +10,7 @@ import pytest
 
 from peerage._changes import Change, Item, Verb
 from peerage.asking import change
-from rig import joined, started
+from rig import joined, started, until
 
 STR, JSON, PICKLE = 1, 2, 3
 BROKEN = {
@@ -120,8 +120,8 @@ def test_threads_that_find_an_unreadable_value_share_one_load(peers):
     ]
     for thread in threads:
         thread.start()
-    while peers.stats()["unreadable"] < 8:
-        pass
+    until(lambda: peers.stats()["loads_joined"] == 7)
+    assert peers.stats()["unreadable"] == 8
     go.set()
     for thread in threads:
         thread.join()
