@@ -178,7 +178,7 @@ static uint64_t probe_time_ms(const struct swim *s, uint32_t timeout_ms)
 }
 
 /* Find out whether the process of a disputed suspect has ended. Nodes that hold its tombstone don't probe it, so they
- * never confirm the suspicion. This dials one suspect that has had the shortest time to refute. */
+ * never confirm the suspicion. Each call dials at most one suspect, and only after the minimum timeout. */
 static void dial_disputed(struct swim *s)
 {
     const struct suspicions *all = &s->suspicions;
