@@ -52,7 +52,7 @@ def plan(options: argparse.Namespace) -> Iterator[Series]:
 
 
 def report(series: Series, outcome: SeriesOutcome) -> None:
-    played = ", ".join(series.events[:outcome.counts["rounds"]])
+    played = ", ".join(series.events[: outcome.counts["rounds"]])
     print(f"seed {series.seed} ({series.site}): {played}: {len(outcome.violations)} violations", flush=True)
     if outcome.violations:
         log = outcome.log.splitlines()[-SHOWN_LOG_LINES:]
@@ -96,8 +96,15 @@ def main() -> int:
     parser.add_argument("--workers", type=positive)
     parser.add_argument("--event", action="append", choices=EVENTS)
     parser.add_argument("--parallel", type=positive, default=4, help="sites that run concurrently")
-    parser.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", dest="settings",
-                        help="a setting for the servers")
+    parser.add_argument(
+        "--set",
+        type=setting,
+        action="append",
+        default=[],
+        metavar="NAME=VALUE",
+        dest="settings",
+        help="a setting for the servers",
+    )
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     counts = play_all(list(plan(options)), options.parallel, dict(options.settings))

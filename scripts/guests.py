@@ -25,10 +25,10 @@ from rig import Ports, new_fleet
 import peerage
 
 WORKERS = 4
-KEYS = 5000             # the keys that each worker sets
-SUSPENDED = 30          # the guests suspended at a time; the oldest have been declared dead when they are killed
-TIMEOUT_S = 2.0         # PEER_TIMEOUT: a write that waits for a suspended guest takes so long
-SETTLE_S = 8.0          # the wait until the last death is known, and subscribers would have been told
+KEYS = 5000  # the keys that each worker sets
+SUSPENDED = 30  # the guests suspended at a time; the oldest have been declared dead when they are killed
+TIMEOUT_S = 2.0  # PEER_TIMEOUT: a write that waits for a suspended guest takes so long
+SETTLE_S = 8.0  # the wait until the last death is known, and subscribers would have been told
 FORK = multiprocessing.get_context("fork")
 
 

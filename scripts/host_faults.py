@@ -24,7 +24,7 @@ from rig.cluster import Cluster, agree
 from rig.hosts import why_not
 
 KEYS = [f"k{i}" for i in range(200)]
-WORKERS = 2         # the workers of one pod
+WORKERS = 2  # the workers of one pod
 LATE_S = 10.0
 RECOVERY_S = 10.0
 
@@ -69,7 +69,7 @@ def deploy(pod_count: int, times: int) -> bool:
         until(lambda: all(worker("health")["ready"] for worker in first) and agree(first))
         print(f"{pod_count} pods from nothing: ready after {time.monotonic() - began:.1f} s", flush=True)
         first[0]("each", "sessions", "set", KEYS, "in")
-        pods = [first[at:at + WORKERS] for at in range(0, len(first), WORKERS)]
+        pods = [first[at : at + WORKERS] for at in range(0, len(first), WORKERS)]
         total = 0
         for number in range(times * pod_count):
             late_s = random.uniform(0, LATE_S)
@@ -94,9 +94,9 @@ def lose(sizes: list[int]) -> bool:
         time.sleep(2)
         with cluster.isolated(0):
             began = time.monotonic()
-            cluster.kill(workers[:sizes[0]])
+            cluster.kill(workers[: sizes[0]])
             for key in KEYS:
-                with contextlib.suppress(Failed):       # a failure takes longer than RECOVERY_S
+                with contextlib.suppress(Failed):  # a failure takes longer than RECOVERY_S
                     workers[-1]("call", "sessions", "incr", key, initial=0)
             seconds = time.monotonic() - began
     print(f"hosts of {sizes}, the first is lost: {len(KEYS)} increments are done after {seconds:.1f} s", flush=True)

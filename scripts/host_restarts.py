@@ -33,7 +33,7 @@ from rig.releases import LAST, PRESENT, built
 
 HOSTS, WORKERS, PORT = range(3), 2, 8000
 SESSIONS, PAGES, BATCH = 2400, 800, 100
-LEAVING = range(100)        # these visitors log out, and the others visit pages
+LEAVING = range(100)  # these visitors log out, and the others visit pages
 COMMANDS = {
     "gunicorn": f"gunicorn -w {WORKERS} -b 0.0.0.0:{PORT} restarting.hosts_site:wsgi",
     "uvicorn": f"uvicorn --workers {WORKERS} --host 0.0.0.0 --port {PORT} --no-access-log restarting.hosts_site:asgi",
@@ -51,10 +51,19 @@ class Site:
         self._logged_out: set[int] = set()
 
     def start(self, host: int, release: str = PRESENT) -> None:
-        env = self._env | {"PEER_LISTEN": self._hosts.address(host), "PEER_STATE_DIR": f"{self._folder}/state{host}",
-                           "PYTHONPATH": str(built(release) / "python"), "IMPORT_S": str(host)}
-        self._servers[host] = Process(self._hosts.container(host, sys.executable, "-m", *self._command), env,
-                                      self._folder / f"{host}.log", cwd=self._folder, start_new_session=True)
+        env = self._env | {
+            "PEER_LISTEN": self._hosts.address(host),
+            "PEER_STATE_DIR": f"{self._folder}/state{host}",
+            "PYTHONPATH": str(built(release) / "python"),
+            "IMPORT_S": str(host),
+        }
+        self._servers[host] = Process(
+            self._hosts.container(host, sys.executable, "-m", *self._command),
+            env,
+            self._folder / f"{host}.log",
+            cwd=self._folder,
+            start_new_session=True,
+        )
 
     def close(self) -> None:
         for server in self._servers.values():
@@ -130,15 +139,21 @@ class Site:
                 is_over.set()
         found = {number for batch in batches for number in self._ask(f"/find/{batch}")}
         gone, back = set(range(LEAVING.stop, SESSIONS)) - found, found & self._logged_out
-        print(f"{name}: {sum(each.result() for each in visitors)} requests missed {len(self._missed)} sessions; "
-              f"afterwards {len(gone)} are gone, and {len(back)} are back after their logout", flush=True)
+        print(
+            f"{name}: {sum(each.result() for each in visitors)} requests missed {len(self._missed)} sessions; "
+            f"afterwards {len(gone)} are gone, and {len(back)} are back after their logout",
+            flush=True,
+        )
         return len(self._missed | gone | back)
 
 
 @contextlib.contextmanager
 def site_of(server: str, release: str) -> Iterator[Site]:
-    with (tempfile.TemporaryDirectory() as folder, contextlib.closing(Hosts(len(HOSTS))) as hosts,
-          contextlib.closing(Site(hosts, Path(folder), server)) as site):
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        contextlib.closing(Hosts(len(HOSTS))) as hosts,
+        contextlib.closing(Site(hosts, Path(folder), server)) as site,
+    ):
         hosts.enter_hub()
         for host in HOSTS:
             site.start(host, release)
@@ -168,7 +183,7 @@ def main() -> int:
     options = parser.parse_args()
     if reason := why_not():
         parser.error(reason)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)       # so that the servers end too
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the servers end too
     is_right = restart(options.server, options.reloads) if options.events == "restarts" else upgrade(options.server)
     return 0 if is_right else 1
 

@@ -31,15 +31,17 @@ ROWS = """INSERT INTO cart (person_id) SELECT CASE WHEN n < 30 THEN 1 ELSE 2 END
           CREATE INDEX ON cart (person_id); CREATE INDEX ON line (cart_id); DROP SCHEMA second CASCADE; ANALYZE"""
 _DJANGO = "[lines.select_related('cart').get(pk=n).cart.n for n in range(1, 201)]"
 _SQLALCHEMY = "db(lambda s: [s.get(L, n, options=[orm.joinedload(L.cart)]).cart.n for n in range(1, 201)])"
-LOOPS = {"Django": (_DJANGO, "psycopg"),
-         "Django in a transaction": (f"transaction.atomic(lambda: {_DJANGO})()", "psycopg"),
-         **{f"SQLAlchemy with {driver}": (_SQLALCHEMY, driver) for driver in ("psycopg", "psycopg2", "asyncpg")}}
+LOOPS = {
+    "Django": (_DJANGO, "psycopg"),
+    "Django in a transaction": (f"transaction.atomic(lambda: {_DJANGO})()", "psycopg"),
+    **{f"SQLAlchemy with {driver}": (_SQLALCHEMY, driver) for driver in ("psycopg", "psycopg2", "asyncpg")},
+}
 HITS = "all(answer('lines.filter(cart__person={}).count()') for _ in range(50_000))"
 
 
 def cpu_ms(worker: Worker, line: str, connection: Any) -> float:
     backends = connection.execute("SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend'")
-    files = [Path(f"/proc/{pid}/schedstat") for pid in [worker("os.getpid()"), *(pid for pid, in backends)]]
+    files = [Path(f"/proc/{pid}/schedstat") for pid in [worker("os.getpid()"), *(pid for (pid,) in backends)]]
     before = sum(int(file.read_text().split()[0]) for file in files)
     worker(line)
     return (sum(int(file.read_text().split()[0]) for file in files) - before) / 1e6
@@ -64,8 +66,9 @@ def main() -> None:
             step(connection)
         connection.execute(ROWS)
         env = changed(new_fleet(ports.base + 1), ENABLE_PEERS="false", TEST_PORT=server.port)
-        program = (f"import runpy, sys; sys.path.append({str(SHOP.parent)!r}); "
-                   f"runpy.run_path({str(SHOP)!r}, None, __name__)")
+        program = (
+            f"import runpy, sys; sys.path.append({str(SHOP.parent)!r}); runpy.run_path({str(SHOP)!r}, None, __name__)"
+        )
         stack.callback((new := Worker(env, folder / "new.log", [sys.executable, str(SHOP)])).end)
         stack.callback((old := Worker(env, folder / "old.log", releases.python(releases.V0_8, program))).end)
         for name, (loop, driver) in LOOPS.items():

@@ -30,8 +30,8 @@ import rig.releases as releases
 
 ROOT = Path(__file__).resolve().parents[1]
 PARTS = "programs", "quick", "integrations"
-INTEGRATIONS = "integrations", "pages", "responses", "rows", "transactions", "functions"    # folders of tests
-NONE_SELECTED = 5       # pytest's exit status
+INTEGRATIONS = "integrations", "pages", "responses", "rows", "transactions", "functions"  # folders of tests
+NONE_SELECTED = 5  # pytest's exit status
 
 
 def run_pytest(arguments: list[str], folder: Path, variables: dict[str, str]) -> int:
@@ -48,34 +48,53 @@ def run_old_tests(part: str, release: str, candidate: str, arguments: list[str])
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         # Copy the release without its own package, so that its tests can import only the candidate.
-        shutil.copytree(releases.source(release), folder, dirs_exist_ok=True,
-                        ignore=shutil.ignore_patterns("python", "build", "__pycache__"))
+        shutil.copytree(
+            releases.source(release),
+            folder,
+            dirs_exist_ok=True,
+            ignore=shutil.ignore_patterns("python", "build", "__pycache__"),
+        )
         (folder / "python").symlink_to(package)
         (folder / "build").mkdir()
-        (folder / "build" / "releases").symlink_to(releases.FOLDER)     # its tests may start still earlier ones
+        (folder / "build" / "releases").symlink_to(releases.FOLDER)  # its tests may start still earlier ones
         shutil.copy(ROOT / "scripts" / "lib" / "release_plugin.py", folder)
         if part == "quick":
-            files = [path for path in sorted(folder.glob("tests/*/test_*.py"))
-                     if path.parent.name != "project" and "mark.quick" in path.read_text()]
+            files = [
+                path
+                for path in sorted(folder.glob("tests/*/test_*.py"))
+                if path.parent.name != "project" and "mark.quick" in path.read_text()
+            ]
             chosen = ["-m", "quick", *(str(path.relative_to(folder)) for path in files)]
         else:
-            chosen = ["-m", "not quick",
-                      *(f"tests/{name}" for name in INTEGRATIONS if (folder / "tests" / name).exists())]
-        return run_pytest(["-p", "release_plugin", *chosen, *arguments], folder, {
-            "PYTHONPATH": str(package),
-            "PEERAGE_TEST_DIFFERENCES": str(ROOT / "scripts" / "lib" / "release_differences.txt")})
+            chosen = [
+                "-m",
+                "not quick",
+                *(f"tests/{name}" for name in INTEGRATIONS if (folder / "tests" / name).exists()),
+            ]
+        return run_pytest(
+            ["-p", "release_plugin", *chosen, *arguments],
+            folder,
+            {
+                "PYTHONPATH": str(package),
+                "PEERAGE_TEST_DIFFERENCES": str(ROOT / "scripts" / "lib" / "release_differences.txt"),
+            },
+        )
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawTextHelpFormatter, allow_abbrev=False)
+        description=__doc__, formatter_class=argparse.RawTextHelpFormatter, allow_abbrev=False
+    )
     parser.add_argument("--only", action="append", choices=PARTS)
     parser.add_argument("--release", choices=releases.RELEASES, default=releases.LAST)
     parser.add_argument("--candidate", choices=releases.RELEASES, default=releases.PRESENT)
     options, arguments = parser.parse_known_args()
     statuses = {
-        run_programs(options.candidate, arguments) if part == "programs"
-        else run_old_tests(part, options.release, options.candidate, arguments) for part in options.only or PARTS}
+        run_programs(options.candidate, arguments)
+        if part == "programs"
+        else run_old_tests(part, options.release, options.candidate, arguments)
+        for part in options.only or PARTS
+    }
     return max(statuses - {NONE_SELECTED}, default=NONE_SELECTED)
 
 

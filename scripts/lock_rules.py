@@ -16,7 +16,7 @@ import sys
 from pathlib import Path
 
 TEST = Path(__file__).resolve().parents[1] / "tests" / "locks" / "test_seats.py"
-SEEDS = {1: 0, 2: 0, 3: 1, 4: 0, 5: 0}      # by rule. Seed 1 has no peers
+SEEDS = {1: 0, 2: 0, 3: 1, 4: 0, 5: 0}  # by rule. Seed 1 has no peers
 
 
 def sold_twice_without(rule: int) -> str | None:

@@ -41,11 +41,24 @@ class Container(Process):
 
     def __init__(self, hosts: Hosts, number: int, env: dict[str, str]) -> None:
         self.number, self._address = number, hosts.address(number)
-        command = hosts.container(number, sys.executable, "-m", "gunicorn", "-w", "2", "-b", f"{self._address}:8000",
-                                  "--log-level", "error", "-c", "python:peerage.integrations.gunicorn",
-                                  "restarting.overlap_site:wsgi")
-        super().__init__(command, env | {"PEER_LISTEN": self._address}, cwd=Path(env["TURNS_FILE"]).parent,
-                         start_new_session=True)
+        command = hosts.container(
+            number,
+            sys.executable,
+            "-m",
+            "gunicorn",
+            "-w",
+            "2",
+            "-b",
+            f"{self._address}:8000",
+            "--log-level",
+            "error",
+            "-c",
+            "python:peerage.integrations.gunicorn",
+            "restarting.overlap_site:wsgi",
+        )
+        super().__init__(
+            command, env | {"PEER_LISTEN": self._address}, cwd=Path(env["TURNS_FILE"]).parent, start_new_session=True
+        )
 
     def ask(self, calls: list[ClientCall] | None = None) -> Any:
         """Send these calls, and return their results. Without calls, return the container's health."""
@@ -54,6 +67,7 @@ class Container(Process):
 
     def await_ready(self) -> float:
         """Wait until a worker is ready, and return how many seconds its node took to start."""
+
         def ready() -> Any:
             assert self.poll() is None, f"{self._address} has ended"
             with contextlib.suppress(*FAILURES):
@@ -67,8 +81,13 @@ class OverlapSite:
 
     def __init__(self, hosts: Hosts, folder: Path, cleanup: contextlib.ExitStack) -> None:
         self._hosts, self._cleanup = hosts, cleanup
-        self._env = new_fleet(PEER_STATE_DIR=folder / "state", PEER_ARBITER="host", PEER_TIMEOUT=2,
-                              TURNS_FILE=folder / "turns", BOOT_GAP_S=0)
+        self._env = new_fleet(
+            PEER_STATE_DIR=folder / "state",
+            PEER_ARBITER="host",
+            PEER_TIMEOUT=2,
+            TURNS_FILE=folder / "turns",
+            BOOT_GAP_S=0,
+        )
         self.serving: list[Container] = []
         self.starts_s: dict[str, list[float]] = {"alone": [], "beside another": []}
         self.ends = threading.Event()

@@ -26,7 +26,7 @@ from rig import until
 from rig.polled_site import TABLES, WRITERS, PolledSite
 
 EVENTS = "nothing", "recycle", "reload", "kill", "restart"
-HARMLESS = "nothing", "recycle"     # the other events may invalidate all results
+HARMLESS = "nothing", "recycle"  # the other events may invalidate all results
 RECYCLE_S = 8
 
 
@@ -39,7 +39,7 @@ def happen(site: PolledSite, event: str, poller: int) -> list[int]:
         workers = site.server.children()
         site.server.send_signal(signal.SIGHUP)
         return workers
-    if event == "restart":      # an immediate restart loses the counters, as a crash does
+    if event == "restart":  # an immediate restart loses the counters, as a crash does
         site.postgres.control("restart", "-m", "immediate")
     return []
 
@@ -90,7 +90,7 @@ def run_rounds(site: PolledSite, seed: int, rounds: int) -> None:
 
 def recycle_quietly(site: PolledSite, seconds: float) -> None:
     """Recycle the poller again and again, while nobody writes."""
-    time.sleep(11)      # let the pool's sessions report their earlier writes, which takes up to 10 s
+    time.sleep(11)  # let the pool's sessions report their earlier writes, which takes up to 10 s
     before, end, count = site.await_hits(), time.monotonic() + seconds, 0
     while time.monotonic() < end:
         gone = happen(site, "recycle", site.await_poller())

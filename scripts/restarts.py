@@ -28,7 +28,7 @@ from restarting.web_servers import KINDS, ServerKind, SiteServer, serving
 from rig import Process
 
 READERS = 2
-READ_KEYS = 20      # the keys that one request reads
+READ_KEYS = 20  # the keys that one request reads
 CLEAN, ABSENT = "0 / 0 / 0", "n/a"
 WITH_SESSIONS = "gunicorn", "uvicorn", "granian", "uWSGI"
 AT_IMPORT = "CACHES[0].get('at import')\nwith peerage.lease('migrate').hold(): pass"
@@ -56,7 +56,7 @@ def observe(server: SiteServer, keys: int, event: Event) -> str:
         try:
             time.sleep(0.5)
             checks = [event(server) or (0, 0)]
-            time.sleep(2)       # the new workers take over their keys
+            time.sleep(2)  # the new workers take over their keys
         finally:
             done.set()
         reads = [read for reader in readers for read in reader.result()]
@@ -66,8 +66,9 @@ def observe(server: SiteServer, keys: int, event: Event) -> str:
 
 
 def reload_beside_guests(server: SiteServer) -> tuple[int, int]:
-    with Process([sys.executable, "-m", "restarting.jobs"], server.env, stdin=subprocess.PIPE,
-                 stdout=subprocess.PIPE) as jobs:
+    with Process(
+        [sys.executable, "-m", "restarting.jobs"], server.env, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as jobs:
         time.sleep(1)
         server.reload()
         time.sleep(1)
@@ -112,8 +113,11 @@ def restart_with_sessions(name: str, sessions: int, busy: int) -> bool:
             spinning.enter_context(Process([sys.executable, "-c", "while True: pass"]))
         for event in large.EVENTS:
             found = large.play(server, sessions, event)
-            print(f"| {name} | {event} | {found.missed} of {found.reads} | {found.lost} | {found.cpu_s:.1f} s "
-                  f"| {found.longest_read_s:.1f} s |", flush=True)
+            print(
+                f"| {name} | {event} | {found.missed} of {found.reads} | {found.lost} | {found.cpu_s:.1f} s "
+                f"| {found.longest_read_s:.1f} s |",
+                flush=True,
+            )
             is_clean &= not (found.missed or found.lost)
     return is_clean
 

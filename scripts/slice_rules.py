@@ -32,7 +32,7 @@ from carts_joins import JoinHistory  # noqa: E402
 class Removal(NamedTuple):
     """Describes how to take out one condition."""
 
-    file: str       # in peerage/_databases
+    file: str  # in peerage/_databases
     text: str
     replacement: str
 
@@ -44,51 +44,61 @@ RETURNING, KEY_LOOKUPS, TEXT = "slices/returning.py", "sqlalchemy/key_lookups.py
 
 REMOVALS = {
     "1: each occurrence": Removal(
-        QUERIES, "obstacles[tables[number].name] = _why_uncut(number, ties, occurrences, tables, cuts)",
-        "name = tables[number].name; numbers[name].remove(number); obstacles[name] = '' if numbers[name] else 'all'"),
+        QUERIES,
+        "obstacles[tables[number].name] = _why_uncut(number, ties, occurrences, tables, cuts)",
+        "name = tables[number].name; numbers[name].remove(number); obstacles[name] = '' if numbers[name] else 'all'",
+    ),
     "1: no further mention": Removal(QUERIES, " or count != restrictions.count_mentions(self.text, name)", ""),
     "1: no view or routine": Removal(QUERIES, "if name in self._touched.indirect:", "if False:"),
     "1: no bare OR": Removal(TEXT, 'return "an OR without parentheses"', "pass"),
     "1: no comment": Removal(TEXT, 'return "a comment"', "pass"),
-    "1: Django, no NOT": Removal(
-        "django/statements.py", " and not node.negated", ""),
-    "1: Django, only AND": Removal(
-        "django/statements.py", "node.connector == AND or len(node.children) == 1", "True"),
+    "1: Django, no NOT": Removal("django/statements.py", " and not node.negated", ""),
+    "1: Django, only AND": Removal("django/statements.py", "node.connector == AND or len(node.children) == 1", "True"),
     "1: Django, only equality": Removal(
-        "django/statements.py", "type(each) in _EQUALITIES", 'hasattr(each, "rhs_is_direct_value")'),
-    "1: Django, the right table": Removal(
-        "django/statements.py", "column.alias == alias", "True"),
-    "1: SQLAlchemy, only AND": Removal(
-        "sqlalchemy/statements.py", " and part.operator is operators.and_", ""),
+        "django/statements.py", "type(each) in _EQUALITIES", 'hasattr(each, "rhs_is_direct_value")'
+    ),
+    "1: Django, the right table": Removal("django/statements.py", "column.alias == alias", "True"),
+    "1: SQLAlchemy, only AND": Removal("sqlalchemy/statements.py", " and part.operator is operators.and_", ""),
     "1: SQLAlchemy, only equality": Removal(
-        "sqlalchemy/statements.py", " and part.operator in (operators.eq, operators.in_op)", ""),
+        "sqlalchemy/statements.py", " and part.operator in (operators.eq, operators.in_op)", ""
+    ),
     "1: SQLAlchemy, the right table": Removal(
-        "sqlalchemy/statements.py", "column.table._deannotate() is source._deannotate()", "True"),
+        "sqlalchemy/statements.py", "column.table._deannotate() is source._deannotate()", "True"
+    ),
     "1: SQLAlchemy, no suffix": Removal(SQLALCHEMY_SELECTS, "[] if statement._suffixes else ", ""),
-    "2: old slices": Removal(WRITES, "union(self._old.get(column), self._new.get(column))",
-                             "self._latest(column).get(column)"),
+    "2: old slices": Removal(
+        WRITES, "union(self._old.get(column), self._new.get(column))", "self._latest(column).get(column)"
+    ),
     "2: new slices": Removal(WRITES, "union(self._old.get(column), self._new.get(column))", "self._old.get(column)"),
     "2: readers of the whole table": Removal(NAMES, "yield of_whole_table(table.name)", "pass"),
     "2: unknown values": Removal(NAMES, 'yield f"{table.name}#{column}"\n    yield from', "\n    yield from"),
-    "2: more than 256 values": Removal("slices/keys.py", "> limit:\n                return None",
-                                       "== limit:\n                break"),
+    "2: more than 256 values": Removal(
+        "slices/keys.py", "> limit:\n                return None", "== limit:\n                break"
+    ),
     "2: all statements of a commit": Removal(
-        WRITES, "union(earlier[column], values.get(column))", "values.get(column)"),
+        WRITES, "union(earlier[column], values.get(column))", "values.get(column)"
+    ),
     "3: no new value for an old one": Removal(
-        WRITES, "self._latest(column)[column] =", "self._old[column] = self._new[column] ="),
+        WRITES, "self._latest(column)[column] =", "self._old[column] = self._new[column] ="
+    ),
     "3: the test of xmax": Removal(RETURNING, "AND peerage_old.xmax = {row}.xmin ", ""),
     "3: SQLAlchemy, the lock before a delete": Removal(KEY_LOOKUPS, "' FOR UPDATE'", "''"),
     "3: SQLAlchemy, no query in autocommit mode": Removal(
-        "sqlalchemy/written_rows.py", "executemany or has_autocommit_on(context.root_connection)", "executemany"),
+        "sqlalchemy/written_rows.py", "executemany or has_autocommit_on(context.root_connection)", "executemany"
+    ),
     "3: SQLAlchemy, a missing row": Removal(KEY_LOOKUPS, "if len(found) == len(self.rows):", "if True:"),
     "3: SQLAlchemy, the tenant's table": Removal(KEY_LOOKUPS, "clauses.target", "change.table.name"),
     "no row: only without one": Removal(RETURNING, "has_rows=count != 0", "has_rows=count > 1"),
     "no row: earlier statements stay": Removal(
-        WRITES, "self._unexplained.subtract(tables)", "self._unexplained.subtract(tables); self._values.clear()"),
+        WRITES, "self._unexplained.subtract(tables)", "self._unexplained.subtract(tables); self._values.clear()"
+    ),
     "5: unexplained statements": Removal(WRITES, " if not count}", "}"),
-    "5: readers use the table's name": Removal("tables/run_reads.py", "            self.run.add_mark(name, name if",
-                                               "            self.slices or self.run.add_mark(name, name if"),
-    "5: upserts": Removal(TEXT, '_UPSERT.search(text.lower())', "False"),
+    "5: readers use the table's name": Removal(
+        "tables/run_reads.py",
+        "            self.run.add_mark(name, name if",
+        "            self.slices or self.run.add_mark(name, name if",
+    ),
+    "5: upserts": Removal(TEXT, "_UPSERT.search(text.lower())", "False"),
     "5: a write's bare OR": Removal(TEXT, "return not doubt_about(text) and not", "return not"),
     "5: conditions in a subquery": Removal("django/written_rows.py", "[] if has_moved else ", ""),
     "5: cascades": Removal(CONNECTION, "table._replace(keys={}) if name in touched.indirect else ", ""),
@@ -101,15 +111,18 @@ REMOVALS = {
 JOIN_REMOVALS = {
     "tie: a left join leads only forwards": Removal(TIES, "self.is_inner and ", ""),
     "tie: a correlation leads only inwards": Removal(
-        TIES, "(found := self.sources.get(reference.alias))",
-        "(found := (self._owner_of(reference.alias) or self).sources.get(reference.alias))"),
+        TIES,
+        "(found := self.sources.get(reference.alias))",
+        "(found := (self._owner_of(reference.alias) or self).sources.get(reference.alias))",
+    ),
     "tie: not into a LIMIT or window": Removal(TIES, " or _COMPARES_ROWS.search(self.text.lower())", ""),
     "tie: not into a WITH": Removal(TIES, " or self.is_shared", ""),
     "tie: no EXISTS with an aggregate": Removal(TIES, "bool(_SELECTS_NO_CALL.match(text)) and ", ""),
     "tie: no EXISTS with HAVING": Removal(TIES, " and not _MAY_AGGREGATE.search(text)", ""),
     "tie: not from a skipped table": Removal(QUERIES, "skipped.match(name)", "False"),
     "tie: Django, only equality": Removal(
-        DJANGO_SELECTS, "if type(condition) in _EXACT and", 'if hasattr(condition, "rhs") and'),
+        DJANGO_SELECTS, "if type(condition) in _EXACT and", 'if hasattr(condition, "rhs") and'
+    ),
     "tie: Django, no NOT EXISTS": Removal(DJANGO_SELECTS, 'text == f"EXISTS({inner.text})"', '"EXISTS" in text'),
     "tie: SQLAlchemy, only equality": Removal(SQLALCHEMY_SELECTS, " and each.operator is operators.eq", ""),
     "tie: SQLAlchemy, no NOT IN": Removal(SQLALCHEMY_SELECTS, " and condition.operator is operators.in_op", ""),
@@ -118,7 +131,8 @@ JOIN_REMOVALS = {
     "tie: SQLAlchemy, a left join's values": Removal(SQLALCHEMY_SELECTS, "conjuncts if join.isouter else ", ""),
     "tie: SQLAlchemy, no bare OR": Removal(SQLALCHEMY_SELECTS, " or restrictions.doubt_about_joins(select.text)", ""),
     "tie: SQLAlchemy, no suffix": Removal(
-        SQLALCHEMY_SELECTS, "statement._suffixes or statement._statement_hints", "False"),
+        SQLALCHEMY_SELECTS, "statement._suffixes or statement._statement_hints", "False"
+    ),
     "too many names: the whole table's": Removal("../_dependent/runs.py", "*self.widening", 'self.widening[0], b""'),
     "lookup: needed for another column": Removal(CUTS, "source_column == source.column", "True"),
     "lookup: complete": Removal(LOOKUPS, "int(count) > ROWS_MAX", "False"),
@@ -126,7 +140,8 @@ JOIN_REMOVALS = {
     "lookup: whole without one": Removal(QUERIES, "(joined, reason)", "(joined, frozenset())"),
     "lookup: the spelling of a UUID": Removal(LOOKUPS, 'text.replace("-", "")', "text"),
     "lookup: the tenant's table": Removal(
-        SQLALCHEMY_SELECTS, "context.compiled.preparer._render_schema_translates(name, schemas)", "source.table"),
+        SQLALCHEMY_SELECTS, "context.compiled.preparer._render_schema_translates(name, schemas)", "source.table"
+    ),
 }
 
 
@@ -166,8 +181,9 @@ def replace(file, text, replacement, *, reads_catalog):
 
 def first_failure(removal: Removal, seeds: int, workers: list[Worker], connection: object) -> str | None:
     """Return the first seed that gets an old answer without a condition, with that answer."""
+
     def replace(text: str, replacement: str) -> None:
-        for number, worker in enumerate(workers[:3]):       # the third keeps its catalog from before the migration
+        for number, worker in enumerate(workers[:3]):  # the third keeps its catalog from before the migration
             worker(f"replace({removal.file!r}, {text!r}, {replacement!r}, reads_catalog={number < 2})")
 
     history = JoinHistory if removal in JOIN_REMOVALS.values() else History
@@ -184,7 +200,7 @@ def first_failure(removal: Removal, seeds: int, workers: list[Worker], connectio
     finally:
         replace("", "")
         workers[3]("(Now.block or Now.session) and end(commits=False)")
-        workers[0]("[each.invalidate_all() for each in (answer, report)] and None")    # they may follow no table
+        workers[0]("[each.invalidate_all() for each in (answer, report)] and None")  # they may follow no table
 
 
 def main() -> int:
@@ -199,8 +215,9 @@ def main() -> int:
         env = new_fleet(fleet_ports.base, PEER_ROLE="worker", PEER_TIMEOUT=5, TEST_PORT=server.port)
 
         def start(**changes: object) -> Worker:
-            worker = Worker(changed(env, **changes), folder / f"{next(numbers)}.log",
-                            [sys.executable, str(TESTS / "carts_shop.py")])
+            worker = Worker(
+                changed(env, **changes), folder / f"{next(numbers)}.log", [sys.executable, str(TESTS / "carts_shop.py")]
+            )
             stack.callback(worker.end)
             worker(REPLACE, "exec")
             return worker

@@ -40,7 +40,7 @@ from writing.history import History, Level, Period, build_checker, now_ms
 
 LONGEST_STALL_S = 8
 SESSIONS = [key for key in KEYS if key.cache == "sessions"]
-ANSWERS = "hits", "misses", "adds"      # the statistics of windows
+ANSWERS = "hits", "misses", "adds"  # the statistics of windows
 TURNS = 30
 USERS = [f"user{number}" for number in range(20)]
 
@@ -63,16 +63,18 @@ class OneHostFaults(Faults):
 
     def __init__(self, cluster: Cluster, clients: Clients, redis: RedisServer | None, first_release: str) -> None:
         super().__init__(cluster, clients, redis, LONGEST_STALL_S)
-        self.first_value = sys.maxsize      # the audit then expects no value on two hosts
+        self.first_value = sys.maxsize  # the audit then expects no value on two hosts
         self.first_release = first_release
-        self.stats: dict[int, dict[str, int]] = {}      # by process id
-        self.outlived = 0                               # sessions that were found after their logout
+        self.stats: dict[int, dict[str, int]] = {}  # by process id
+        self.outlived = 0  # sessions that were found after their logout
         self.logins = Logins(self.random.random())
         self._logs = (cluster.folder / f"worker-{number}.log" for number in itertools.count())
 
     def _start(self, nodes: list[int]) -> dict[int, Worker]:
-        workers = [Worker(self.cluster.env, next(self._logs), python(PRESENT if node else self.first_release, PROGRAM))
-                   for node in nodes]
+        workers = [
+            Worker(self.cluster.env, next(self._logs), python(PRESENT if node else self.first_release, PROGRAM))
+            for node in nodes
+        ]
         self.cluster.workers += workers
         return dict(zip(nodes, self.cluster.start_nodes(workers), strict=True))
 
@@ -113,7 +115,7 @@ class OneHostFaults(Faults):
         self.clients.avoid(node)
         with stalled([self.running[node]]):
             others = [worker for other, worker in self.running.items() if other != node]
-            self.logins.churn(others, 3, ("set", "delete"))     # an add would wait until the worker counts as dead
+            self.logins.churn(others, 3, ("set", "delete"))  # an add would wait until the worker counts as dead
             self._log_out(others)
             time.sleep(self._length_s())
         self.clients.admit(node, self.running[node])
@@ -190,9 +192,16 @@ def main() -> int:
     arguments, checker = parse_arguments(), build_checker()
     history = History(arguments.redis)
     clients, broken = RereadingClients(history, arguments.seed), 0
-    KINDS.update(OWN_KINDS)     # type: ignore[arg-type]
-    names = ["stall-logout", "crash-logout", "reload", "recycle", "stall-all", *["redis-outage"] * arguments.redis,
-             *["recovery"] * arguments.journal]
+    KINDS.update(OWN_KINDS)  # type: ignore[arg-type]
+    names = [
+        "stall-logout",
+        "crash-logout",
+        "reload",
+        "recycle",
+        "stall-all",
+        *["redis-outage"] * arguments.redis,
+        *["recovery"] * arguments.journal,
+    ]
     with one_host(arguments, clients) as faults:
         for wrong in run(faults, names, arguments.seconds):
             print("FAILED", wrong, flush=True)
@@ -201,9 +210,11 @@ def main() -> int:
     broken += violations.count("FAILED") + faults.outlived
     answers = faults.answers()
     has_used_windows = answers["hits"] and answers["adds"] and bool(answers["misses"]) != arguments.redis
-    print(f"{violations}seed {arguments.seed}: {len(history.periods)} faults, {clients.made} calls, "
-          f"from windows {answers}, {faults.outlived} sessions found after their logout, "
-          f"{broken} broken promises")
+    print(
+        f"{violations}seed {arguments.seed}: {len(history.periods)} faults, {clients.made} calls, "
+        f"from windows {answers}, {faults.outlived} sessions found after their logout, "
+        f"{broken} broken promises"
+    )
     return 1 if broken or violations or not has_used_windows else 0
 
 

@@ -77,8 +77,11 @@ def play_fault(faults: Faults, name: str) -> Iterator[str]:
         clients.busy = set(faults.random.sample(KEYS, len(KEYS) // 4 if clients.busy else 0))
         faults.await_repair()
     period.end_ms = now_ms()
-    print(f"[{period.begin_ms}] {name} for {(period.healed_ms - period.begin_ms) / 1000:.1f} s; "
-          f"{len(clients.errors)} calls raised", flush=True)  # fmt: skip
+    print(
+        f"[{period.begin_ms}] {name} for {(period.healed_ms - period.begin_ms) / 1000:.1f} s; "
+        f"{len(clients.errors)} calls raised",
+        flush=True,
+    )
     yield from (error for error in clients.errors if level == Level.CALM or "UnreachableError" not in error)
     clients.errors.clear()
     for key in KEYS:
@@ -102,8 +105,20 @@ def start_redis(cluster: Cluster, policy: str | None) -> RedisServer:
     cluster.hosts.enter_hub()
     cluster.env["REDIS_URL"] = f"redis://{HUB}:6379"
     limit = ["--maxmemory", f"{MEMORY_KIB}kb", "--maxmemory-policy", policy] if policy else []
-    return RedisServer(6379, cluster.folder, "--bind", "127.0.0.1", HUB, "--protected-mode", "no",
-                       "--appendonly", "yes", "--appendfsync", "no", *limit)  # fmt: skip
+    return RedisServer(
+        6379,
+        cluster.folder,
+        "--bind",
+        "127.0.0.1",
+        HUB,
+        "--protected-mode",
+        "no",
+        "--appendonly",
+        "yes",
+        "--appendfsync",
+        "no",
+        *limit,
+    )
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -111,8 +126,14 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=float, default=120, help="begin no further fault after this time")
     parser.add_argument("--longest", type=float, default=30, metavar="SECONDS", help="of a fault")
     parser.add_argument("--fault", action="append", choices=KINDS, help="only this kind; may be repeated")
-    parser.add_argument("--old-workers", type=int, choices=range(len(NODES) + 1), default=0, metavar="COUNT",
-                        help="how many of the six workers run the last release")  # fmt: skip
+    parser.add_argument(
+        "--old-workers",
+        type=int,
+        choices=range(len(NODES) + 1),
+        default=0,
+        metavar="COUNT",
+        help="how many of the six workers run the last release",
+    )
     parser.add_argument("--redis", action="store_true", help="with a Redis server, which fails too")
     parser.add_argument("--redis-full", choices=POLICIES, help="another program keeps it full, under this policy")
     parser.add_argument("--timeout", default="0.25", metavar="SECONDS", help="PEER_TIMEOUT; raise it on a busy machine")
@@ -138,7 +159,7 @@ def main() -> int:
     history = History(arguments.redis)
     clients, broken = Clients(history, arguments.seed), 0
     env = new_fleet(PEER_TIMEOUT=arguments.timeout)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)       # so that the namespaces are removed
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the namespaces are removed
     with contextlib.ExitStack() as stack:
         folder = (arguments.keep or Path(stack.enter_context(tempfile.TemporaryDirectory()))).resolve()
         folder.mkdir(parents=True, exist_ok=True)
@@ -154,8 +175,10 @@ def main() -> int:
             print("FAILED", wrong, flush=True)
             broken += 1
     violations = history.violations(checker)
-    print(f"{violations}seed {arguments.seed}: {len(history.periods)} faults, {clients.made} calls, "
-          f"{broken + violations.count('FAILED')} broken promises")  # fmt: skip
+    print(
+        f"{violations}seed {arguments.seed}: {len(history.periods)} faults, {clients.made} calls, "
+        f"{broken + violations.count('FAILED')} broken promises"
+    )
     return 1 if broken or violations else 0
 
 

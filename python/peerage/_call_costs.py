@@ -14,14 +14,14 @@ from time import perf_counter
 
 from .greenlets import restore
 
-KEPT = 32           # so many calls are timed at first, and so many of the latest timings are kept
-TIME_EVERY = 61     # a prime, so that the timed calls don't fall in step with a pattern of the application
-TIMINGS_MIN = 5     # the first call may import modules, start the node and dial other workers
+KEPT = 32  # so many calls are timed at first, and so many of the latest timings are kept
+TIME_EVERY = 61  # a prime, so that the timed calls don't fall in step with a pattern of the application
+TIMINGS_MIN = 5  # the first call may import modules, start the node and dial other workers
 # The time of a run includes about this much for reading the clock and for the cold caches of the CPU. The first runs
 # also find the interpreter cold. Without this allowance, a function that does nothing would seem to be worth caching.
 CLOCK_S, COLD_S, COLD_RUNS = 2e-6, 5e-6, 8
 
-Timing = tuple[float, int]      # the seconds for each key of a call, and the number of its keys
+Timing = tuple[float, int]  # the seconds for each key of a call, and the number of its keys
 
 timed_call: ContextVar[TimedCall | None] = ContextVar("peerage.timed_call", default=None)
 
@@ -29,11 +29,11 @@ timed_call: ContextVar[TimedCall | None] = ContextVar("peerage.timed_call", defa
 class CallCosts:
     """Holds the timings of one function or view. It takes no lock, so one may be lost when two threads meet."""
 
-    following = 0.0     # the seconds within runs in which peerage has followed their queries
-    preparing = 0.0     # those in which it has worked for the whole process, as by reading a catalog
-    deferred = 0.0      # the seconds of the lazy queries that ran only when their results were packed
+    following = 0.0  # the seconds within runs in which peerage has followed their queries
+    preparing = 0.0  # those in which it has worked for the whole process, as by reading a catalog
+    deferred = 0.0  # the seconds of the lazy queries that ran only when their results were packed
     misses: tuple[Timing, ...] = ()
-    fetches: tuple[Timing, ...] = ()        # of results from another worker or Redis
+    fetches: tuple[Timing, ...] = ()  # of results from another worker or Redis
     _calls = 0
 
     def time_call(self) -> TimedCall | None:
@@ -63,7 +63,7 @@ class TimedCall:
 
     def __init__(self, costs: CallCosts) -> None:
         self._costs, self._token = costs, timed_call.set(self)
-        self._work: list[tuple[float, float]] = []      # when each piece of the function's work ended, and its seconds
+        self._work: list[tuple[float, float]] = []  # when each piece of the function's work ended, and its seconds
         self._began, self._has_ended = perf_counter(), False
 
     def note_work(self, costs: CallCosts, seconds: float) -> None:
@@ -77,7 +77,7 @@ class TimedCall:
     def end(self, *, is_hit: bool, keys: int = 1) -> None:
         """Keep the timing, unless the call has only waited for another caller's run."""
         added = perf_counter() - self._began - sum(seconds for _, seconds in self._work)
-        self._has_ended = True      # a task that the function has started may keep this object
+        self._has_ended = True  # a task that the function has started may keep this object
         restore(self._token)
         if self._work or is_hit:
             self._costs.add_timing((max(added, 0.0) / keys, keys), is_miss=bool(self._work))

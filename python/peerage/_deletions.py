@@ -22,7 +22,7 @@ def of_raw_keys(names: Names, keys: list[str | bytes], channel: Channel = None) 
     if names.vary is None and Key not in map(type, keys):
         places = [names.place(keys[0], channel)] if len(keys) == 1 else names.places(keys, channel)
         return [new_tuple(Change, (DELETE, places, [], 0))]
-    return of_keys((names.key(key, VARIED) for key in keys), channel)       # it reaches all that `vary` tells apart
+    return of_keys((names.key(key, VARIED) for key in keys), channel)  # it reaches all that `vary` tells apart
 
 
 def of_channel(channel: str | bytes) -> list[Change]:

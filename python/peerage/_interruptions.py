@@ -75,8 +75,12 @@ def _is_expected(error: BaseException, classes: tuple[type[BaseException], ...])
 
 @functools.lru_cache
 def _is_of_hook(cls: type) -> bool:
-    modules = [name for base in cls.__mro__ if base not in Exception.__mro__
-               for name in itertools.accumulate(base.__module__.split("."), "{}.{}".format)]
+    modules = [
+        name
+        for base in cls.__mro__
+        if base not in Exception.__mro__
+        for name in itertools.accumulate(base.__module__.split("."), "{}.{}".format)
+    ]
     return any(name in _CALLED_BY_HOOKS or hasattr(sys.modules.get(name), "paramstyle") for name in modules)
 
 
@@ -90,6 +94,6 @@ def _is_handler(frame: FrameType) -> bool:
     try:
         given = [variables[name] for name in code.co_varnames[: code.co_argcount]]
         rest = variables[code.co_varnames[code.co_argcount + code.co_kwonlyargcount]] if has_rest else ()
-    except KeyError:        # the function has deleted its unused arguments
+    except KeyError:  # the function has deleted its unused arguments
         return any(getattr(signal.getsignal(number), "__code__", None) is code for number in signal.valid_signals())
     return (int, FrameType) in itertools.pairwise(map(type, [*given, *(rest if type(rest) is tuple else ())]))

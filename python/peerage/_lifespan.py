@@ -27,7 +27,7 @@ class NodeLifespan:
         self.app = app
 
     def _expect_caches(self) -> None:
-        _django_caches.backends()       # opening them makes their node
+        _django_caches.backends()  # opening them makes their node
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "lifespan":
@@ -69,7 +69,7 @@ class NodeLifespan:
             await send(outcome)
             if outcome["type"] == "lifespan.startup.failed":
                 return
-            await receive()     # shutdown
+            await receive()  # shutdown
             await aclose_all()
             await send({"type": "lifespan.shutdown.complete"})
 

@@ -14,8 +14,8 @@ from ._interruptions import expected, ignoring
 _FRAME = re.compile(r'[ |]*  File "')
 
 REPEAT_S = 60.0
-TEXTS_MAX = 5       # the most texts for one class and place in REPEAT_S, since a text may name the client or message
-KINDS_MAX = 100     # the most pairs of class and place in REPEAT_S
+TEXTS_MAX = 5  # the most texts for one class and place in REPEAT_S, since a text may name the client or message
+KINDS_MAX = 100  # the most pairs of class and place in REPEAT_S
 CAUSES_MAX = 10
 
 
@@ -24,7 +24,7 @@ class _Logged:
 
     def __init__(self, since: float) -> None:
         self.since, self.left_out = since, 0
-        self.texts: set[int] = set()        # the hashes of the logged texts
+        self.texts: set[int] = set()  # the hashes of the logged texts
 
 
 class Repeats:
@@ -85,7 +85,7 @@ def escape_record(record: logging.LogRecord) -> bool:
         record.exc_text = _escaped_traceback(record.exc_info[1])
     try:
         message = record.getMessage()
-    except expected(Exception):       # the handler reports that, and the caller goes on
+    except expected(Exception):  # the handler reports that, and the caller goes on
         return True
     if not message.isprintable():
         record.msg, record.args = printable(message), ()
@@ -101,9 +101,11 @@ def _escaped_traceback(error: BaseException) -> str | None:
     unescaped = list(report.format())
     _escape_notes(report)
     escaped = [
-        "\n".join(map(printable, part.split("\n"))) if _FRAME.match(part) or not part.strip(" |\n")
-        else part.replace(line := part.strip("\n"), printable(line), 1) for part in report.format()
-    ]  # fmt: skip
+        "\n".join(map(printable, part.split("\n")))
+        if _FRAME.match(part) or not part.strip(" |\n")
+        else part.replace(line := part.strip("\n"), printable(line), 1)
+        for part in report.format()
+    ]
     return "".join(escaped).removesuffix("\n") if escaped != unescaped else None
 
 

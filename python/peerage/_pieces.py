@@ -48,9 +48,9 @@ from ._native import (
 from .keys import TAGS_MAX
 from .terms import FOREVER_MS, Item, Terms, to_ttl_ms
 
-PIECE_BYTES = 1 << 20       # it arrives well within PEER_TIMEOUT, and the pieces spread evenly over the workers
-GRACE_MS = 10_000           # for the time between the first piece and the manifest
-READS_MAX = 3               # attempts to read a value that is replaced during each of them
+PIECE_BYTES = 1 << 20  # it arrives well within PEER_TIMEOUT, and the pieces spread evenly over the workers
+GRACE_MS = 10_000  # for the time between the first piece and the manifest
+READS_MAX = 3  # attempts to read a value that is replaced during each of them
 FORMAT = 1
 BYTES, PLAIN = encode(b"", False)[0], errors.PLAIN
 
@@ -58,11 +58,11 @@ BYTES, PLAIN = encode(b"", False)[0], errors.PLAIN
 class Pieces(NamedTuple):
     """The contents of a manifest, which name the pieces of one value. docs/dev/PROTOCOL.md has its format."""
 
-    stem: bytes                 # the beginning of the pieces' keys
+    stem: bytes  # the beginning of the pieces' keys
     value_type: int
     value_bytes: int
     piece_bytes: int
-    channel: bytes | None       # of the manifest. None: it is a function's result
+    channel: bytes | None  # of the manifest. None: it is a function's result
 
     @classmethod
     def new(cls, cache: bytes, item: Item, channel: bytes | None) -> Pieces:
@@ -87,7 +87,7 @@ class Pieces(NamedTuple):
         _, _, content, ttl_ms, stale_ms, tags = item
         names = tags.split(b",") if tags else []
         if not cache.startswith(b"(") and len(names) < TAGS_MAX:
-            names.append(cache)     # for `clear`: a key without copies does not begin with this cache's name
+            names.append(cache)  # for `clear`: a key without copies does not begin with this cache's name
         lasts_ms = _lifetime_ms(ttl_ms, stale_ms)
         for key, at in zip(self.keys(), range(0, len(content), self.piece_bytes), strict=True):
             yield key, Item(b"", BYTES, content[at : at + self.piece_bytes], lasts_ms, 0, b",".join(names))
@@ -121,7 +121,7 @@ def _delete(node: Node, pieces: Pieces) -> None:
 def check_room(node: Node, item: Item) -> None:
     """Raise TooBigError if a value needs over half of the memory, since its next version is stored before it goes."""
     owners = sum(member.owns for member in node.members())
-    most = int(node.stats()["cache_bytes_max"]) * max(owners, 2) // 4       # with two replicas
+    most = int(node.stats()["cache_bytes_max"]) * max(owners, 2) // 4  # with two replicas
     if len(item.content) > most:
         raise TooBigError(
             f"too big: a value of {len(item.content) / 2**20:.1f} MiB needs a larger PEER_CACHE_BYTES, which has "
@@ -143,7 +143,7 @@ def _write(node: Node, change: Change) -> Any:
     """Carry out a set, add or replace in pieces. Returns what `Node.change` does."""
     verb, (place,), (item,), amount = change
     check_room(node, item)
-    if not item.ttl_ms + item.stale_ms:     # it has expired already
+    if not item.ttl_ms + item.stale_ms:  # it has expired already
         return node.change(*place, verb, amount, item._replace(value_type=BYTES, content=b""))
     if verb != Verb.SET and _has_value(node, place) == (verb == Verb.ADD):
         return False, 0
@@ -195,9 +195,9 @@ def _write_result(node: Node, terms: Terms, item: Item) -> Item:
     check_room(node, item)
     new = Pieces.new(terms.names.prefix, item, None)
     has_peers = bool(node.members())
-    label = terms.usage.owner_label     # the keys of pieces name only the cache
+    label = terms.usage.owner_label  # the keys of pieces name only the cache
     for key, piece in new.cut(terms.names.prefix, item):
-        if not has_peers:       # only Redis shares them. A set waits for it, and loads would overrun its queue
+        if not has_peers:  # only Redis shares them. A set waits for it, and loads would overrun its queue
             node.change(key, b"", Verb.SET, 0, piece)
             continue
         load = node.ask(*_request(key, b"", LOADS | FRESH | NO_WAIT | RESULT, label=label))
@@ -286,7 +286,8 @@ def _keep(node: Node, terms: Terms, key: bytes, hit: Hit, pieces: Pieces, conten
     """Keep the joined value if there is room. Returns a Hit with it, or MISS if it can't be decoded here."""
     try:
         value = node.keep_joined(
-            key, hit.value.packed, pieces.stem, len(pieces.numbers()), pieces.value_type, content, terms.reading)
+            key, hit.value.packed, pieces.stem, len(pieces.numbers()), pieces.value_type, content, terms.reading
+        )
         fields: Any = value, *hit[1:], hit.ttl_ms
         return Hit(fields)
     except (MemoryError, ClosedError):
@@ -301,7 +302,7 @@ def read_again(node: Node, manifests: list[Manifest]) -> None:
     for manifest in manifests:
         with contextlib.suppress(Error):
             for key in Pieces.of(manifest).keys():
-                if node.ask_manifest(*_request(key, b"", 0)) is MISS:       # it does not decode the piece
+                if node.ask_manifest(*_request(key, b"", 0)) is MISS:  # it does not decode the piece
                     break
 
 

@@ -93,7 +93,7 @@ class PolledDatabase:
         self._resolved: tuple[list[Catalog], Choice] = [], choice
         self.is_retired = False
         self._poller: Poller | None = None
-        self._life = -1     # the value of `node.life` for which the poller was started
+        self._life = -1  # the value of `node.life` for which the poller was started
 
     def subject(self) -> str | None:
         """Return a key for the database that has answered and its polled tables, or None if none has."""
@@ -126,12 +126,18 @@ class PolledDatabase:
         node, life, poller = self._node, self._node.life, self._own_poller()
         if (poller and poller.is_alive) or not self._is_wanted(life):
             return
-        with contextlib.suppress(Error, RuntimeError):      # RuntimeError: no thread can be started now
+        with contextlib.suppress(Error, RuntimeError):  # RuntimeError: no thread can be started now
             if not any(member.self and member.joining for member in node.native.members()):
                 store_for = functools.partial(self._polls.store_for, choice=self._choice)
                 stores = Stores(store_for(self._source.name), store_for)
-                self._poller = Poller(sites[node], self._source, self._choice, stores,
-                                      node.native.address() or f"process {os.getpid()}", lambda: self._is_wanted(life))
+                self._poller = Poller(
+                    sites[node],
+                    self._source,
+                    self._choice,
+                    stores,
+                    node.native.address() or f"process {os.getpid()}",
+                    lambda: self._is_wanted(life),
+                )
                 self._life = life
 
     def stop(self) -> None:

@@ -11,4 +11,5 @@ RELEASE = 0, 9
 if tuple(map(int, VERSION.split(".")[:2])) < RELEASE:
     raise ImportError(
         f"peerage was upgraded, but this process or its master still holds {VERSION}: "
-        "the server needs a restart, and a reload is not enough")
+        "the server needs a restart, and a reload is not enough"
+    )

@@ -8,7 +8,7 @@ from typing import Any
 from .figures import REPLICA_STATS as STATS
 
 HORIZON_S = 900
-JOURNAL = ("off", "on", "filling", "other hosts", "not shared", "failing", "full")      # indexed by `journal_state`
+JOURNAL = ("off", "on", "filling", "other hosts", "not shared", "failing", "full")  # indexed by `journal_state`
 WHY_AT_RISK = {
     "off": "there is no journal",
     "on": "a worker has no journal",

@@ -13,7 +13,7 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 COMPARED_CHARS_MAX = 64
-SIMILARITY_MIN = 0.6        # difflib's default
+SIMILARITY_MIN = 0.6  # difflib's default
 
 
 def nearest(wrong: object, known: Iterable[str], similarity_min: float) -> str | None:

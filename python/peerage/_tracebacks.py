@@ -15,9 +15,9 @@ from types import TracebackType
 
 from ._interruptions import expected
 
-FRAMES_MAX = 2000       # whose text is remembered
-REPEATS_SHOWN = 3       # of one frame in a row
-GROUP = getattr(builtins, "BaseExceptionGroup", ())     # since Python 3.11
+FRAMES_MAX = 2000  # whose text is remembered
+REPEATS_SHOWN = 3  # of one frame in a row
+GROUP = getattr(builtins, "BaseExceptionGroup", ())  # since Python 3.11
 CAUSE = "\nThe above exception was the direct cause of the following exception:\n\n"
 CONTEXT = "\nDuring handling of the above exception, another exception occurred:\n\n"
 
@@ -39,7 +39,7 @@ def _backwards(error: BaseException | None, seen: set[int]) -> Iterator[str]:
     """Yield the parts of a traceback, the last one first."""
     while error is not None:
         seen.add(id(error))
-        members = list(enumerate(error.exceptions, 1)) if isinstance(error, GROUP) else []      # type: ignore[attr-defined, unused-ignore]
+        members = list(enumerate(error.exceptions, 1)) if isinstance(error, GROUP) else []  # type: ignore[attr-defined, unused-ignore]
         for number, member in reversed(members):
             yield from _backwards(member, seen)
             yield f"\nException {number} of that group:\n\n"

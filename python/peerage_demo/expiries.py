@@ -3,6 +3,7 @@
 A ttl counts from the moment when the function returned, which only its worker knows. Each line of the file
 DEMO_EXPIRIES has the stamp of the upstream's page, and that moment plus the ttl, by CLOCK_MONOTONIC.
 """
+
 from __future__ import annotations
 
 import asyncio

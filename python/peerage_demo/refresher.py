@@ -5,6 +5,7 @@ Every worker runs this loop, but only the coordinator does something in it. If t
 worker takes over. For a moment there may be two coordinators, or none. Then a page is loaded twice, or
 somebody waits.
 """
+
 from __future__ import annotations
 
 import asyncio
@@ -23,13 +24,22 @@ class Refresher:
     `age` returns the age of a page in seconds, and `refresh` loads the page again.
     """
 
-    def __init__(self, peers: peerage.Peers, popularity: peerage.Counter, names: Iterable[str], *,
-                 ttl: float, most: int, age: Callable[[str], Awaitable[float]],
-                 refresh: Callable[[str], Awaitable[object]], counts: dict[str, int]) -> None:
+    def __init__(
+        self,
+        peers: peerage.Peers,
+        popularity: peerage.Counter,
+        names: Iterable[str],
+        *,
+        ttl: float,
+        most: int,
+        age: Callable[[str], Awaitable[float]],
+        refresh: Callable[[str], Awaitable[object]],
+        counts: dict[str, int],
+    ) -> None:
         self.peers, self.popularity, self.names = peers, popularity, list(names)
         self.ttl, self.most, self.age, self.refresh, self.counts = ttl, most, age, refresh, counts
-        self._now: dict[str, int] = {}          # counts of the current window
-        self._before: dict[str, int] = {}       # counts of the window before
+        self._now: dict[str, int] = {}  # counts of the current window
+        self._before: dict[str, int] = {}  # counts of the window before
         self._left = 0.0
         self._lead: dict[str, float] = {}
 
@@ -46,7 +56,7 @@ class Refresher:
         self._now = {name: await self.popularity.atotal(name) for name in self.names}
         sums = {name: self._now[name] + self._before.get(name, 0) for name in self.names}
         asked = [name for name in self.names if sums[name]]
-        return sorted(asked, key=lambda name: -sums[name])[:self.most]
+        return sorted(asked, key=lambda name: -sums[name])[: self.most]
 
     async def refresh_due(self) -> None:
         self.counts["demo_refreshing"] = int(self.coordinates())

@@ -31,8 +31,14 @@ def arenas(size: Size) -> Iterator[Row]:
     runs = size.calls(5, 1)
     yield row_of("arenas_miss", "us", _compare(runs, _miss_us, calls // 2), "default", 1.1, note)
     yield row_of("arenas_requests", "us", _compare(runs, _requests_us, calls // 8), "default", 1.1, note)
-    yield row_of("arenas_queries", "us", _compare(runs, _query_us, calls // 50), "default", 1.1,
-                 f"{THREADS} threads that allocate without the GIL")
+    yield row_of(
+        "arenas_queries",
+        "us",
+        _compare(runs, _query_us, calls // 50),
+        "default",
+        1.1,
+        f"{THREADS} threads that allocate without the GIL",
+    )
 
 
 def _compare(runs: int, function: Callable[..., float], *given: int) -> dict[str, list[float]]:
@@ -47,6 +53,7 @@ def _compare(runs: int, function: Callable[..., float], *given: int) -> dict[str
 
 def _in_threads(calls: int, call: Callable[[str, int], object]) -> float:
     """Each thread makes so many calls, with new keys and mixed sizes. Returns the microseconds for one."""
+
     def run(thread: int) -> None:
         chance = random.Random(thread)
         for number in range(calls):
@@ -60,7 +67,7 @@ def _in_threads(calls: int, call: Callable[[str, int], object]) -> float:
 
 def _misses(mib: int, calls: int) -> tuple[float, float]:
     """The microseconds of a miss, and the growth of the process at its peak in MiB."""
-    logging.disable(logging.WARNING)        # that the function never hits
+    logging.disable(logging.WARNING)  # that the function never hits
     with Peers(enable_peers=False, cache_bytes=mib << 20) as peers:
         function = peers.cache("results", ttl="1h").cached(name="result")(lambda key, size: b"x" * size)
         function("first", 1)
@@ -77,7 +84,7 @@ def _miss_us(calls: int) -> float:
 
 
 def _requests_us(calls: int) -> float:
-    logging.disable(logging.WARNING)        # that set values are evicted
+    logging.disable(logging.WARNING)  # that set values are evicted
     with testing.fleet(3, cache_bytes="16MiB", timeout=5) as nodes:
         writer, reader = (node.cache("values", copies=False) for node in nodes[:2])
         return _in_threads(calls, lambda key, size: (writer.set(key, b"x" * size), reader.get(key)))
@@ -85,10 +92,13 @@ def _requests_us(calls: int) -> float:
 
 def _query_us(calls: int) -> float:
     """The setting also applies to the application's libraries."""
+
     def query(key: str, size: int) -> None:
         with contextlib.closing(sqlite3.connect(":memory:")) as database:
-            database.execute("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) "
-                             "SELECT count(DISTINCT hex(randomblob(i * 4))) FROM n").fetchone()
+            database.execute(
+                "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 500) "
+                "SELECT count(DISTINCT hex(randomblob(i * 4))) FROM n"
+            ).fetchone()
 
     return _in_threads(calls, query)
 

@@ -44,7 +44,8 @@ def _dogpile(stack: contextlib.ExitStack) -> Callable[[list[int]], object]:
     server = rivals.Redis()
     stack.callback(server.close)
     region: Any = make_region().configure(
-        "dogpile.cache.redis", expiration_time=3600, arguments={"host": "127.0.0.1", "port": server.port})
+        "dogpile.cache.redis", expiration_time=3600, arguments={"host": "127.0.0.1", "port": server.port}
+    )
     cached = region.cache_multi_on_arguments(asdict=True)(lambda *ids: rows(ids))
     return lambda ids: cached(*ids)
 

@@ -32,6 +32,7 @@ def django_application(size: Size) -> Iterator[Row]:
     workers = size.calls(4, 2)
     command = f"gunicorn benching.django_site:app --workers {workers} --bind 127.0.0.1:{{port}}"
     with contextlib.ExitStack() as stack:
+
         def start(who: str) -> WebServer:
             if who == "ours":
                 redis, environment, hooks = None, defaults(), " --config python:peerage.integrations.gunicorn"
@@ -52,9 +53,11 @@ def django_application(size: Size) -> Iterator[Row]:
         time.sleep(SETTLED_S)
         for site in sites.values():
             site.page("/fill")
-        order = random.Random(0)        # so none always follows diskcache, whose pages the kernel is still writing
-        turns = [{who: whole_turn(sites[who]) for who in order.sample(list(sites), len(sites))}
-                 for _ in range(size.calls(21, 1))]
+        order = random.Random(0)  # so none always follows diskcache, whose pages the kernel is still writing
+        turns = [
+            {who: whole_turn(sites[who]) for who in order.sample(list(sites), len(sites))}
+            for _ in range(size.calls(21, 1))
+        ]
 
     def row(name: str, what: str, unit: str) -> Row:
         found = {who: statistics.median(turn[who][what] for turn in turns) for who in sites}

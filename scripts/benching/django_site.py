@@ -18,14 +18,19 @@ from django.urls import path
 from .web_server import PAGES
 
 settings.configure(
-    SECRET_KEY="of the benchmark", ALLOWED_HOSTS=["127.0.0.1"], ROOT_URLCONF=__name__,
+    SECRET_KEY="of the benchmark",
+    ALLOWED_HOSTS=["127.0.0.1"],
+    ROOT_URLCONF=__name__,
     CACHES={"default": {**json.loads(os.environ["CACHE"]), "TIMEOUT": 3600}},
     SESSION_ENGINE="django.contrib.sessions.backends.cache",
-    MIDDLEWARE=["django.middleware.security.SecurityMiddleware", "django.contrib.sessions.middleware.SessionMiddleware",
-                "django.middleware.common.CommonMiddleware"],
-    DEBUG_PROPAGATE_EXCEPTIONS=True,        # into gunicorn's log
+    MIDDLEWARE=[
+        "django.middleware.security.SecurityMiddleware",
+        "django.contrib.sessions.middleware.SessionMiddleware",
+        "django.middleware.common.CommonMiddleware",
+    ],
+    DEBUG_PROPAGATE_EXCEPTIONS=True,  # into gunicorn's log
 )
-FRAGMENT = {"title": "A part of a page", "text": secrets.token_hex(480)}       # about 1 KB
+FRAGMENT = {"title": "A part of a page", "text": secrets.token_hex(480)}  # about 1 KB
 requests = itertools.count()
 
 

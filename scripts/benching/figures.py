@@ -25,9 +25,11 @@ def setup() -> str:
 
     model = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     kernel = ".".join(platform.release().split(".")[:2])
-    text = (f"peerage {peerage.__version__} on {len(os.sched_getaffinity(0))} cores "
-            f"({model[1] if model else platform.machine()}), Linux {kernel}, "
-            f"Python {platform.python_version()}{sys.abiflags}")
+    text = (
+        f"peerage {peerage.__version__} on {len(os.sched_getaffinity(0))} cores "
+        f"({model[1] if model else platform.machine()}), Linux {kernel}, "
+        f"Python {platform.python_version()}{sys.abiflags}"
+    )
     try:
         return f"{text}, {rivals.versions()}"
     except (rivals.Missing, ModuleNotFoundError):

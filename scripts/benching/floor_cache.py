@@ -20,7 +20,7 @@ class FloorCache(BaseCache):
     def __init__(self, ports: list[int], params: dict[str, Any]) -> None:
         super().__init__(params)
         self._values: dict[str, bytes] = {}
-        self._replicas = itertools.cycle(itertools.permutations(range(len(ports)), 2))      # owner and backup
+        self._replicas = itertools.cycle(itertools.permutations(range(len(ports)), 2))  # owner and backup
         self._workers = [socket.socket(socket.AF_UNIX) for _ in ports]
         for worker, port in zip(self._workers, random.sample(ports, len(ports)), strict=True):
             worker.connect(f"\0peerage bare {port}")

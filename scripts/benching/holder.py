@@ -48,10 +48,11 @@ async def _measure(path: str, pid: int, count: int) -> float:
 
 async def _with_holder(path: str, count: int) -> tuple[float, float]:
     holder = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "peerage", "hold", "--socket", path, stderr=asyncio.subprocess.PIPE)
+        sys.executable, "-m", "peerage", "hold", "--socket", path, stderr=asyncio.subprocess.PIPE
+    )
     try:
         assert holder.stderr
-        await holder.stderr.readline()      # it listens
+        await holder.stderr.readline()  # it listens
         return _resident_mb(holder.pid), await _measure(path, holder.pid, count)
     finally:
         holder.kill()
@@ -64,5 +65,12 @@ def holder_memory(size: Size) -> Iterator[Row]:
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
     with tempfile.TemporaryDirectory() as folder:
         empty, full = asyncio.run(_with_holder(f"{folder}/socket", count))
-    yield Row("holder_memory", "MB", full, {"allowed": ALLOWED_MB, "empty": empty}, "allowed", 1.0,
-              note=f"resident memory with {count:,} idle plain connections, each with a worker attached")
+    yield Row(
+        "holder_memory",
+        "MB",
+        full,
+        {"allowed": ALLOWED_MB, "empty": empty},
+        "allowed",
+        1.0,
+        note=f"resident memory with {count:,} idle plain connections, each with a worker attached",
+    )

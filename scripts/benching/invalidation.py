@@ -44,12 +44,12 @@ def invalidate_all(size: Size) -> Iterator[Row]:
         nodes = {who: peerage.Peers(enable_peers=False, cache_bytes="1GiB") for who in counts}
         functions = {who: node.cache().cached_many(name="f")(times_of_run) for who, node in nodes.items()}
         for who, count in counts.items():
-            for first in (0, *range(0, count, BATCH)):      # without any hit, it would be reported
+            for first in (0, *range(0, count, BATCH)):  # without any hit, it would be reported
                 functions[who](list(range(first, first + BATCH)))
             assert nodes[who].stats()["entries"] == count
         for who in sorted(counts, reverse=turn % 2 == 1):
             empty = nodes[who].cache().cached_many(name="empty")(times_of_run)
-            for _ in range(100):        # warms the code up
+            for _ in range(100):  # warms the code up
                 empty.invalidate_all()
             begun = time.perf_counter()
             functions[who].invalidate_all()

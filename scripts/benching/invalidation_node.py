@@ -33,8 +33,11 @@ def main() -> None:
         return (time.perf_counter() - began) * 1e6 / RESULTS
 
     commands: dict[str, Callable[..., object]] = {
-        "start": lambda: peers.start().address, "ready": lambda: len(owners(peers)), "stats": peers.stats,
-        "call_all": lambda: sum(map(price, range(RESULTS))), "time_verb": time_verb,
+        "start": lambda: peers.start().address,
+        "ready": lambda: len(owners(peers)),
+        "stats": peers.stats,
+        "call_all": lambda: sum(map(price, range(RESULTS))),
+        "time_verb": time_verb,
     }
     for line in sys.stdin:
         do, *arguments = json.loads(line)

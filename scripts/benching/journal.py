@@ -26,8 +26,11 @@ def journal_set(size: Size) -> Iterator[Row]:
     appends add to bench_hops."""
     import django  # noqa: F401 (if it is missing, nothing starts)
 
-    with (fleet(size, ["verbs_node"], 4) as on, fleet(size, ["verbs_node"], 4, PEER_JOURNAL="false") as off,
-          write_floor(floor_command(4)) as bare_us):
+    with (
+        fleet(size, ["verbs_node"], 4) as on,
+        fleet(size, ["verbs_node"], 4, PEER_JOURNAL="false") as off,
+        write_floor(floor_command(4)) as bare_us,
+    ):
         callers, rounds = {"ours": on[0], "no journal": off[0]}, size.calls(3, 1)
         for verb, limit in LIMITS.items():
             timed: dict[str, list[float]] = {who: [] for who in callers}
@@ -47,7 +50,10 @@ def _recover(mebibytes: int) -> tuple[float, float]:
     entries = (mebibytes << 20) // VALUE_BYTES
     with state_dir() as folder:
         environment = defaults(4) | {
-            "PEER_STATE_DIR": folder, "PEER_CACHE_BYTES": f"{2 * mebibytes}MiB", "PEER_LOAD_TIMEOUT": "120"}
+            "PEER_STATE_DIR": folder,
+            "PEER_CACHE_BYTES": f"{2 * mebibytes}MiB",
+            "PEER_LOAD_TIMEOUT": "120",
+        }
         with contextlib.closing(Process(environment, "journal_node")) as old:
             old("start")
             old("fill", entries)
@@ -70,11 +76,19 @@ def _recover(mebibytes: int) -> tuple[float, float]:
 def journal_recovery(size: Size) -> Iterator[Row]:
     mebibytes = size.calls(64, 1)
     (once, once_whole), (tenfold, tenfold_whole) = (
-        sorted(_recover(times * mebibytes) for _ in range(size.calls(3, 1)))[size.calls(1, 0)] for times in (1, 10))
-    yield Row("journal_recovery", "s", once, {"1 s": 1.0, "with discovery": once_whole}, "1 s", 1.0,
-              note=f"{mebibytes} MiB")
-    yield Row("journal_recovery_tenfold", "s", tenfold, {"ten small ones": 10 * once, "with discovery": tenfold_whole},
-              "ten small ones", 1.2)
+        sorted(_recover(times * mebibytes) for _ in range(size.calls(3, 1)))[size.calls(1, 0)] for times in (1, 10)
+    )
+    yield Row(
+        "journal_recovery", "s", once, {"1 s": 1.0, "with discovery": once_whole}, "1 s", 1.0, note=f"{mebibytes} MiB"
+    )
+    yield Row(
+        "journal_recovery_tenfold",
+        "s",
+        tenfold,
+        {"ten small ones": 10 * once, "with discovery": tenfold_whole},
+        "ten small ones",
+        1.2,
+    )
 
 
 def journal_read_pause(size: Size) -> Iterator[Row]:
@@ -92,7 +106,14 @@ def journal_read_pause(size: Size) -> Iterator[Row]:
         compactions = sum(worker("stats")["journal_compactions"] for worker in workers)
     if not compactions and not size.quick:
         raise RuntimeError(f"the journal was not compacted in {seconds} s")
-    yield Row("journal_read_pause", "ms", seen["longest_ms"], {"allowed": READ_MS_MAX}, "allowed", 1.0,
-              note=f"{seconds} s, {rate:.0f} writes/s, {compactions} compactions, {seen['reads']} reads, "
-                   f"{seen['misses']} misses")
+    yield Row(
+        "journal_read_pause",
+        "ms",
+        seen["longest_ms"],
+        {"allowed": READ_MS_MAX},
+        "allowed",
+        1.0,
+        note=f"{seconds} s, {rate:.0f} writes/s, {compactions} compactions, {seen['reads']} reads, "
+        f"{seen['misses']} misses",
+    )
     yield Row("journal_size", "MiB", seen["bytes"] / 2**20, {"the cap": seen["cap_bytes"] / 2**20}, "the cap", 1.0)

@@ -46,15 +46,23 @@ def read(peers: peerage.Peers, seconds: float) -> dict[str, float]:
         if stats["journal_state"] != 1:
             raise RuntimeError(f"journal_state has become {stats['journal_state']}")
         fullest = max(fullest, stats, key=lambda numbers: numbers["journal_bytes"])
-    return {"longest_ms": longest_s * 1000, "reads": reads, "misses": misses,
-            "bytes": fullest["journal_bytes"], "cap_bytes": fullest["journal_cap_bytes"]}
+    return {
+        "longest_ms": longest_s * 1000,
+        "reads": reads,
+        "misses": misses,
+        "bytes": fullest["journal_bytes"],
+        "cap_bytes": fullest["journal_cap_bytes"],
+    }
 
 
 def main() -> None:
     peers = peerage.Peers.from_env()
     commands: dict[str, Callable[..., object]] = {
-        "start": lambda: peers.start().address, "ready": lambda: len(owners(peers)), "stats": peers.stats,
-        "fill": lambda entries: fill(peers, entries), "read": lambda seconds: read(peers, seconds),
+        "start": lambda: peers.start().address,
+        "ready": lambda: len(owners(peers)),
+        "stats": peers.stats,
+        "fill": lambda entries: fill(peers, entries),
+        "read": lambda seconds: read(peers, seconds),
     }
     for line in sys.stdin:
         do, *arguments = json.loads(line)

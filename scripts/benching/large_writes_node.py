@@ -18,8 +18,9 @@ from .shop_requests import answer_commands
 
 ROWS_READ = "SELECT sum(seq_tup_read + idx_tup_fetch)::int FROM pg_stat_xact_user_tables"
 
-events = model("Event", slug=models.TextField(),
-               **{name: models.IntegerField() for name in ("team_id", "person_id", "n")}).objects
+events = model(
+    "Event", slug=models.TextField(), **{name: models.IntegerField() for name in ("team_id", "person_id", "n")}
+).objects
 engine = sa.create_engine(f"postgresql+psycopg://postgres@127.0.0.1:{os.environ['BENCH_PORT']}/postgres")
 watch_tables(engine, rows=CACHE == "rows")
 Event: Any = type("Event", (), {})
@@ -33,16 +34,23 @@ WRITES: dict[str, tuple[Callable[[], object], list[Any]]] = {
     "insert": (lambda: events.create(**NEW), [sa.insert(Event), NEW]),
     "move": (lambda: events.filter(pk=1).update(person_id=9), [UPDATE.filter_by(id=1).values(person_id=9)]),
     "unique": (lambda: events.filter(slug="2", team_id=1).update(n=1), [UPDATE.filter_by(slug="2", team_id=1)]),
-    "batch": (lambda: events.bulk_update([events.model(pk=pk, n=1) for pk in range(1, 101)], ["n"]),
-              [sa.update(Event), [{"id": pk, "n": 1} for pk in range(1, 101)]]),
+    "batch": (
+        lambda: events.bulk_update([events.model(pk=pk, n=1) for pk in range(1, 101)], ["n"]),
+        [sa.update(Event), [{"id": pk, "n": 1} for pk in range(1, 101)]],
+    ),
     "foreign": (lambda: events.filter(person_id=7).update(n=1), [UPDATE.filter_by(person_id=7)]),
-    "subquery": (lambda: events.filter(pk__in=events.filter(person_id=8)).update(person_id=9),
-                 [UPDATE.where(Event.id.in_(IDS.filter_by(person_id=8))).values(person_id=9)]),
+    "subquery": (
+        lambda: events.filter(pk__in=events.filter(person_id=8)).update(person_id=9),
+        [UPDATE.where(Event.id.in_(IDS.filter_by(person_id=8))).values(person_id=9)],
+    ),
     "delete": (lambda: events.filter(pk=3).delete(), [DELETE.filter_by(id=3)]),
     "update_all": (lambda: events.filter(team_id=1).update(n=1), [UPDATE.filter_by(team_id=1)]),
     "delete_all": (lambda: events.filter(team_id=1).delete(), [DELETE.filter_by(team_id=1)]),
-    "subquery_all": (lambda: events.filter(team_id__in=events.filter(pk=1).values("team_id")).delete(),
-                     [DELETE.where(Event.team_id.in_(sa.select(Event.team_id).filter_by(id=1)))])}
+    "subquery_all": (
+        lambda: events.filter(team_id__in=events.filter(pk=1).values("team_id")).delete(),
+        [DELETE.where(Event.team_id.in_(sa.select(Event.team_id).filter_by(id=1)))],
+    ),
+}
 
 
 def _peak_mib() -> float:
@@ -50,7 +58,7 @@ def _peak_mib() -> float:
 
 
 def _measure(write: Callable[[], object], count_read: Callable[[], int]) -> tuple[int, float]:
-    Path("/proc/self/clear_refs").write_text("5")       # this resets the peak
+    Path("/proc/self/clear_refs").write_text("5")  # this resets the peak
     read, peak = count_read(), _peak_mib()
     write()
     return count_read() - read, _peak_mib() - peak

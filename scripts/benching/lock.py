@@ -17,5 +17,12 @@ def lock_hold(size: Size) -> Iterator[Row]:
         command = [_native("bench_hold"), str(size.calls(mib, QUICK_MIB))]
         lines = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout.splitlines()
         phases = {phase: float(ms) for phase, ms, _ in map(str.split, lines)}
-        yield Row(f"lock_hold_{mib}", "ms", max(phases.values()), {"allowed": ALLOWED_MS, **phases}, "allowed", 1.0,
-                  note="CPU time of the longest call of the core")  # fmt: skip
+        yield Row(
+            f"lock_hold_{mib}",
+            "ms",
+            max(phases.values()),
+            {"allowed": ALLOWED_MS, **phases},
+            "allowed",
+            1.0,
+            note="CPU time of the longest call of the core",
+        )

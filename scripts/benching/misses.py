@@ -29,8 +29,12 @@ def _rounds(workers: int, kinds: list[str], variables: dict[str, str], size: Siz
     """Return the microseconds of a miss and of a hit, for each contender and round."""
     count = 2 if size.quick else workers
     with contextlib.closing(Redis()) as redis:
-        environment = {**nodes.defaults(count), "PEER_ROLE": "worker", **variables,
-                       "BENCH_REDIS": f"redis://127.0.0.1:{redis.port}"}
+        environment = {
+            **nodes.defaults(count),
+            "PEER_ROLE": "worker",
+            **variables,
+            "BENCH_REDIS": f"redis://127.0.0.1:{redis.port}",
+        }
         fleet = nodes.join([nodes.Process(environment, "misses_node") for _ in range(count)])
         try:
             time.sleep(size.calls(nodes.SETTLED_S, 0))

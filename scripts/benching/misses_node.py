@@ -18,7 +18,7 @@ import peerage
 
 from .nodes import owners
 
-CALLS = 8           # how many calls of a contender are timed together
+CALLS = 8  # how many calls of a contender are timed together
 PRODUCTS = 100
 
 
@@ -28,13 +28,23 @@ def _configure() -> None:
 
     database = {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}
     if port := os.environ.get("BENCH_POSTGRES_PORT"):
-        database = {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres",
-                    "HOST": "127.0.0.1", "PORT": port}
+        database = {
+            "ENGINE": "django.db.backends.postgresql",
+            "NAME": "postgres",
+            "USER": "postgres",
+            "HOST": "127.0.0.1",
+            "PORT": port,
+        }
     settings.configure(
-        DATABASES={"default": database}, INSTALLED_APPS=["peerage.integrations.django"],
-        PEERAGE_WATCH_TABLES=True, PEERAGE_WATCH_ROWS=bool(port), CACHES={
+        DATABASES={"default": database},
+        INSTALLED_APPS=["peerage.integrations.django"],
+        PEERAGE_WATCH_TABLES=True,
+        PEERAGE_WATCH_ROWS=bool(port),
+        CACHES={
             "default": {"BACKEND": "peerage.integrations.django.PeerageCache"},
-            "redis": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": os.environ["BENCH_REDIS"]}})
+            "redis": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": os.environ["BENCH_REDIS"]},
+        },
+    )
     django.setup()
 
 
@@ -44,9 +54,16 @@ def _contenders() -> dict[str, Callable[[int], object]]:
 
     from peerage.integrations.django import cached
 
-    product: Any = type("Product", (models.Model,), {
-        "__module__": __name__, "Meta": type("Meta", (), {"app_label": "bench"}),
-        "name": models.CharField(max_length=20), "price": models.IntegerField()})
+    product: Any = type(
+        "Product",
+        (models.Model,),
+        {
+            "__module__": __name__,
+            "Meta": type("Meta", (), {"app_label": "bench"}),
+            "name": models.CharField(max_length=20),
+            "price": models.IntegerField(),
+        },
+    )
     with connection.schema_editor() as editor:
         editor.create_model(product)
     product.objects.bulk_create(product(pk=number, name="tea", price=3) for number in range(1, PRODUCTS + 1))
@@ -64,8 +81,13 @@ def _contenders() -> dict[str, Callable[[int], object]]:
     def of_row(given: object, number: int) -> list[Any]:
         return query(number)
 
-    return {"no cache": query, "django-redis": by_hand, "plain": cached(ttl="1h", name="plain")(query),
-            "tables": cached(ttl="1h", name="tables", tables=True)(query), "row": lambda number: of_row(row, number)}
+    return {
+        "no cache": query,
+        "django-redis": by_hand,
+        "plain": cached(ttl="1h", name="plain")(query),
+        "tables": cached(ttl="1h", name="tables", tables=True)(query),
+        "row": lambda number: of_row(row, number),
+    }
 
 
 def _cpu_clock(pid: int) -> int:
@@ -110,7 +132,7 @@ class Caller:
         for number in numbers:
             call(number)
         here = time.thread_time() - began
-        time.sleep(0.002)       # let the owners and backups finish their work
+        time.sleep(0.002)  # let the owners and backups finish their work
         return (here + self._elsewhere() - before) / len(numbers) * 1e6
 
 
@@ -119,8 +141,11 @@ def main() -> None:
     # This makes each worker keep a ledger, even a worker that never loads Django.
     peers.cache("bench", dependent=True)
     commands: dict[str, Callable[..., object]] = {
-        "start": lambda: peers.start() and None, "ready": lambda: len(owners(peers)), "prepare": caller.prepare,
-        "time": caller.time}
+        "start": lambda: peers.start() and None,
+        "ready": lambda: len(owners(peers)),
+        "prepare": caller.prepare,
+        "time": caller.time,
+    }
     for line in sys.stdin:
         do, *arguments = json.loads(line)
         print(json.dumps(commands[do](*arguments)), flush=True)

@@ -18,7 +18,7 @@ from rig import output_of, postgres
 from .measure import Row, Size
 from .rivals import Missing, free_port
 
-USERS, CALLS = 20, 30       # the calls of one turn
+USERS, CALLS = 20, 30  # the calls of one turn
 SCHEMA = f"""
     CREATE TABLE person (id int PRIMARY KEY);
     CREATE TABLE note (id serial PRIMARY KEY, person_id int REFERENCES person, text text);
@@ -49,8 +49,11 @@ def compare(port: int, turns: int) -> None:
         return notes.filter(person_id=user % USERS).order_by("text")[:20]
 
     functions: dict[str, Callable[[int], object]] = {
-        "pays": lambda user: (list(page(user)), notes.filter(person_id=user).count()), "lazy": page,
-        "never_hits": lambda user: list(page(user)), "too_cheap": lambda user: user}
+        "pays": lambda user: (list(page(user)), notes.filter(person_id=user).count()),
+        "lazy": page,
+        "never_hits": lambda user: list(page(user)),
+        "too_cheap": lambda user: user,
+    }
     for name, plain in functions.items():
         cached, gained = peerage.cache("notes").cached(name=name, ttl="1h", tables=True, pickle=True)(plain), 0.0
         cached(0)
@@ -67,7 +70,7 @@ def compare(port: int, turns: int) -> None:
 def _seconds_of(function: Callable[[int], object], users: list[int]) -> float:
     began = time.perf_counter()
     for user in users:
-        bool(function(user))        # this runs a lazy QuerySet
+        bool(function(user))  # this runs a lazy QuerySet
     return time.perf_counter() - began
 
 
@@ -78,8 +81,11 @@ def _set_up(port: int) -> Any:
     from django.db import connection, models
 
     database = {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres", "HOST": "127.0.0.1"}
-    settings.configure(DATABASES={"default": database | {"PORT": str(port)}}, PEERAGE_WATCH_ROWS=True,
-                       INSTALLED_APPS=["peerage.integrations.django"])
+    settings.configure(
+        DATABASES={"default": database | {"PORT": str(port)}},
+        PEERAGE_WATCH_ROWS=True,
+        INSTALLED_APPS=["peerage.integrations.django"],
+    )
     django.setup()
 
     class Note(models.Model):
@@ -88,6 +94,6 @@ def _set_up(port: int) -> Any:
         class Meta:
             app_label, db_table = "peerage", "note"
 
-    Note.__qualname__, globals()["Note"] = "Note", Note     # the pickle of a QuerySet names its model
+    Note.__qualname__, globals()["Note"] = "Note", Note  # the pickle of a QuerySet names its model
     connection.cursor().execute(SCHEMA)
     return Note.objects

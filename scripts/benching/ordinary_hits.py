@@ -48,8 +48,11 @@ class Case(NamedTuple):
 
 
 CASES = {
-    "int": Case(0.4), "uuid": Case(1.0, uuid.uuid4()), "date": Case(1.0, date(2026, 1, 1)),
-    "enum": Case(1.0, Colour.RED), "dataclass": Case(2.0, Search(1, "a")),
+    "int": Case(0.4),
+    "uuid": Case(1.0, uuid.uuid4()),
+    "date": Case(1.0, date(2026, 1, 1)),
+    "enum": Case(1.0, Colour.RED),
+    "dataclass": Case(2.0, Search(1, "a")),
     "model": Case(3.0, SearchModel(shop=1, word="a")),
 }
 
@@ -61,8 +64,12 @@ class Locale(NamedTuple):
     is_in_key: bool = True
 
 
-LOCALES = {"django": Locale(0.5), "django_language": Locale(0.9, "de"),
-           "django_both": Locale(1.6, "de", "Europe/Berlin"), "django_unlocalized": Locale(2.0, is_in_key=False)}
+LOCALES = {
+    "django": Locale(0.5),
+    "django_language": Locale(0.9, "de"),
+    "django_both": Locale(1.6, "de", "Europe/Berlin"),
+    "django_unlocalized": Locale(2.0, is_in_key=False),
+}
 
 
 def _function(kind: str) -> Function:
@@ -73,7 +80,10 @@ def _function(kind: str) -> Function:
         return once.pop()
 
     kinds: dict[str, Function] = {
-        "function": lambda argument: once.pop(), "async": coroutine, "method": lambda self, argument: once.pop()}
+        "function": lambda argument: once.pop(),
+        "async": coroutine,
+        "method": lambda self, argument: once.pop(),
+    }
     return kinds[kind]
 
 
@@ -122,8 +132,10 @@ def _django_row(kind: str, name: str, locale: Locale, size: Size) -> Row:
         timezone.activate(locale.zone)
     box = _boxed(_function(kind))
     in_scope: Function = (
-        (lambda self, argument: box(self, (argument, get_language(), get_current_timezone_name()))) if kind == "method"
-        else lambda argument: box((argument, get_language(), get_current_timezone_name())))
+        (lambda self, argument: box(self, (argument, get_language(), get_current_timezone_name())))
+        if kind == "method"
+        else lambda argument: box((argument, get_language(), get_current_timezone_name()))
+    )
     new_name, ignore = secrets.token_hex(4), ("self",) if kind == "method" else ()
     ours = cached(name=new_name, ttl=3600, ignore=ignore, localized=locale.is_in_key)(_function(kind))
     subjects = {"ours": _calling(kind, ours, 7), "cachebox": _calling(kind, in_scope if locale.is_in_key else box, 7)}

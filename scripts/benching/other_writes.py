@@ -20,9 +20,15 @@ from .rivals import Missing
 if TYPE_CHECKING:
     from rig.polled_site import PolledSite
 
-WRITERS = {"psql": "psql", "copied": "`COPY`", "refreshed": "`REFRESH MATERIALIZED VIEW`",
-           "prepared": "a prepared transaction", "busy": "a busy service", "idle": "a service that falls idle",
-           "pooled": "psql through PgBouncer"}
+WRITERS = {
+    "psql": "psql",
+    "copied": "`COPY`",
+    "refreshed": "`REFRESH MATERIALIZED VIEW`",
+    "prepared": "a prepared transaction",
+    "busy": "a busy service",
+    "idle": "a service that falls idle",
+    "pooled": "psql through PgBouncer",
+}
 TABLES = 100, 5000
 LIMIT_PERCENT = 10
 
@@ -39,7 +45,7 @@ def _delays(site: PolledSite) -> dict[str, float]:
     """Let each writer write once, and return the seconds from its commit to the first new answer."""
     before, committed = site.await_hits(), {}
     delays: dict[str, float] = {}
-    time.sleep(random.random())     # the writes fall anywhere between two polls
+    time.sleep(random.random())  # the writes fall anywhere between two polls
     for writer in WRITERS:
         site.write(writer)
         committed[writer] = time.monotonic()
@@ -82,9 +88,19 @@ def other_writes_cpu(size: Size) -> Iterator[Row]:
         site, made, seconds = _site(stack), 0, size.calls(20, 2)
         for count in TABLES:
             while made < size.calls(count, 100):
-                site.postgres.execute("".join(f"CREATE TABLE t{n} (id int PRIMARY KEY); INSERT INTO t{n} VALUES (1);"
-                                              for n in range(made, made + 100)))
+                site.postgres.execute(
+                    "".join(
+                        f"CREATE TABLE t{n} (id int PRIMARY KEY); INSERT INTO t{n} VALUES (1);"
+                        for n in range(made, made + 100)
+                    )
+                )
                 made += 100
             for name, statement in ("", "UPDATE t0 SET id = 1"), ("_truncate", "TRUNCATE t1"):
-                yield Row(f"other_writes_cpu_{count}{name}", "% of a core", _percent(site, seconds, statement),
-                          {"limit": LIMIT_PERCENT}, "limit", goal=1)
+                yield Row(
+                    f"other_writes_cpu_{count}{name}",
+                    "% of a core",
+                    _percent(site, seconds, statement),
+                    {"limit": LIMIT_PERCENT},
+                    "limit",
+                    goal=1,
+                )

@@ -19,12 +19,19 @@ from .page_hits import BODY, OF_BROWSER
 
 HEADERS = {"Host": "shop.example", **OF_BROWSER}
 MIDDLEWARE = [
-    "django.middleware.security.SecurityMiddleware", "django.contrib.sessions.middleware.SessionMiddleware",
-    "django.middleware.common.CommonMiddleware", "django.middleware.csrf.CsrfViewMiddleware",
-    "django.contrib.auth.middleware.AuthenticationMiddleware", "django.contrib.messages.middleware.MessageMiddleware",
-    "django.middleware.clickjacking.XFrameOptionsMiddleware"]
+    "django.middleware.security.SecurityMiddleware",
+    "django.contrib.sessions.middleware.SessionMiddleware",
+    "django.middleware.common.CommonMiddleware",
+    "django.middleware.csrf.CsrfViewMiddleware",
+    "django.contrib.auth.middleware.AuthenticationMiddleware",
+    "django.contrib.messages.middleware.MessageMiddleware",
+    "django.middleware.clickjacking.XFrameOptionsMiddleware",
+]
 OPTIONS: dict[str, dict[str, Any]] = {
-    "django": {}, "declared": {"vary": ()}, "anonymous": {"vary": (), "anonymous": True}}
+    "django": {},
+    "declared": {"vary": ()},
+    "anonymous": {"vary": (), "anonymous": True},
+}
 # Requests to a route that is not cached: the method, the path, and the limit. `{}` is a new number each time.
 UNSERVED = {"get": ("GET", "/basket", 1.3), "post": ("POST", "/basket", 1.5), "new_url": ("GET", "/orders/{}", None)}
 
@@ -40,10 +47,18 @@ def _measure(size: Size) -> list[Row]:
     renders: list[str] = []
     of_django, of_fastapi = _microseconds(_django(renders), size), _microseconds(_fastapi(renders), size)
     assert len([url for url in renders if url != "/constant"]) == len(OPTIONS) + 2, "each page is rendered once"
-    rows = [row_of(f"page_request_{name}", "us", {"ours": of_django[name], "constant": of_django["constant"]},
-                   "constant", None) for name in OPTIONS]
-    rows += [row_of(f"page_request_{name}_rival", "us", {"ours": of_django[name], "Django": of_django["own"]},
-                    "Django", 0.95) for name in ("django", "declared")]
+    rows = [
+        row_of(
+            f"page_request_{name}", "us", {"ours": of_django[name], "constant": of_django["constant"]}, "constant", None
+        )
+        for name in OPTIONS
+    ]
+    rows += [
+        row_of(
+            f"page_request_{name}_rival", "us", {"ours": of_django[name], "Django": of_django["own"]}, "Django", 0.95
+        )
+        for name in ("django", "declared")
+    ]
     rows.append(row_of("page_request_fastapi", "us", of_fastapi, "constant", 0.45))
     for name, (method, url, goal) in UNSERVED.items():
         pair = {who: _asking(_api(who == "ours", renders), method, url) for who in ("ours", "constant")}
@@ -70,18 +85,29 @@ def _django(renders: list[str]) -> Subjects:
 
     urls: Any = types.ModuleType("urls")
     settings.configure(
-        ROOT_URLCONF=urls, ALLOWED_HOSTS=["*"], SECRET_KEY="bench", MIDDLEWARE=MIDDLEWARE,
+        ROOT_URLCONF=urls,
+        ALLOWED_HOSTS=["*"],
+        SECRET_KEY="bench",
+        MIDDLEWARE=MIDDLEWARE,
         INSTALLED_APPS=[f"django.contrib.{name}" for name in ("auth", "contenttypes", "sessions", "messages")],
         DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
-        CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"},
-                "local": {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"}})
+        CACHES={
+            "default": {"BACKEND": "peerage.integrations.django.PeerageCache"},
+            "local": {"BACKEND": "django.core.cache.backends.locmem.LocMemCache"},
+        },
+    )
     site: Any = get_wsgi_application()
     views = {"constant": view} | {name: cache_page(3600, **options)(view) for name, options in OPTIONS.items()}
     views["own"] = djangos_own(3600, cache="local")(view)
     urls.urlpatterns = [path(name, view) for name, view in views.items()]
     environ = {f"HTTP_{name.upper().replace('-', '_')}": value for name, value in HEADERS.items()} | {
-        "REQUEST_METHOD": "GET", "QUERY_STRING": "", "SERVER_NAME": "shop", "SERVER_PORT": "80",
-        "REMOTE_ADDR": "127.0.0.1", "wsgi.url_scheme": "http"}
+        "REQUEST_METHOD": "GET",
+        "QUERY_STRING": "",
+        "SERVER_NAME": "shop",
+        "SERVER_PORT": "80",
+        "REMOTE_ADDR": "127.0.0.1",
+        "wsgi.url_scheme": "http",
+    }
 
     def ask(url: str) -> None:
         response = site({**environ, "PATH_INFO": url, "wsgi.input": io.BytesIO()}, lambda *_: None)
@@ -121,8 +147,15 @@ def _api(is_cached: bool, renders: list[str]) -> Any:
 def _asking(app: Any, method: str, url: str) -> Callable[[int], None]:
     loop, numbers = asyncio.new_event_loop(), itertools.count()
     headers = [(name.lower().encode(), value.encode()) for name, value in HEADERS.items()]
-    scope = {"type": "http", "http_version": "1.1", "method": method, "scheme": "http", "root_path": "",
-             "query_string": b"", "client": ("127.0.0.1", 1)}
+    scope = {
+        "type": "http",
+        "http_version": "1.1",
+        "method": method,
+        "scheme": "http",
+        "root_path": "",
+        "query_string": b"",
+        "client": ("127.0.0.1", 1),
+    }
 
     async def receive() -> dict[str, Any]:
         return {"type": "http.request", "body": b""}
@@ -135,4 +168,5 @@ def _asking(app: Any, method: str, url: str) -> Callable[[int], None]:
             await app({**scope, "path": path, "raw_path": path.encode(), "headers": [*headers]}, receive, send)
 
     return lambda times: loop.run_until_complete(
-        ask([url.format(next(numbers)) for _ in range(times)] if "{}" in url else [url] * times))
+        ask([url.format(next(numbers)) for _ in range(times)] if "{}" in url else [url] * times)
+    )

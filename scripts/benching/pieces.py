@@ -26,9 +26,11 @@ def large_value(size: Size) -> Iterator[Row]:
 
 
 def large_hit(size: Size) -> Iterator[Row]:
-    with (testing.fleet(3, cache_bytes="256MiB", timeout=5) as nodes,
-          Peers(enable_peers=False, cache_bytes="256MiB") as alone):
-        for mb in (9, 40)[:size.calls(2, 1)]:
+    with (
+        testing.fleet(3, cache_bytes="256MiB", timeout=5) as nodes,
+        Peers(enable_peers=False, cache_bytes="256MiB") as alone,
+    ):
+        for mb in (9, 40)[: size.calls(2, 1)]:
             yield from _hits(size, mb, nodes[0], alone)
 
 
@@ -71,7 +73,7 @@ def _round_trips(mb: int, rounds: int) -> tuple[list[float], float]:
 
 
 def _time_ms(mb: int, rounds: int) -> float:
-    return statistics.mean(_round_trips(mb, rounds)[0]) * 1000      # a mean, because owners vary
+    return statistics.mean(_round_trips(mb, rounds)[0]) * 1000  # a mean, because owners vary
 
 
 def _memory_mb(mb: int) -> float:

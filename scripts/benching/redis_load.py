@@ -31,8 +31,15 @@ def idle_redis(size: Size) -> Iterator[Row]:
         time.sleep(seconds)
         spent_us = [cpu_us(server.pid) - earlier for server, earlier in zip(servers, before, strict=True)]
     large, small = (100 * us / (seconds * 1e6) for us in spent_us)
-    yield Row("idle_redis", "% of a core", large, {"1,000 keys": small}, "1,000 keys", 1.25,
-              note=f"Redis with {many:,} keys and {WORKERS} idle workers, its own timers included")  # fmt: skip
+    yield Row(
+        "idle_redis",
+        "% of a core",
+        large,
+        {"1,000 keys": small},
+        "1,000 keys",
+        1.25,
+        note=f"Redis with {many:,} keys and {WORKERS} idle workers, its own timers included",
+    )
 
 
 def unusable_redis(size: Size) -> Iterator[Row]:
@@ -42,18 +49,26 @@ def unusable_redis(size: Size) -> Iterator[Row]:
         untrusted, down = stack.enter_context(contextlib.closing(rivals.Redis())).tls_port, rivals.free_port()
         clocks = []
         for url in f"redis://127.0.0.1:{down}", f"rediss://127.0.0.1:{down}", f"rediss://127.0.0.1:{untrusted}":
-            environment = settings()        # a worker without Redis and without a peer would not start
+            environment = settings()  # a worker without Redis and without a peer would not start
             pair = join([Process(environment), Process(environment | {"REDIS_URL": url})])
             stack.callback(close_all, pair)
             clocks.append(_cpu_clock(pair[1].pid))
         time.sleep(seconds / 4)
         before = [time.clock_gettime(clock) for clock in clocks]
         time.sleep(seconds)
-        plain, *shares = (100 * (time.clock_gettime(clock) - earlier) / seconds
-                          for clock, earlier in zip(clocks, before, strict=True))  # fmt: skip
+        plain, *shares = (
+            100 * (time.clock_gettime(clock) - earlier) / seconds for clock, earlier in zip(clocks, before, strict=True)
+        )
     for case, share in zip(("down", "untrusted"), shares, strict=True):
-        yield Row(f"unusable_redis_{case}", "% of a core", share, {"redis:// down": plain}, "redis:// down", 2,
-                  note=f"an idle worker whose rediss:// server is {case}")  # fmt: skip
+        yield Row(
+            f"unusable_redis_{case}",
+            "% of a core",
+            share,
+            {"redis:// down": plain},
+            "redis:// down",
+            2,
+            note=f"an idle worker whose rediss:// server is {case}",
+        )
 
 
 def _cpu_clock(pid: int) -> int:

@@ -21,8 +21,8 @@ REPAIR_S_MAX = 120
 
 class Repair(NamedTuple):
     seconds: float
-    grown_bytes: int            # the peak of both survivors above their size before, with their new replicas
-    reads_ms: list[float]       # sorted
+    grown_bytes: int  # the peak of both survivors above their size before, with their new replicas
+    reads_ms: list[float]  # sorted
 
 
 def _peak_bytes(pid: int) -> int:
@@ -62,10 +62,24 @@ def repair(size: Size) -> Iterator[Row]:
         f"median {repair.reads_ms[len(repair.reads_ms) // 2]:.2f} ms, slowest {repair.reads_ms[-1]:.1f} ms"
         for entries, repair in ((few, small), (many, large))
     )
-    yield Row("repair_time", "us per entry", large.seconds / many * 1e6, {against: small.seconds / few * 1e6},
-              against, 1.5, note=note)  # fmt: skip
-    yield Row("repair_memory", "bytes per entry", large.grown_bytes / many, {against: max(small.grown_bytes, 1) / few},
-              against, 1.5, note=f"{many:,} entries; the survivors' peak growth, new replicas included")  # fmt: skip
+    yield Row(
+        "repair_time",
+        "us per entry",
+        large.seconds / many * 1e6,
+        {against: small.seconds / few * 1e6},
+        against,
+        1.5,
+        note=note,
+    )
+    yield Row(
+        "repair_memory",
+        "bytes per entry",
+        large.grown_bytes / many,
+        {against: max(small.grown_bytes, 1) / few},
+        against,
+        1.5,
+        note=f"{many:,} entries; the survivors' peak growth, new replicas included",
+    )
 
 
 def main() -> None:
@@ -86,9 +100,12 @@ def main() -> None:
         return (time.perf_counter() - began) * 1000
 
     commands: dict[str, Callable[..., Any]] = {
-        "start": peers.start, "ready": lambda: len(owners(peers)), "stats": peers.stats, "fill": fill,
+        "start": peers.start,
+        "ready": lambda: len(owners(peers)),
+        "stats": peers.stats,
+        "fill": fill,
         "read": lambda entries: [read_one(random.randrange(entries)) for _ in range(5)],
-    }  # fmt: skip
+    }
     for line in sys.stdin:
         do, *args = json.loads(line)
         print(json.dumps(commands[do](*args), default=str), flush=True)

@@ -44,8 +44,10 @@ def _reload_and_stop(name: str, enabled: str, keys: int) -> tuple[float, float]:
 def restart(size: Size) -> Iterator[Row]:
     """The ratio is to the time with the layer off, plus the second that is allowed."""
     for name in SERVERS[: size.calls(len(SERVERS), 1)]:
-        on, off = (_medians([_reload_and_stop(name, enabled, size.calls(22_224, 100)) for _ in range(size.calls(3, 1))])
-                   for enabled in ("true", "false"))  # fmt: skip
+        on, off = (
+            _medians([_reload_and_stop(name, enabled, size.calls(22_224, 100)) for _ in range(size.calls(3, 1))])
+            for enabled in ("true", "false")
+        )
         for what, ours, plain in zip(("reload", "stop"), on, off, strict=True):
             others = {"layer off": plain, "layer off + 1 s": plain + 1}
             yield Row(f"restart_{what}_{name.lower()}", "s", ours, others, "layer off + 1 s", 1.0)
@@ -56,7 +58,10 @@ def _save_and_restore(mebibytes: int) -> tuple[float, float]:
     entries = (mebibytes << 20) // VALUE_BYTES
     with contextlib.closing(Ports()) as ports, tempfile.TemporaryDirectory() as folder:
         env = new_fleet(ports.base) | {
-            "PEER_STATE_DIR": folder, "PEER_JOURNAL": "false", "PEER_CACHE_BYTES": f"{2 * mebibytes}MiB"}
+            "PEER_STATE_DIR": folder,
+            "PEER_JOURNAL": "false",
+            "PEER_CACHE_BYTES": f"{2 * mebibytes}MiB",
+        }
         old, new = peerage.Peers.from_env(env).start(), peerage.Peers.from_env(env)
         cache, value = old.cache(ttl="1h"), os.urandom(VALUE_BYTES)
         for number in range(entries):
@@ -71,8 +76,9 @@ def _save_and_restore(mebibytes: int) -> tuple[float, float]:
 
 def snapshot(size: Size) -> Iterator[Row]:
     mebibytes = size.calls(64, 1)
-    small, large = (_medians([_save_and_restore(times * mebibytes) for _ in range(size.calls(3, 1))])
-                    for times in (1, 10))
+    small, large = (
+        _medians([_save_and_restore(times * mebibytes) for _ in range(size.calls(3, 1))]) for times in (1, 10)
+    )
     for what, once, tenfold in zip(("save", "restore"), small, large, strict=True):
         yield Row(f"snapshot_{what}", "s", once, {"1 s": 1.0}, "1 s", 1.0, note=f"{mebibytes} MiB")
         yield Row(f"snapshot_{what}_tenfold", "s", tenfold, {"ten small ones": 10 * once}, "ten small ones", 1.2)

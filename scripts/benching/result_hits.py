@@ -24,7 +24,7 @@ import peerage
 from .measure import Row, Size, best_of, row_of, tight, time_cpu
 
 Function = Callable[..., Any]
-WARM_HITS = 100         # by then a result is kept
+WARM_HITS = 100  # by then a result is kept
 
 
 @dataclasses.dataclass
@@ -46,16 +46,25 @@ class OfferModel(pydantic.BaseModel):
 
 class ResultCase(NamedTuple):
     result: Any
-    copy_goal: float | None = None      # against unpickling; None: it is immutable
+    copy_goal: float | None = None  # against unpickling; None: it is immutable
 
 
 OFFERS: list[dict[str, Any]] = [
-    {"id": n, "name": f"offer {n}", "price": Decimal(n) / 4, "made": datetime(2026, 1, 1, 0, n, tzinfo=timezone.utc),
-     "labels": [f"a{n}", f"b{n}"]} for n in range(50)]
+    {
+        "id": n,
+        "name": f"offer {n}",
+        "price": Decimal(n) / 4,
+        "made": datetime(2026, 1, 1, 0, n, tzinfo=timezone.utc),
+        "labels": [f"a{n}", f"b{n}"],
+    }
+    for n in range(50)
+]
 REDIRECTS = {f"/old/{n}": f"/new/{n}" for n in range(10_000)}
 CASES = {
-    "dicts": ResultCase(OFFERS, 0.2), "dataclasses": ResultCase([Offer(**offer) for offer in OFFERS], 0.25),
-    "models": ResultCase([OfferModel(**offer) for offer in OFFERS], 0.3), "table": ResultCase(REDIRECTS, 0.12),
+    "dicts": ResultCase(OFFERS, 0.2),
+    "dataclasses": ResultCase([Offer(**offer) for offer in OFFERS], 0.25),
+    "models": ResultCase([OfferModel(**offer) for offer in OFFERS], 0.3),
+    "table": ResultCase(REDIRECTS, 0.12),
     "frozenset": ResultCase(frozenset(f"10.0.{n}" for n in range(10_000))),
     "tuples": ResultCase(tuple((offer["id"], offer["name"], offer["price"], offer["made"]) for offer in OFFERS)),
     "text": ResultCase("<p>Grüße – hello world</p>" * 1900),
@@ -154,13 +163,15 @@ def table_route(size: Size) -> Iterator[Row]:
         "ours": _application(cache.cached(name="shared", readonly=True)(_once(REDIRECTS, True)), True),
         "ours default": _application(cache.cached(name="own")(_once(REDIRECTS, True)), True),
         "cachebox": _application(_boxed(_once(REDIRECTS, True)), True),
-        "cachetools": _application(_tooled(_once(REDIRECTS)), False),       # it can't decorate a coroutine
+        "cachetools": _application(_tooled(_once(REDIRECTS)), False),  # it can't decorate a coroutine
         "a constant": _application(lambda _: REDIRECTS, False),
     }
     try:
         with asyncio.Runner() as loop:
-            subjects = {who: tight("run(ask(requests))", run=loop.run, ask=ask, requests=size.calls(50, 2))
-                        for who, ask in applications.items()}
+            subjects = {
+                who: tight("run(ask(requests))", run=loop.run, ask=ask, requests=size.calls(50, 2))
+                for who, ask in applications.items()
+            }
             timed = time_cpu(subjects, 1, size)
     finally:
         peers.close()

@@ -21,7 +21,7 @@ from .measure import Row, Size, row_of, tight, time_cpu
 from .page_hits import set_up_django
 
 Subject = Callable[[int], None]
-LOADED = 20     # rows of one query
+LOADED = 20  # rows of one query
 SIBLINGS = 300  # prefetched rows of one parent
 
 
@@ -48,11 +48,24 @@ def _primary_key(row: Any) -> Any:
 def _django_model(name: str, **members: Any) -> Any:
     from django.db import models
 
-    return type(name, (models.Model,), {
-        "__module__": __name__, "Meta": type("Meta", (), {"app_label": "bench"}), "name": models.TextField(),
-        "description": models.TextField(), "price": models.DecimalField(max_digits=8, decimal_places=2),
-        "stock": models.IntegerField(), "weight": models.FloatField(), "is_sold": models.BooleanField(),
-        "code": models.UUIDField(), "changed": models.DateTimeField(), "shop": models.IntegerField(), **members})
+    return type(
+        name,
+        (models.Model,),
+        {
+            "__module__": __name__,
+            "Meta": type("Meta", (), {"app_label": "bench"}),
+            "name": models.TextField(),
+            "description": models.TextField(),
+            "price": models.DecimalField(max_digits=8, decimal_places=2),
+            "stock": models.IntegerField(),
+            "weight": models.FloatField(),
+            "is_sold": models.BooleanField(),
+            "code": models.UUIDField(),
+            "changed": models.DateTimeField(),
+            "shop": models.IntegerField(),
+            **members,
+        },
+    )
 
 
 @functools.cache
@@ -67,11 +80,22 @@ def _mapped_class(name: str, **members: Any) -> Any:
     from sqlalchemy import orm
 
     kinds: dict[str, Any] = {
-        "name": sa.Text, "description": sa.Text, "price": sa.Numeric(8, 2), "stock": sa.Integer, "weight": sa.Float,
-        "is_sold": sa.Boolean, "code": sa.Uuid, "changed": sa.DateTime, "shop": sa.Integer}
+        "name": sa.Text,
+        "description": sa.Text,
+        "price": sa.Numeric(8, 2),
+        "stock": sa.Integer,
+        "weight": sa.Float,
+        "is_sold": sa.Boolean,
+        "code": sa.Uuid,
+        "changed": sa.DateTime,
+        "shop": sa.Integer,
+    }
     columns = {column: sa.Column(kind) for column, kind in kinds.items()}
-    return type(name, (orm.declarative_base(),), {
-        "__tablename__": name, "id": sa.Column(sa.Integer, primary_key=True), **columns, **members})
+    return type(
+        name,
+        (orm.declarative_base(),),
+        {"__tablename__": name, "id": sa.Column(sa.Integer, primary_key=True), **columns, **members},
+    )
 
 
 def _switched(subject: Subject, off: Callable[[], contextlib.AbstractContextManager[Any]]) -> dict[str, Subject]:
@@ -84,7 +108,7 @@ def _switched(subject: Subject, off: Callable[[], contextlib.AbstractContextMana
 
 def _hit(name: str, decorate: Callable[..., Any], row: Any, goal: float | None, size: Size) -> Row:
     function = decorate(name=name)(lambda product: 1)
-    function.invalidate_all()       # of an earlier run
+    function.invalidate_all()  # of an earlier run
     timed = time_cpu(
         {"ours": tight("function(row)", function=function, row=row), "by id": tight("function(7)", function=function)},
         size.calls(300, 5),
@@ -115,8 +139,10 @@ def _of_django(size: Size) -> Iterator[Row]:
         ("row_invalidation", "function.invalidate(7)"),
         ("row_tag_invalidation", "invalidate_tag('product:7')"),
     ):
-        subjects = _switched(tight(statement, function=function, invalidate_tag=invalidate_tag),
-                             lambda: mock.patch.object(own_invalidations, "is_needed", new=False))
+        subjects = _switched(
+            tight(statement, function=function, invalidate_tag=invalidate_tag),
+            lambda: mock.patch.object(own_invalidations, "is_needed", new=False),
+        )
         yield row_of(name, "ns", time_cpu(subjects, size.calls(100, 5), size), "no ages", 1.15)
 
     iterate = ModelIterable.__iter__.__wrapped__  # type: ignore[attr-defined]
@@ -146,12 +172,14 @@ def _prefetched(size: Size) -> Row:
         return child.objects.filter(pk__lt=row.pk).count()
 
     function = cached(name="prefetched")(rank)
-    function.invalidate_all()       # of an earlier run
+    function.invalidate_all()  # of an earlier run
     for _ in range(2):
         rows = list(parent.objects.prefetch_related("child_set").get().child_set.all())
         list(map(function, rows))
-    subjects = {name: tight("list(map(function, rows))", function=each, rows=rows)
-                for name, each in (("ours", function), ("no cache", rank))}
+    subjects = {
+        name: tight("list(map(function, rows))", function=each, rows=rows)
+        for name, each in (("ours", function), ("no cache", rank))
+    }
     timed = time_cpu(subjects, 1, size)
     assert function.cache_info().load == SIBLINGS, "one request has warmed them all"
     with connection.schema_editor() as schema:

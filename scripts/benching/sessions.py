@@ -45,7 +45,7 @@ def _fill_redis(client: Any, sessions: int) -> None:
         if first <= sessions // 2 < first + BATCH:
             client.bgrewriteaof()
             until(lambda: not client.info("persistence")["aof_rewrite_in_progress"])
-    until(lambda: not client.info("persistence")["aof_buffer_length"])      # during an fsync, Redis puts off its writes
+    until(lambda: not client.info("persistence")["aof_buffer_length"])  # during an fsync, Redis puts off its writes
 
 
 def _restart_redis(sessions: int) -> tuple[float, float]:
@@ -60,9 +60,11 @@ def _restart_redis(sessions: int) -> tuple[float, float]:
         return False
 
     runs, port, options = [], free_port(), ("--appendonly", "yes", "--auto-aof-rewrite-percentage", "0")
-    with (tempfile.TemporaryDirectory() as folder,
-          contextlib.closing(RedisServer(port, Path(folder), *options, program=program("redis-server"))) as server,
-          redis.Redis("127.0.0.1", port, retry=Retry(NoBackoff(), 0)) as client):
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        contextlib.closing(RedisServer(port, Path(folder), *options, program=program("redis-server"))) as server,
+        redis.Redis("127.0.0.1", port, retry=Retry(NoBackoff(), 0)) as client,
+    ):
         _fill_redis(client, sessions)
         for _ in range(3):
             server.kill()
@@ -83,9 +85,28 @@ def sessions(size: Size) -> Iterator[Row]:
     for event in large.EVENTS:
         ours, tenth, name = big[event], small[event], f"sessions_{event}"
         yield Row(f"{name}_cpu", "s", ours.cpu_s, {"Redis": redis_cpu_s}, "Redis", CPU_GOALS[event])
-        yield Row(f"{name}_read", "s", ours.longest_read_s, {"Redis": redis_s}, "Redis", READ_GOALS[event],
-                  note=f"{ours.reads} reads, of which none missed")
-        yield Row(f"{name}_cpu_growth", "us", ours.cpu_s / many * 1e6, {"a tenth": tenth.cpu_s / few * 1e6}, "a tenth",
-                  GROWTH_GOAL)
-        yield Row(f"{name}_memory_growth", "bytes", ours.peak_bytes / many, {"a tenth": tenth.peak_bytes / few},
-                  "a tenth", GROWTH_GOAL)
+        yield Row(
+            f"{name}_read",
+            "s",
+            ours.longest_read_s,
+            {"Redis": redis_s},
+            "Redis",
+            READ_GOALS[event],
+            note=f"{ours.reads} reads, of which none missed",
+        )
+        yield Row(
+            f"{name}_cpu_growth",
+            "us",
+            ours.cpu_s / many * 1e6,
+            {"a tenth": tenth.cpu_s / few * 1e6},
+            "a tenth",
+            GROWTH_GOAL,
+        )
+        yield Row(
+            f"{name}_memory_growth",
+            "bytes",
+            ours.peak_bytes / many,
+            {"a tenth": tenth.peak_bytes / few},
+            "a tenth",
+            GROWTH_GOAL,
+        )

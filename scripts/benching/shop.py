@@ -38,8 +38,12 @@ def _serve(size: Size, orm: str, cache: str, server: postgres.Postgres, redis: R
     """Let one contender fill its cache and serve the requests. Return its hits, answers and CPU time per request."""
     requests, users = size.calls(5000, 100), size.calls(USERS, 5)
     server.execute(schema(users))
-    environment = {"ENABLE_PEERS": "0", "BENCH_CACHE": cache, "BENCH_PORT": str(server.port),
-                   "BENCH_REDIS": f"redis://127.0.0.1:{redis.port}"}
+    environment = {
+        "ENABLE_PEERS": "0",
+        "BENCH_CACHE": cache,
+        "BENCH_PORT": str(server.port),
+        "BENCH_REDIS": f"redis://127.0.0.1:{redis.port}",
+    }
     with contextlib.closing(nodes.Process(environment, f"shop_{orm}")) as process:
         process("fill", users)
         pids = [process.pid, process("backend"), *([redis.pid] if cache in DJANGO_RIVALS.values() else [])]
@@ -57,25 +61,36 @@ def shop(size: Size, orm: str) -> Iterator[Row]:
     right, uncached_us = served["no cache"]["answers"], served["no cache"]["cpu"]
     hits = {who: 100 * each["hits"] / len(right) for who, each in served.items()}
     ours = hits.pop("ours")
-    yield Row(f"shop_{orm}_hits", "% hits", ours, hits, "tags", 1,
-              ratio_is=SHARE_OF_TAGS_MIN * hits["tags"] / max(ours, 1))
+    yield Row(
+        f"shop_{orm}_hits", "% hits", ours, hits, "tags", 1, ratio_is=SHARE_OF_TAGS_MIN * hits["tags"] / max(ours, 1)
+    )
     wrong = {who: sum(map(operator.ne, each["answers"], right)) for who, each in served.items()}
     ours = wrong.pop("ours")
     yield Row(f"shop_{orm}_wrong", "", ours, wrong, "no cache", 0, ratio_is=ours)
     cpu = {who: round(100 * each["cpu"] / uncached_us) for who, each in served.items()}
-    yield Row(f"shop_{orm}_cpu", "% CPU", cpu.pop("ours"), dict(cpu), "no cache",
-              note=f"a request takes {uncached_us:.0f} us without a cache")
+    yield Row(
+        f"shop_{orm}_cpu",
+        "% CPU",
+        cpu.pop("ours"),
+        dict(cpu),
+        "no cache",
+        note=f"a request takes {uncached_us:.0f} us without a cache",
+    )
 
 
 def shop_hit(size: Size) -> Iterator[Row]:
     with contextlib.ExitStack() as stack:
         (server := start_database(stack)).execute(schema(USERS))
-        rows, tables = (nodes.Process({"ENABLE_PEERS": "0", "BENCH_CACHE": cache, "BENCH_PORT": str(server.port)},
-                                      "shop_django") for cache in ("rows", "tables"))
+        rows, tables = (
+            nodes.Process({"ENABLE_PEERS": "0", "BENCH_CACHE": cache, "BENCH_PORT": str(server.port)}, "shop_django")
+            for cache in ("rows", "tables")
+        )
         stack.callback(nodes.close_all, [rows, tables])
         subjects = {"ours": (rows, 2000), "30 rows": (rows, 30), "tables": (tables, 30)}
-        rounds = [{who: process("time_hit", count, size.calls(2000, 2)) for who, (process, count) in subjects.items()}
-                  for _ in range(3 * size.rounds)]
+        rounds = [
+            {who: process("time_hit", count, size.calls(2000, 2)) for who, (process, count) in subjects.items()}
+            for _ in range(3 * size.rounds)
+        ]
     times = {who: statistics.median(each[who] for each in rounds) for who in subjects}
     yield Row("shop_hit", "us", times.pop("ours"), times, "30 rows", 1.1)
 
@@ -84,7 +99,10 @@ def shop_import(size: Size) -> Iterator[Row]:
     with contextlib.ExitStack() as stack:
         (server := start_database(stack)).execute(schema(USERS))
         environment = nodes.defaults(IMPORTERS) | {
-            "PEER_ROLE": "worker", "BENCH_CACHE": "rows", "BENCH_PORT": str(server.port)}
+            "PEER_ROLE": "worker",
+            "BENCH_CACHE": "rows",
+            "BENCH_PORT": str(server.port),
+        }
         fleet = nodes.start_fleet(2 if size.quick else IMPORTERS, environment, "shop_django")
         stack.callback(nodes.close_all, fleet)
         for process in fleet * 2:

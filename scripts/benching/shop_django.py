@@ -23,18 +23,37 @@ CACHE, REDIS = os.environ["BENCH_CACHE"], os.environ.get("BENCH_REDIS")
 IMPORT_BATCH = 100
 
 _SETTINGS: dict[str, dict[str, Any]] = {
-    "cacheops": {"INSTALLED_APPS": ["cacheops", "benching"], "CACHEOPS_REDIS": f"{REDIS}/1",
-                 "CACHEOPS": {"benching.*": {"ops": "all", "timeout": 3600}}},
-    "cachalot": {"INSTALLED_APPS": ["cachalot", "benching"],
-                 "CACHES": {"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": f"{REDIS}/2"}}},
-    "nothing": {"INSTALLED_APPS": ["benching"]}}
+    "cacheops": {
+        "INSTALLED_APPS": ["cacheops", "benching"],
+        "CACHEOPS_REDIS": f"{REDIS}/1",
+        "CACHEOPS": {"benching.*": {"ops": "all", "timeout": 3600}},
+    },
+    "cachalot": {
+        "INSTALLED_APPS": ["cachalot", "benching"],
+        "CACHES": {"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": f"{REDIS}/2"}},
+    },
+    "nothing": {"INSTALLED_APPS": ["benching"]},
+}
 settings.configure(
-    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres",
-                           "HOST": "127.0.0.1", "PORT": os.environ["BENCH_PORT"]}},
-    **_SETTINGS.get(CACHE, {
-        "INSTALLED_APPS": ["peerage.integrations.django", "benching"], "PEERAGE_WATCH_ROWS": CACHE == "rows",
-        "PEERAGE_WATCH_TABLES": CACHE == "tables",
-        "CACHES": {"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}}}))
+    DATABASES={
+        "default": {
+            "ENGINE": "django.db.backends.postgresql",
+            "NAME": "postgres",
+            "USER": "postgres",
+            "HOST": "127.0.0.1",
+            "PORT": os.environ["BENCH_PORT"],
+        }
+    },
+    **_SETTINGS.get(
+        CACHE,
+        {
+            "INSTALLED_APPS": ["peerage.integrations.django", "benching"],
+            "PEERAGE_WATCH_ROWS": CACHE == "rows",
+            "PEERAGE_WATCH_TABLES": CACHE == "tables",
+            "CACHES": {"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
+        },
+    ),
+)
 django.setup()
 
 from django.db import connection, models, transaction  # noqa: E402
@@ -60,8 +79,12 @@ def _to(other: Any) -> object:
 
 Country, Category, Label = (model(title, name=models.TextField()) for title in ("Country", "Category", "Label"))
 Product = model("Product", category=_to(Category), price=models.IntegerField(), labels=models.ManyToManyField(Label))
-Customer = model("Customer", country=_to(Country), logins=models.IntegerField(),
-                 wishes=models.ManyToManyField(Product, related_name="wishers"))
+Customer = model(
+    "Customer",
+    country=_to(Country),
+    logins=models.IntegerField(),
+    wishes=models.ManyToManyField(Product, related_name="wishers"),
+)
 Line = model("Line", customer=_to(Customer), product=_to(Product), amount=models.IntegerField(default=1))
 Purchase = model("Purchase", customer=_to(Customer))
 Item = model("Item", purchase=_to(Purchase), price=models.IntegerField())

@@ -15,31 +15,42 @@ READS = {"user": 35, "cart": 25, "orders": 10, "wishes": 5, "catalogue": 25}
 WRITES = {"log_in": 25, "add_to_cart": 35, "change_counts": 15, "check_out": 15, "wish": 5, "change_price": 5}
 
 _TABLES = {
-    "country": "name text", "category": "name text", "label": "name text",
+    "country": "name text",
+    "category": "name text",
+    "label": "name text",
     "customer": "country_id int REFERENCES country, logins int",
     "product": "category_id int REFERENCES category, price int",
     "product_labels": "product_id int REFERENCES product, label_id int REFERENCES label",
     "customer_wishes": "customer_id int REFERENCES customer, product_id int REFERENCES product",
     "line": "customer_id int REFERENCES customer, product_id int REFERENCES product, amount int",
     "purchase": "customer_id int REFERENCES customer",
-    "item": "purchase_id int REFERENCES purchase, price int"}
+    "item": "purchase_id int REFERENCES purchase, price int",
+}
 
 
 def schema(users: int) -> str:
     """Return the SQL that replaces all tables by those of the shop, with an index on each foreign key."""
-    rows = {"country": (10, "n"), "category": (CATEGORIES, "n"), "label": (LABELS, "n"),
-            "customer": (users, "n % 10 + 1, 0"), "product": (PRODUCTS, f"n % {CATEGORIES} + 1, n"),
-            "product_labels": (2 * PRODUCTS, f"n % {PRODUCTS} + 1, n % {LABELS} + 1"),
-            "customer_wishes": (3 * users, f"n % {users} + 1, n % {PRODUCTS - 1} + 1"),
-            "line": (2 * users, f"n % {users} + 1, n % {PRODUCTS} + 1, 1"),
-            "purchase": (5 * users, f"n % {users} + 1"), "item": (15 * users, f"n % {5 * users} + 1, n")}
+    rows = {
+        "country": (10, "n"),
+        "category": (CATEGORIES, "n"),
+        "label": (LABELS, "n"),
+        "customer": (users, "n % 10 + 1, 0"),
+        "product": (PRODUCTS, f"n % {CATEGORIES} + 1, n"),
+        "product_labels": (2 * PRODUCTS, f"n % {PRODUCTS} + 1, n % {LABELS} + 1"),
+        "customer_wishes": (3 * users, f"n % {users} + 1, n % {PRODUCTS - 1} + 1"),
+        "line": (2 * users, f"n % {users} + 1, n % {PRODUCTS} + 1, 1"),
+        "purchase": (5 * users, f"n % {users} + 1"),
+        "item": (15 * users, f"n % {5 * users} + 1, n"),
+    }
     statements = ["DROP SCHEMA public CASCADE", "CREATE SCHEMA public"]
     for table, columns in _TABLES.items():
         names, (count, values) = [column.split()[0] for column in columns.split(",")], rows[table]
-        statements += [f"CREATE TABLE {table} (id serial PRIMARY KEY, {columns})",
-                       f"INSERT INTO {table} ({', '.join(names)}) SELECT {values} FROM generate_series(1, {count}) n",
-                       *(f"CREATE INDEX ON {table} ({name})" for name in names if name.endswith("_id")),
-                       f"ANALYZE {table}"]
+        statements += [
+            f"CREATE TABLE {table} (id serial PRIMARY KEY, {columns})",
+            f"INSERT INTO {table} ({', '.join(names)}) SELECT {values} FROM generate_series(1, {count}) n",
+            *(f"CREATE INDEX ON {table} ({name})" for name in names if name.endswith("_id")),
+            f"ANALYZE {table}",
+        ]
     return "; ".join(statements)
 
 

@@ -35,8 +35,9 @@ def _model(name: str, **relationships: object) -> Any:
 Base.metadata.reflect(engine)
 Country, Category, Label, Item = map(_model, ("country", "category", "label", "item"))
 Product = _model("product", category=relationship(Category), labels=relationship(Label, "product_labels"))
-Customer = _model("customer", country=relationship(Country),
-                  wishes=relationship(Product, "customer_wishes", backref="wishers"))
+Customer = _model(
+    "customer", country=relationship(Country), wishes=relationship(Product, "customer_wishes", backref="wishers")
+)
 Line, Purchase = _model("line", product=relationship(Product)), _model("purchase", items=relationship(Item))
 
 
@@ -63,8 +64,10 @@ def user(pk: int) -> object:
 def cart(pk: int) -> object:
     query = sa.select(Line).filter_by(customer_id=pk).options(joinedload(Line.product).joinedload(Product.category))
     with Session() as session:
-        return [(line.product.category.name, line.product.price, line.amount)
-                for line in session.scalars(query.order_by(Line.id))]
+        return [
+            (line.product.category.name, line.product.price, line.amount)
+            for line in session.scalars(query.order_by(Line.id))
+        ]
 
 
 @_cached

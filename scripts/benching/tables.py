@@ -16,10 +16,28 @@ from .shop import ORMS
 from .verbs import LIMITS, READ_LIMITS, WORKERS
 
 UNMEASURED = "–"
-UNITS = {"us": " µs", "us CPU": " µs", "us per entry": " µs", "ns": " ns", "ms": " ms", "ms more": " ms", "s": " s",
-         "KB": " KB", "MB": " MB", "MiB": " MiB", "bytes": " B", "bytes per entry": " B", "requests/s": "/s",
-         "writes/s": "/s", "hits/s": "/s",
-         "% hits": "%", "% CPU": "%", "% of calls": "%", "% of a core": "%", "% of subscriptions": "%"}
+UNITS = {
+    "us": " µs",
+    "us CPU": " µs",
+    "us per entry": " µs",
+    "ns": " ns",
+    "ms": " ms",
+    "ms more": " ms",
+    "s": " s",
+    "KB": " KB",
+    "MB": " MB",
+    "MiB": " MiB",
+    "bytes": " B",
+    "bytes per entry": " B",
+    "requests/s": "/s",
+    "writes/s": "/s",
+    "hits/s": "/s",
+    "% hits": "%",
+    "% CPU": "%",
+    "% of calls": "%",
+    "% of a core": "%",
+    "% of subscriptions": "%",
+}
 
 
 class Table(NamedTuple):
@@ -27,9 +45,9 @@ class Table(NamedTuple):
     the ratio to that one. With "PATTERN:" before it, the cell comes from another row: the pattern with the line's name
     in place of {}."""
 
-    only: str                   # the arguments of `bench.py --only` that measure it
+    only: str  # the arguments of `bench.py --only` that measure it
     columns: dict[str, str]
-    lines: dict[str, str]       # label: the name of the row
+    lines: dict[str, str]  # label: the name of the row
 
 
 def beside(*others: str) -> dict[str, str]:
@@ -37,8 +55,12 @@ def beside(*others: str) -> dict[str, str]:
 
 
 def remote_reads(client: str) -> dict[str, str]:
-    return {"peerage": "ours", "p99": "p99", "over TCP": "ours TCP",
-            **{who: who for who in (client, f"{client} Unix", f"{client} TLS", "ping-pong")}}
+    return {
+        "peerage": "ours",
+        "p99": "p99",
+        "over TCP": "ours TCP",
+        **{who: who for who in (client, f"{client} Unix", f"{client} TLS", "ping-pong")},
+    }
 
 
 def verb_label(verb: str) -> str:
@@ -52,201 +74,513 @@ def verb_lines(prefix: str, batches: bool) -> dict[str, str]:
 
 BASELINE = {"peerage": "ours", "baseline": "against"}
 DJANGO = beside("django-redis", "django-vcache", "diskcache")
-FASTAPI = {"peerage": "ours", "with `early=1`, `at_owner=True`": "ours early", "redis.asyncio": "redis.asyncio",
-           "cashews, with early refresh": "cashews", "a dict per worker": "dict"}
+FASTAPI = {
+    "peerage": "ours",
+    "with `early=1`, `at_owner=True`": "ours early",
+    "redis.asyncio": "redis.asyncio",
+    "cashews, with early refresh": "cashews",
+    "a dict per worker": "dict",
+}
 
 TABLES = {
-    "main_job": Table("", beside("cachebox", "cachetools"), {
-        "a small result": "local_hit_decorated", "50 rows, `readonly=True`": "result_hit_dicts_readonly",
-        "50 rows, with a copy for each caller": "result_hit_dicts"}),
-    "followed_rows": Table("", {
-        "following rows": "ours", "whole tables": "tables", "tags, invalidated by hand": "tags"}, {
-        "hit rate": "shop_django_hits", "CPU time of worker and database, against no cache": "shop_django_cpu"}),
-    "remote_hit": Table("", {"peerage": "ours", "redis-py": "redis-py", "redis-py, Unix socket": "redis-py Unix"}, {
-        "a result of 1 KB": "owner_hit_sync_1k", "a result of 56 KB": "owner_hit_sync_56k"}),
-    "headline": Table("", DJANGO, {
-        "requests of a whole application": "django_application", "`get`": "verbs_4_get", "`set`": "verbs_4_set",
-        "`set`, 40 workers": "verbs_40_set", "`delete_many`, 100 keys": "verbs_4_delete_many"}),
-    "fastapi": Table("application", FASTAPI | {"a third of the memory": "ours third", "no cache": "nothing"}, {
-        f"{size}: {what}": f"application_{label}{suffix}" for size, label in (("56 KB", "56k"), ("1 KB", "1k"))
-        for what, suffix in (("requests", ""), ("p99", "_p99"), ("loads in 10 s", "_loads"), ("memory", "_memory"))}),
-    "django": Table("django_application", DJANGO | {"floor": "floor"}, {
-        "requests": "django_application", "p99": "django_application_p99", "memory": "django_application_memory"}),
-    "neighbour_reads": Table("neighbour_reads", DJANGO | {"ratio": "ratio"}, {
-        f"{verb_label(verb)}, {workers} workers": f"neighbour_reads_{workers}_{verb}"
-        for verb in READ_LIMITS for workers in (4, 40)}),
+    "main_job": Table(
+        "",
+        beside("cachebox", "cachetools"),
+        {
+            "a small result": "local_hit_decorated",
+            "50 rows, `readonly=True`": "result_hit_dicts_readonly",
+            "50 rows, with a copy for each caller": "result_hit_dicts",
+        },
+    ),
+    "followed_rows": Table(
+        "",
+        {"following rows": "ours", "whole tables": "tables", "tags, invalidated by hand": "tags"},
+        {"hit rate": "shop_django_hits", "CPU time of worker and database, against no cache": "shop_django_cpu"},
+    ),
+    "remote_hit": Table(
+        "",
+        {"peerage": "ours", "redis-py": "redis-py", "redis-py, Unix socket": "redis-py Unix"},
+        {"a result of 1 KB": "owner_hit_sync_1k", "a result of 56 KB": "owner_hit_sync_56k"},
+    ),
+    "headline": Table(
+        "",
+        DJANGO,
+        {
+            "requests of a whole application": "django_application",
+            "`get`": "verbs_4_get",
+            "`set`": "verbs_4_set",
+            "`set`, 40 workers": "verbs_40_set",
+            "`delete_many`, 100 keys": "verbs_4_delete_many",
+        },
+    ),
+    "fastapi": Table(
+        "application",
+        FASTAPI | {"a third of the memory": "ours third", "no cache": "nothing"},
+        {
+            f"{size}: {what}": f"application_{label}{suffix}"
+            for size, label in (("56 KB", "56k"), ("1 KB", "1k"))
+            for what, suffix in (("requests", ""), ("p99", "_p99"), ("loads in 10 s", "_loads"), ("memory", "_memory"))
+        },
+    ),
+    "django": Table(
+        "django_application",
+        DJANGO | {"floor": "floor"},
+        {"requests": "django_application", "p99": "django_application_p99", "memory": "django_application_memory"},
+    ),
+    "neighbour_reads": Table(
+        "neighbour_reads",
+        DJANGO | {"ratio": "ratio"},
+        {
+            f"{verb_label(verb)}, {workers} workers": f"neighbour_reads_{workers}_{verb}"
+            for verb in READ_LIMITS
+            for workers in (4, 40)
+        },
+    ),
     "verbs": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", False)),
     "batches": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", True)),
-    "forty": Table("verbs_40", DJANGO | {"floor": "floor"}, {
-        label: name for batches in (False, True) for label, name in verb_lines("verbs_40_", batches).items()}),
-    "fleet_size": Table("verbs", {
-        f"{workers}{label}": f"verbs_{workers}_{prefix}{{}}:/django-redis"
-        for label, prefix in ((" workers", ""), (", async", "a")) for workers in WORKERS
-    }, verb_lines("", False) | verb_lines("", True)),
-    "soak": Table("write_soak", BASELINE, {
-        "writes in the slowest later minute": "write_soak_rate", "largest growth of a worker": "write_soak_memory"}),
-    "local": Table("local_", beside("cachebox", "cachetools", "dict"), {
-        "`get`": "local_hit", "decorated, bytes": "local_hit_decorated"}),
-    "ordinary_hit": Table("ordinary_hit", {
-        "peerage": "ordinary_hit_function_{}:ours", "cachebox": "ordinary_hit_function_{}:cachebox",
-        "ratio": "ordinary_hit_function_{}:ratio", "ratio, async": "ordinary_hit_async_{}:ratio",
-        "ratio, method": "ordinary_hit_method_{}:ratio"
-    }, {**{f"argument: {name}": name.lower() for name in ("int", "UUID", "date", "enum", "dataclass", "model")},
-        "Django's `cached`": "django", "with an active language": "django_language",
-        "with an active language and time zone": "django_both", "with `localized=False`": "django_unlocalized"}),
-    "result_hit": Table("result_hit", {
-        **{heading: f"result_hit_{{}}:{who}" for heading, who in (BASELINE | {"ratio": "ratio"}).items()},
-        "ratio, full cache": "result_hit_full_{}:ratio"
-    }, {**{f"{label}{', readonly' * bool(suffix)}": name + suffix for suffix in ("", "_readonly") for label, name in (
-            ("50 dicts", "dicts"), ("50 dataclasses", "dataclasses"), ("50 models", "models"),
-            ("a dict of 10,000", "table"))},
-        "a frozenset of 10,000": "frozenset", "50 tuples": "tuples", "text of 56 KB": "text"}),
-    "table_route": Table("table_route", {"peerage, readonly": "ours", "peerage": "ours default"} | {
-        who: who for who in ("cachebox", "cachetools", "a constant")}, {"a request": "table_route"}),
+    "forty": Table(
+        "verbs_40",
+        DJANGO | {"floor": "floor"},
+        {label: name for batches in (False, True) for label, name in verb_lines("verbs_40_", batches).items()},
+    ),
+    "fleet_size": Table(
+        "verbs",
+        {
+            f"{workers}{label}": f"verbs_{workers}_{prefix}{{}}:/django-redis"
+            for label, prefix in ((" workers", ""), (", async", "a"))
+            for workers in WORKERS
+        },
+        verb_lines("", False) | verb_lines("", True),
+    ),
+    "soak": Table(
+        "write_soak",
+        BASELINE,
+        {"writes in the slowest later minute": "write_soak_rate", "largest growth of a worker": "write_soak_memory"},
+    ),
+    "local": Table(
+        "local_",
+        beside("cachebox", "cachetools", "dict"),
+        {"`get`": "local_hit", "decorated, bytes": "local_hit_decorated"},
+    ),
+    "ordinary_hit": Table(
+        "ordinary_hit",
+        {
+            "peerage": "ordinary_hit_function_{}:ours",
+            "cachebox": "ordinary_hit_function_{}:cachebox",
+            "ratio": "ordinary_hit_function_{}:ratio",
+            "ratio, async": "ordinary_hit_async_{}:ratio",
+            "ratio, method": "ordinary_hit_method_{}:ratio",
+        },
+        {
+            **{f"argument: {name}": name.lower() for name in ("int", "UUID", "date", "enum", "dataclass", "model")},
+            "Django's `cached`": "django",
+            "with an active language": "django_language",
+            "with an active language and time zone": "django_both",
+            "with `localized=False`": "django_unlocalized",
+        },
+    ),
+    "result_hit": Table(
+        "result_hit",
+        {
+            **{heading: f"result_hit_{{}}:{who}" for heading, who in (BASELINE | {"ratio": "ratio"}).items()},
+            "ratio, full cache": "result_hit_full_{}:ratio",
+        },
+        {
+            **{
+                f"{label}{', readonly' * bool(suffix)}": name + suffix
+                for suffix in ("", "_readonly")
+                for label, name in (
+                    ("50 dicts", "dicts"),
+                    ("50 dataclasses", "dataclasses"),
+                    ("50 models", "models"),
+                    ("a dict of 10,000", "table"),
+                )
+            },
+            "a frozenset of 10,000": "frozenset",
+            "50 tuples": "tuples",
+            "text of 56 KB": "text",
+        },
+    ),
+    "table_route": Table(
+        "table_route",
+        {"peerage, readonly": "ours", "peerage": "ours default"}
+        | {who: who for who in ("cachebox", "cachetools", "a constant")},
+        {"a request": "table_route"},
+    ),
     "thread_hits": Table("thread_hits", beside("cachebox"), {"one thread": "thread_hits_1", "two": "thread_hits_2"}),
-    "invalidate_all": Table("invalidate_all", {"a million results": "ours", "1,000 results": "against"}, {
-        "one call": "invalidate_all"}),
-    "cached_many": Table("cached_many", BASELINE, {
-        "100 ids that this worker has": "cached_many_hit", "100 ids that nobody has": "cached_many_miss",
-        "10,000 ids that nobody has": "cached_many_tenfold"}),
-    "transactions": Table("transactions", BASELINE | {"ratio": "ratio"}, {
-        "a hit outside a transaction": "transactions_hit", "a query by primary key": "transactions_query",
-        "the same in a new session": "transactions_session"}),
-    "tables": Table("tables_hit tables_unfollowed tables_commit", BASELINE | {"no cache": "no cache"}, {
-        "a hit of a function with five queries": "tables_hit", "the same hit": "tables_hit_option",
-        "a SELECT": "tables_select", "an UPDATE in a transaction": "tables_update",
-        "Django's `get` outside a run": "tables_get", "a commit after 1,000 misses": "tables_misses_commit",
-        "the same with 4 workers": "tables_misses_commit_fleet",
-        **{f"a commit of {what}, {workers} workers": f"tables_commit_{workers}_{count}"
-           for workers in (4, 40) for count, what in ((1, "one table"), (5, "five tables"))}}),
-    "shop": Table("shop_requests", {
-        "rows": "ours", **{who: who for who in ("tables", "tags", "django-cacheops", "django-cachalot")}}, {
-        f"{title}: {label}": f"shop_{orm}_{name}" for orm, title in ORMS.items()
-        for label, name in (("hits", "hits"), ("wrong answers", "wrong"), ("CPU time", "cpu"))}),
-    "shop_hit": Table("shop_hit", {"2,000 rows": "ours", "30 rows": "30 rows", "a whole table": "tables"}, {
-        "a repeated hit": "shop_hit"}),
-    "large_writes": Table("large_writes", {
-        "rows read": "{}:ours", "with whole tables": "{}:tables", "memory": "{}_memory:ours",
-        "memory with whole tables": "{}_memory:tables"
-    }, {f"{title}: {label}": f"large_writes_{orm}_{kind}" for orm, title in ORMS.items()
-        for kind, label in large_writes.KINDS.items()}),
-    "shop_import": Table("shop_import", {"rows": "ours", "limit": "limit"}, {
-        "the largest growth of a worker": "shop_import_memory", "results lost": "shop_import_lost"}),
-    "other_writes_delay": Table("other_writes_delay", {"median delay": "ours", "worst": "worst"}, {
-        label: f"other_writes_delay_{writer}" for writer, label in other_writes.WRITERS.items()}),
-    "other_writes_cpu": Table("other_writes_cpu", {"with updates": "ours", "with `TRUNCATE`": "{}_truncate:ours"}, {
-        f"{count:,} tables": f"other_writes_cpu_{count}" for count in other_writes.TABLES}),
-    "misses": Table("miss_cost", beside("django-redis") | {
-        "ratio": "ratio", "pays from": "{}_pays:ours", "django-redis pays from": "{}_pays:django-redis"
-    }, {**{f"{label}, {workers} workers": f"miss_cost_{workers}_{kind}" for workers in (4, 40) for label, kind in (
-            ("a plain function", "plain"), ("`tables=True`", "tables"), ("the same with a row as argument", "row"))},
-        "rows followed, 4 workers": "miss_cost_rows_followed"}),
-    "net_gain": Table("net_gain", {"reported": "ours", "measured": "against", "ratio": "ratio"}, {
-        "two queries": "net_gain_pays", "a lazy `QuerySet`": "net_gain_lazy",
-        "one query, and no hits": "net_gain_never_hits", "cheaper than its hit": "net_gain_too_cheap"}),
-    "rows": Table("row_arguments", BASELINE | {"ratio": "ratio"}, {
-        "Django: a hit": "row_hit", "`invalidate`": "row_invalidation", "`invalidate_tag`": "row_tag_invalidation",
-        "a query for one row": "row_get", "a query for 20 rows": "row_query", "SQLAlchemy: a hit": "row_hit_sqlalchemy",
-        "`Session.get`": "row_get_sqlalchemy", "a `select` of 20 rows": "row_query_sqlalchemy"}),
+    "invalidate_all": Table(
+        "invalidate_all", {"a million results": "ours", "1,000 results": "against"}, {"one call": "invalidate_all"}
+    ),
+    "cached_many": Table(
+        "cached_many",
+        BASELINE,
+        {
+            "100 ids that this worker has": "cached_many_hit",
+            "100 ids that nobody has": "cached_many_miss",
+            "10,000 ids that nobody has": "cached_many_tenfold",
+        },
+    ),
+    "transactions": Table(
+        "transactions",
+        BASELINE | {"ratio": "ratio"},
+        {
+            "a hit outside a transaction": "transactions_hit",
+            "a query by primary key": "transactions_query",
+            "the same in a new session": "transactions_session",
+        },
+    ),
+    "tables": Table(
+        "tables_hit tables_unfollowed tables_commit",
+        BASELINE | {"no cache": "no cache"},
+        {
+            "a hit of a function with five queries": "tables_hit",
+            "the same hit": "tables_hit_option",
+            "a SELECT": "tables_select",
+            "an UPDATE in a transaction": "tables_update",
+            "Django's `get` outside a run": "tables_get",
+            "a commit after 1,000 misses": "tables_misses_commit",
+            "the same with 4 workers": "tables_misses_commit_fleet",
+            **{
+                f"a commit of {what}, {workers} workers": f"tables_commit_{workers}_{count}"
+                for workers in (4, 40)
+                for count, what in ((1, "one table"), (5, "five tables"))
+            },
+        },
+    ),
+    "shop": Table(
+        "shop_requests",
+        {"rows": "ours", **{who: who for who in ("tables", "tags", "django-cacheops", "django-cachalot")}},
+        {
+            f"{title}: {label}": f"shop_{orm}_{name}"
+            for orm, title in ORMS.items()
+            for label, name in (("hits", "hits"), ("wrong answers", "wrong"), ("CPU time", "cpu"))
+        },
+    ),
+    "shop_hit": Table(
+        "shop_hit",
+        {"2,000 rows": "ours", "30 rows": "30 rows", "a whole table": "tables"},
+        {"a repeated hit": "shop_hit"},
+    ),
+    "large_writes": Table(
+        "large_writes",
+        {
+            "rows read": "{}:ours",
+            "with whole tables": "{}:tables",
+            "memory": "{}_memory:ours",
+            "memory with whole tables": "{}_memory:tables",
+        },
+        {
+            f"{title}: {label}": f"large_writes_{orm}_{kind}"
+            for orm, title in ORMS.items()
+            for kind, label in large_writes.KINDS.items()
+        },
+    ),
+    "shop_import": Table(
+        "shop_import",
+        {"rows": "ours", "limit": "limit"},
+        {"the largest growth of a worker": "shop_import_memory", "results lost": "shop_import_lost"},
+    ),
+    "other_writes_delay": Table(
+        "other_writes_delay",
+        {"median delay": "ours", "worst": "worst"},
+        {label: f"other_writes_delay_{writer}" for writer, label in other_writes.WRITERS.items()},
+    ),
+    "other_writes_cpu": Table(
+        "other_writes_cpu",
+        {"with updates": "ours", "with `TRUNCATE`": "{}_truncate:ours"},
+        {f"{count:,} tables": f"other_writes_cpu_{count}" for count in other_writes.TABLES},
+    ),
+    "misses": Table(
+        "miss_cost",
+        beside("django-redis")
+        | {"ratio": "ratio", "pays from": "{}_pays:ours", "django-redis pays from": "{}_pays:django-redis"},
+        {
+            **{
+                f"{label}, {workers} workers": f"miss_cost_{workers}_{kind}"
+                for workers in (4, 40)
+                for label, kind in (
+                    ("a plain function", "plain"),
+                    ("`tables=True`", "tables"),
+                    ("the same with a row as argument", "row"),
+                )
+            },
+            "rows followed, 4 workers": "miss_cost_rows_followed",
+        },
+    ),
+    "net_gain": Table(
+        "net_gain",
+        {"reported": "ours", "measured": "against", "ratio": "ratio"},
+        {
+            "two queries": "net_gain_pays",
+            "a lazy `QuerySet`": "net_gain_lazy",
+            "one query, and no hits": "net_gain_never_hits",
+            "cheaper than its hit": "net_gain_too_cheap",
+        },
+    ),
+    "rows": Table(
+        "row_arguments",
+        BASELINE | {"ratio": "ratio"},
+        {
+            "Django: a hit": "row_hit",
+            "`invalidate`": "row_invalidation",
+            "`invalidate_tag`": "row_tag_invalidation",
+            "a query for one row": "row_get",
+            "a query for 20 rows": "row_query",
+            "SQLAlchemy: a hit": "row_hit_sqlalchemy",
+            "`Session.get`": "row_get_sqlalchemy",
+            "a `select` of 20 rows": "row_query_sqlalchemy",
+        },
+    ),
     "page_hit": Table("page_hit", beside("Django"), {"a hit": "page_hit"}),
-    "page_request": Table("page_request", {"a hit": "ours", "a constant": "constant", "ratio": "ratio"}, {
-        "`cache_page`": "page_request_django", "with `vary=()`": "page_request_declared",
-        "with `vary=()`, `anonymous=True`": "page_request_anonymous",
-        "`ResponseCache` on FastAPI": "page_request_fastapi"}),
-    "page_rival": Table("page_request", beside("Django") | {"ratio": "ratio"}, {
-        "`cache_page`": "page_request_django_rival", "with `vary=()`": "page_request_declared_rival"}),
-    "page_unserved": Table("page_request", {"with `ResponseCache`": "ours", "without": "constant", "ratio": "ratio"}, {
-        "a GET that is not cached": "page_request_unserved_get", "a POST": "page_request_unserved_post",
-        "a GET of a new URL that is not cached": "page_request_unserved_new_url"}),
-    "remote_sync": Table("owner_hit_sync get_many", remote_reads("redis-py"), {
-        "1 KB": "owner_hit_sync_1k", "56 KB": "owner_hit_sync_56k", "56 KB, encrypted": "owner_hit_sync_56k_encrypted",
-        "100 keys of 1 KB": "get_many_1k"}),
-    "remote_async": Table("owner_hit_async", remote_reads("redis.asyncio"), {
-        f"{kb} KB, {loop}": f"owner_hit_async_{kb}k{suffix}"
-        for loop, suffix in (("asyncio", ""), ("uvloop", "_uvloop")) for kb in (1, 56)}),
-    "floor": Table("owner_floor", {
-        "peerage": "ours", "without polling": "ours asleep", "ping-pong": "ping-pong",
-        "ping-pong, polling": "ping-pong polling"}, {"56 KB": "owner_floor_56k"}),
+    "page_request": Table(
+        "page_request",
+        {"a hit": "ours", "a constant": "constant", "ratio": "ratio"},
+        {
+            "`cache_page`": "page_request_django",
+            "with `vary=()`": "page_request_declared",
+            "with `vary=()`, `anonymous=True`": "page_request_anonymous",
+            "`ResponseCache` on FastAPI": "page_request_fastapi",
+        },
+    ),
+    "page_rival": Table(
+        "page_request",
+        beside("Django") | {"ratio": "ratio"},
+        {"`cache_page`": "page_request_django_rival", "with `vary=()`": "page_request_declared_rival"},
+    ),
+    "page_unserved": Table(
+        "page_request",
+        {"with `ResponseCache`": "ours", "without": "constant", "ratio": "ratio"},
+        {
+            "a GET that is not cached": "page_request_unserved_get",
+            "a POST": "page_request_unserved_post",
+            "a GET of a new URL that is not cached": "page_request_unserved_new_url",
+        },
+    ),
+    "remote_sync": Table(
+        "owner_hit_sync get_many",
+        remote_reads("redis-py"),
+        {
+            "1 KB": "owner_hit_sync_1k",
+            "56 KB": "owner_hit_sync_56k",
+            "56 KB, encrypted": "owner_hit_sync_56k_encrypted",
+            "100 keys of 1 KB": "get_many_1k",
+        },
+    ),
+    "remote_async": Table(
+        "owner_hit_async",
+        remote_reads("redis.asyncio"),
+        {
+            f"{kb} KB, {loop}": f"owner_hit_async_{kb}k{suffix}"
+            for loop, suffix in (("asyncio", ""), ("uvloop", "_uvloop"))
+            for kb in (1, 56)
+        },
+    ),
+    "floor": Table(
+        "owner_floor",
+        {
+            "peerage": "ours",
+            "without polling": "ours asleep",
+            "ping-pong": "ping-pong",
+            "ping-pong, polling": "ping-pong polling",
+        },
+        {"56 KB": "owner_floor_56k"},
+    ),
     "load": Table("load_overhead", beside("redis-py", "redis-py TLS"), {"a miss": "load_overhead"}),
-    "cpu": Table("owner_cpu", beside("redis", "redis TLS", "memcached", "bare TCP") | {
-        "peerage Unix": "ours Unix", "redis Unix": "redis Unix", "bare Unix": "bare"
-    }, {"1 KB": "owner_cpu_1k", "1 KB, 16 pipelined": "owner_cpu_1k_pipelined", "56 KB": "owner_cpu_56k"}),
-    "footprint": Table("idle holder_memory", beside(), {
-        "one of 16 idle nodes: share of a core": "idle_cpu", "the memory that it adds to its worker": "idle_memory",
-        "`peerage hold`, resident, with 2,000 idle plain connections": "holder_memory"}),
-    "idle_redis": Table("idle_redis", {"1,000,000 keys": "ours", "1,000 keys": "1,000 keys"}, {
-        "Redis with four idle workers: share of a core": "idle_redis"}),
-    "unusable_redis": Table("unusable_redis", BASELINE, {
-        f"`rediss://`, {case}": f"unusable_redis_{case}" for case in ("down", "untrusted")}),
-    "entry": Table("memory_per_entry", beside("redis", "cachebox", "cachetools"), {
-        "a key of 12 bytes, a value of 100": "memory_per_entry"}),
-    "hit_ratio": Table("hit_", beside("LRU", "W-TinyLFU (theine)", "LFU (cachebox)", "optimum"), {
-        "Zipf": "hit_ratio_zipf", "Zipf with scans": "hit_ratio_scan", "a loop, 1.5 times the cache": "hit_ratio_loop",
-        "that loop, each key read again 100 keys later": "hit_ratio_loop_twice",
-        "visitors who come and go": "hit_ratio_visitors", "a sliding window of keys": "hit_ratio_sliding",
-        "batches that are read twice": "hit_ratio_batches",
-        "Twitter trace": "hit_ratio_twitter", "CloudPhysics trace": "hit_ratio_cloudphysics"}),
-    "shared_memory": Table("shared_memory", beside("one process"), {
-        **{f"results, {count} workers": f"shared_memory_loads_{count}" for count in (2, 4, 8)},
-        "set values, 4 workers": "shared_memory_sets_4", "room for all, 4 workers": "shared_memory_plenty_4"}),
-    "repair": Table("repair", {"100,000 entries": "100,000 entries", "1,000,000 entries": "ours"}, {
-        "time per entry": "repair_time", "memory per entry": "repair_memory"}),
-    "lock_hold": Table("lock_hold", {name: name for name in ("fill", "stall", "repair", "overdraft", "clear")}, {
-        f"{mib} MiB": f"lock_hold_{mib}" for mib in (64, 640)}),
-    "restart": Table("restart", {
-        "reload": "restart_reload_{}:ours", "reload, peers off": "restart_reload_{}:layer off",
-        "stop": "restart_stop_{}:ours", "stop, peers off": "restart_stop_{}:layer off"
-    }, {name: name.lower() for name in ("gunicorn", "uWSGI", "hypercorn")}),
-    "sessions": Table("sessions", {
-        "CPU time": "sessions_{}_cpu:ours", "Redis, CPU time": "sessions_{}_cpu:Redis",
-        "longest read": "sessions_{}_read:ours", "Redis, restart": "sessions_{}_read:Redis",
-        "growth of CPU time": "sessions_{}_cpu_growth:ratio", "growth of memory": "sessions_{}_memory_growth:ratio"
-    }, {"SIGKILL": "kill", "SIGHUP": "reload"}),
-    "snapshot": Table("snapshot", {"64 MiB": "ours", "640 MiB": "{}_tenfold:ours"}, {
-        "save": "snapshot_save", "restore": "snapshot_restore"}),
-    "journal_set": Table("journal_set", beside("no journal", "floor") | {"ratio": "ratio"}, {
-        "`set`": "journal_set", "`set_many`, 100 keys": "journal_set_many", "`get`": "journal_get"}),
-    "invalidation": Table("invalidation", {"no journal": "ours", "journal": "journal", "ratio": "ratio"}, {
-        f"`{verb}`": f"invalidation_{verb}" for verb in ("invalidate", "invalidate_tag")}),
-    "journal_recovery": Table("journal_recovery", {
-        "64 MiB": "ours", "640 MiB": "{}_tenfold:ours", "64 MiB, with discovery": "with discovery"
-    }, {"recovery": "journal_recovery"}),
-    "journal_read_pause": Table("journal_read_pause", {"peerage": "ours", "limit": "against"}, {
-        "longest read": "journal_read_pause", "greatest size of the files": "journal_size"}),
+    "cpu": Table(
+        "owner_cpu",
+        beside("redis", "redis TLS", "memcached", "bare TCP")
+        | {"peerage Unix": "ours Unix", "redis Unix": "redis Unix", "bare Unix": "bare"},
+        {"1 KB": "owner_cpu_1k", "1 KB, 16 pipelined": "owner_cpu_1k_pipelined", "56 KB": "owner_cpu_56k"},
+    ),
+    "footprint": Table(
+        "idle holder_memory",
+        beside(),
+        {
+            "one of 16 idle nodes: share of a core": "idle_cpu",
+            "the memory that it adds to its worker": "idle_memory",
+            "`peerage hold`, resident, with 2,000 idle plain connections": "holder_memory",
+        },
+    ),
+    "idle_redis": Table(
+        "idle_redis",
+        {"1,000,000 keys": "ours", "1,000 keys": "1,000 keys"},
+        {"Redis with four idle workers: share of a core": "idle_redis"},
+    ),
+    "unusable_redis": Table(
+        "unusable_redis", BASELINE, {f"`rediss://`, {case}": f"unusable_redis_{case}" for case in ("down", "untrusted")}
+    ),
+    "entry": Table(
+        "memory_per_entry",
+        beside("redis", "cachebox", "cachetools"),
+        {"a key of 12 bytes, a value of 100": "memory_per_entry"},
+    ),
+    "hit_ratio": Table(
+        "hit_",
+        beside("LRU", "W-TinyLFU (theine)", "LFU (cachebox)", "optimum"),
+        {
+            "Zipf": "hit_ratio_zipf",
+            "Zipf with scans": "hit_ratio_scan",
+            "a loop, 1.5 times the cache": "hit_ratio_loop",
+            "that loop, each key read again 100 keys later": "hit_ratio_loop_twice",
+            "visitors who come and go": "hit_ratio_visitors",
+            "a sliding window of keys": "hit_ratio_sliding",
+            "batches that are read twice": "hit_ratio_batches",
+            "Twitter trace": "hit_ratio_twitter",
+            "CloudPhysics trace": "hit_ratio_cloudphysics",
+        },
+    ),
+    "shared_memory": Table(
+        "shared_memory",
+        beside("one process"),
+        {
+            **{f"results, {count} workers": f"shared_memory_loads_{count}" for count in (2, 4, 8)},
+            "set values, 4 workers": "shared_memory_sets_4",
+            "room for all, 4 workers": "shared_memory_plenty_4",
+        },
+    ),
+    "repair": Table(
+        "repair",
+        {"100,000 entries": "100,000 entries", "1,000,000 entries": "ours"},
+        {"time per entry": "repair_time", "memory per entry": "repair_memory"},
+    ),
+    "lock_hold": Table(
+        "lock_hold",
+        {name: name for name in ("fill", "stall", "repair", "overdraft", "clear")},
+        {f"{mib} MiB": f"lock_hold_{mib}" for mib in (64, 640)},
+    ),
+    "restart": Table(
+        "restart",
+        {
+            "reload": "restart_reload_{}:ours",
+            "reload, peers off": "restart_reload_{}:layer off",
+            "stop": "restart_stop_{}:ours",
+            "stop, peers off": "restart_stop_{}:layer off",
+        },
+        {name: name.lower() for name in ("gunicorn", "uWSGI", "hypercorn")},
+    ),
+    "sessions": Table(
+        "sessions",
+        {
+            "CPU time": "sessions_{}_cpu:ours",
+            "Redis, CPU time": "sessions_{}_cpu:Redis",
+            "longest read": "sessions_{}_read:ours",
+            "Redis, restart": "sessions_{}_read:Redis",
+            "growth of CPU time": "sessions_{}_cpu_growth:ratio",
+            "growth of memory": "sessions_{}_memory_growth:ratio",
+        },
+        {"SIGKILL": "kill", "SIGHUP": "reload"},
+    ),
+    "snapshot": Table(
+        "snapshot",
+        {"64 MiB": "ours", "640 MiB": "{}_tenfold:ours"},
+        {"save": "snapshot_save", "restore": "snapshot_restore"},
+    ),
+    "journal_set": Table(
+        "journal_set",
+        beside("no journal", "floor") | {"ratio": "ratio"},
+        {"`set`": "journal_set", "`set_many`, 100 keys": "journal_set_many", "`get`": "journal_get"},
+    ),
+    "invalidation": Table(
+        "invalidation",
+        {"no journal": "ours", "journal": "journal", "ratio": "ratio"},
+        {f"`{verb}`": f"invalidation_{verb}" for verb in ("invalidate", "invalidate_tag")},
+    ),
+    "journal_recovery": Table(
+        "journal_recovery",
+        {"64 MiB": "ours", "640 MiB": "{}_tenfold:ours", "64 MiB, with discovery": "with discovery"},
+        {"recovery": "journal_recovery"},
+    ),
+    "journal_read_pause": Table(
+        "journal_read_pause",
+        {"peerage": "ours", "limit": "against"},
+        {"longest read": "journal_read_pause", "greatest size of the files": "journal_size"},
+    ),
     "first_request": Table("first_request", beside("no hooks", "no peers"), {"slowest request": "first_request"}),
-    "messages": Table("bus_", BASELINE, {
-        "latency over TCP": "bus_remote", "its p99": "bus_remote_p99", "latency over a Unix socket": "bus_host",
-        "fan-out, per delivery": "bus_deliveries", "the same through Channels": "bus_deliveries_channels",
-        "under load: memory": "bus_load_memory", "under load: local hit": "bus_load_hit",
-        "under load: remote hit": "bus_load_owner_hit",
-        "received per message wanted, 10,000 rooms": "bus_rooms",
-        "subscriptions interrupted by replacing a node": "bus_restart"}),
-    "group_sends": Table("bus_group_sends", BASELINE, {
-        "1,000 sends": "bus_group_sends", "waited for a stalled worker": "bus_group_sends_stalled"}),
-    "presence": Table("presence presence_", beside(), {
-        "a visitor joins": "presence_join", "leaves": "presence_goodbye", "its worker is killed": "presence_killed",
-        "its host vanishes": "presence_vanished",
-        "a new node learns 100,000 visitors in 1,000 rooms": "presence_records"}),
-    "leases": Table("lease", {"holder killed": "lease_killed_{}:ours", "graceful shutdown": "lease_ended_{}:ours"}, {
-        "host": "host", "Redis, TTL of 3 s": "redis", "best effort": "workers"}),
-    "relays": Table("relay", beside("httpx", "direct"), {
-        "a page of 1 KB": "relay_request", "websocket: added to the direct RTT": "relay_websocket"}),
-    "entries": Table("grow_get", beside("dict"), {
-        f"{10**power:,} entries": f"grow_get_{10**power}" for power in (3, 5, 6, 7)}),
-    "members": Table("grow_owner", {"new key": "ours", "repeated key": "{}_remembered:ours"}, {
-        f"{count:,} members": f"grow_owner_{count}" for count in (2, 24, 1000)}),
-    "coalescing": Table("grow_nodes", {f"{count} workers": f"{{}}_{count}:ours" for count in (2, 6, 12, 24)}, {
-        "loads per key and TTL": "grow_nodes"}),
-    "patterns": Table("delete_pattern", {"100,000 keys": "100,000 keys", "1,000,000 keys": "ours"}, {
-        "time per key": "delete_pattern", "peak of the caller's Python heap": "delete_pattern_memory"}),
-    "large_value": Table("large_value", {"6 MB": "6 MB", "60 MB": "ours"}, {
-        "time": "large_value", "peak memory of all nodes": "large_value_memory"}),
-    "large_hit": Table("large_hit", beside("diskcache"), {
-        f"{mb} MB{words}": f"large_hit_{mb}{kind}" for mb in (9, 40)
-        for kind, words in (("", ""), ("_readonly", ", `readonly=True`"), ("_alone", ", a worker that is alone"))}),
-    "arenas": Table("arenas", {"`MALLOC_ARENA_MAX=1`": "ours", "glibc's default": "default"}, {
-        "growth with 16 MiB": "arenas_memory_16", "growth with 64 MiB": "arenas_memory_64", "a miss": "arenas_miss",
-        "a `set` and a `get` among three nodes": "arenas_requests", "a query of SQLite": "arenas_queries"}),
+    "messages": Table(
+        "bus_",
+        BASELINE,
+        {
+            "latency over TCP": "bus_remote",
+            "its p99": "bus_remote_p99",
+            "latency over a Unix socket": "bus_host",
+            "fan-out, per delivery": "bus_deliveries",
+            "the same through Channels": "bus_deliveries_channels",
+            "under load: memory": "bus_load_memory",
+            "under load: local hit": "bus_load_hit",
+            "under load: remote hit": "bus_load_owner_hit",
+            "received per message wanted, 10,000 rooms": "bus_rooms",
+            "subscriptions interrupted by replacing a node": "bus_restart",
+        },
+    ),
+    "group_sends": Table(
+        "bus_group_sends",
+        BASELINE,
+        {"1,000 sends": "bus_group_sends", "waited for a stalled worker": "bus_group_sends_stalled"},
+    ),
+    "presence": Table(
+        "presence presence_",
+        beside(),
+        {
+            "a visitor joins": "presence_join",
+            "leaves": "presence_goodbye",
+            "its worker is killed": "presence_killed",
+            "its host vanishes": "presence_vanished",
+            "a new node learns 100,000 visitors in 1,000 rooms": "presence_records",
+        },
+    ),
+    "leases": Table(
+        "lease",
+        {"holder killed": "lease_killed_{}:ours", "graceful shutdown": "lease_ended_{}:ours"},
+        {"host": "host", "Redis, TTL of 3 s": "redis", "best effort": "workers"},
+    ),
+    "relays": Table(
+        "relay",
+        beside("httpx", "direct"),
+        {"a page of 1 KB": "relay_request", "websocket: added to the direct RTT": "relay_websocket"},
+    ),
+    "entries": Table(
+        "grow_get", beside("dict"), {f"{10**power:,} entries": f"grow_get_{10**power}" for power in (3, 5, 6, 7)}
+    ),
+    "members": Table(
+        "grow_owner",
+        {"new key": "ours", "repeated key": "{}_remembered:ours"},
+        {f"{count:,} members": f"grow_owner_{count}" for count in (2, 24, 1000)},
+    ),
+    "coalescing": Table(
+        "grow_nodes",
+        {f"{count} workers": f"{{}}_{count}:ours" for count in (2, 6, 12, 24)},
+        {"loads per key and TTL": "grow_nodes"},
+    ),
+    "patterns": Table(
+        "delete_pattern",
+        {"100,000 keys": "100,000 keys", "1,000,000 keys": "ours"},
+        {"time per key": "delete_pattern", "peak of the caller's Python heap": "delete_pattern_memory"},
+    ),
+    "large_value": Table(
+        "large_value",
+        {"6 MB": "6 MB", "60 MB": "ours"},
+        {"time": "large_value", "peak memory of all nodes": "large_value_memory"},
+    ),
+    "large_hit": Table(
+        "large_hit",
+        beside("diskcache"),
+        {
+            f"{mb} MB{words}": f"large_hit_{mb}{kind}"
+            for mb in (9, 40)
+            for kind, words in (("", ""), ("_readonly", ", `readonly=True`"), ("_alone", ", a worker that is alone"))
+        },
+    ),
+    "arenas": Table(
+        "arenas",
+        {"`MALLOC_ARENA_MAX=1`": "ours", "glibc's default": "default"},
+        {
+            "growth with 16 MiB": "arenas_memory_16",
+            "growth with 64 MiB": "arenas_memory_64",
+            "a miss": "arenas_miss",
+            "a `set` and a `get` among three nodes": "arenas_requests",
+            "a query of SQLite": "arenas_queries",
+        },
+    ),
 }
 
 
@@ -298,8 +632,12 @@ def fill(page: str, figures: Figures) -> str:
     letters = dict(zip(setups, ascii_uppercase, strict=False))
     made = {name: markdown(table, figures, letters) for name, table in TABLES.items()}
     made["setups"] = "\n".join(f"- **{letter}:** {setup}." for setup, letter in letters.items())
-    return re.sub(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)",
-                  lambda found: f"{found[1]}{made[found[2]]}\n{found[3]}", page, flags=re.DOTALL)
+    return re.sub(
+        r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)",
+        lambda found: f"{found[1]}{made[found[2]]}\n{found[3]}",
+        page,
+        flags=re.DOTALL,
+    )
 
 
 def pages() -> dict[Path, str]:

@@ -48,8 +48,11 @@ def transactions(size: Size) -> Iterator[Row]:
     peers = peerage.Peers()
     peers.cache(transactions=True)
     engine = sa.create_engine("sqlite://")
-    product: Any = type("Product", (orm.declarative_base(),), {
-        "__tablename__": "product", "id": sa.Column(sa.Integer, primary_key=True), "price": sa.Column(sa.Integer)})
+    product: Any = type(
+        "Product",
+        (orm.declarative_base(),),
+        {"__tablename__": "product", "id": sa.Column(sa.Integer, primary_key=True), "price": sa.Column(sa.Integer)},
+    )
     product.metadata.create_all(engine)
     with orm.Session(engine) as db, db.begin():
         db.add(product(id=1, price=10))
@@ -57,7 +60,7 @@ def transactions(size: Size) -> Iterator[Row]:
     def timed_with(run: Callable[[int], None], *, listeners: bool) -> float:
         for listener in () if listeners else adapter.LISTENERS:
             sa.event.remove(*listener)
-        engine.dialect._has_events = listeners      # `remove` leaves it set
+        engine.dialect._has_events = listeners  # `remove` leaves it set
         run(3)
         calls, began = size.calls(50, 3), time.thread_time()
         run(calls)

@@ -43,7 +43,7 @@ READ_LIMITS = {
 }
 WINDOW_STATS = "hits_window", "misses_window", "adds_window"
 SOAK_STEPS = 30
-DISK = "/var/tmp"       # /tmp may be memory
+DISK = "/var/tmp"  # /tmp may be memory
 
 
 def state_dir() -> tempfile.TemporaryDirectory[str]:
@@ -60,7 +60,7 @@ def fleet(size: Size, callers: list[str], workers: int, **settings: str) -> Iter
         try:
             time.sleep(size.calls(SETTLED_S, 0))
             await_journal_state(processes, int(settings.get("PEER_JOURNAL") != "false"))
-            yield processes[:len(callers)]
+            yield processes[: len(callers)]
         finally:
             close_all(processes)
 
@@ -85,9 +85,12 @@ def verbs(size: Size, workers: int) -> Iterator[Row]:
     names, note = django_backends.installed_rivals(), django_backends.versions()
     floor = floor_command(workers)
     rival = "django-vcache" if workers == WORKERS[0] else "django-redis"
-    with (contextlib.closing(rivals.Redis()) as redis,
-          fleet(size, ["verbs_node"], workers,
-                CACHES=caches({who: django_backends.setting(who, redis) for who in names})) as (caller,)):
+    with (
+        contextlib.closing(rivals.Redis()) as redis,
+        fleet(
+            size, ["verbs_node"], workers, CACHES=caches({who: django_backends.setting(who, redis) for who in names})
+        ) as (caller,),
+    ):
         for prefix in "", "a":
             for verb, limits in LIMITS.items():
                 timed = caller("time_verb", verb, prefix == "a", size.calls(31, 1), None if prefix else floor)
@@ -101,20 +104,31 @@ def verbs(size: Size, workers: int) -> Iterator[Row]:
 def neighbour_reads(size: Size, workers: int) -> Iterator[Row]:
     """Compare the calls that windows answer with their fastest rivals. The note says how many keys they answered."""
     names = django_backends.installed_rivals()
-    with (contextlib.closing(rivals.Redis()) as redis,
-          fleet(size, ["verbs_node"], workers,
-                CACHES=caches({who: django_backends.setting(who, redis) for who in names})) as (caller,)):
+    with (
+        contextlib.closing(rivals.Redis()) as redis,
+        fleet(
+            size, ["verbs_node"], workers, CACHES=caches({who: django_backends.setting(who, redis) for who in names})
+        ) as (caller,),
+    ):
         for verb, (named, limits) in READ_LIMITS.items():
             before = caller("stats")
             timed = caller("time_verb", verb, False, size.calls(31, 1))
             after = caller("stats")
-            in_windows, requests = (sum(after[name] - before[name] for name in stats)
-                                    for stats in (WINDOW_STATS, ["requests_sent"]))
+            in_windows, requests = (
+                sum(after[name] - before[name] for name in stats) for stats in (WINDOW_STATS, ["requests_sent"])
+            )
             medians = {who: statistics.median(means) for who, means in timed.items()}
             rival = named or min(names, key=medians.__getitem__)
             against, goal = (rival, limits[WORKERS.index(workers)]) if rival in names else ("django-redis", None)
-            yield Row(f"neighbour_reads_{workers}_{verb}", "us", medians.pop("ours"), medians, against, goal,
-                      note=f"windows answered {in_windows} keys, and lookups sent {requests} requests")
+            yield Row(
+                f"neighbour_reads_{workers}_{verb}",
+                "us",
+                medians.pop("ours"),
+                medians,
+                against,
+                goal,
+                note=f"windows answered {in_windows} keys, and lookups sent {requests} requests",
+            )
 
 
 def write_soak(size: Size) -> Iterator[Row]:
@@ -131,8 +145,23 @@ def write_soak(size: Size) -> Iterator[Row]:
             rates.append(sum(writer.answer() for writer in writers))
             grown.append(max(private_dirty(pid) - was for pid, was in before.items()) / 2**20)
     fifth = len(rates) // 5
-    first, *later = (statistics.median(rates[at:at + fifth]) for at in range(0, len(rates), fifth))
-    yield Row("write_soak_rate", "writes/s", min(later), {"the first minute": first}, "the first minute", 1.1,
-              ratio_is=first / min(later), note="step by step: " + " ".join(f"{rate:.0f}" for rate in rates))
-    yield Row("write_soak_memory", "MiB", max(grown), {"PEER_CACHE_BYTES": bound}, "PEER_CACHE_BYTES", 1.25,
-              note="step by step: " + " ".join(f"{mib:.0f}" for mib in grown))
+    first, *later = (statistics.median(rates[at : at + fifth]) for at in range(0, len(rates), fifth))
+    yield Row(
+        "write_soak_rate",
+        "writes/s",
+        min(later),
+        {"the first minute": first},
+        "the first minute",
+        1.1,
+        ratio_is=first / min(later),
+        note="step by step: " + " ".join(f"{rate:.0f}" for rate in rates),
+    )
+    yield Row(
+        "write_soak_memory",
+        "MiB",
+        max(grown),
+        {"PEER_CACHE_BYTES": bound},
+        "PEER_CACHE_BYTES",
+        1.25,
+        note="step by step: " + " ".join(f"{mib:.0f}" for mib in grown),
+    )

@@ -24,11 +24,12 @@ import peerage
 from .nodes import owners
 from .write_floor import WRITES, write_floor
 
-VALUE = {"user": 7, "text": secrets.token_hex(480)}        # about 1 KB
+VALUE = {"user": 7, "text": secrets.token_hex(480)}  # about 1 KB
 BATCH, BATCHES = 100, 4
 # `touch` has its own keys, because their receipts would send the sets of later rows the longer way.
 KEYS, ABSENT, COUNTERS, TOUCHED = (
-    [f"{prefix}{n}" for n in range(BATCH)] for prefix in ("key", "absent", "counter", "touched"))
+    [f"{prefix}{n}" for n in range(BATCH)] for prefix in ("key", "absent", "counter", "touched")
+)
 unused_keys = (f"new-{os.getpid()}-{n}" for n in itertools.count())
 
 Calls = list[tuple[Any, ...]]
@@ -76,16 +77,18 @@ async def amean_us(method: Callable[..., Any], calls: Calls) -> float:
     return (time.perf_counter() - began) * 1e6 / len(calls)
 
 
-def time_verb(loop: asyncio.AbstractEventLoop, verb: str, is_async: bool, rounds: int,
-              floor_command: list[str] | None = None) -> dict[str, list[float]]:
+def time_verb(
+    loop: asyncio.AbstractEventLoop, verb: str, is_async: bool, rounds: int, floor_command: list[str] | None = None
+) -> dict[str, list[float]]:
     """For each backend, the mean microseconds of a call in each round. The backends take turns."""
+
     def turn(cache: BaseCache) -> float:
         method, calls = verb.removesuffix("_miss").removesuffix("_existing"), ROUNDS[verb](cache)
         if is_async:
             return loop.run_until_complete(amean_us(getattr(cache, "a" + method), calls))
         return mean_us(getattr(cache, method), calls)
 
-    backends = [who for who in caches if not (is_async and who == "diskcache")]     # it has no async methods
+    backends = [who for who in caches if not (is_async and who == "diskcache")]  # it has no async methods
     turns = {who: partial(turn, caches[who]) for who in backends}
     for who in backends:
         caches[who].set_many({**dict.fromkeys(KEYS + TOUCHED, VALUE), **dict.fromkeys(COUNTERS, 0)})
@@ -117,8 +120,11 @@ def main() -> None:
     django.setup()
     peers = peerage.get_peers()
     commands: dict[str, Callable[..., object]] = {
-        "start": lambda: peers.start().address, "ready": lambda: len(owners(peers)), "stats": peers.stats,
-        "time_verb": partial(time_verb, asyncio.new_event_loop()), "write_new_keys": write_new_keys,
+        "start": lambda: peers.start().address,
+        "ready": lambda: len(owners(peers)),
+        "stats": peers.stats,
+        "time_verb": partial(time_verb, asyncio.new_event_loop()),
+        "write_new_keys": write_new_keys,
     }
     for line in sys.stdin:
         do, *arguments = json.loads(line)

@@ -17,8 +17,10 @@ WORKERS = 4, 40
 
 def _rounds(contenders: dict[str, tuple[nodes.Process, str]], calls: int, size: Size) -> dict[str, list[float]]:
     """Return the mean microseconds of each contender's subject in each round. A first round fills the caches."""
-    rounds = [{who: process("time", subject, calls) for who, (process, subject) in contenders.items()}
-              for _ in range(3 * size.rounds + 1)]
+    rounds = [
+        {who: process("time", subject, calls) for who, (process, subject) in contenders.items()}
+        for _ in range(3 * size.rounds + 1)
+    ]
     return {who: [each[who] for each in rounds[1:]] for who in contenders}
 
 
@@ -35,9 +37,13 @@ def tables_hit(size: Size) -> Iterator[Row]:
         redis = stack.enter_context(contextlib.closing(Redis()))
         ours, cachalot = (
             stack.enter_context(contextlib.closing(nodes.Process({"ENABLE_PEERS": "0", **variables}, NODE)))
-            for variables in ({}, {"BENCH_CACHALOT": f"redis://127.0.0.1:{redis.port}"}))
-        contenders = {"ours": (ours, "followed"), "django-cachalot": (cachalot, "queries"),
-                      "no cache": (ours, "queries")}
+            for variables in ({}, {"BENCH_CACHALOT": f"redis://127.0.0.1:{redis.port}"})
+        )
+        contenders = {
+            "ours": (ours, "followed"),
+            "django-cachalot": (cachalot, "queries"),
+            "no cache": (ours, "queries"),
+        }
         yield row_of("tables_hit", "us", _rounds(contenders, size.calls(20, 2), size), "django-cachalot", 0.2)
         timed = _rounds({"ours": (ours, "followed"), "without the option": (ours, "plain")}, size.calls(2000, 2), size)
         yield _with_limit(row_of("tables_hit_option", "us", timed, "without the option", None), 2)
@@ -62,8 +68,13 @@ def tables_commit(size: Size, workers: int) -> Iterator[Row]:
 
 
 def _commit_of_misses(name: str, process: nodes.Process, size: Size) -> Row:
-    rounds = [{who: process("commit of misses", tables, size.calls(1000, 10))
-               for who, tables in (("ours", True), ("plain functions", False))} for _ in range(size.rounds + 1)]
+    rounds = [
+        {
+            who: process("commit of misses", tables, size.calls(1000, 10))
+            for who, tables in (("ours", True), ("plain functions", False))
+        }
+        for _ in range(size.rounds + 1)
+    ]
     return row_of(name, "ms", {who: [each[who] for each in rounds[1:]] for who in rounds[0]}, "plain functions", 2)
 
 
@@ -73,8 +84,10 @@ def tables_unfollowed(size: Size) -> Iterator[Row]:
     That check serves the warning that a function with `tables=True` reads values from another cache.
     """
     with contextlib.closing(nodes.Process({"ENABLE_PEERS": "0"}, NODE)) as process:
-        rounds = [{who: process("get", who == "ours", size.calls(10_000, 2)) for who in ("ours", "without the check")}
-                  for _ in range(3 * size.rounds)]
+        rounds = [
+            {who: process("get", who == "ours", size.calls(10_000, 2)) for who in ("ours", "without the check")}
+            for _ in range(3 * size.rounds)
+        ]
         timed = {who: [each[who] for each in rounds] for who in rounds[0]}
         yield _with_limit(row_of("tables_get", "us", timed, "without the check", None), 0.2)
         yield _commit_of_misses("tables_misses_commit", process, size)

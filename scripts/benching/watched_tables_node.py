@@ -26,11 +26,16 @@ def _configure() -> None:
     from django.conf import settings
 
     if redis := os.environ.get("BENCH_CACHALOT"):
-        own: dict[str, Any] = {"INSTALLED_APPS": ["cachalot"], "CACHES": {
-            "default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": redis}}}
+        own: dict[str, Any] = {
+            "INSTALLED_APPS": ["cachalot"],
+            "CACHES": {"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": redis}},
+        }
     else:
-        own = {"INSTALLED_APPS": ["peerage.integrations.django"], "PEERAGE_WATCH_TABLES": True, "CACHES": {
-            "default": {"BACKEND": "peerage.integrations.django.PeerageCache"}}}
+        own = {
+            "INSTALLED_APPS": ["peerage.integrations.django"],
+            "PEERAGE_WATCH_TABLES": True,
+            "CACHES": {"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
+        }
     settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}}, **own)
     django.setup()
 
@@ -38,9 +43,19 @@ def _configure() -> None:
 def _make_models() -> list[Any]:
     from django.db import connection, models
 
-    made: list[Any] = [type(f"Table{number}", (models.Model,), {
-        "__module__": __name__, "Meta": type("Meta", (), {"app_label": "bench"}),
-        "name": models.CharField(max_length=40), "price": models.IntegerField()}) for number in range(TABLES)]
+    made: list[Any] = [
+        type(
+            f"Table{number}",
+            (models.Model,),
+            {
+                "__module__": __name__,
+                "Meta": type("Meta", (), {"app_label": "bench"}),
+                "name": models.CharField(max_length=40),
+                "price": models.IntegerField(),
+            },
+        )
+        for number in range(TABLES)
+    ]
     with connection.schema_editor() as editor:
         for model in made:
             editor.create_model(model)
@@ -72,11 +87,14 @@ def _subjects() -> dict[str, Callable[[], object]]:
         return {"queries": queries}
     from peerage.integrations.django import cached
 
-    return {"queries": queries, "followed": cached(ttl="1h", name="followed", tables=True)(queries),
-            "plain": cached(ttl="1h", name="plain")(queries),
-            "select": functools.partial(execute, str(models[0].objects.filter(pk=1).query)),
-            "update": functools.partial(execute, "UPDATE bench_table0 SET price = price WHERE id = 1"),
-            **{f"commit_{tables}": functools.partial(commit, tables) for tables in (1, TABLES)}}
+    return {
+        "queries": queries,
+        "followed": cached(ttl="1h", name="followed", tables=True)(queries),
+        "plain": cached(ttl="1h", name="plain")(queries),
+        "select": functools.partial(execute, str(models[0].objects.filter(pk=1).query)),
+        "update": functools.partial(execute, "UPDATE bench_table0 SET price = price WHERE id = 1"),
+        **{f"commit_{tables}": functools.partial(commit, tables) for tables in (1, TABLES)},
+    }
 
 
 @contextlib.contextmanager
@@ -165,10 +183,14 @@ def _time_commit_of_misses(tables: bool, misses: int) -> float:
 
 def main() -> None:
     peers = peerage.get_peers()
-    peers.cache("bench", dependent=True)        # so each worker keeps a ledger, also one that loads no Django
+    peers.cache("bench", dependent=True)  # so each worker keeps a ledger, also one that loads no Django
     commands: dict[str, Callable[..., object]] = {
-        "start": lambda: peers.start() and None, "ready": lambda: len(owners(peers)), "time": _time,
-        "get": _time_get, "commit of misses": _time_commit_of_misses}
+        "start": lambda: peers.start() and None,
+        "ready": lambda: len(owners(peers)),
+        "time": _time,
+        "get": _time_get,
+        "commit of misses": _time_commit_of_misses,
+    }
     for line in sys.stdin:
         do, *arguments = json.loads(line)
         print(json.dumps(commands[do](*arguments)), flush=True)

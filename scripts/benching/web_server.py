@@ -24,9 +24,13 @@ class WebServer(Server):
     def __init__(self, command: str, environment: dict[str, str], redis: rivals.Redis | None) -> None:
         self.redis, self.folder = redis, tempfile.TemporaryDirectory(prefix="peerage-bench-")
         self.loads = Path(self.folder.name) / "loads"
-        self.loads.touch()      # the application appends a byte for each load
-        super().__init__(command, rivals.free_port(), os.environ | environment | {"LOADS": str(self.loads)},
-                         Path(self.folder.name) / "log")
+        self.loads.touch()  # the application appends a byte for each load
+        super().__init__(
+            command,
+            rivals.free_port(),
+            os.environ | environment | {"LOADS": str(self.loads)},
+            Path(self.folder.name) / "log",
+        )
 
     def await_start(self, workers: int) -> None:
         self.await_log("startup complete", workers, seconds=120)
@@ -40,16 +44,32 @@ class WebServer(Server):
         """Ask as fast as the application answers. `cookie` is a format for the number of the page."""
         loads = self.loads.stat().st_size
         done = subprocess.run(
-            [rivals.program("wrk"), "-t1", f"-c{CONNECTIONS}", f"-d{seconds}s", "-s", str(HERE / "zipf.lua"),
-             self.url, "--", str(PAGES), cookie], capture_output=True, text=True, check=True)
+            [
+                rivals.program("wrk"),
+                "-t1",
+                f"-c{CONNECTIONS}",
+                f"-d{seconds}s",
+                "-s",
+                str(HERE / "zipf.lua"),
+                self.url,
+                "--",
+                str(PAGES),
+                cookie,
+            ],
+            capture_output=True,
+            text=True,
+            check=True,
+        )
         said = json.loads(done.stdout.splitlines()[-1])
         if said["failed"]:
             raise RuntimeError(f"{said['failed']} requests failed:\n{self.log.read_text()[-4000:]}")
         workers = re.findall(r"(?:Started server process \[|Booting worker with pid: )(\d+)", self.log.read_text())
         processes = [*map(int, workers), *([self.redis.pid] if self.redis else [])]
         return {
-            "requests": said["requests"] / said["us"] * 1e6, "p99": said["p99_us"] / 1000,
-            "loads": self.loads.stat().st_size - loads, "memory": sum(map(private_dirty, processes)) / 1e6,
+            "requests": said["requests"] / said["us"] * 1e6,
+            "p99": said["p99_us"] / 1000,
+            "loads": self.loads.stat().st_size - loads,
+            "memory": sum(map(private_dirty, processes)) / 1e6,
         }
 
     def close(self) -> None:

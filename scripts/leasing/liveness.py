@@ -27,4 +27,5 @@ def repeated_runs(runs: Sequence[Step], forgetting: Sequence[Span]) -> int:
     return sum(
         first_run is not other
         and not any(begin <= other.checked and first_run.checked - 1 <= end for begin, end in forgetting)
-        for first_run, other in pairs)
+        for first_run, other in pairs
+    )

@@ -20,7 +20,7 @@ from typing import Any, NoReturn
 
 import pytest
 
-HERE = Path(__file__).parent        # the copy of the release
+HERE = Path(__file__).parent  # the copy of the release
 REFERENCE = (HERE / "docs" / "REFERENCE.md").read_text()
 PUBLIC_MODULES = {"peerage", *re.findall(r"^## (peerage\.[\w.]+)", REFERENCE, re.M)}
 _import = builtins.__import__
@@ -38,7 +38,7 @@ class _Gone:
     __mro_entries__ = __iter__ = __call__
 
     def __getattr__(self, name: str) -> Any:
-        if name.startswith(("_", "pytest")):        # collection looks at every global
+        if name.startswith(("_", "pytest")):  # collection looks at every global
             raise AttributeError(name)
         self()
 
@@ -68,12 +68,13 @@ def _find(module: str, name: str) -> Any:
         if _is_public(module, name):
             raise
     if module in PUBLIC_MODULES:
-        importlib.import_module(module)     # fail if the public module itself can't be imported
+        importlib.import_module(module)  # fail if the public module itself can't be imported
     return _successor(module, name)
 
 
-def _import_for_tests(name: str, globals: Any = None, locals: Any = None, fromlist: Sequence[str] | None = (),
-                      level: int = 0) -> Any:  # fmt: skip
+def _import_for_tests(
+    name: str, globals: Any = None, locals: Any = None, fromlist: Sequence[str] | None = (), level: int = 0
+) -> Any:
     is_ours = fromlist and not level and name.partition(".")[0] == "peerage"
     if is_ours and Path((globals or {}).get("__file__", "")).is_relative_to(HERE / "tests"):
         return SimpleNamespace(**{imported: _find(name, imported) for imported in fromlist or ()})

@@ -24,9 +24,9 @@ from .ledger import UNCONFIRMED, ClientCall, Ledger
 from .web_servers import PATIENCE_S, SiteServer
 
 SERVERS = "gunicorn", "gunicorn --preload, hooks", "uvicorn"
-RECOVERING_S = 1.5      # the longest pause before a second kill
-SECOND_KILLS = 0.25     # the share of the kills that another follows
-CALM_ANSWERS = 5        # a site has settled after so many good answers in a row
+RECOVERING_S = 1.5  # the longest pause before a second kill
+SECOND_KILLS = 0.25  # the share of the kills that another follows
+CALM_ANSWERS = 5  # a site has settled after so many good answers in a row
 LOGOUTS = 60
 
 
@@ -35,8 +35,8 @@ class CrashSite(NamedTuple):
 
     kind: str
     workers: int
-    boot_gap_s: float       # the time between the starts of two workers
-    fullness: float         # the share of each worker's memory that is filled
+    boot_gap_s: float  # the time between the starts of two workers
+    fullness: float  # the share of each worker's memory that is filled
     has_redis: bool
     has_journal: bool
     has_state_dir: bool
@@ -49,13 +49,21 @@ class CrashSite(NamedTuple):
         """
         workers = chance.choice((1, 1, 2, 2, 3, 3, 4, 4, 5, 6, 7, 8))
         (kind,) = chance.choices(SERVERS, (1, 3, workers > 1))
-        return cls(kind, workers, chance.choice((0, 0, 0.3, 1)), chance.choice((0, 0.2, 0.45, 0.45)),
-                   chance.random() < 0.4, chance.random() < 0.7, chance.random() < 0.8)
+        return cls(
+            kind,
+            workers,
+            chance.choice((0, 0, 0.3, 1)),
+            chance.choice((0, 0.2, 0.45, 0.45)),
+            chance.random() < 0.4,
+            chance.random() < 0.7,
+            chance.random() < 0.8,
+        )
 
     def __str__(self) -> str:
         parts = {"Redis": self.has_redis, "journal": self.has_journal, "PEER_STATE_DIR": self.has_state_dir}
-        return (f"{self.workers} x {self.kind}, {self.boot_gap_s} s apart, {self.fullness:.0%} full, "
-                + ", ".join(name if has else f"no {name}" for name, has in parts.items()))
+        return f"{self.workers} x {self.kind}, {self.boot_gap_s} s apart, {self.fullness:.0%} full, " + ", ".join(
+            name if has else f"no {name}" for name, has in parts.items()
+        )
 
 
 def send(server: SiteServer, ledger: Ledger, calls: list[ClientCall]) -> bool:
@@ -74,7 +82,7 @@ class Stage:
     site: CrashSite
     server: SiteServer
     redis: RedisServer | None
-    jobs: Ledger            # follows the keys that commands and events write
+    jobs: Ledger  # follows the keys that commands and events write
     chance: random.Random
 
     def ask(self, verb: str, number: int = 0) -> object:
@@ -84,8 +92,11 @@ class Stage:
     def settle(self, extra_workers: int = 0) -> None:
         """Wait until all workers own keys, the repair has ended, and the journal, if there is one, is complete."""
         until, calm = time.monotonic() + PATIENCE_S, 0
-        wanted = {"owners": self.site.workers + extra_workers, "rebalancing": 0,
-                  "journal_state": self.server.env["PEER_JOURNAL"] == "true"}
+        wanted = {
+            "owners": self.site.workers + extra_workers,
+            "rebalancing": 0,
+            "journal_state": self.server.env["PEER_JOURNAL"] == "true",
+        }
         while calm < CALM_ANSWERS:
             found = self.ask("describe")
             calm = calm + 1 if found == wanted else 0
@@ -146,9 +157,17 @@ class Stage:
     def _run(self, *words: str, stdin: str = "") -> str:
         env = with_import_path(self.server.env)
         with self.server.log.open("ab") as log:
-            return subprocess.run([sys.executable, "-m", *words], env=env, cwd=self.server.log.parent,
-                                  input=stdin, stdout=subprocess.PIPE, stderr=log, text=True, timeout=PATIENCE_S,
-                                  check=True).stdout  # fmt: skip
+            return subprocess.run(
+                [sys.executable, "-m", *words],
+                env=env,
+                cwd=self.server.log.parent,
+                input=stdin,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                text=True,
+                timeout=PATIENCE_S,
+                check=True,
+            ).stdout
 
     def _run_command(self, name: str) -> None:
         if name == "peerage keys":
@@ -181,7 +200,7 @@ class Stage:
         send(self.server, self.jobs, logins)
         self.redis.stop()
         try:
-            send(self.server, self.jobs, self.jobs.new_sets(LOGOUTS // 2))      # all owners notice the outage
+            send(self.server, self.jobs, self.jobs.new_sets(LOGOUTS // 2))  # all owners notice the outage
             time.sleep(self.chance.uniform(0, 1))
             send(self.server, self.jobs, [call._replace(verb="delete") for call in logins])
             killed = self._kill(count)

@@ -26,11 +26,11 @@ from .web_servers import KINDS, PATIENCE_S, SiteServer, serving
 
 CLIENTS = 3
 AUDIT_BATCH = 500
-REQUESTS = 15           # the requests of each client before the event
-WRITING_S = 0.2         # the longest time for which clients go on writing before the event
-RUSH_S = 0.3            # clients send without a pause at first, so that a kill hits calls
+REQUESTS = 15  # the requests of each client before the event
+WRITING_S = 0.2  # the longest time for which clients go on writing before the event
+RUSH_S = 0.3  # clients send without a pause at first, so that a kill hits calls
 PAUSE_S = 0.1
-HEALTHCHECK_S = 15      # uvicorn waits so long for a worker that boots, but also for one that died during its ping
+HEALTHCHECK_S = 15  # uvicorn waits so long for a worker that boots, but also for one that died during its ping
 CACHE_BYTES = 4 << 20
 
 
@@ -62,7 +62,7 @@ def write_until(done: threading.Event, server: SiteServer, ledger: Ledger) -> No
 def audit(server: SiteServer, ledger: Ledger, is_last: bool) -> None:
     calls, until = ledger.audit_calls(is_last), time.monotonic() + PATIENCE_S
     for first in range(0, len(calls), AUDIT_BATCH):
-        while not send(server, ledger, calls[first:first + AUDIT_BATCH]):
+        while not send(server, ledger, calls[first : first + AUDIT_BATCH]):
             if time.monotonic() > until:
                 raise TimeoutError("reads get no answer after the event")
 
@@ -75,7 +75,7 @@ def play_event(stage: Stage, clients: list[Ledger], event: str) -> str:
         try:
             time.sleep(stage.chance.uniform(0, WRITING_S))
             happened = EVENTS[event].play(stage)
-            audit(stage.server, stage.jobs, is_last=False)      # during the recovery
+            audit(stage.server, stage.jobs, is_last=False)  # during the recovery
             stage.settle()
         finally:
             done.set()
@@ -106,8 +106,13 @@ def play_round(stage: Stage, clients: list[Ledger], event: str, is_last: bool) -
 
 @contextlib.contextmanager
 def staged(site: CrashSite, chance: random.Random, settings: Mapping[str, str]) -> Iterator[Stage]:
-    env = {"PEER_CACHE_BYTES": str(CACHE_BYTES), "PEER_JOURNAL": str(site.has_journal).lower(), "PEER_TIMEOUT": "1",
-           "PEER_PORT_RANGE": "24", "BOOT_GAP_S": str(site.boot_gap_s)}
+    env = {
+        "PEER_CACHE_BYTES": str(CACHE_BYTES),
+        "PEER_JOURNAL": str(site.has_journal).lower(),
+        "PEER_TIMEOUT": "1",
+        "PEER_PORT_RANGE": "24",
+        "BOOT_GAP_S": str(site.boot_gap_s),
+    }
     if site.has_state_dir:
         env["PEER_STATE_DIR"] = "state"
     with contextlib.ExitStack() as stack:

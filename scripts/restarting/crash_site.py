@@ -20,7 +20,7 @@ from .ledger import UNCONFIRMED, ClientCall
 CACHES = {"copies": peerage.cache("copies", ttl="1d"), "sessions": peerage.cache("sessions", ttl="1d", copies=False)}
 CODES = peerage.once("codes", ttl="1d")
 BALLAST = "x" * 4000
-CHURN = bytes(100_000)      # written often, so that the journal is compacted now and then
+CHURN = bytes(100_000)  # written often, so that the journal is compacted now and then
 
 
 def boot_slowly() -> None:
@@ -33,8 +33,10 @@ def boot_slowly() -> None:
 def describe() -> dict[str, int]:
     peers = peerage.get_peers()
     CACHES["sessions"].get("starts the node")
-    return {"owners": sum(member.owns for member in peers.members()),
-            **{name: peers.stats()[name] for name in ("rebalancing", "journal_state")}}
+    return {
+        "owners": sum(member.owns for member in peers.members()),
+        **{name: peers.stats()[name] for name in ("rebalancing", "journal_state")},
+    }
 
 
 def refill(ballast_bytes: int) -> int:

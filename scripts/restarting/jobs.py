@@ -9,8 +9,8 @@ import sys
 
 from .site import check, fill
 
-FIRST = 1_000_000       # beyond the server's own keys
-KEYS = 20               # the keys that one job writes
+FIRST = 1_000_000  # beyond the server's own keys
+KEYS = 20  # the keys that one job writes
 
 
 def main() -> None:

@@ -19,20 +19,20 @@ from .web_servers import SiteServer, serving
 
 WORKERS, READERS = 4, 4
 EVENTS = "kill", "reload"
-SESSION_BYTES = 420     # of a worker's cache, for each session of the site
-IDLE_S, IDLE_SHARE = 2.0, 0.1       # workers are idle if together they use less than this share of a core for so long
+SESSION_BYTES = 420  # of a worker's cache, for each session of the site
+IDLE_S, IDLE_SHARE = 2.0, 0.1  # workers are idle if together they use less than this share of a core for so long
 PATIENCE_S = 300.0
 
 
 class Outcome(NamedTuple):
     """Says what an event has cost, from its signal until the new workers are idle."""
 
-    cpu_s: float            # of the master and all workers
-    longest_read_s: float   # as a client saw it, so with the boot of the workers
+    cpu_s: float  # of the master and all workers
+    longest_read_s: float  # as a client saw it, so with the boot of the workers
     reads: int
-    missed: int             # reads that did not find their session
-    lost: int               # sessions that are missing afterwards
-    peak_bytes: int         # the sum of the new workers' greatest resident sizes
+    missed: int  # reads that did not find their session
+    lost: int  # sessions that are missing afterwards
+    peak_bytes: int  # the sum of the new workers' greatest resident sizes
 
 
 def _cpu_s_of(pid: int) -> float:
@@ -53,6 +53,7 @@ def _cpu_s(server: SiteServer) -> float:
 
 def _await_rest(server: SiteServer, old: frozenset[int] = frozenset()) -> float:
     """Wait until the old workers have ended and the others are idle. Return the CPU time at which they became so."""
+
     def rest() -> list[float]:
         workers, before = server.workers(), _cpu_s(server)
         if len(workers) != WORKERS or old.intersection(workers):

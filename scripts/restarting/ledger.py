@@ -14,12 +14,12 @@ from typing import Any, NamedTuple
 UNCONFIRMED = "unconfirmed"
 PLACES = "copies", "sessions"
 VERBS = {"value": ("set", "set", "add", "delete", "get"), "count": ("incr", "incr", "get")}
-SLOTS = 20      # keys of each kind that are written at a time
+SLOTS = 20  # keys of each kind that are written at a time
 
 
 class ClientCall(NamedTuple):
     verb: str
-    place: str      # a cache, "codes", or "site" for what no ledger follows
+    place: str  # a cache, "codes", or "site" for what no ledger follows
     key: str
     number: int = 0
 
@@ -30,7 +30,7 @@ class Ledger:
     def __init__(self, name: str, chance: random.Random) -> None:
         self._name, self._chance, self._serial = name, chance, itertools.count(1)
         self._slots: dict[tuple[str, str, int], str] = {}
-        self._allowed: dict[tuple[str, str], set[int | None]] = {}      # by place and key
+        self._allowed: dict[tuple[str, str], set[int | None]] = {}  # by place and key
         self._last_write: dict[str, ClientCall] = {}
         self._retired: set[str] = set()
         self.counts: Counter[str] = Counter()
@@ -46,8 +46,11 @@ class Ledger:
 
     def new_sets(self, count: int) -> list[ClientCall]:
         """Return `count` calls that set small values, for keys that `next_calls` never writes."""
-        return [ClientCall("set", place, self._key("login", place, next(self._serial)), 1)
-                for place in PLACES for _ in range(count // len(PLACES))]
+        return [
+            ClientCall("set", place, self._key("login", place, next(self._serial)), 1)
+            for place in PLACES
+            for _ in range(count // len(PLACES))
+        ]
 
     def _key(self, kind: str, place: str, slot: int) -> str:
         key = self._slots.get((kind, place, slot))
@@ -70,9 +73,11 @@ class Ledger:
 
         Reading a one-time code spends it, so half of the valid codes are left for the next crash.
         """
-        return [ClientCall("take" if place == "codes" else "get", place, key)
-                for (place, key), allowed in self._allowed.items()
-                if place != "codes" or None in allowed or is_last or self._chance.random() < 0.5]
+        return [
+            ClientCall("take" if place == "codes" else "get", place, key)
+            for (place, key), allowed in self._allowed.items()
+            if place != "codes" or None in allowed or is_last or self._chance.random() < 0.5
+        ]
 
     def note(self, call: ClientCall, result: Any) -> None:
         allowed = self._allowed[call.place, call.key]
@@ -86,9 +91,11 @@ class Ledger:
         if call.verb == "add":
             expected = {value is None for value in allowed}
         if call.verb in ("get", "take", "incr", "add") and result not in expected:
-            self.violations.append(f"{call.verb} of {call.key} in {call.place} gave {result}, not one of {expected}; "
-                                   f"last confirmed: {self._last_write.get(call.key)}")
-            allowed.add(result)     # report it once
+            self.violations.append(
+                f"{call.verb} of {call.key} in {call.place} gave {result}, not one of {expected}; "
+                f"last confirmed: {self._last_write.get(call.key)}"
+            )
+            allowed.add(result)  # report it once
             self._retired.add(call.key)
         elif call.verb == "take":
             self._retired.add(call.key)

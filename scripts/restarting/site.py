@@ -31,8 +31,10 @@ def is_deleted(number: int) -> bool:
 def check(first: int, end: int) -> list[int]:
     """Return how many values in this range of keys are missing, and how many deleted ones are present."""
     found = {number: CACHES[number % 2].get(str(number)) for number in range(first, end)}
-    return [sum(value != number for number, value in found.items() if not is_deleted(number)),
-            sum(value is not None for number, value in found.items() if is_deleted(number))]  # fmt: skip
+    return [
+        sum(value != number for number, value in found.items() if not is_deleted(number)),
+        sum(value is not None for number, value in found.items() if is_deleted(number)),
+    ]
 
 
 def role() -> str:
@@ -48,7 +50,12 @@ def role_of_child() -> str:
 
 
 ACTIONS: dict[str, Callable[..., object]] = {
-    "fill": fill, "check": check, "role": role, "child": role_of_child, "stats": lambda: peerage.get_peers().stats()}
+    "fill": fill,
+    "check": check,
+    "role": role,
+    "child": role_of_child,
+    "stats": lambda: peerage.get_peers().stats(),
+}
 
 
 def respond(path: str) -> bytes:

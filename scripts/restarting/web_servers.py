@@ -20,48 +20,59 @@ from rig.web import listens
 
 PATIENCE_S = 60
 GRACE_S = 10
-BATCH = 2000        # keys in one request
+BATCH = 2000  # keys in one request
 
 
 class ServerKind(NamedTuple):
     """The command line of one kind of web server, and what that server can do."""
 
     command: str
-    recycling: str = ""     # options that make it replace its workers; empty if it has none
-    reloads: bool = True    # whether it replaces its workers on SIGHUP
+    recycling: str = ""  # options that make it replace its workers; empty if it has none
+    reloads: bool = True  # whether it replaces its workers on SIGHUP
 
 
 GUNICORN = "{python} -m gunicorn -b 127.0.0.1:{port} -w {workers} "
 HOOKS = "-c python:peerage.integrations.gunicorn "
-UWSGI = ("{bin}/uwsgi --master -H {prefix} --http-socket 127.0.0.1:{port} -p {workers} -L --need-app -w {site}:wsgi "
-         "--hook-master-start 'unix_signal:15 gracefully_kill_them_all'")  # fmt: skip
+UWSGI = (
+    "{bin}/uwsgi --master -H {prefix} --http-socket 127.0.0.1:{port} -p {workers} -L --need-app -w {site}:wsgi "
+    "--hook-master-start 'unix_signal:15 gracefully_kill_them_all'"
+)
 KINDS = {
     "gunicorn": ServerKind(GUNICORN + "{site}:wsgi", "--max-requests 100"),
     "gunicorn --preload, hooks": ServerKind(GUNICORN + HOOKS + "--preload {site}:wsgi", "--max-requests 100"),
     "gunicorn -k gevent": ServerKind(GUNICORN + "-k gevent {site}:wsgi", "--max-requests 100"),
-    "gunicorn -k uvicorn": ServerKind(GUNICORN + "-k uvicorn_worker.UvicornWorker {site}:asgi",
-                                      "--max-requests 100"),
-    "uvicorn": ServerKind("{python} -m uvicorn --port {port} --workers {workers} --no-access-log {site}:asgi",
-                          "--workers 2 --limit-max-requests 100"),
+    "gunicorn -k uvicorn": ServerKind(GUNICORN + "-k uvicorn_worker.UvicornWorker {site}:asgi", "--max-requests 100"),
+    "uvicorn": ServerKind(
+        "{python} -m uvicorn --port {port} --workers {workers} --no-access-log {site}:asgi",
+        "--workers 2 --limit-max-requests 100",
+    ),
     "uWSGI": ServerKind(UWSGI, "--max-requests 100 --min-worker-lifetime 1"),
     "uWSGI --lazy-apps": ServerKind(UWSGI + " --lazy-apps", "--max-requests 100 --min-worker-lifetime 1"),
     "uWSGI --gevent": ServerKind(UWSGI + " --gevent 10", "--max-requests 100 --min-worker-lifetime 1"),
-    "granian": ServerKind("{python} -m granian --port {port} --workers {workers} --interface wsgi "
-                          "--blocking-threads 4 {site}:wsgi", "--workers-max-rss 1 --rss-sample-interval 3"),
+    "granian": ServerKind(
+        "{python} -m granian --port {port} --workers {workers} --interface wsgi --blocking-threads 4 {site}:wsgi",
+        "--workers-max-rss 1 --rss-sample-interval 3",
+    ),
     "hypercorn": ServerKind("{python} -m hypercorn -b 127.0.0.1:{port} -w {workers} {site}:asgi", "--max-requests 100"),
     "daphne": ServerKind("{python} -m daphne -b 127.0.0.1 -p {port} -v 0 {site}:asgi", reloads=False),
-}  # fmt: skip
+}
 
 
 class SiteServer:
     """A web server process that can be reloaded, stopped and asked. It runs in the folder of its log."""
 
     def __init__(self, command: str, port: int, env: Mapping[str, str], log: Path, workers: int) -> None:
-        names = {"python": sys.executable, "bin": Path(sys.executable).parent, "prefix": sys.prefix, "port": port,
-                 "workers": workers, "site": "restarting.site"}  # fmt: skip
+        names = {
+            "python": sys.executable,
+            "bin": Path(sys.executable).parent,
+            "prefix": sys.prefix,
+            "port": port,
+            "workers": workers,
+            "site": "restarting.site",
+        }
         self._command = [word.format_map(names) for word in shlex.split(command)]
         self._port, self.env, self.log = port, {**env, "HOME": str(log.parent)}, log
-        self.pids: set[int] = set()     # of the workers that have answered
+        self.pids: set[int] = set()  # of the workers that have answered
 
     def start(self) -> None:
         self.process = Process(self._command, self.env, self.log, cwd=self.log.parent, start_new_session=True)

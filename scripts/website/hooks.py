@@ -16,8 +16,12 @@ from mkdocs.structure.files import File
 ROOT = Path(__file__).resolve().parents[2]
 # The files outside docs/ that the site includes: the path in the repository, and the path in the site.
 IMPORTED = {
-    "README.md": "index.md", "CONTRIBUTING.md": "dev/CONTRIBUTING.md", "tests/README.md": "dev/TESTS.md",
-    "LICENSE": "LICENSE.txt", "python/peerage/dashboard/icon.svg": "icon.svg", "scripts/website/site.css": "site.css",
+    "README.md": "index.md",
+    "CONTRIBUTING.md": "dev/CONTRIBUTING.md",
+    "tests/README.md": "dev/TESTS.md",
+    "LICENSE": "LICENSE.txt",
+    "python/peerage/dashboard/icon.svg": "icon.svg",
+    "scripts/website/site.css": "site.css",
 }
 FENCE_OR_LINK = re.compile(r"^```.*?^```$|(?<=\]\()(?P<path>[^)#:\s]+)(?=[)#])", re.MULTILINE | re.DOTALL)
 TITLED_LINK = re.compile(r"\[([^\]]+)\]\(([^)#]+)\)")
@@ -55,8 +59,9 @@ def index_rows(index: str, after: str) -> list[tuple[str, list[Any]]]:
     """Return the first cell and the linked pages of each table row that follows `after` in the file `index`."""
     lines = (ROOT / index).read_text().split(after, 1)[1].splitlines()
     rows = [line.split("|")[1:3] for line in lines if line.startswith("| ") and "](" in line]
-    return [(heading.strip(), [site_path(index, link) for _, link in TITLED_LINK.findall(links)])
-            for heading, links in rows]
+    return [
+        (heading.strip(), [site_path(index, link) for _, link in TITLED_LINK.findall(links)]) for heading, links in rows
+    ]
 
 
 def site_path(source: str, link: str) -> str:

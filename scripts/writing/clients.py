@@ -75,8 +75,8 @@ def _record(call: RecordedCall, answer: Any) -> None:
 class Clients:
     def __init__(self, history: History, seed: int) -> None:
         self.history, self.random = history, random.Random(seed)
-        self.busy = set(KEYS)               # the others are only read, so that no new write hides a lost one
-        self.blind: set[int] = set()        # these nodes only write
+        self.busy = set(KEYS)  # the others are only read, so that no new write hides a lost one
+        self.blind: set[int] = set()  # these nodes only write
         self.made = 0
         self.errors: list[str] = []
         self._serving: dict[int, Worker] = {}
@@ -114,7 +114,7 @@ class Clients:
             _record(call, answer.result())
         elif isinstance(error, Failed) and error.said["error"] == "KeyError":
             _record(call, None)
-        elif isinstance(error, Failed):     # the call raised; a killed worker causes another error
+        elif isinstance(error, Failed):  # the call raised; a killed worker causes another error
             self.errors.append(f"{call.verb} on n{call.node} at {call.begin_ms}: {error}")
         ended.set()
 
@@ -150,7 +150,7 @@ class Clients:
         while not over.wait(self.random.expovariate(CALLS_PER_SECOND / 2)):
             key = self.random.choice(KEYS)
             with self._lock:
-                for _ in range(self.random.randint(1, 3) if self._serving else 0):      # these calls race
+                for _ in range(self.random.randint(1, 3) if self._serving else 0):  # these calls race
                     node, verb = self.random.choice(list(self._serving)), self._verb(key)
                     if node not in self.blind or verb not in ("get", "load"):
                         self.call(node, key, verb)

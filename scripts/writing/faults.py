@@ -34,19 +34,21 @@ def bits(nodes: Sequence[int]) -> int:
 class Faults:
     """Starts the workers, and injects the faults. `old_count` of the workers run the last release."""
 
-    def __init__(self, cluster: Cluster, clients: Clients, redis: RedisServer | None, longest_s: float,
-                 old_count: int = 0) -> None:  # fmt: skip
+    def __init__(
+        self, cluster: Cluster, clients: Clients, redis: RedisServer | None, longest_s: float, old_count: int = 0
+    ) -> None:
         self.cluster, self.clients, self.redis, self.longest_s = cluster, clients, redis, longest_s
         self.random = random.Random(clients.random.random())
         self.running: dict[int, Worker] = {}
-        self.first_value = 1        # lower values were written by an earlier fleet, and may be in Redis alone
-        self.old = set(sorted(NODES, key=lambda node: node % WORKERS_PER_HOST)[:old_count])     # spread over the hosts
+        self.first_value = 1  # lower values were written by an earlier fleet, and may be in Redis alone
+        self.old = set(sorted(NODES, key=lambda node: node % WORKERS_PER_HOST)[:old_count])  # spread over the hosts
         clients.blind = self.old if old_count < len(NODES) else set()
 
     def start_missing(self) -> None:
         nodes = [node for node in NODES if node not in self.running]
-        workers = [self.cluster.spawn([node // WORKERS_PER_HOST], LAST if node in self.old else PRESENT)[0]
-                   for node in nodes]  # fmt: skip
+        workers = [
+            self.cluster.spawn([node // WORKERS_PER_HOST], LAST if node in self.old else PRESENT)[0] for node in nodes
+        ]
         for node, worker in zip(nodes, self.cluster.start_nodes(workers), strict=True):
             self.running[node] = worker
             self.clients.admit(node, worker)
@@ -124,8 +126,9 @@ class Faults:
         and so hide a fault.
         """
         clients, verb = self.clients, self.random.choice(["set", "delete", "mark", "incr"])
-        key = self.random.choice([key for key in KEYS if key.cache == "pages"
-                                  and key.use == ("count" if verb == "incr" else "session")])  # fmt: skip
+        key = self.random.choice(
+            [key for key in KEYS if key.cache == "pages" and key.use == ("count" if verb == "incr" else "session")]
+        )
         with clients.paused():
             node = self._owner_of(key, verb) if self.random.random() < 0.75 else self.random.choice(NODES)
             writer = self.running[node]

@@ -58,8 +58,9 @@ def now_ms() -> int:
 
 def build_checker() -> Path:
     program = "build/check/peerage-sim"
-    subprocess.run(["make", "-C", NATIVE, "BUILD=build/check", "WERROR=-Werror", program],
-                   check=True, stdout=subprocess.DEVNULL)  # fmt: skip
+    subprocess.run(
+        ["make", "-C", NATIVE, "BUILD=build/check", "WERROR=-Werror", program], check=True, stdout=subprocess.DEVNULL
+    )
     return NATIVE / program
 
 

@@ -30,7 +30,7 @@ class Neighbour:
         while not self._over.wait(0.1):
             kib = MEMORY_KIB if self._random.random() < 0.004 else self._random.randrange(16, 128)
             name, ttl_ms = f"neighbour:{self._random.random()}", self._random.randrange(1, 20_000)
-            with contextlib.suppress(OSError, RuntimeError):        # the server is down, or full
+            with contextlib.suppress(OSError, RuntimeError):  # the server is down, or full
                 self._redis("EVAL", FILL, 1, name, kib, ttl_ms)
 
     def close(self) -> None:

@@ -20,14 +20,23 @@ def read(env):
     return {name: settings.show(value) for name, value in peerage.Peers.from_env(env)._node.settings.items()}, warnings
 
 
-@pytest.mark.parametrize(("variable", "typed", "clean"), [
-    ("PEER_CACHE_BYTES", "64 MB", "64000000"), ("PEER_CACHE_BYTES", "1.5GiB", "1610612736"),
-    ("PEER_CACHE_BYTES", "512Mi", "536870912"), ("PEER_CACHE_BYTES", "1g\n", "1000000000"),
-    ("PEER_LOAD_TIMEOUT", "10 min", "600"), ("PEER_LOAD_TIMEOUT", "1 Minute, 30 seconds", "90"),
-    ("PEER_TIMEOUT", ".5", "500ms"), ("PEERS", " a,\r\n b\tc\n", "a,b,c"), ("PEER_LISTEN", "127.0.0.1\n", "127.0.0.1"),
-    ("PEER_ALLOW_CIDR", "10.0.0.0/8 ::1", "10.0.0.0/8,::1"), ("PEER_SECRET", f"{OLD}, {NEW}\n", f"{OLD},{NEW}"),
-    ("REDIS_URL", "redis://127.0.0.1:1/0\n", "redis://127.0.0.1:1/0"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("variable", "typed", "clean"),
+    [
+        ("PEER_CACHE_BYTES", "64 MB", "64000000"),
+        ("PEER_CACHE_BYTES", "1.5GiB", "1610612736"),
+        ("PEER_CACHE_BYTES", "512Mi", "536870912"),
+        ("PEER_CACHE_BYTES", "1g\n", "1000000000"),
+        ("PEER_LOAD_TIMEOUT", "10 min", "600"),
+        ("PEER_LOAD_TIMEOUT", "1 Minute, 30 seconds", "90"),
+        ("PEER_TIMEOUT", ".5", "500ms"),
+        ("PEERS", " a,\r\n b\tc\n", "a,b,c"),
+        ("PEER_LISTEN", "127.0.0.1\n", "127.0.0.1"),
+        ("PEER_ALLOW_CIDR", "10.0.0.0/8 ::1", "10.0.0.0/8,::1"),
+        ("PEER_SECRET", f"{OLD}, {NEW}\n", f"{OLD},{NEW}"),
+        ("REDIS_URL", "redis://127.0.0.1:1/0\n", "redis://127.0.0.1:1/0"),
+    ],
+)
 def test_a_typed_value_equals_the_clean_one(variable, typed, clean):
     assert read(ON | {variable: typed}) == read(ON | {variable: clean}) != read(ON)
 
@@ -44,10 +53,17 @@ def test_a_kubernetes_service_named_peer_changes_nothing(ours):
     assert read(ours | links) == read(ours)
 
 
-@pytest.mark.parametrize(("variable", "value"), [
-    ("PEERS", "https://a/b"), ("PEER_TIMEOUT", "5000"), ("PEER_PORT", "65535"), ("PEER_LISTEN", ":80"),
-    ("PEER_BACKUP", "db2"), ("PEER_SECRET", "hunter2"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("variable", "value"),
+    [
+        ("PEERS", "https://a/b"),
+        ("PEER_TIMEOUT", "5000"),
+        ("PEER_PORT", "65535"),
+        ("PEER_LISTEN", ":80"),
+        ("PEER_BACKUP", "db2"),
+        ("PEER_SECRET", "hunter2"),
+    ],
+)
 def test_a_foreign_variable_is_an_error_only_with_the_layer_on(variable, value):
     _, (warning,) = read({variable: value, "REDIS_URL": "redis://127.0.0.1:1"})
     assert warning.startswith(f"{variable} is ignored") and "hunter2" not in warning

@@ -12,7 +12,7 @@ from peerage._values.plain import FROZENDICT
 
 needs_frozendict = pytest.mark.skipif(dict is FROZENDICT, reason="needs Python 3.15")
 PLAIN = encode([], False)[0]
-PACKED = b"\x0b\x81\x00\x07\x01a\x0b\x80\x00"       # frozendict(a=frozendict())
+PACKED = b"\x0b\x81\x00\x07\x01a\x0b\x80\x00"  # frozendict(a=frozendict())
 
 
 class Filters(FROZENDICT): ...
@@ -24,8 +24,13 @@ class Shop:
 
 
 def kinds(value):
-    parts = value.items() if isinstance(value, dict | FROZENDICT) else vars(value).items() if type(value) is Shop else (
-        value if isinstance(value, list | tuple | set | frozenset) else ())
+    parts = (
+        value.items()
+        if isinstance(value, dict | FROZENDICT)
+        else vars(value).items()
+        if type(value) is Shop
+        else (value if isinstance(value, list | tuple | set | frozenset) else ())
+    )
     return type(value), [kinds(part) for part in parts]
 
 
@@ -61,12 +66,18 @@ def test_it_is_an_argument_whatever_its_order(cache):
 
 @pytest.mark.quick
 @needs_frozendict
-@pytest.mark.parametrize("make", [
-    lambda text: FROZENDICT(text=text), lambda text: FROZENDICT(text=text, rows=[1]),
-    lambda text: {FROZENDICT(text=text): {FROZENDICT(a=1)}}, lambda text: (FROZENDICT(a=FROZENDICT(rows=[text])),),
-    lambda text: Filters(text=text), lambda text: Filters(text=text, rows=[1]),
-    lambda text: Shop(FROZENDICT(text=text, rows=[1])),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda text: FROZENDICT(text=text),
+        lambda text: FROZENDICT(text=text, rows=[1]),
+        lambda text: {FROZENDICT(text=text): {FROZENDICT(a=1)}},
+        lambda text: (FROZENDICT(a=FROZENDICT(rows=[text])),),
+        lambda text: Filters(text=text),
+        lambda text: Filters(text=text, rows=[1]),
+        lambda text: Shop(FROZENDICT(text=text, rows=[1])),
+    ],
+)
 def test_each_hit_has_it_and_its_own_lists(peers, cache, make):
     def spoil(value):
         for part in value if type(value) is tuple else getattr(value, "settings", value).values():
@@ -79,7 +90,7 @@ def test_each_hit_has_it_and_its_own_lists(peers, cache, make):
     def result() -> Shop | None:
         return make("x" * 200)
 
-    for _ in range(300):        # it is kept unpacked after a few
+    for _ in range(300):  # it is kept unpacked after a few
         found = result()
         assert found == make("x" * 200) and kinds(found) == kinds(make("x" * 200))
         spoil(found)

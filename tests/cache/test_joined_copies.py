@@ -91,7 +91,7 @@ def test_each_kind_of_function_joins_its_result_once(caches, joins):
     many = cache.cached_many(name="many")(lambda ids: {n: report() for n in ids})
     for call in (plain, lambda: awaiting(awaited()), lambda: many([1])[1]):
         for _ in range(4):
-            assert call().pop() == LARGE        # each caller has its own list
+            assert call().pop() == LARGE  # each caller has its own list
     assert len(runs) == len(joins) == 3
     plain.invalidate(), awaited.invalidate(), many.invalidate([1])
 
@@ -102,7 +102,7 @@ def test_readonly_readers_share_an_object_that_others_never_get(caches):
     assert shared.get("key") is shared.get("key") is not own.get("key")
     own.get("key").cells.clear()
     assert vars(own.get("key")) == vars(shared.get("key")) == vars(Table())
-    assert caches(readonly=True)[1].get("key") is None      # it may not unpickle
+    assert caches(readonly=True)[1].get("key") is None  # it may not unpickle
     with pytest.raises(AssertionError, match="a caller has changed"), testing.verify():
         shared.get("key").rows.clear()
 
@@ -137,7 +137,7 @@ def test_a_copy_gives_way_to_entries_and_its_hits_keep_the_pieces(joins):
 
 
 def test_the_least_recently_used_copy_gives_way_to_a_new_one(joins):
-    with peerage.Peers(cache_bytes=50 * MIB) as peers:      # for the pieces of three values, and two copies
+    with peerage.Peers(cache_bytes=50 * MIB) as peers:  # for the pieces of three values, and two copies
         cache = peers.cache("c")
         cache.set_many(dict.fromkeys("abc", LARGE))
         assert all(cache.get(key) == LARGE for key in "abacac") and len(joins) == 3
@@ -149,7 +149,7 @@ def test_hits_of_a_copy_count_at_the_replicas_of_its_pieces(fleet, caches, joins
         return sum(node.stats()["served_hits"] for node in fleet[1:])
 
     reader = caches()[0]
-    reader.set("key", LARGE * 3)        # so many pieces that the reader lacks some
+    reader.set("key", LARGE * 3)  # so many pieces that the reader lacks some
     assert reader.get("key")
     before = served()
     until(lambda: reader.get("key") and served() > before, what="nobody reads the pieces")
@@ -168,7 +168,7 @@ def test_a_copy_ends_with_its_value(peers):
 
 @pytest.mark.parametrize("protocol", range(pickle.HIGHEST_PROTOCOL + 1))
 def test_a_large_pickle_is_read_in_place(protocol):
-    value = [LARGE[:MIB + 1], bytearray(LARGE[:MIB]), "line\n" * 1000, 2**70]
+    value = [LARGE[: MIB + 1], bytearray(LARGE[:MIB]), "line\n" * 1000, 2**70]
     value_type, packed = _native.encode(object, True)[0], pickle.dumps(value, protocol)
     assert _native.decode(value_type, packed, True) == value
     with pytest.raises((EOFError, pickle.UnpicklingError)):

@@ -23,9 +23,15 @@ SECONDS = float(os.environ.get("SOAK_SECONDS", "10"))
 @pytest.mark.timeout(SECONDS + 300)
 def test_eight_threads_on_two_workers_get_no_wrong_answer(spawn, peer_env, root, tmp_path):
     (folder := tmp_path / "soak").mkdir()
-    workers = [spawn([sys.executable, root / "tests/support/thread_soak.py", str(SECONDS), folder],
-                     env=peer_env(PEER_ARBITER="host", PEER_TIMEOUT="10"), stdout=subprocess.PIPE, stderr=None)
-               for _ in range(2)]
+    workers = [
+        spawn(
+            [sys.executable, root / "tests/support/thread_soak.py", str(SECONDS), folder],
+            env=peer_env(PEER_ARBITER="host", PEER_TIMEOUT="10"),
+            stdout=subprocess.PIPE,
+            stderr=None,
+        )
+        for _ in range(2)
+    ]
     said = [json.loads(worker.stdout.readline()) for worker in workers]
     print(said)
     for report, worker in zip(said, workers, strict=True):
@@ -46,8 +52,11 @@ def test_code_that_computes_holds_up_no_other_thread(peers, cache, where):
 
     cache.set("a", 1)
     bus = peers.bus("b")
-    begin = {"function": cache.cached(name="f")(compute), "loader": lambda: cache.get_or_load("b", compute),
-             "callback": lambda: bus.publish("t", 1)}[where]
+    begin = {
+        "function": cache.cached(name="f")(compute),
+        "loader": lambda: cache.get_or_load("b", compute),
+        "callback": lambda: bus.publish("t", 1),
+    }[where]
     with bus.subscribe("t", compute, lost=print):
         thread = threading.Thread(target=begin)
         thread.start()

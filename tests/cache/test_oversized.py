@@ -50,14 +50,22 @@ assert cache.get_or_load("result", lambda: value) is value and cache.get("k") ==
 """
 
 
-@pytest.mark.parametrize("value", [
-    "[bytes(1 << 20)] * 5000", "doubled(lambda child: [child, child])", "[Text('a' * 40)] * 5_000_000",
-    "doubled(lambda child: collections.OrderedDict(a=child, b=child))", "bytes(300_000_000)", "'é' * 200_000_000",
-    "[[Text(number) for number in range(20_000)]] * 10_000",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "value",
+    [
+        "[bytes(1 << 20)] * 5000",
+        "doubled(lambda child: [child, child])",
+        "[Text('a' * 40)] * 5_000_000",
+        "doubled(lambda child: collections.OrderedDict(a=child, b=child))",
+        "bytes(300_000_000)",
+        "'é' * 200_000_000",
+        "[[Text(number) for number in range(20_000)]] * 10_000",
+    ],
+)
 def test_oversized_input_is_refused_early(value):
     ran = subprocess.run(
-        [sys.executable, "-c", CAPPED, value], env=clean_environment(), capture_output=True, check=False)
+        [sys.executable, "-c", CAPPED, value], env=clean_environment(), capture_output=True, check=False
+    )
     assert ran.returncode == 0, ran.stderr.decode()
 
 
@@ -78,11 +86,18 @@ for value in map(eval, sys.argv[1:]):
 
 
 def test_an_oversized_argument_that_a_template_names_runs_uncached():
-    values = ["['x' * 2**20] * 1000", "nested(lambda child: [child, child], 40)", "10**5000",
-              "nested(lambda child: [child], 100_000)", "{'a' * 20_000_000}", "[{1: 2}] * 200_000",
-              "1 << 1_500_000_000"]
+    values = [
+        "['x' * 2**20] * 1000",
+        "nested(lambda child: [child, child], 40)",
+        "10**5000",
+        "nested(lambda child: [child], 100_000)",
+        "{'a' * 20_000_000}",
+        "[{1: 2}] * 200_000",
+        "1 << 1_500_000_000",
+    ]
     ran = subprocess.run(
-        [sys.executable, "-c", IN_TEMPLATES, *values], env=clean_environment(), capture_output=True, check=False)
+        [sys.executable, "-c", IN_TEMPLATES, *values], env=clean_environment(), capture_output=True, check=False
+    )
     assert ran.returncode == 0, ran.stderr.decode()
 
 

@@ -16,10 +16,20 @@ from peerage._listing.glob import Glob
 KEYS = {f"user:{number}": number for number in range(3000)}
 
 
-@pytest.mark.parametrize(("pattern", "wanted"), [
-    ("a?", ["a*", "ab", "ac"]), (r"a\*", ["a*"]), ("a[^b]", ["a*", "ac"]), ("a[c-b]", ["ab", "ac"]), ("a", ["a"]),
-    ("*ü*", ["(ü\n"]), ("", []), ("a[", []), (".*", []),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("pattern", "wanted"),
+    [
+        ("a?", ["a*", "ab", "ac"]),
+        (r"a\*", ["a*"]),
+        ("a[^b]", ["a*", "ac"]),
+        ("a[c-b]", ["ab", "ac"]),
+        ("a", ["a"]),
+        ("*ü*", ["(ü\n"]),
+        ("", []),
+        ("a[", []),
+        (".*", []),
+    ],
+)
 def test_patterns(peers, cache, pattern, wanted):
     cache.set_many(dict.fromkeys(["a", "ab", "ac", "a*", "(ü\n"]))
     peers.cache("cc").set("ab", 1)
@@ -64,7 +74,7 @@ def test_pages_stay_short_where_nothing_is_left_to_list(peers, cache):
     cache.set_many(KEYS)
     found = list(pages.read(peers._node, pages.HERE, pages.ListRequest(b"other", None, True)))
     assert len(found) >= 3 and not any(found)
-    cache.clear()       # the sweep frees these entries too, so the number of pages varies
+    cache.clear()  # the sweep frees these entries too, so the number of pages varies
     assert not any(pages.read(peers._node, pages.HERE, pages.ListRequest(b"", None, True)))
 
 

@@ -46,7 +46,10 @@ def test_a_changed_value_is_pickled_anew(pickled):
     cart.append("milk")
     pickled.set_many({"after": {"cart": cart}, "alone": cart})
     assert pickled.get_many(["before", "after", "alone"]) == {
-        "before": {"cart": ["tea"]}, "after": {"cart": cart}, "alone": cart}
+        "before": {"cart": ["tea"]},
+        "after": {"cart": cart},
+        "alone": cart,
+    }
 
 
 def test_a_value_is_not_kept_alive(pickled):
@@ -78,4 +81,7 @@ def test_a_value_may_set_another_while_it_is_pickled(pickled):
 
     pickled.set("outer", [shared, Calls(set_others), shared])
     assert pickled.get_many(["outer", "inner", "of a thread"]) == {
-        "outer": [shared, "called", shared], "inner": [shared], "of a thread": (shared,)}
+        "outer": [shared, "called", shared],
+        "inner": [shared],
+        "of a thread": (shared,),
+    }

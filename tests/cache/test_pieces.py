@@ -49,7 +49,7 @@ def test_each_method_writes_and_reads_a_whole_value(caches):
     expected = {"bytes": LARGE, "rows": rows, "text": "x" * (8 * MIB), "small": 1}
     for cache in caches:
         assert cache.get_many([*expected, "none"]) == expected
-        assert cache.get("rows") == rows and cache.get("rows") == rows      # the second finds a copy of the manifest
+        assert cache.get("rows") == rows and cache.get("rows") == rows  # the second finds a copy of the manifest
     assert 3_500_000 < b.lookup("bytes").ttl_ms <= 3_600_000
     assert sorted(a.keys()) == sorted(expected)
 
@@ -92,10 +92,15 @@ def test_a_value_that_has_lost_a_piece_is_a_miss(caches):
     assert b.add("key", OTHER) and a.get("key") == OTHER
 
 
-@pytest.mark.parametrize("remove", [
-    lambda cache: cache.set("key", "small", channel="c"), lambda cache: cache.invalidate_channel("c"),
-    lambda cache: cache.delete_pattern("k*", channel="c"),
-], ids=["overwrite", "channel", "pattern"])  # fmt: skip
+@pytest.mark.parametrize(
+    "remove",
+    [
+        lambda cache: cache.set("key", "small", channel="c"),
+        lambda cache: cache.invalidate_channel("c"),
+        lambda cache: cache.delete_pattern("k*", channel="c"),
+    ],
+    ids=["overwrite", "channel", "pattern"],
+)
 def test_the_pieces_go_with_a_value_whoever_removes_it(fleet, caches, remove):
     caches[0].set("key", LARGE, channel="c")
     assert stored_mib(fleet) == 18

@@ -22,24 +22,27 @@ def peers():
     made.close(drain=0)
 
 
-@pytest.mark.parametrize("call, right", [
-    (lambda peers: peerage.cache("suggested", tll=5), "ttl"),
-    (lambda peers: peers.cache(TTL=5), "ttl"),
-    (lambda peers: peers.cache(transaction=True), "transactions"),
-    (lambda peers: peers.cache().cached(tag=["a"]), "tags"),
-    (lambda peers: peers.cache().cached(report, atowner=True), "at_owner"),
-    (lambda peers: peers.cache().cached_many(ignored=["db"]), "ignore"),
-    (lambda peers: peers.cache().get_or_load("k", bytes, chanel="c"), "channel"),
-    (lambda peers: peerage.Peers(secert=SECRET), "secret"),
-    (lambda peers: peerage.Peers(PEER_PORT=7000), "port"),
-    (lambda peers: peerage.Peers.from_env({}, cache_byte=1), "cache_bytes"),
-    (lambda peers: peers.configure(obsever=True), "observer"),
-    (lambda peers: peerage.counter("c", windw=5), "window"),
-    (lambda peers: peers.lease("l", best_efort=True), "best_effort"),
-    (lambda peers: peerage.every(5, ofset=1), "offset"),
-    (lambda peers: peers.cron("* * * * *", garce=1), "grace"),
-    (lambda peers: peers.presence("p", onchange=print), "on_change"),
-])
+@pytest.mark.parametrize(
+    "call, right",
+    [
+        (lambda peers: peerage.cache("suggested", tll=5), "ttl"),
+        (lambda peers: peers.cache(TTL=5), "ttl"),
+        (lambda peers: peers.cache(transaction=True), "transactions"),
+        (lambda peers: peers.cache().cached(tag=["a"]), "tags"),
+        (lambda peers: peers.cache().cached(report, atowner=True), "at_owner"),
+        (lambda peers: peers.cache().cached_many(ignored=["db"]), "ignore"),
+        (lambda peers: peers.cache().get_or_load("k", bytes, chanel="c"), "channel"),
+        (lambda peers: peerage.Peers(secert=SECRET), "secret"),
+        (lambda peers: peerage.Peers(PEER_PORT=7000), "port"),
+        (lambda peers: peerage.Peers.from_env({}, cache_byte=1), "cache_bytes"),
+        (lambda peers: peers.configure(obsever=True), "observer"),
+        (lambda peers: peerage.counter("c", windw=5), "window"),
+        (lambda peers: peers.lease("l", best_efort=True), "best_effort"),
+        (lambda peers: peerage.every(5, ofset=1), "offset"),
+        (lambda peers: peers.cron("* * * * *", garce=1), "grace"),
+        (lambda peers: peers.presence("p", onchange=print), "on_change"),
+    ],
+)
 def test_a_misspelt_option_gets_a_suggestion(peers, call, right):
     with pytest.raises(TypeError, match=f"(?i)did you mean '{right}'") as caught:
         call(peers)
@@ -62,9 +65,14 @@ def test_suggestions_change_neither_a_signature_nor_another_error(peers):
         peers.counter("c", window=[])
 
 
-@pytest.mark.parametrize("wrong, right", [
-    ("PEER_SECERT", "PEER_SECRET"), ("peer_secret", "PEER_SECRET"), ("PEER_SECRETFILE", "PEER_SECRET_FILE"),
-])
+@pytest.mark.parametrize(
+    "wrong, right",
+    [
+        ("PEER_SECERT", "PEER_SECRET"),
+        ("peer_secret", "PEER_SECRET"),
+        ("PEER_SECRETFILE", "PEER_SECRET_FILE"),
+    ],
+)
 def test_the_error_for_a_missing_variable_names_the_misspelt_one(wrong, right):
     said = rf"^PEER_SECRET: got nothing.* {wrong} is set.* {right}\?$"
     with pytest.raises(peerage.SettingError, match=said) as caught:
@@ -93,7 +101,7 @@ def test_a_cache_as_a_decorator_points_to_cached_and_is_not_callable(peers):
     for cache in peerage.cache("suggested", ttl=5), peers.cache():
         with pytest.raises(TypeError, match=r"decorator is \.cached.* not callable"):
             cache(report)
-        assert not callable(cache)      # templates and tracing decorators call or wrap what is callable
+        assert not callable(cache)  # templates and tracing decorators call or wrap what is callable
         assert type(cache).__name__ == type(cache).__qualname__ == "Cache"
 
 
@@ -103,11 +111,14 @@ def test_the_error_for_a_missing_arbiter_names_the_misspelt_variable(monkeypatch
         peerage.Peers(enable_peers=True, secret=SECRET).every(60, name="tidy")(lambda: None)
 
 
-@pytest.mark.parametrize("call, said", [
-    (lambda cache: cache.get(""), "the key is empty; pass at least one character"),
-    (lambda cache: cache.invalidate_tag(""), "a tag needs a name, not an empty one; pass at least one character"),
-    (lambda cache: cache.cached(ttl=5, jitter=60), "60 s is not less than 5 s; lower them"),
-])
+@pytest.mark.parametrize(
+    "call, said",
+    [
+        (lambda cache: cache.get(""), "the key is empty; pass at least one character"),
+        (lambda cache: cache.invalidate_tag(""), "a tag needs a name, not an empty one; pass at least one character"),
+        (lambda cache: cache.cached(ttl=5, jitter=60), "60 s is not less than 5 s; lower them"),
+    ],
+)
 def test_an_error_says_what_was_wrong_and_what_to_do(peers, call, said):
     with pytest.raises(ValueError, match=said):
         call(peers.cache())

@@ -52,11 +52,17 @@ def check(declare, cache, *template, result=7, **options):
 
 
 @LOADS
-@pytest.mark.parametrize(("name", "of_cache", "of_function", "said"), [
-    ("c", {}, {"timeout": 60}, "timeout="), ("c", {"timeout": "10m"}, {}, "timeout="),
-    ("c", {"timeout": 60}, {"readonly": True}, "timeout="), ("c", {"ttl": None}, {"timeout": 60}, "timeout="),
-    ("10m", {}, {}, "'10m'"), ("1 hour", {}, {}, "'1 hour'"),
-])
+@pytest.mark.parametrize(
+    ("name", "of_cache", "of_function", "said"),
+    [
+        ("c", {}, {"timeout": 60}, "timeout="),
+        ("c", {"timeout": "10m"}, {}, "timeout="),
+        ("c", {"timeout": 60}, {"readonly": True}, "timeout="),
+        ("c", {"ttl": None}, {"timeout": 60}, "timeout="),
+        ("10m", {}, {}, "'10m'"),
+        ("1 hour", {}, {}, "'1 hour'"),
+    ],
+)
 def test_a_lookalike_is_logged_once(peers, caplog, declare, name, of_cache, of_function, said):
     check(declare, peers.cache(name, **of_cache), **of_function)
     (line,) = caplog.messages
@@ -70,11 +76,16 @@ def test_a_duration_as_the_template_is_logged_once(peers, caplog, template):
     assert "ttl=" in line and repr(template) in line
 
 
-@pytest.mark.parametrize("write", [
-    lambda cache, **ttl: cache.set("k", 1, **ttl), lambda cache, **ttl: cache.add("k", 1, **ttl),
-    lambda cache, **ttl: cache.set_many({"k": 1}, **ttl), lambda cache, **ttl: cache.incr("k", initial=0, **ttl),
-    lambda cache, **ttl: cache.get_or_set("k", 1, **ttl),
-])
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda cache, **ttl: cache.set("k", 1, **ttl),
+        lambda cache, **ttl: cache.add("k", 1, **ttl),
+        lambda cache, **ttl: cache.set_many({"k": 1}, **ttl),
+        lambda cache, **ttl: cache.incr("k", initial=0, **ttl),
+        lambda cache, **ttl: cache.get_or_set("k", 1, **ttl),
+    ],
+)
 @pytest.mark.parametrize(("name", "options"), [("c", {"timeout": 60}), ("10m", {})])
 def test_a_write_is_logged_unless_it_names_a_ttl(peers, caplog, write, name, options):
     cache = peers.cache(name, **options)
@@ -84,12 +95,22 @@ def test_a_write_is_logged_unless_it_names_a_ttl(peers, caplog, write, name, opt
 
 
 @LOADS
-@pytest.mark.parametrize(("name", "of_cache", "of_function"), [
-    ("c", {}, {}), ("2024", {}, {}), ("10m-candles", {}, {}), ("c", {"timeout": None}, {"load_timeout": 60}),
-    ("c", {"ttl": 600}, {"timeout": 60}), ("c", {"timeout": 60}, {"ttl": 600}), ("c", {}, {"timeout": 60, "ttl": None}),
-    ("c", {"timeout": 60, "ttl": None}, {}), ("10m", {"ttl": "10m"}, {}), ("10m", {}, {"ttl": "10m"}),
-    ("c", {}, {"timeout": 60, "result": peerage.Loaded(7, ttl=600)}),
-])
+@pytest.mark.parametrize(
+    ("name", "of_cache", "of_function"),
+    [
+        ("c", {}, {}),
+        ("2024", {}, {}),
+        ("10m-candles", {}, {}),
+        ("c", {"timeout": None}, {"load_timeout": 60}),
+        ("c", {"ttl": 600}, {"timeout": 60}),
+        ("c", {"timeout": 60}, {"ttl": 600}),
+        ("c", {}, {"timeout": 60, "ttl": None}),
+        ("c", {"timeout": 60, "ttl": None}, {}),
+        ("10m", {"ttl": "10m"}, {}),
+        ("10m", {}, {"ttl": "10m"}),
+        ("c", {}, {"timeout": 60, "result": peerage.Loaded(7, ttl=600)}),
+    ],
+)
 def test_a_right_use_is_not_logged(peers, caplog, declare, name, of_cache, of_function):
     check(declare, peers.cache(name, **of_cache), **of_function)
     assert caplog.messages == []

@@ -19,8 +19,20 @@ pytestmark = pytest.mark.timeout(300)
 @pytest.fixture
 def check(spawn, peer_env, ports):
     def run(*options, **env):
-        process = spawn([sys.executable, "-m", "peerage_demo.bouncer", "--port", ports.base + 21, "--users", USERS,
-                         "--check-restart", *options], env=peer_env(PEER_ARBITER="host", **env))
+        process = spawn(
+            [
+                sys.executable,
+                "-m",
+                "peerage_demo.bouncer",
+                "--port",
+                ports.base + 21,
+                "--users",
+                USERS,
+                "--check-restart",
+                *options,
+            ],
+            env=peer_env(PEER_ARBITER="host", **env),
+        )
         status, said = process.wait(), process.log.read_text()
         assert status == 0 and "Traceback" not in said, said
         return json.loads(re.search(r"^\{.*", said, re.MULTILINE)[0])
@@ -40,8 +52,9 @@ def test_a_full_stop_loses_no_connection_and_no_line(check):
 
 @pytest.mark.skipif(PROGRAM is None, reason="no ngircd")
 def test_a_client_of_a_real_server_sees_no_quit(check, ngircd):
-    found = check("--irc", ngircd.address, "--tls", "--sources", "127.0.0.2,127.0.0.3",
-                  SSL_CERT_FILE=ngircd.certificate)
+    found = check(
+        "--irc", ngircd.address, "--tls", "--sources", "127.0.0.2,127.0.0.3", SSL_CERT_FILE=ngircd.certificate
+    )
     assert found.items() >= NOTHING_LOST.items()
     sources = re.findall(r'User "user\d+!\S+@(\S+)" registered', ngircd.log.read_text())
     assert len(sources) == USERS and set(sources) == {"127.0.0.2", "127.0.0.3"}

@@ -14,8 +14,9 @@ def test_one_worker_refreshes_what_is_popular_elsewhere_and_the_next_follows():
         serving("peerage_demo.upstream", free_ports(1), "/_control") as upstream,
         fleet(3, upstream, DEMO_REFRESH="1", DEMO_TTL="2") as (first, second, third),
     ):
+
         def has_refreshed(worker):
-            assert get(f"{third}/c/midori_techo/feed.xml")[0] == 200        # only the third has visitors
+            assert get(f"{third}/c/midori_techo/feed.xml")[0] == 200  # only the third has visitors
             return stats(worker)["demo_refreshed"]
 
         until(lambda: has_refreshed(first))

@@ -101,5 +101,13 @@ def invalidate_others():
 
 
 def main():
-    peer_worker.main({"old_rows": old_rows, "read": read, "edit": edit, "sweep": sweep,
-                      "invalidate_others": invalidate_others, "stop_invalidating": stopping.set})
+    peer_worker.main(
+        {
+            "old_rows": old_rows,
+            "read": read,
+            "edit": edit,
+            "sweep": sweep,
+            "invalidate_others": invalidate_others,
+            "stop_invalidating": stopping.set,
+        }
+    )

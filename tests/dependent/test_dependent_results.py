@@ -81,8 +81,14 @@ def test_each_variant_of_a_response_follows_its_own_results(peers, cache):
 
     async def get(language):
         sent = asyncio.Queue()
-        scope = {"type": "http", "method": "GET", "scheme": "http", "path": "/", "query_string": b"",
-                 "headers": [(b"host", b"shop"), (b"accept-language", language)]}
+        scope = {
+            "type": "http",
+            "method": "GET",
+            "scheme": "http",
+            "path": "/",
+            "query_string": b"",
+            "headers": [(b"host", b"shop"), (b"accept-language", language)],
+        }
         await app(scope, asyncio.Queue().get, sent.put)
         return int([await sent.get(), await sent.get()][1]["body"])
 

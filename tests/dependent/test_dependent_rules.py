@@ -15,7 +15,7 @@ from peerage._diagnosis import inquiry
 
 pytestmark = pytest.mark.quick
 
-TICK_MS = 20        # a hit reads a coarse clock, which lags by up to this
+TICK_MS = 20  # a hit reads a coarse clock, which lags by up to this
 
 
 class Shop:
@@ -102,7 +102,7 @@ def test_lists_follow_and_are_followed(shop):
         shop.prices[pk] = 5
         prices.invalidate([pk])
         assert totals([7, 8])[8][pk] == 5
-    prices.invalidate([3])      # it was absent
+    prices.invalidate([3])  # it was absent
     outer = shop.outer(lambda pk: totals([7]))
     outer(1), prices.invalidate([3]), outer(1), outer(1)
     assert shop.runs == 2
@@ -243,7 +243,8 @@ def test_with_an_inner_cache_without_copies_it_runs_uncached(shop, peers, caplog
 
 def test_with_too_many_names_it_runs_uncached(shop, caplog):
     prices = shop.low.cached_many(name="prices", tags=[f"{tag}:{{pks}}" for tag in "abcdef"])(
-        lambda pks: dict.fromkeys(pks, 0))
+        lambda pks: dict.fromkeys(pks, 0)
+    )
     outer = shop.outer(lambda pk: len(prices(range(4_800))))
     outer(1), outer(1)
     assert shop.runs == 2 and "32,768" in caplog.text

@@ -1,6 +1,5 @@
 """Dependent results on real workers. PEERAGE_TEST_SEEDS=20 runs more races."""
 
-
 import pytest
 from rig import DEADLINE_S, settled, started, until
 from rig.cluster import stalled
@@ -15,8 +14,11 @@ SEEDS = seeds(1)
 def racer(worker, tmp_path):
     (rows := tmp_path / "rows").write_bytes(bytes(16 * ROWS))
     return lambda release=PRESENT, **changes: worker(
-        python(release, "import race_worker; race_worker.main()"), TEST_ROWS=str(rows),
-        TEST_PLAIN="1" if release == V0_6 else "", **changes)
+        python(release, "import race_worker; race_worker.main()"),
+        TEST_ROWS=str(rows),
+        TEST_PLAIN="1" if release == V0_6 else "",
+        **changes,
+    )
 
 
 def race(workers, readers, seed):
@@ -27,7 +29,7 @@ def race(workers, readers, seed):
     for done in edits:
         done.result(DEADLINE_S)
     assert [old for each in readers for page in range(PAGES) for old in each("old_rows", page)] == []
-    for each in readers[:1] if readers is workers else readers:     # an older owner keeps an outdated result
+    for each in readers[:1] if readers is workers else readers:  # an older owner keeps an outdated result
         each("sweep", PAGES)
     assert [each("sweep", PAGES) for each in readers] == [0] * len(readers)
 
@@ -42,7 +44,7 @@ def test_nor_with_redis(racer, redis, seed):
     race(workers := [racer(PEER_REDIS_URL=redis.url) for _ in range(3)], workers, seed)
 
 
-@pytest.mark.timeout(600)       # the first run builds the release
+@pytest.mark.timeout(600)  # the first run builds the release
 @pytest.mark.parametrize("seed", SEEDS)
 def test_nor_beside_a_worker_of_0_6(racer, seed):
     race(workers := [racer(), racer(), racer(V0_6)], workers[:2], seed)

@@ -48,7 +48,7 @@ def test_an_inner_result_with_too_many_tags_is_not_outlived(peers, kind, caplog)
     cache, prices = peers.cache(ttl="1h"), [1]
     inner, _ = inner_of(cache, kind, lambda: peerage.Loaded(prices[0], tags=list("abcdefgh")))
     outer = cache.cached(name="outer", dependent=True)(lambda pk: inner())
-    assert [outer(1), outer(2)] == [1, 1]       # the second finds the note that the inner result is not shared
+    assert [outer(1), outer(2)] == [1, 1]  # the second finds the note that the inner result is not shared
     prices[0] = 2
     cache.invalidate_tag("h")
     assert [outer(1), outer(2)] == [2, 2] and "whose tags it can't follow" in caplog.text

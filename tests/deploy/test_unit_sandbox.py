@@ -56,8 +56,10 @@ def expand(words):
 
 
 def test_both_units_and_commands_share_the_state_directory_and_the_sandbox(root):
-    web, tasks = ({*re.findall(r"^\w+=.*", (root / "deploy" / name).read_text(), re.MULTILINE)}
-                  for name in ("peerage.service", "peerage-tasks.service"))
+    web, tasks = (
+        {*re.findall(r"^\w+=.*", (root / "deploy" / name).read_text(), re.MULTILINE)}
+        for name in ("peerage.service", "peerage-tasks.service")
+    )
     assert {"StateDirectory=peerage", "OOMPolicy=continue", "DynamicUser=yes"} <= web & tasks
     assert {line for line in web if line.startswith(("Protect", "Private", "Restrict", "SystemCall"))} <= tasks
     assert "\nPEER_STATE_DIR=/var/lib/peerage\n" in (root / "deploy/peerage.env").read_text()
@@ -69,7 +71,12 @@ def test_numpy_and_a_node_with_files_run_under_the_unit(root, tmp_path, peer_env
     for line in re.findall(r"^SystemCallFilter=(.*)$", unit, re.MULTILINE):
         allowed = allowed - expand(line[1:].split()) if line.startswith("~") else allowed | expand(line.split())
     otherwise = FAIL_WITH_EPERM if "\nSystemCallErrorNumber=EPERM\n" in unit else KILL_PROCESS
-    done = subprocess.run([sys.executable, "-c", CONFINED, str(otherwise), *allowed], cwd=tmp_path, text=True,
-                          env=peer_env(PEER_STATE_DIR=str(tmp_path / "state")), capture_output=True)
+    done = subprocess.run(
+        [sys.executable, "-c", CONFINED, str(otherwise), *allowed],
+        cwd=tmp_path,
+        text=True,
+        env=peer_env(PEER_STATE_DIR=str(tmp_path / "state")),
+        capture_output=True,
+    )
     assert done.returncode == 0, done.stderr
-    assert "\nMemoryDenyWriteExecute=" not in unit      # it stops every JIT compiler
+    assert "\nMemoryDenyWriteExecute=" not in unit  # it stops every JIT compiler

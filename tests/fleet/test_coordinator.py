@@ -12,7 +12,8 @@ import peerage
 def test_the_lowest_address_that_may_coordinates_and_the_next_follows(peer_env):
     with contextlib.ExitStack() as stack:
         unwilling, first, second = nodes = [
-            peerage.Peers.from_env(peer_env(PEER_COORDINATE=may)) for may in ("false", None, "true")]
+            peerage.Peers.from_env(peer_env(PEER_COORDINATE=may)) for may in ("false", None, "true")
+        ]
         told = []
         unwilling.on_coordinator(told.append)
         assert stack.enter_context(unwilling).coordinator() is None

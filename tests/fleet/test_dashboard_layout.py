@@ -18,24 +18,66 @@ TWO_FRAMES = "new Promise((done) => requestAnimationFrame(() => requestAnimation
 
 
 def history(size, last):
-    step = {"requests": 2 * size, "hits": 2 * size * min(size, 1), "runs": 2 * size, "failed": size, "longest": size,
-            "bytes": size * 2**20}
+    step = {
+        "requests": 2 * size,
+        "hits": 2 * size * min(size, 1),
+        "runs": 2 * size,
+        "failed": size,
+        "longest": size,
+        "bytes": size * 2**20,
+    }
     return {"step_s": 2, "kept": 150, "steps": [(at, step) for at in range(last - 3, last + 1)]}
 
 
 def figures(size, last):
     rates = {"requests": size, "hits": size * min(size, 1), "runs": size, "failed": size}
-    member = {"address": ADDRESS, "pid": 7, "host": "web", "state": "ready", "says": "ready", "started": 1e9 - size,
-              "owned_share": min(size, 1), "cache_bytes": size * 2**20, "cache_bytes_max": 2**40, "entries": size,
-              "horizon_seconds": size, "release": "0.1.0", **rates}
-    function = {"cache": "pages", "name": "shop.price", "mean": size, "longest": size, "oldest": size, "running": size,
-                **rates}
-    usage = {"cache": "pages", "name": "shop.price", "kind": "function", "entries": size, "bytes": size * 2**20,
-             "saved_seconds": size, "misses": {"new": 5, "expired": size}, "why": "expired",
-             "says": f"Twice the `ttl` would save about {size} of them.", **rates}
-    return {"version": str(last), "time": 1e9, "verdict": ["well", "One worker, and it is well"], "members": [member],
-            "functions": [function], "caches": [{"name": "pages", **rates}], "events": [], "usage": [usage],
-            "history": history(size, last)}
+    member = {
+        "address": ADDRESS,
+        "pid": 7,
+        "host": "web",
+        "state": "ready",
+        "says": "ready",
+        "started": 1e9 - size,
+        "owned_share": min(size, 1),
+        "cache_bytes": size * 2**20,
+        "cache_bytes_max": 2**40,
+        "entries": size,
+        "horizon_seconds": size,
+        "release": "0.1.0",
+        **rates,
+    }
+    function = {
+        "cache": "pages",
+        "name": "shop.price",
+        "mean": size,
+        "longest": size,
+        "oldest": size,
+        "running": size,
+        **rates,
+    }
+    usage = {
+        "cache": "pages",
+        "name": "shop.price",
+        "kind": "function",
+        "entries": size,
+        "bytes": size * 2**20,
+        "saved_seconds": size,
+        "misses": {"new": 5, "expired": size},
+        "why": "expired",
+        "says": f"Twice the `ttl` would save about {size} of them.",
+        **rates,
+    }
+    return {
+        "version": str(last),
+        "time": 1e9,
+        "verdict": ["well", "One worker, and it is well"],
+        "members": [member],
+        "functions": [function],
+        "caches": [{"name": "pages", **rates}],
+        "events": [],
+        "usage": [usage],
+        "history": history(size, last),
+    }
 
 
 class Shown:
@@ -74,7 +116,7 @@ def test_no_figure_moves_anything(open_page, peers, width):
         shown = Shown(page, peers)
         for table in "#workers", "#functions", "#caches", "#usage":
             page.locator(f"{table} tr.row").click()
-        shown.show(max(SIZES))      # the text of an open row takes the lines that it needs
+        shown.show(max(SIZES))  # the text of an open row takes the lines that it needs
         page.evaluate(WATCH)
         moved, said = [], set()
         for size in SIZES:

@@ -100,12 +100,19 @@ def test_writes_during_a_stall_last(start):
     fill(workers)
     changed, deleted, kept = KEYS[:8], KEYS[8:16], KEYS[16:]
     with stalled([victim]):
-        writes = [writer.ask("at_once", cache, *write) for cache in CACHES
-                  for write in (("set", changed, "new"), ("delete", deleted))]
+        writes = [
+            writer.ask("at_once", cache, *write)
+            for cache in CACHES
+            for write in (("set", changed, "new"), ("delete", deleted))
+        ]
         for done in writes:
             done.result(60)
-    until(lambda: agree(workers) and [read(workers, keys) for keys in (changed, deleted, kept)] == [
-        {"new"}, {None}, {"old"}], what="a write is lost")
+    until(
+        lambda: (
+            agree(workers) and [read(workers, keys) for keys in (changed, deleted, kept)] == [{"new"}, {None}, {"old"}]
+        ),
+        what="a write is lost",
+    )
 
 
 def test_requests_go_on_and_deletes_last_while_redis_stalls(start, ports, tmp_path):

@@ -32,12 +32,25 @@ class Writer(Client):
     def request(self, value, age_ms):
         """Send a WRITE. Returns the answer's kind and value."""
         now_ms = int(time.time() * 1000)
-        frame = frames.tcp({
-            "version": 2, "mode": AEAD, "kind": WRITE, "label": self.me.label, "from_server": False,
-            "sender_id": self.me.id, "receiver_id": self.peer, "counter": self.counter + 1, "request_id": self.counter,
-            "client_random": self.random.hex(), "server_random": self.peer_random.hex(), "sent_ms": now_ms,
-            "message": frames.EMPTY | {"budget_ms": 20_000, "clock": (now_ms - age_ms) << 20}, "value": value.hex(),
-        }, self.keys[0])
+        frame = frames.tcp(
+            {
+                "version": 2,
+                "mode": AEAD,
+                "kind": WRITE,
+                "label": self.me.label,
+                "from_server": False,
+                "sender_id": self.me.id,
+                "receiver_id": self.peer,
+                "counter": self.counter + 1,
+                "request_id": self.counter,
+                "client_random": self.random.hex(),
+                "server_random": self.peer_random.hex(),
+                "sent_ms": now_ms,
+                "message": frames.EMPTY | {"budget_ms": 20_000, "clock": (now_ms - age_ms) << 20},
+                "value": value.hex(),
+            },
+            self.keys[0],
+        )
         self.counter += 2
         self.send(bytes.fromhex(frame["head"] + frame["wire_value"]))
         fixed, key = self.exactly(80), self.keys[1]["aead"]
@@ -81,13 +94,13 @@ def test_a_client_that_is_no_member_writes_after_the_exchange(peer_env, secret, 
     backup, owner = map(connect, sorted(members, key=lambda member: member["hash"] * channel_hash % 2**64))
     five = bytes([4, 10])
 
-    workers[0]("call", "copies", "clear")       # a mark that the client does not know
+    workers[0]("call", "copies", "clear")  # a mark that the client does not know
     assert backup.write(1, SET, key, five) == NOT_ME
     assert owner.write(1, SET, key, five, age_ms=21_000) == LATE
     assert values() == {None}
     assert owner.write(1, SET, key, five)[1] == 0
     assert values() == {5}
-    assert [owner.write(2, INCR, key, amount=3) for _ in range(2)] == [(1, 8)] * 2        # a retry counts once
+    assert [owner.write(2, INCR, key, amount=3) for _ in range(2)] == [(1, 8)] * 2  # a retry counts once
     assert owner.write(3, ADD, key, five)[0] == 0
     assert values() == {8}
     assert owner.write(4, DELETE, key)[1] == 1

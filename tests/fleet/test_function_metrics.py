@@ -15,11 +15,19 @@ def scrape(peers):
     """Return {(metric, port, cache, function, cause): value}, as the parser of Prometheus reads the text."""
     text = metrics.text(peers)
     assert text.replace("\n", "").isprintable() and "private" not in text
-    samples = [sample for family in text_string_to_metric_families(text) for sample in family.samples
-               if sample.name.startswith("peerage_function_")]
-    found = {(sample.name.removeprefix("peerage_function_"),
-              *(sample.labels.get(label, "") for label in ("port", "cache", "function", "cause"))): sample.value
-             for sample in samples}
+    samples = [
+        sample
+        for family in text_string_to_metric_families(text)
+        for sample in family.samples
+        if sample.name.startswith("peerage_function_")
+    ]
+    found = {
+        (
+            sample.name.removeprefix("peerage_function_"),
+            *(sample.labels.get(label, "") for label in ("port", "cache", "function", "cause")),
+        ): sample.value
+        for sample in samples
+    }
     assert len(found) == len(samples)
     return found
 
@@ -76,7 +84,7 @@ def test_10000_names_make_a_bounded_number_of_series_whose_counters_never_fall(p
     for batch, count in enumerate((300, 700, 9000)):
         for _ in range(count):
             caches.append(peers.cache(f"cache {len(caches)}"))
-            for _ in range(1 + batch):      # later names are busier, so a list of the busiest would keep changing
+            for _ in range(1 + batch):  # later names are busier, so a list of the busiest would keep changing
                 caches[-1].get_or_load("key", lambda: 1)
         found = scrape(peers)
         assert all(found[labels] >= value for labels, value in before.items() if labels[0].endswith("_total"))

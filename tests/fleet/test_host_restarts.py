@@ -41,9 +41,16 @@ def start(peer_env, tmp_path, launch):
     env = peer_env(PEER_CACHE_BYTES="2MiB")
 
     def start(*places, release=PRESENT, **changes):
-        workers = [launch(env | {"PEERS": hosts.peers, "PEER_STATE_DIR": str(tmp_path / f"state{host}")} | changes
-                          | dict.fromkeys(["PEER_LISTEN", "PEER_ADVERTISE_ADDR"], hosts.address(host)),
-                          hosts.command(host, *python(release, PROGRAM))) for host in places]
+        workers = [
+            launch(
+                env
+                | {"PEERS": hosts.peers, "PEER_STATE_DIR": str(tmp_path / f"state{host}")}
+                | changes
+                | dict.fromkeys(["PEER_LISTEN", "PEER_ADVERTISE_ADDR"], hosts.address(host)),
+                hosts.command(host, *python(release, PROGRAM)),
+            )
+            for host in places
+        ]
         return Cluster.start_nodes(workers)
 
     with contextlib.closing(Hosts(3)) as hosts:
@@ -61,9 +68,11 @@ def test_a_read_waits_for_the_host_that_stopped_last_and_a_function_does_not(sta
     stop_in_turn(workers)
 
     [first] = start(0)
-    first("eval", "setattr(pages, 'SETTLE_S', 0.5)")   # as if the other host took longer than any handoff
-    waiting = [first.ask("eval", code) for code in (
-        "sessions.get('ann')", "views.incr('home', initial=0)", "sessions.delete_pattern('z*')")]
+    first("eval", "setattr(pages, 'SETTLE_S', 0.5)")  # as if the other host took longer than any handoff
+    waiting = [
+        first.ask("eval", code)
+        for code in ("sessions.get('ann')", "views.incr('home', initial=0)", "sessions.delete_pattern('z*')")
+    ]
     until(lambda: first("stats")["reads_held"])
     assert first("eval", "double(4)") == 8
     until(lambda: "Waiting for the hosts" in first.log.read_text())
@@ -74,7 +83,7 @@ def test_a_read_waits_for_the_host_that_stopped_last_and_a_function_does_not(sta
     stop_in_turn(settled([first, last]))
     [alone] = settled(start(0, PEERS=f"{Hosts.address(0)},{Hosts.address(2)}"))
     assert alone("eval", "sessions.get('bob')") is None
-    assert alone("stats")["reads_held"] == 0        # PEERS no longer names the other host
+    assert alone("stats")["reads_held"] == 0  # PEERS no longer names the other host
 
 
 def test_invalidations_await_no_host_and_still_reach_all_versions(start):
@@ -131,8 +140,11 @@ def test_what_was_deleted_by_pattern_during_a_rollback_does_not_return(start, tm
 
 def test_an_incr_keeps_the_ttl_of_a_count_that_was_loaded_while_its_replicas_hung(start):
     survivor, *replicas = settled(start(0, 0, 0, PEER_JOURNAL="false", PEER_TIMEOUT="0.5"))
-    key = survivor("eval", "next(key for key in map(str, range(999)) if peers.address not in "
-                           "[each.address for each in peers.explain(views.key(key)).workers[:2]])")
+    key = survivor(
+        "eval",
+        "next(key for key in map(str, range(999)) if peers.address not in "
+        "[each.address for each in peers.explain(views.key(key)).workers[:2]])",
+    )
     with stalled(replicas):
         survivor("eval", f"views.get_or_load({key!r}, lambda: 100)")
         for each in replicas:

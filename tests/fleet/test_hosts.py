@@ -94,7 +94,7 @@ def test_a_split_into_pairs_shows_in_log_health_status_dashboard_and_metrics(mak
 
 @needs_hosts
 def test_a_name_that_does_not_resolve_has_not_answered(make_cluster):
-    workers = make_cluster(2, PEERS="peers.invalid").start([0, 0])      # these hosts have no route to a name server
+    workers = make_cluster(2, PEERS="peers.invalid").start([0, 0])  # these hosts have no route to a name server
     until(lambda: agree(workers))
     assert states(workers) == {(False, True, True)}
 
@@ -104,7 +104,9 @@ def test_a_name_whose_lookup_hangs_does_not_hold_up_the_next(make_cluster, ports
     [first] = cluster.start([0])
     cluster.env |= preloading("hanging_name", tmp_path) | {
         "PEERS": f"hangs.test,web.test:{first.address.rpartition(':')[2]}",
-        "PEER_PORT": str(ports.base + ports.count - 1), "PEER_PORT_RANGE": "1"}
+        "PEER_PORT": str(ports.base + ports.count - 1),
+        "PEER_PORT_RANGE": "1",
+    }
     [second] = cluster.start([0])
     until(lambda: len(second("members")) == 2)
 
@@ -150,8 +152,16 @@ def test_a_clock_that_is_set_back_keeps_siblings_together_and_lets_clear_work(ma
     (clock := tmp_path / "clock").write_text("+1d\n")
     (corrected := tmp_path / "corrected").write_text("+0\n")
     cluster = make_cluster(
-        1, PEER_STATE_DIR=tmp_path / "state", LD_PRELOAD=FAKETIME, FAKETIME_TIMESTAMP_FILE=clock, FAKETIME_NO_CACHE=1,
-        FAKETIME_DONT_FAKE_MONOTONIC=1, FAKETIME_FORCE_MONOTONIC_FIX=0, FAKETIME_DISABLE_SHM=1, NO_FAKE_STAT=1)
+        1,
+        PEER_STATE_DIR=tmp_path / "state",
+        LD_PRELOAD=FAKETIME,
+        FAKETIME_TIMESTAMP_FILE=clock,
+        FAKETIME_NO_CACHE=1,
+        FAKETIME_DONT_FAKE_MONOTONIC=1,
+        FAKETIME_FORCE_MONOTONIC_FIX=0,
+        FAKETIME_DISABLE_SHM=1,
+        NO_FAKE_STAT=1,
+    )
     workers = cluster.start([0])
     corrected.replace(clock)
     workers[0]("each", "sessions", "set", KEYS, "in")

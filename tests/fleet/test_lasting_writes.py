@@ -51,7 +51,7 @@ def await_replicas(workers, keys=KEYS):
 def fill(workers):
     write(workers[0], "set", KEYS, "old")
     await_replicas(workers)
-    until(lambda: read(workers) == {"old"})     # and now they have copies
+    until(lambda: read(workers) == {"old"})  # and now they have copies
 
 
 @needs_hosts

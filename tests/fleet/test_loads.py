@@ -56,7 +56,7 @@ def test_after_a_cancelled_run_a_new_caller_runs_beside_the_waiter(nodes, label,
         await soon(lambda: waiting() > before + is_list)
         first.cancel()
         await soon(lambda: len(runs) == 2)
-        while len(runs) < 3:        # the news of the takeover may still be on its way
+        while len(runs) < 3:  # the news of the takeover may still be on its way
             later.append(call(at[2]))
             await asyncio.sleep(0.05)
         assert await asyncio.gather(*later) == [{1: "done"}] * len(later)

@@ -14,8 +14,9 @@ SIZE = 30_000_000
 @pytest.fixture
 def start(worker):
     program = "import pieces_worker; pieces_worker.main()"
-    return lambda *releases: settled(started(
-        [worker(python(release, program), PEER_CACHE_BYTES="256MiB") for release in releases], "start"))
+    return lambda *releases: settled(
+        started([worker(python(release, program), PEER_CACHE_BYTES="256MiB") for release in releases], "start")
+    )
 
 
 def test_no_reader_gets_a_mix_while_a_value_is_overwritten_and_a_worker_is_killed(start):
@@ -27,7 +28,7 @@ def test_no_reader_gets_a_mix_while_a_value_is_overwritten_and_a_worker_is_kille
     reading = [worker.ask("read_until_told") for worker in others[:2]]
     fatal = chance.randrange(2, 5)
     for version in range(1, 8):
-        if version == fatal:        # it dies in the middle of its own write and of another's
+        if version == fatal:  # it dies in the middle of its own write and of another's
             victim.ask("write", 100, SIZE)
             writing = chance.choice(others).ask("write", version, SIZE)
             time.sleep(chance.uniform(0, 0.05))
@@ -42,7 +43,7 @@ def test_no_reader_gets_a_mix_while_a_value_is_overwritten_and_a_worker_is_kille
     assert found and {size for _, size in found} == {SIZE}
 
 
-@pytest.mark.timeout(600)       # the first run builds the release
+@pytest.mark.timeout(600)  # the first run builds the release
 def test_joined_copies_are_never_old_or_mixed_after_rewrites_deletes_expiry_and_kills(start):
     """Every worker reads twice after each step, so it has a copy of the version before. One is of 0.5.0."""
     chance = random.Random(one_seed())
@@ -61,7 +62,7 @@ def test_joined_copies_are_never_old_or_mixed_after_rewrites_deletes_expiry_and_
             chance.choice(workers)("delete", kind)
         elif step == "expire":
             time.sleep(1.05)
-        else:       # a worker dies in the middle of its write, and another one writes afterwards
+        else:  # a worker dies in the middle of its write, and another one writes afterwards
             victim = workers.pop(chance.randrange(1, len(workers)))
             victim.ask("write", 200, size, kind)
             time.sleep(chance.uniform(0, 0.03))
@@ -72,7 +73,7 @@ def test_joined_copies_are_never_old_or_mixed_after_rewrites_deletes_expiry_and_
         assert all(worker("read", kind) == expected for worker in workers * 2), (version, step)
 
 
-@pytest.mark.timeout(600)       # the first run builds the release
+@pytest.mark.timeout(600)  # the first run builds the release
 def test_a_worker_of_0_2_0_keeps_pieces_and_sees_a_miss(start):
     old, writer, reader = start(V0_2, PRESENT, PRESENT)
     old("write", 1, 10)

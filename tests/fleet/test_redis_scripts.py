@@ -14,8 +14,9 @@ pytestmark = pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
 
 @pytest.fixture
 def server(base_port, tmp_path):
-    with contextlib.closing(RedisServer(base_port, tmp_path, "--slowlog-log-slower-than", "0",
-                                        "--slowlog-max-len", "100000")) as made:  # fmt: skip
+    with contextlib.closing(
+        RedisServer(base_port, tmp_path, "--slowlog-log-slower-than", "0", "--slowlog-max-len", "100000")
+    ) as made:
         yield made
 
 
@@ -50,7 +51,7 @@ def test_forgotten_scripts_cost_no_call_and_no_connection(server, peers):
         assert cache.incr("n", initial=0) == count
         server("SCRIPT", "FLUSH")
     server("SLOWLOG", "RESET")
-    until(lambda: any(words[0] == b"EVAL" for words in scripts(server)))        # the heartbeat
+    until(lambda: any(words[0] == b"EVAL" for words in scripts(server)))  # the heartbeat
     assert [peers.stats()[f"redis_{name}"] for name in ("connects", "errors", "epochs")] == [1, 0, 0]
 
 
@@ -73,7 +74,7 @@ def test_no_kind_of_call_takes_a_forgotten_script_for_an_outage(server, peers, s
         cache.set(f"key {n}", n), cache.set(f"tagged {n}", n, tags=[f"tag {n}"])
         cache.set(f"grouped {n}", n, channel=f"channel {n}")
     for call in CALLS.values():
-        for n in rounds:        # the first sends the text
+        for n in rounds:  # the first sends the text
             call(peers, cache, n)
             server("SCRIPT", "FLUSH")
     assert cache.incr("added 0") == 1
@@ -94,14 +95,14 @@ def test_a_read_does_not_overtake_a_write_whose_script_was_evicted(server, peers
     cache = peers.cache("t", ttl=600, copies=False)
 
     async def both():
-        server("CLIENT", "PAUSE", 100)      # so they are in the pipeline together
+        server("CLIENT", "PAUSE", 100)  # so they are in the pipeline together
         return await asyncio.gather(cache.adelete("gone"), cache.akeys("gone"))
 
     for _ in range(3):
         cache.set("gone", 1), cache.keys()
         with peerage.Peers(enable_peers=False, redis_url=server.url, secret="ab" * 32, label="other") as other:
             server("SCRIPT", "FLUSH")
-            other.cache().keys()        # now the server has the script of the read, but not that of the write
+            other.cache().keys()  # now the server has the script of the read, but not that of the write
             assert asyncio.run(both())[1] == []
 
 

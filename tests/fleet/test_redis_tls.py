@@ -27,10 +27,27 @@ def certificate(tmp_path):
     """Signed by itself, for 127.0.0.1. Its key is key.pem beside it."""
     path = tmp_path / "certificate.pem"
     subprocess.run(
-        ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-         "-keyout", tmp_path / "key.pem", "-out", path, "-subj", "/CN=t", "-addext", "subjectAltName=IP:127.0.0.1"],
-        check=True, capture_output=True,
-    )  # fmt: skip
+        [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-keyout",
+            tmp_path / "key.pem",
+            "-out",
+            path,
+            "-subj",
+            "/CN=t",
+            "-addext",
+            "subjectAltName=IP:127.0.0.1",
+        ],
+        check=True,
+        capture_output=True,
+    )
     return path
 
 
@@ -38,8 +55,17 @@ def certificate(tmp_path):
 def server(base_port, tmp_path, certificate):
     """It has TLS on `base_port`, and plain text for the test on the next port."""
     made = RedisServer(
-        base_port + 1, tmp_path, "--tls-port", str(base_port), "--tls-cert-file", certificate,
-        "--tls-key-file", tmp_path / "key.pem", "--tls-auth-clients", "no")
+        base_port + 1,
+        tmp_path,
+        "--tls-port",
+        str(base_port),
+        "--tls-cert-file",
+        certificate,
+        "--tls-key-file",
+        tmp_path / "key.pem",
+        "--tls-auth-clients",
+        "no",
+    )
     yield made
     made.kill()
 
@@ -53,7 +79,8 @@ def url(server, base_port, certificate):
 def start(secret, label):
     with contextlib.ExitStack() as stack:
         yield lambda url: stack.enter_context(
-            peerage.Peers(enable_peers=False, redis_url=url, secret=secret, label=label, timeout=60)).start()
+            peerage.Peers(enable_peers=False, redis_url=url, secret=secret, label=label, timeout=60)
+        ).start()
 
 
 @pytest.fixture
@@ -113,9 +140,9 @@ def test_a_connection_that_ends_is_replaced_and_leaves_no_descriptor(server, sta
 
     before = sockets()
     peers = start(url)
-    server("CLIENT", "KILL", "TYPE", "normal")      # with close_notify
+    server("CLIENT", "KILL", "TYPE", "normal")  # with close_notify
     until(lambda: peers.stats()["redis_connects"] >= 2)
-    server.kill()                                   # without
+    server.kill()  # without
     server.start()
     until(lambda: peers.stats()["redis_connects"] >= 3)
     peers.cache("t", ttl=600).set("a", "again")
@@ -127,7 +154,7 @@ def test_a_connection_that_ends_is_replaced_and_leaves_no_descriptor(server, sta
 def test_no_password_goes_to_a_server_without_tls(start, base_port):
     with socket.create_server(("127.0.0.1", base_port)) as listener:
         listener.settimeout(60)
-        peers = start(f"rediss://:hunter2@127.0.0.1:{base_port}?ssl_cert_reqs=none")    # the handshake times out
+        peers = start(f"rediss://:hunter2@127.0.0.1:{base_port}?ssl_cert_reqs=none")  # the handshake times out
         assert peers.stats()["redis_state"] == AWAY
         with listener.accept()[0] as connection:
             received = connection.recv(65536)
@@ -136,9 +163,16 @@ def test_no_password_goes_to_a_server_without_tls(start, base_port):
 
 def test_sentinel_and_primary_both_have_tls(server, state, base_port, certificate, tmp_path):
     sentinel = Sentinel(
-        base_port + 3, tmp_path, f"tls-port {base_port + 2}", f"tls-cert-file {certificate}",
-        f"tls-key-file {tmp_path}/key.pem", f"tls-ca-cert-file {certificate}", "tls-auth-clients no",
-        "tls-replication yes", f"sentinel monitor main 127.0.0.1 {base_port} 1")
+        base_port + 3,
+        tmp_path,
+        f"tls-port {base_port + 2}",
+        f"tls-cert-file {certificate}",
+        f"tls-key-file {tmp_path}/key.pem",
+        f"tls-ca-cert-file {certificate}",
+        "tls-auth-clients no",
+        "tls-replication yes",
+        f"sentinel monitor main 127.0.0.1 {base_port} 1",
+    )
     with contextlib.closing(sentinel):
         assert state(f"rediss+sentinel://127.0.0.1:{base_port + 2}/main?ssl_ca_certs={certificate}") == UP
 
@@ -176,7 +210,7 @@ def test_every_shard_of_a_cluster_gets_the_options(driver, base_port, certificat
     files = "--tls-cert-file", certificate, "--tls-key-file", tmp_path / "key.pem", "--tls-ca-cert-file", certificate
     with contextlib.closing(RedisCluster(base_port, tmp_path, *files, "--tls-auth-clients", "no")) as cluster:
         ports = [base_port + 6 + n for n in range(3)]
-        for node, port in zip(cluster.nodes, ports, strict=True):       # the shards announce these as their ports
+        for node, port in zip(cluster.nodes, ports, strict=True):  # the shards announce these as their ports
             node("CONFIG", "SET", "tls-port", port, "cluster-announce-port", port, "cluster-announce-tls-port", port)
         until(lambda: all([slots[2][1] for slots in node("CLUSTER", "SLOTS")] == ports for node in cluster.nodes))
         assert arbiter_works(f"rediss://127.0.0.1:{ports[0]}?ssl_ca_path={tmp_path}/trusted")
@@ -187,9 +221,29 @@ def test_an_intermediate_authority_is_enough(server, driver, state, base_port, c
     parent = "-CA", certificate, "-CAkey", "key.pem"
     for name in "issuer", "leaf":
         subprocess.run(
-            ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", *parent,
-             "-keyout", f"{name}.key", "-out", f"{name}.pem", "-subj", f"/CN={name}",
-             "-addext", "subjectAltName=IP:127.0.0.1"], cwd=tmp_path, check=True, capture_output=True)  # fmt: skip
+            [
+                "openssl",
+                "req",
+                "-x509",
+                "-newkey",
+                "ec",
+                "-pkeyopt",
+                "ec_paramgen_curve:P-256",
+                "-nodes",
+                *parent,
+                "-keyout",
+                f"{name}.key",
+                "-out",
+                f"{name}.pem",
+                "-subj",
+                f"/CN={name}",
+                "-addext",
+                "subjectAltName=IP:127.0.0.1",
+            ],
+            cwd=tmp_path,
+            check=True,
+            capture_output=True,
+        )
         parent = "-CA", f"{name}.pem", "-CAkey", f"{name}.key"
     server.kill()
     server.arguments += "--tls-cert-file", tmp_path / "leaf.pem", "--tls-key-file", tmp_path / "leaf.key"
@@ -211,7 +265,7 @@ def test_certificates_are_read_again_when_their_file_changes(server, start, base
 
 def test_a_worker_answers_while_it_reads_certificates(fleet, worker, base_port, certificate):
     slow = certificate.with_name("slow.pem")
-    os.mkfifo(slow)     # nobody writes to it
+    os.mkfifo(slow)  # nobody writes to it
     [other] = fleet(1)
     reading = worker(PEER_REDIS_URL=f"rediss://127.0.0.1:{base_port + 20}?ssl_ca_certs={slow}")
     reading.ask("astart")
@@ -238,8 +292,13 @@ os._exit(0)
 def test_a_fork_waits_until_the_certificates_are_read(base_port, tmp_path):
     """Else the child may inherit a taken lock of OpenSSL."""
     os.mkfifo(tmp_path / "slow.pem")
-    done = subprocess.run([sys.executable, "-c", FORK, tmp_path / "slow.pem", tmp_path / "done", str(base_port)],
-                          env=clean_environment(), capture_output=True, text=True, timeout=120)  # fmt: skip
+    done = subprocess.run(
+        [sys.executable, "-c", FORK, tmp_path / "slow.pem", tmp_path / "done", str(base_port)],
+        env=clean_environment(),
+        capture_output=True,
+        text=True,
+        timeout=120,
+    )
     assert done.stdout == "True\n", done.stderr
 
 

@@ -151,8 +151,14 @@ def test_explain_reports_on_a_view(site):
 def test_an_object_can_not_be_typed_and_the_workers_log_nothing_for_it(site):
     site.start(ROWS, ROWS)
     site.everywhere("visit()")
-    for name, *arguments in (["Product.price", "7"], ["Product.price"], ["Product.taxed", "EUR"], ["label", "7"],
-                             ["annotated", "7"], ["Product.newest", "7"]):
+    for name, *arguments in (
+        ["Product.price", "7"],
+        ["Product.price"],
+        ["Product.taxed", "EUR"],
+        ["label", "7"],
+        ["annotated", "7"],
+        ["Product.newest", "7"],
+    ):
         refused = site.command("delete", f"shop.{name}", *arguments)
         assert refused.returncode == 2 and f"peerage clear shop.{name}" in refused.stderr, refused
     assert site.command("explain", "shop.Product.price", "7").returncode == 2
@@ -177,7 +183,7 @@ def test_keys_points_to_results_and_keeps_its_output_for_pipes(site):
         assert (done.stdout, done.stderr) == (keys, "")
 
 
-@pytest.mark.timeout(600)       # the first run builds the release
+@pytest.mark.timeout(600)  # the first run builds the release
 def test_workers_of_0_5_are_named_and_hide_no_other_figures(site):
     [old] = site.start(SHOP, release=V0_5)
     old("visit()")
@@ -240,7 +246,7 @@ def url(observer, ports):
 
 def test_the_page_shows_memory_causes_and_full_names(open_page, url):
     with open_page(viewport={"width": 1280, "height": 900}, has_touch=True) as page:
-        page.route("**/usage.js*", lambda route: route.fulfill(status=404), times=1)     # as a worker of 0.5.0 answers
+        page.route("**/usage.js*", lambda route: route.fulfill(status=404), times=1)  # as a worker of 0.5.0 answers
         page.goto(url)
         rows = page.locator("#usage tr.row")
         page.locator("#usage tr.note").wait_for()
@@ -255,7 +261,7 @@ def test_the_page_shows_memory_causes_and_full_names(open_page, url):
         assert page.locator("#usage tr.note").inner_text().strip().startswith("The argument now has")
         assert rows.filter(has_text=ODD_SHOWN).count() == 1 and page.locator("main img").count() == 0
 
-        page.get_by_role("button", name="Name", exact=True).click()        # a sentence stays with its row
+        page.get_by_role("button", name="Name", exact=True).click()  # a sentence stays with its row
         assert page.locator("#usage tr.row:has(+ tr.note) button").all_inner_texts() == ["shop.stamped"]
 
         rows.filter(has_text=LONG).get_by_role("button").press("Enter")

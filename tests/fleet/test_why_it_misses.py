@@ -9,8 +9,14 @@ from rig.workers import settled, started
 
 CODE = "import gc; gc.disable(); import misses_worker; gc.enable(); misses_worker.main()"
 FUNCTIONS = ("plain", "async", "stale", "owner", "list")
-KINDS = {**dict.fromkeys(FUNCTIONS, "function"), "load": "cache", "set": "cache", "django": "view", "adjango": "view",
-         "asgi": "view"}
+KINDS = {
+    **dict.fromkeys(FUNCTIONS, "function"),
+    "load": "cache",
+    "set": "cache",
+    "django": "view",
+    "adjango": "view",
+    "asgi": "view",
+}
 # A set raises instead, and a Django view that fails counts as not shared.
 IMPOSSIBLE = {"set_not_shared", "set_not_stored", "django_not_stored", "adjango_not_stored"}
 RUNS_MAX = 300
@@ -19,6 +25,7 @@ RUNS_MAX = 300
 @pytest.fixture
 def start(worker):
     """start(count, release, **changes) -> workers that have started."""
+
     def make(count, release=releases.PRESENT, **changes):
         return started([worker(releases.python(release, CODE), **changes) for _ in range(count)])
 
@@ -52,13 +59,13 @@ def causes(names):
 def drive(workers, draw, names, rounds, keys, pause_s=0.005):
     for _ in range(rounds):
         draw.choice(workers)("ask", *((name, draw.randrange(keys)) for name in names))
-        time.sleep(pause_s)     # brief results expire
+        time.sleep(pause_s)  # brief results expire
 
 
 def test_each_kind_gets_the_right_verdict_for_each_cause(start):
     workers, draw = settled(start(3, PEER_CACHE_BYTES="4MiB")), random.Random(98)
     names = names_for("new", "expired", "invalidated", "not_shared", "not_stored", "healthy")
-    names.remove("asgi_expired")        # a response lives for whole seconds
+    names.remove("asgi_expired")  # a response lives for whole seconds
     for _ in range(6):
         drive(workers, draw, names, 20, keys=draw.randrange(4, 12))
         assert set(verdicts(workers[0], names_for("healthy")).values()) == {"healthy"}
@@ -68,7 +75,7 @@ def test_each_kind_gets_the_right_verdict_for_each_cause(start):
     names.append("asgi_expired")
     assert verdicts(workers[1], names) == causes(names)
 
-    for pk in [*range(60)] * 2:     # five times as much as fits
+    for pk in [*range(60)] * 2:  # five times as much as fits
         draw.choice(workers)("ask", *((name, 3 * pk) for name in names_for("evicted")))
     names += names_for("evicted")
     rows = rows_of(workers[2])
@@ -130,7 +137,7 @@ def test_a_deploy_is_named_and_recycling_blames_nothing(start):
         leaving = workers.pop(0)
         leaving.process.kill() if turn == 1 else leaving("close")
         workers = settled(workers + start(1, TEST_CODE="new"))
-        if turn == 0:       # most owners still have the old code
+        if turn == 0:  # most owners still have the old code
             workers[-1]("call", "deployed", list(range(60)))
             assert rows_of(workers[-1])["deployed"]["misses"]["code_changed"] == 60
         for _ in range(3):

@@ -22,6 +22,7 @@ def workers(worker):
 
 def until_answered(reader, wanted, keys_count, *call):
     """Repeat a call until windows answer all its keys. Each answer must be the wanted one."""
+
     def is_from_windows():
         found, *counts = reader(*call)
         assert found == wanted

@@ -45,8 +45,14 @@ def test_every_read_uses_windows_and_sees_every_write(workers):
     until(lambda: reader("aread", "aget_many", [key, other]) == [both, 2, 0])
 
     for writer in owner, backup, reader:
-        for write, left in [(["set", key, 2], 2), (["incr", key], 2), (["delete", key], None), (["clear"], None),
-                            (["delete_many", [key, other]], None), (["set_many", {key: 3, other: 3}], 3)]:
+        for write, left in [
+            (["set", key, 2], 2),
+            (["incr", key], 2),
+            (["delete", key], None),
+            (["clear"], None),
+            (["delete_many", [key, other]], None),
+            (["set_many", {key: 3, other: 3}], 3),
+        ]:
             writer("call", "sessions", "set", key, 1)
             until_in_window(reader, key, 1)
             writer("call", "sessions", *write)
@@ -103,9 +109,17 @@ def test_a_guest_uses_no_windows(workers, worker):
 
 
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="the filter has the numbers of x86-64")
-@pytest.mark.parametrize(("refused", "verdict", "role"), [
-    ("memfd_create", "fail", 0), ("set_robust_list", "fail", 1), ("recvmsg", "fail", 2), ("memfd_create", "kill", 0),
-    ("memfd_create", "kill thread", 1), ("fallocate", "trap", 0)])
+@pytest.mark.parametrize(
+    ("refused", "verdict", "role"),
+    [
+        ("memfd_create", "fail", 0),
+        ("set_robust_list", "fail", 1),
+        ("recvmsg", "fail", 2),
+        ("memfd_create", "kill", 0),
+        ("memfd_create", "kill thread", 1),
+        ("fallocate", "trap", 0),
+    ],
+)
 def test_under_a_system_call_filter_reads_are_requests(worker, refused, verdict, role):
     owner, backup, reader = fleet = [worker(COMMAND) for _ in range(3)]
     if not fleet[role]("refuse", refused, verdict):
@@ -125,15 +139,21 @@ def test_a_filter_that_kills_at_other_calls_leaves_a_worker_its_window(worker):
     until(lambda: any(windows_of(filtered.pid)))
 
 
-@pytest.mark.parametrize("namespace", [["--time", "--boottime", "3600"], ["--pid", "--kill-child"]],
-                         ids=["time", "pid"])
+@pytest.mark.parametrize(
+    "namespace", [["--time", "--boottime", "3600"], ["--pid", "--kill-child"]], ids=["time", "pid"]
+)
 def test_no_window_is_read_across_namespaces(worker, namespace):
     if subprocess.run(["sh", "-c", f"unshare {' '.join(namespace)} true"], capture_output=True, check=False).returncode:
         pytest.skip("no such namespace can be made")
     # From there, the masters of other tests seem to have ended. So the worker must not find their journals.
-    hiding = ["unshare", "--mount", "sh", "-c",
-              'mkdir -p -m 700 "${0%/*}" "$0" && mount -t tmpfs own "$0" && exec "$@"',
-              f"/tmp/peerage-{os.geteuid()}/snapshots"]
+    hiding = [
+        "unshare",
+        "--mount",
+        "sh",
+        "-c",
+        'mkdir -p -m 700 "${0%/*}" "$0" && mount -t tmpfs own "$0" && exec "$@"',
+        f"/tmp/peerage-{os.geteuid()}/snapshots",
+    ]
     commands = COMMAND, COMMAND, [*hiding, "unshare", *namespace, *COMMAND]
     owner, backup, reader = settled(started([worker(command) for command in commands]))
     key = key_of(owner, backup)

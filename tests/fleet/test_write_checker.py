@@ -14,25 +14,35 @@ def call(at_ms, verb, value=0, node=0, result=CallResult.YES, ttl_ms=0):
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("level, calls, verdict", [
-    (Level.CALM, [call(DURING, "set", B), call(DURING + 5, "get", A)], ""),
-    (Level.CALM, [call(DURING, "set", B), call(DURING + 20, "get", A)], "an overwritten value is back"),
-    (Level.CALM, [call(DURING, "touch", ttl_ms=1000), call(AFTER, "get")], ""),
-    (Level.CALM, [call(DURING, "touch", ttl_ms=1000), call(AFTER, "get", A)], "a value outlived its ttl"),
-    (Level.LOSS, [call(DURING, "get")], "a value is missing"),
-    (Level.LOSS, [call(DURING, "incr", A + 2)], "a value that nobody wrote"),
-    (Level.LOSS, [call(DURING, "incr", result=CallResult.UNKNOWN), call(AFTER, "incr", A + 2)], ""),
-    (Level.LOSS, [call(DURING, "delete"), call(DURING + 20, "get", A, node=1)], "a deleted value is back"),
-    (Level.STALL, [call(DURING, "delete"), call(DURING + 20, "get", A, node=1)], ""),
-    (Level.STALL, [call(DURING, "delete"), call(DURING, "delete", node=1)], "two atomic changes found the same state"),
-    (Level.SPLIT, [call(DURING, "delete"), call(DURING, "delete", node=1)], ""),
-    (Level.SPLIT, [call(DURING, "get")], ""),
-    (Level.SPLIT, [call(AFTER, "get")], "a value is missing"),
-    (Level.SPLIT, [call(APART, "mark"), call(APART + 20, "get", A, node=1)], ""),
-    (Level.SPLIT, [call(APART, "mark"), call(APART + 20, "get", A)], "a deleted value is back"),
-    (Level.SPLIT, [call(DURING, "delete"), call(APART, "touch", node=1), call(AFTER, "get", A)],
-     "a deleted value is back"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "level, calls, verdict",
+    [
+        (Level.CALM, [call(DURING, "set", B), call(DURING + 5, "get", A)], ""),
+        (Level.CALM, [call(DURING, "set", B), call(DURING + 20, "get", A)], "an overwritten value is back"),
+        (Level.CALM, [call(DURING, "touch", ttl_ms=1000), call(AFTER, "get")], ""),
+        (Level.CALM, [call(DURING, "touch", ttl_ms=1000), call(AFTER, "get", A)], "a value outlived its ttl"),
+        (Level.LOSS, [call(DURING, "get")], "a value is missing"),
+        (Level.LOSS, [call(DURING, "incr", A + 2)], "a value that nobody wrote"),
+        (Level.LOSS, [call(DURING, "incr", result=CallResult.UNKNOWN), call(AFTER, "incr", A + 2)], ""),
+        (Level.LOSS, [call(DURING, "delete"), call(DURING + 20, "get", A, node=1)], "a deleted value is back"),
+        (Level.STALL, [call(DURING, "delete"), call(DURING + 20, "get", A, node=1)], ""),
+        (
+            Level.STALL,
+            [call(DURING, "delete"), call(DURING, "delete", node=1)],
+            "two atomic changes found the same state",
+        ),
+        (Level.SPLIT, [call(DURING, "delete"), call(DURING, "delete", node=1)], ""),
+        (Level.SPLIT, [call(DURING, "get")], ""),
+        (Level.SPLIT, [call(AFTER, "get")], "a value is missing"),
+        (Level.SPLIT, [call(APART, "mark"), call(APART + 20, "get", A, node=1)], ""),
+        (Level.SPLIT, [call(APART, "mark"), call(APART + 20, "get", A)], "a deleted value is back"),
+        (
+            Level.SPLIT,
+            [call(DURING, "delete"), call(APART, "touch", node=1), call(AFTER, "get", A)],
+            "a deleted value is back",
+        ),
+    ],
+)
 def test_the_checker_judges_what_follows_a_set(native_build, level, calls, verdict):
     history = History()
     history.periods.append(Period("fault", level, 10_000, 20_000, 30_000, apart_ms=15_000, first_side=1))

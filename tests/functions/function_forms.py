@@ -55,7 +55,7 @@ class Shop:
         return number * factor
 
     @cached
-    def resolver(root, number: int, factor: Factor = 1, *, unit: str = "kg") -> int:      # noqa: N805
+    def resolver(root, number: int, factor: Factor = 1, *, unit: str = "kg") -> int:  # noqa: N805
         """Multiply."""
         return number * factor
 

@@ -38,10 +38,14 @@ def key(cache):
 
 
 MULTI_DICTS = [
-    MultiDict, ImmutableMultiDict, QueryParams, FormData, lambda pairs: QueryDict(urlencode(pairs)),
+    MultiDict,
+    ImmutableMultiDict,
+    QueryParams,
+    FormData,
+    lambda pairs: QueryDict(urlencode(pairs)),
     lambda pairs: CombinedMultiDict([MultiDict(pairs[:1]), MultiDict(pairs[1:])]),
     lambda pairs: MultiValueDict(dict(MultiDict(pairs).lists())),
-]  # fmt: skip
+]
 
 
 @quick
@@ -94,7 +98,11 @@ class Firsts(dict):
 
 
 class Pair(collections.namedtuple("Pair", "a b")): ...
+
+
 class Row(list): ...
+
+
 class Slug(str): ...
 
 
@@ -108,15 +116,25 @@ def holding(made, extra):
 
 
 WRAPPERS = [
-    Search, Scoped, lambda x: Page([x]), lambda x: Row([x]), lambda x: [x], lambda x: [x, x],
+    Search,
+    Scoped,
+    lambda x: Page([x]),
+    lambda x: Row([x]),
+    lambda x: [x],
+    lambda x: [x, x],
     lambda x: Firsts(a=[0, x]),
-    lambda x: collections.OrderedDict(a=x, b=0), lambda x: collections.OrderedDict(b=0, a=x),
-    lambda x: collections.defaultdict(int, a=x), lambda x: collections.defaultdict(list, a=x),
-    lambda x: collections.defaultdict(lambda: x), lambda x: MultiDict([("a", 0), ("a", x)]),
+    lambda x: collections.OrderedDict(a=x, b=0),
+    lambda x: collections.OrderedDict(b=0, a=x),
+    lambda x: collections.defaultdict(int, a=x),
+    lambda x: collections.defaultdict(list, a=x),
+    lambda x: collections.defaultdict(lambda: x),
+    lambda x: MultiDict([("a", 0), ("a", x)]),
     lambda x: time.struct_time((0,) * 9 + (x, 0)),
-    *(lambda x, make=make: holding(make(), x)
-      for make in (Model, Row, Slug, Slotted, MultiDict, lambda: Pair(1, 2), lambda: Search(""))),
-]  # fmt: skip
+    *(
+        lambda x, make=make: holding(make(), x)
+        for make in (Model, Row, Slug, Slotted, MultiDict, lambda: Pair(1, 2), lambda: Search(""))
+    ),
+]
 
 
 @quick
@@ -157,8 +175,10 @@ for value in [*VALUES, "".join(map(chr, range(300)))]:
     if type(value) is not collections.OrderedDict:
         print(key(value).hex())
 """
-    old, new = (subprocess.check_output(releases.python(release, code)).split()
-                for release in (releases.PROTOCOL_1, releases.PRESENT))
+    old, new = (
+        subprocess.check_output(releases.python(release, code)).split()
+        for release in (releases.PROTOCOL_1, releases.PRESENT)
+    )
     assert old == new and len(new) > 100
 
 
@@ -171,10 +191,23 @@ class Level(enum.IntEnum):
 
 
 @quick
-@pytest.mark.parametrize("plan", [
-    Plan.PRO, Level.TWO, Slug("a b"), pathlib.Path("a/b.txt"), ipaddress.ip_address("::1"), (1, "a"), Search("a"),
-    {"b": 1, "a": [{3: 0, 2: "}, '"}]}, {"x", "y", "z"}, frozenset({9, 1}), MultiDict({"b": 1, "a": 2}),
-    ["<a at 0x1>"]])
+@pytest.mark.parametrize(
+    "plan",
+    [
+        Plan.PRO,
+        Level.TWO,
+        Slug("a b"),
+        pathlib.Path("a/b.txt"),
+        ipaddress.ip_address("::1"),
+        (1, "a"),
+        Search("a"),
+        {"b": 1, "a": [{3: 0, 2: "}, '"}]},
+        {"x", "y", "z"},
+        frozenset({9, 1}),
+        MultiDict({"b": 1, "a": 2}),
+        ["<a at 0x1>"],
+    ],
+)
 def test_tags_and_channels_equal_the_f_string(cache, plan):
     price = cache.cached(tags=["plan:{plan}"], channel="plan:{plan}")(lambda plan: 1)
     for invalidate in cache.invalidate_tag, cache.invalidate_channel:
@@ -185,9 +218,14 @@ def test_tags_and_channels_equal_the_f_string(cache, plan):
 
 
 @quick
-@pytest.mark.parametrize("first, other", [
-    ({"a": 1, "b": {2: 0, 1: 0}}, {"b": {1: 0, 2: 0}, "a": 1}), ({0, 8}, {8, 0}),
-    ([{"it's, ": '"{', "a": 0}], [{"a": 0, "it's, ": '"{'}])])
+@pytest.mark.parametrize(
+    "first, other",
+    [
+        ({"a": 1, "b": {2: 0, 1: 0}}, {"b": {1: 0, 2: 0}, "a": 1}),
+        ({0, 8}, {8, 0}),
+        ([{"it's, ": '"{', "a": 0}], [{"a": 0, "it's, ": '"{'}]),
+    ],
+)
 def test_equal_sets_and_dicts_fill_one_tag_and_one_channel(cache, first, other):
     assert f"{first}" != f"{other}"
     rows = cache.cached(tags=["{{z, a}}:{by}"], channel="it's {by}")(lambda by: 1)
@@ -235,7 +273,7 @@ def test_a_route_may_have_the_defaults_of_fastapi(cache):
 
     @app.get("/")
     @cache.cached(ignore=["db"])
-    async def posts(page: int = Query(1, ge=1), db=Depends(lambda: object())):      # noqa: B008
+    async def posts(page: int = Query(1, ge=1), db=Depends(lambda: object())):  # noqa: B008
         runs.append(page)
         return page
 
@@ -262,7 +300,7 @@ def test_a_default_without_a_key_stands_for_itself(cache):
 @quick
 @pytest.mark.skipif(sys.version_info < (3, 14), reason="older ones evaluate annotations at once")
 def test_annotations_may_name_what_is_not_defined(cache, peers):
-    def double(price: Later = 2) -> Later:      # noqa: F821
+    def double(price: Later = 2) -> Later:  # noqa: F821
         return 2 * price
 
     cached = cache.cached(double)
@@ -343,8 +381,9 @@ def test_tags_are_filled_with_the_arguments_of_the_caller(cache):
 
 @quick
 def test_a_decorator_that_supplies_nothing_changes_no_key(cache):
-    plain, wrapped = (cache.cached(ignore=["db"], name="orders")(function)
-                      for function in (orders_of, timed(orders_of)))
+    plain, wrapped = (
+        cache.cached(ignore=["db"], name="orders")(function) for function in (orders_of, timed(orders_of))
+    )
     assert wrapped.key("primary") == wrapped.key(object()) == plain.key("replica")
 
 

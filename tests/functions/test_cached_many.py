@@ -91,9 +91,13 @@ def test_each_kind_of_invalidation_reaches_one_id(table, peers, vary, pk):
     cache = peers.cache("v", vary=vary)
     rows = table(cache, tags=["row:{ids}"], channel="of:{ids}")
     rows([1, pk], shop=7)
-    for invalidate in (lambda: rows.invalidate([pk], shop=7), lambda: cache.invalidate_tag(f"row:{pk}"),
-                       lambda: cache.invalidate_channel(f"of:{pk}"), lambda: rows.invalidate([]),
-                       rows.function.invalidate_all):
+    for invalidate in (
+        lambda: rows.invalidate([pk], shop=7),
+        lambda: cache.invalidate_tag(f"row:{pk}"),
+        lambda: cache.invalidate_channel(f"of:{pk}"),
+        lambda: rows.invalidate([]),
+        rows.function.invalidate_all,
+    ):
         invalidate()
         rows([1, pk], 7)
     assert rows.runs == [[1, pk], [pk], [pk], [pk], [1, pk]]
@@ -247,7 +251,7 @@ def test_a_caller_runs_its_own_ids_before_it_waits_and_takes_over_after_a_failur
         first = pool.submit(rows, [1, 2, 3])
         until(lambda: rows.runs)
         second = pool.submit(rows, [3, 4, 2])
-        until_waiting([peers], 6)       # it has claimed both twice, and waits
+        until_waiting([peers], 6)  # it has claimed both twice, and waits
         assert rows.runs == [[1, 2, 3], [4]]
         gate.set()
         assert list(second.result()) == [3, 4, 2]
@@ -277,7 +281,7 @@ def test_a_long_list_behind_a_run_that_hangs_is_run_in_one_go(table):
         runs = len(rows.runs)
         assert (len(found), rows(range(5000)), len(rows.runs)) == (5000, found, runs)
         may_end.set()
-    assert runs <= 3        # a batch waits for 1,024 ids at a time
+    assert runs <= 3  # a batch waits for 1,024 ids at a time
 
 
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")

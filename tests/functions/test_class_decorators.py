@@ -19,9 +19,13 @@ def no_earlier_warnings():
     warn_once.cache_clear()
 
 
-@pytest.mark.parametrize("functions_of", [
-    lambda cls: inspect.getmembers(cls, inspect.isfunction),
-    lambda cls: [member for member in vars(cls).values() if isinstance(member, types.FunctionType)]])
+@pytest.mark.parametrize(
+    "functions_of",
+    [
+        lambda cls: inspect.getmembers(cls, inspect.isfunction),
+        lambda cls: [member for member in vars(cls).values() if isinstance(member, types.FunctionType)],
+    ],
+)
 def test_the_log_names_each_public_method_that_a_search_for_functions_skips(cache, caplog, functions_of):
     class Shop:
         @cache.cached
@@ -37,6 +41,7 @@ def test_the_log_names_each_public_method_that_a_search_for_functions_skips(cach
 
 def test_ordinary_classes_and_inspection_cause_no_warning(cache, caplog):
     for decorate, base in (dataclasses.dataclass(slots=True), object), (lambda cls: cls, pydantic.BaseModel):
+
         @decorate
         class Shop(base):
             @cache.cached
@@ -48,12 +53,13 @@ def test_ordinary_classes_and_inspection_cause_no_warning(cache, caplog):
 
 def wrapped_shop(cache, **options):
     """Return an object whose wrapped method has results for 1 and 2, as if another worker had computed them."""
+
     class Shop:
         def __cache_key__(self):
             return 1
 
         @cache.cached(**options)
-        def price(root, product):       # noqa: N805
+        def price(root, product):  # noqa: N805
             return len(locals())
 
     Shop().price(1), Shop().price(2)

@@ -77,7 +77,7 @@ def test_it_deletes_the_stale_result_everywhere_and_is_no_failure(nodes, slug, f
     time.sleep(0.07)
     errors[slug] = Withdrawn
     assert outcome(functions[first], slug) is Withdrawn
-    with ThreadPoolExecutor(30) as pool:        # all but one would get a stale result, if there were one
+    with ThreadPoolExecutor(30) as pool:  # all but one would get a stale result, if there were one
         assert set(pool.map(outcome, functions * 10, [slug] * 30)) == {Withdrawn}
     idle(nodes)
     assert total(nodes, "loads_failed") == failed
@@ -106,7 +106,7 @@ def test_a_negative_ttl_keeps_it_and_not_the_stale_result(nodes, slug, at_owner)
     errors[slug] = Withdrawn
     until(lambda: outcome(functions[1], slug) is Withdrawn)
     assert {outcome(function, slug) for function in functions * 3} == {Withdrawn}
-    assert runs[slug] <= 3      # the run that deleted the result is outdated by that too
+    assert runs[slug] <= 3  # the run that deleted the result is outdated by that too
 
 
 @pytest.mark.parametrize("at_owner", [False, True])

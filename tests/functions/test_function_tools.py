@@ -37,11 +37,31 @@ import peerage.testing
 
 pytestmark = pytest.mark.quick
 MODULE = "function_forms"
-FORMS = ("plain", "coroutine", "wrapped", "listed", "shop.method", "Shop.method", "shop.async_method",
-         "shop.resolver", "shop.listed_method", "Shop.class_method", "Shop.static_method", "Shop.inner_static_method",
-         "Shop.size")
-METHODS = ("method", "resolver", "async_method", "listed_method", "class_method", "static_method", "inner_class_method",
-           "inner_static_method")
+FORMS = (
+    "plain",
+    "coroutine",
+    "wrapped",
+    "listed",
+    "shop.method",
+    "Shop.method",
+    "shop.async_method",
+    "shop.resolver",
+    "shop.listed_method",
+    "Shop.class_method",
+    "Shop.static_method",
+    "Shop.inner_static_method",
+    "Shop.size",
+)
+METHODS = (
+    "method",
+    "resolver",
+    "async_method",
+    "listed_method",
+    "class_method",
+    "static_method",
+    "inner_class_method",
+    "inner_static_method",
+)
 
 
 class Form(NamedTuple):
@@ -96,7 +116,7 @@ def with_lru_cache(member):
 def decorators(request, cache):
     source = cache if request.param == "cache" else peerage.integrations.django
     yield source.cached, source.cached_many
-    sys.modules.pop(MODULE, None)       # a test that was skipped has not loaded it
+    sys.modules.pop(MODULE, None)  # a test that was skipped has not loaded it
     peerage.testing.clean()
 
 
@@ -104,8 +124,16 @@ def decorators(request, cache):
 
 
 def kinds(form):
-    checks = (inspect.isfunction, inspect.ismethod, inspect.isroutine, inspect.iscoroutinefunction,
-              inspect.isgeneratorfunction, inspect.ismethoddescriptor, is_simple_callable, callable)
+    checks = (
+        inspect.isfunction,
+        inspect.ismethod,
+        inspect.isroutine,
+        inspect.iscoroutinefunction,
+        inspect.isgeneratorfunction,
+        inspect.ismethoddescriptor,
+        is_simple_callable,
+        callable,
+    )
     return [check(form.function) for check in checks]
 
 
@@ -128,8 +156,10 @@ def attributes(form):
 
 def members(form):
     of_class = inspect.classify_class_attrs(sys.modules[MODULE].Shop)
-    return ([name for name, _ in inspect.getmembers(form.holder, inspect.isroutine) if name == form.name],
-            [found.kind.removeprefix("class ") for found in of_class if found.name == form.name])
+    return (
+        [name for name, _ in inspect.getmembers(form.holder, inspect.isroutine) if name == form.name],
+        [found.kind.removeprefix("class ") for found in of_class if found.name == form.name],
+    )
 
 
 def hints(form):
@@ -169,9 +199,14 @@ def mocked(form):
 def assertions(double, arguments):
     """Call a mock, and return which assertions hold."""
     awaited(double(*arguments))
-    checks = (lambda: double.assert_called_once_with(*arguments), lambda: double.assert_any_call(*arguments),
-              lambda: double.assert_has_calls([mock.call(*arguments)]), lambda: double.assert_called_with(4),
-              double.assert_not_called, lambda: double.assert_awaited_once_with(*arguments))
+    checks = (
+        lambda: double.assert_called_once_with(*arguments),
+        lambda: double.assert_any_call(*arguments),
+        lambda: double.assert_has_calls([mock.call(*arguments)]),
+        lambda: double.assert_called_with(4),
+        double.assert_not_called,
+        lambda: double.assert_awaited_once_with(*arguments),
+    )
     return [outcome(operator.methodcaller("__call__"), check) for check in checks]
 
 
@@ -248,13 +283,37 @@ def in_flask(form):
     return list(app.view_functions), form.call(app.ensure_sync(form.function))
 
 
-TOOLS = (kinds, parameters, source, file, attributes, members, hints, identity, pickled, copied, rewrapped, mocked,
-         in_mocked_holder, documented, validated, in_model, as_task, in_migration, as_receiver, in_template, in_asgiref,
-         in_fastapi, in_starlette, in_flask)
+TOOLS = (
+    kinds,
+    parameters,
+    source,
+    file,
+    attributes,
+    members,
+    hints,
+    identity,
+    pickled,
+    copied,
+    rewrapped,
+    mocked,
+    in_mocked_holder,
+    documented,
+    validated,
+    in_model,
+    as_task,
+    in_migration,
+    as_receiver,
+    in_template,
+    in_asgiref,
+    in_fastapi,
+    in_starlette,
+    in_flask,
+)
 # A method in its class is no function, or class decorators would wrap it. These tools need one.
 AS_WITH_LRU_CACHE = {
     **dict.fromkeys((kinds, validated, as_task, in_starlette), ("Shop.method",)),
-    file: ("shop.method", "Shop.method", "shop.async_method", "shop.listed_method")}
+    file: ("shop.method", "Shop.method", "shop.async_method", "shop.listed_method"),
+}
 
 
 def outcome(tool, form):
@@ -291,6 +350,7 @@ def test_a_mock_with_autospec_has_the_methods_of_the_cache(decorators, path):
 
 def traced(cls):
     """Wrap each function of a class, and rebuild each descriptor around its wrapped function."""
+
     def trace(function):
         return function and functools.wraps(function)(lambda *args: function(*args))
 
@@ -320,7 +380,7 @@ def test_a_class_decorator_leaves_each_member_working_and_cached(decorators, lib
         loads = form.function.cache_info().load
         form.call(form.function), form.function.invalidate(*form.arguments), form.call(form.function)
         assert form.function.cache_info().load == loads + 1, form.name
-    size = type(shop).size.fget if library == "beartype" else type(shop).size       # it builds a plain property
+    size = type(shop).size.fget if library == "beartype" else type(shop).size  # it builds a plain property
     assert size.cache_info().load == 1 and size.invalidate(shop) is not None
     assert shop.size == 3 and size.cache_info().load == 2
 
@@ -333,7 +393,7 @@ def test_a_metaclass_finds_a_cached_function_unless_it_takes_self(cache):
         def plain(self): ...
 
         @cache.cached
-        def resolver(root): ...     # noqa: N805
+        def resolver(root): ...  # noqa: N805
 
         renamed = cache.cached(name="renamed")(plain)
 

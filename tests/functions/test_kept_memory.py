@@ -55,20 +55,29 @@ def test_a_cache_full_of_records_keeps_its_bound():
 
 @pytest.mark.quick
 @pytest.mark.skipif(IS_FREE_THREADED, reason="what tracemalloc counts there differs from run to run")
-@pytest.mark.parametrize("make", [
-    lambda: [{} for _ in range(2000)], lambda: [set() for _ in range(2000)],
-    lambda: [b"%1000d" % n for n in range(200)],
-    lambda: {str(n): [n / 2, (n + 300,)] for n in range(2000)}, lambda: frozenset(map(str, range(5000)))])
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda: [{} for _ in range(2000)],
+        lambda: [set() for _ in range(2000)],
+        lambda: [b"%1000d" % n for n in range(200)],
+        lambda: {str(n): [n / 2, (n + 300,)] for n in range(2000)},
+        lambda: frozenset(map(str, range(5000))),
+    ],
+)
 def test_a_result_is_charged_what_it_takes(peers, cache, make):
     cache.set("a", make())
-    gc.collect()        # it empties Python's free lists
+    gc.collect()  # it empties Python's free lists
     tracemalloc.start()
     try:
         while not peers.stats()["kept_bytes"]:
             cache.get("a")
         gc.collect()
-        taken = sum(statistic.size for statistic in tracemalloc.take_snapshot().statistics("filename")
-                    if statistic.traceback[0].filename == __file__)
+        taken = sum(
+            statistic.size
+            for statistic in tracemalloc.take_snapshot().statistics("filename")
+            if statistic.traceback[0].filename == __file__
+        )
     finally:
         tracemalloc.stop()
     assert 0.9 * taken < peers.stats()["kept_bytes"] < 1.4 * taken

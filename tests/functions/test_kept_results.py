@@ -26,7 +26,7 @@ from peerage._native import decode, encode
 
 pytestmark = pytest.mark.quick
 
-HOT = 300       # after so many hits, a result is not kept with a chance of 1 in 10**17
+HOT = 300  # after so many hits, a result is not kept with a chance of 1 in 10**17
 
 
 def rows(mark="row"):
@@ -107,8 +107,12 @@ def test_every_way_to_read_uses_the_kept_state(peers):
     varying.set("a", rows())
     with asyncio.Runner() as loop:
         for read in (
-            lambda: plain.get("a"), lambda: plain.get_many(["b"])["b"], lambda: plain.lookup("c").value,
-            lambda: loop.run(plain.aget_many(["d"]))["d"], lambda: varying.get("a"), lambda: many([1])[1],
+            lambda: plain.get("a"),
+            lambda: plain.get_many(["b"])["b"],
+            lambda: plain.lookup("c").value,
+            lambda: loop.run(plain.aget_many(["d"]))["d"],
+            lambda: varying.get("a"),
+            lambda: many([1])[1],
             lambda: single.lookup().value,
         ):
             heat(read)
@@ -268,7 +272,7 @@ def test_a_copy_is_collected_in_a_cycle(cache):
 
 
 def test_hits_leak_nothing():
-    peers = peerage.Peers(cache_bytes=1 << 20)      # too small for all that is hot
+    peers = peerage.Peers(cache_bytes=1 << 20)  # too small for all that is hot
     cached = peers.cache().cached(random_results.result_of)
 
     def held_after(hits):

@@ -45,15 +45,18 @@ class Product:
         return self.pk
 
 
-@pytest.mark.parametrize("function, options, call, named", [
-    (search, {}, lambda f, n: f(now=n, query=f"a/{n % 3}"), ["now"]),
-    (search, {"ignore": ["db"]}, lambda f, n: f("a", db=n, page=n), ["page"]),
-    (search, {"template": "{now}-{query}", "ignore": ["db", "page"]}, lambda f, n: f("a", now=n), ["now"]),
-    (search, {}, lambda f, n: f("a" * 2000, now=n), ["now"]),       # its key is hashed
-    (search, {}, lambda f, n: f(str(n), now=n), ["query", "now"]),
-    (anything, {}, lambda f, n: f("a", at=n), ["filters"]),
-    (Product.price, {}, lambda f, n: f(Product(n % 3, n), "EUR"), ["self"]),
-])
+@pytest.mark.parametrize(
+    "function, options, call, named",
+    [
+        (search, {}, lambda f, n: f(now=n, query=f"a/{n % 3}"), ["now"]),
+        (search, {"ignore": ["db"]}, lambda f, n: f("a", db=n, page=n), ["page"]),
+        (search, {"template": "{now}-{query}", "ignore": ["db", "page"]}, lambda f, n: f("a", now=n), ["now"]),
+        (search, {}, lambda f, n: f("a" * 2000, now=n), ["now"]),  # its key is hashed
+        (search, {}, lambda f, n: f(str(n), now=n), ["query", "now"]),
+        (anything, {}, lambda f, n: f("a", at=n), ["filters"]),
+        (Product.price, {}, lambda f, n: f(Product(n % 3, n), "EUR"), ["self"]),
+    ],
+)
 def test_the_argument_that_never_repeats_is_named(peers, cache, function, options, call, named):
     options = dict(options)
     cached = cache.cached(options.pop("template", None), name="f", **options)(function)
@@ -108,10 +111,17 @@ def test_the_verdict_on_a_cold_cache_ends_when_its_keys_repeat(peers, cache):
         assert row_of(peers)["why"] == expected
 
 
-@pytest.mark.parametrize("invalidate", [
-    lambda cache, f: f.invalidate("a"), lambda cache, f: cache.invalidate_tag("of a"), lambda cache, f: cache.clear(),
-    lambda cache, f: f.invalidate_all(), lambda cache, f: cache.delete(f.key("a")),
-    lambda cache, f: cache.invalidate_channel("a")])
+@pytest.mark.parametrize(
+    "invalidate",
+    [
+        lambda cache, f: f.invalidate("a"),
+        lambda cache, f: cache.invalidate_tag("of a"),
+        lambda cache, f: cache.clear(),
+        lambda cache, f: f.invalidate_all(),
+        lambda cache, f: cache.delete(f.key("a")),
+        lambda cache, f: cache.invalidate_channel("a"),
+    ],
+)
 @pytest.mark.parametrize("during_run", [False, True])
 def test_each_invalidation_is_counted(peers, cache, invalidate, during_run):
     @cache.cached(name="f", tags=["of {query}"], channel="{query}")
@@ -124,14 +134,17 @@ def test_each_invalidation_is_counted(peers, cache, invalidate, during_run):
     assert (row_of(peers)["why"], counted(row_of(peers))) == ("invalidated", {"new": 1, "invalidated": 20})
 
 
-@pytest.mark.parametrize("repeats, depth, inner_hits, why", [
-    (5, 1, False, "absorbed"), (5, 3, False, "absorbed"), (1, 1, False, "invalidated"), (5, 1, True, "invalidated")])
+@pytest.mark.parametrize(
+    "repeats, depth, inner_hits, why",
+    [(5, 1, False, "absorbed"), (5, 3, False, "absorbed"), (1, 1, False, "invalidated"), (5, 1, True, "invalidated")],
+)
 def test_a_function_is_absorbed_only_if_it_has_no_hits_and_a_caller_has(peers, cache, repeats, depth, inner_hits, why):
     inner = cache.cached(name="f", tags=["all"])(search)
     caller = (lambda query: inner(query) + inner(query)) if inner_hits else inner
     for level in range(depth):
         caller = cache.cached(name=f"level {level}", tags=["all"], ignore=["below"])(
-            lambda query, below=caller: below(query))
+            lambda query, below=caller: below(query)
+        )
     for _ in range(30):
         for _ in range(repeats):
             caller("a")
@@ -163,9 +176,20 @@ def test_a_task_that_outlives_a_run_is_not_below_it(peers, cache):
 
 def costs_of(run, key, copy, **counts):
     """Return the verdict on 100 requests with these costs in microseconds."""
-    row = empty_row(Subject("c", "f", "function")) | {
-        "requests": 100, "hits": 90, "runs": 10, "computed": 10, "seconds": 10e-6 * run, "timed": 50,
-        "key_seconds": 50e-6 * key, "copy_seconds": 50e-6 * copy} | counts
+    row = (
+        empty_row(Subject("c", "f", "function"))
+        | {
+            "requests": 100,
+            "hits": 90,
+            "runs": 10,
+            "computed": 10,
+            "seconds": 10e-6 * run,
+            "timed": 50,
+            "key_seconds": 50e-6 * key,
+            "copy_seconds": 50e-6 * copy,
+        }
+        | counts
+    )
     row["misses"]["invalidated"] = row["computed"]
     return verdicts.merge([[row]])[0]
 
@@ -188,7 +212,7 @@ def test_timing_asks_the_application_for_nothing_and_ends_by_itself(peers):
     for _ in range(1000):
         cached("a")
     assert next(asked) == before + 1001
-    for _ in range(20):     # each step of the figures has a few more calls timed
+    for _ in range(20):  # each step of the figures has a few more calls timed
         timings = cached.timings()
         cached("a")
         if cached.timings() == timings:
@@ -242,13 +266,18 @@ def fail(pk):
     raise LookupError
 
 
-@pytest.mark.parametrize("function, options, why, words", [
-    (fail, {}, "not_stored", "raise an exception"),
-    (fail, {"expected": LookupError}, "not_stored", "expected exception"),
-    (fail, {"negative_ttl": 60}, None, ""), (lambda pk: bytes(2 << 20), {}, "not_stored", "too big"),
-    (lambda pk: peerage.Loaded(1, ttl=0), {}, "not_stored", "`ttl=0`"),
-    (lambda pk: peerage.Loaded(1, shared=False), {}, "not_shared", "can't be shared"),
-    (lambda pk: object(), {}, "not_shared", "can't be shared")])
+@pytest.mark.parametrize(
+    "function, options, why, words",
+    [
+        (fail, {}, "not_stored", "raise an exception"),
+        (fail, {"expected": LookupError}, "not_stored", "expected exception"),
+        (fail, {"negative_ttl": 60}, None, ""),
+        (lambda pk: bytes(2 << 20), {}, "not_stored", "too big"),
+        (lambda pk: peerage.Loaded(1, ttl=0), {}, "not_stored", "`ttl=0`"),
+        (lambda pk: peerage.Loaded(1, shared=False), {}, "not_shared", "can't be shared"),
+        (lambda pk: object(), {}, "not_shared", "can't be shared"),
+    ],
+)
 def test_a_run_that_leaves_no_result_is_explained(stack, function, options, why, words):
     peers = peerage.Peers(cache_bytes=1 << 20)
     stack.callback(peers.close)
@@ -271,8 +300,10 @@ def test_a_transaction_that_holds_results_back_is_named(peers, tmp_path):
     def count(ids, db):
         return dict.fromkeys(ids, db.exec_driver_sql("select count(*) from t").scalar())
 
-    functions = {name: decorate(name=name, ignore=["db"])(count) for name, decorate in [
-        ("undone", cache.cached), ("listed", cache.cached_many), ("committed", cache.cached)]}
+    functions = {
+        name: decorate(name=name, ignore=["db"])(count)
+        for name, decorate in [("undone", cache.cached), ("listed", cache.cached_many), ("committed", cache.cached)]
+    }
     for _ in range(30):
         for name, function in functions.items():
             with engine.connect() as db:
@@ -302,7 +333,7 @@ def test_an_expiry_is_counted_and_a_longer_ttl_is_estimated(peers, cache):
         time.sleep(0.01)
     assert "only a much longer ttl" in row_of(peers)["says"]
     row = empty_row(Subject("c", "f", "function")) | {"requests": 200, "hits": 100, "computed": 100, "just_expired": 63}
-    row["misses"]["expired"] = 100       # each key is asked for once in a ttl, at random
+    row["misses"]["expired"] = 100  # each key is asked for once in a ttl, at random
     [merged] = verdicts.merge([[row]])
     assert merged["says"] == "Most runs follow an expiry. Twice the ttl would save about 33% of them."
 
@@ -322,7 +353,7 @@ def test_counts_outlive_a_function_and_its_copies_share_a_row(peers, cache):
     for factor in range(3):
         cached = cache.cached(lambda pk, factor=factor: pk * factor)
         cached(1), cached(1)
-        peers._node.figures._ledger.save([cached.definition.usage])     # as each step does
+        peers._node.figures._ledger.save([cached.definition.usage])  # as each step does
     del cached
     gc.collect()
     for _ in range(2):

@@ -68,7 +68,9 @@ PAIRS = [
     (fractions.Fraction(1, 2), fractions.Fraction(1, 3)),
     (zoneinfo.ZoneInfo("UTC"), zoneinfo.ZoneInfo("Europe/London")),
     (time.gmtime(0), time.gmtime(1)),
-    (numpy.mean([1, 2]), numpy.float32(0.1)), (numpy.int64(2), numpy.uint8(3)), (numpy.True_, numpy.False_),
+    (numpy.mean([1, 2]), numpy.float32(0.1)),
+    (numpy.int64(2), numpy.uint8(3)),
+    (numpy.True_, numpy.False_),
     (range(5), range(0, 5, 2)),
     (collections.deque([Item()]), collections.deque([Item()], 3)),
     (types.SimpleNamespace(a=1), types.SimpleNamespace(b=1)),
@@ -95,10 +97,16 @@ def test_library_types_are_keys_and_results(cache, pair):
     assert_each_runs_once(cache, Item, [*pair, *(Item(value=value) for value in pair)])
 
 
-@pytest.mark.parametrize("annotation, value", [
-    (Page[Item], Page(items=[Item()])), (Envelope, {"item": Item()}),
-    (Slotted, Slotted(Item())), (Mutable, Mutable(Item())), (Box[int], Box[int](1)),
-])
+@pytest.mark.parametrize(
+    "annotation, value",
+    [
+        (Page[Item], Page(items=[Item()])),
+        (Envelope, {"item": Item()}),
+        (Slotted, Slotted(Item())),
+        (Mutable, Mutable(Item())),
+        (Box[int], Box[int](1)),
+    ],
+)
 def test_the_annotation_names_the_classes(cache, annotation, value):
     assert_each_runs_once(cache, annotation, [value])
 

@@ -18,9 +18,24 @@ from peerage._native import key_text
 from peerage.key_values import text, text_in_python
 
 ORDINARY = [
-    7, "a b", 1.5, b"a", Decimal("1.5"), uuid.UUID(int=2**100), date(2026, 1, 2), datetime(2026, 1, 2, tzinfo=ZONES[3]),
-    Colour.RED, Level.LOW, Access.READ, Record([1], {"a": {2, 3}}), Slotted(1, 2), Attrs(1, 2), Pair(1, 2),
-    Model(a=1, b="a"), Record]
+    7,
+    "a b",
+    1.5,
+    b"a",
+    Decimal("1.5"),
+    uuid.UUID(int=2**100),
+    date(2026, 1, 2),
+    datetime(2026, 1, 2, tzinfo=ZONES[3]),
+    Colour.RED,
+    Level.LOW,
+    Access.READ,
+    Record([1], {"a": {2, 3}}),
+    Slotted(1, 2),
+    Attrs(1, 2),
+    Pair(1, 2),
+    Model(a=1, b="a"),
+    Record,
+]
 TEXT = "Crème brûlée: 4 € " * 1000
 
 
@@ -62,10 +77,16 @@ def test_c_and_python_write_the_same_keys():
     assert in_c > 700
 
 
-@pytest.mark.parametrize("change", [
-    lambda cls: setattr(cls, "__cache_key__", lambda self: 9), lambda cls: setattr(cls.__base__, "a", property(id)),
-    lambda cls: setattr(cls, "__qualname__", "Other"), lambda cls: setattr(cls, "__module__", "other"),
-    lambda cls: globals().update(Changing=Record)])
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda cls: setattr(cls, "__cache_key__", lambda self: 9),
+        lambda cls: setattr(cls.__base__, "a", property(id)),
+        lambda cls: setattr(cls, "__qualname__", "Other"),
+        lambda cls: setattr(cls, "__module__", "other"),
+        lambda cls: globals().update(Changing=Record),
+    ],
+)
 def test_keys_follow_a_class_that_changes(change, monkeypatch):
     cls = type("Changing", (dataclasses.make_dataclass("Base", ["a"]),), {})
     monkeypatch.setitem(globals(), "Changing", cls)
@@ -110,8 +131,12 @@ def test_a_method_of_a_cache_is_not_bound_again(cache):
 
 def test_mutable_results_are_each_callers_own(cache):
     def make() -> list[Record | Model | Slotted]:
-        return [Record([1], {"a", 2}), Model(a=[], b=frozenset("ab")), Slotted(1, 2),
-                *(datetime(2026, 1, 1, tzinfo=zone) for pair in itertools.product(ZONES, ZONES) for zone in pair)]
+        return [
+            Record([1], {"a", 2}),
+            Model(a=[], b=frozenset("ab")),
+            Slotted(1, 2),
+            *(datetime(2026, 1, 1, tzinfo=zone) for pair in itertools.product(ZONES, ZONES) for zone in pair),
+        ]
 
     cached = cache.cached(make)
     for _ in range(3):

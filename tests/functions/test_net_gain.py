@@ -53,8 +53,10 @@ def test_a_function_with_many_hits_can_lose_time_in_its_misses(peers, cache, dec
     assert row_after(80)["loss"] == ""
     row = row_after(120)
     assert row["saved_seconds"] == pytest.approx(120 * 1 - 80 * 3, abs=0.5)
-    assert row["says"].endswith("40% of them miss, most often because the key is new, and a miss adds 3.0 s to a run "
-                                "of 1.0 s. Raise its hit rate above 75%, or stop caching it.")
+    assert row["says"].endswith(
+        "40% of them miss, most often because the key is new, and a miss adds 3.0 s to a run "
+        "of 1.0 s. Raise its hit rate above 75%, or stop caching it."
+    )
     row = row_after(150)
     assert (row["saved_seconds"], row["says"]) == (pytest.approx(30, abs=0.5), "")
 
@@ -95,7 +97,13 @@ def test_following_a_lazy_query_is_a_cost_too(peers, cache, monkeypatch):
 def test_callers_who_share_runs_are_no_loss_but_slow_fetches_are():
     def loss(**counts):
         row = empty_row(Subject("c", "f", "function")) | {
-            "requests": 1000, "runs": 10, "computed": 10, "seconds": 1.0, "timed_misses": 10, "miss_seconds": 0.1}
+            "requests": 1000,
+            "runs": 10,
+            "computed": 10,
+            "seconds": 1.0,
+            "timed_misses": 10,
+            "miss_seconds": 0.1,
+        }
         return verdicts.merge([[row | counts]])[0]["loss"]
 
     assert loss() == ""

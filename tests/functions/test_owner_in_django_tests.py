@@ -35,13 +35,21 @@ class Test(TestCase):
 """
 
 
-def test_a_function_sees_the_rows_of_a_test_case_and_the_database_is_dropped(servers, tmp_path):      # noqa: F811
-    database = {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres", "HOST": "127.0.0.1",
-                "PORT": servers("postgresql").port, "CONN_MAX_AGE": 600}
+def test_a_function_sees_the_rows_of_a_test_case_and_the_database_is_dropped(servers, tmp_path):  # noqa: F811
+    database = {
+        "ENGINE": "django.db.backends.postgresql",
+        "NAME": "postgres",
+        "USER": "postgres",
+        "HOST": "127.0.0.1",
+        "PORT": servers("postgresql").port,
+        "CONN_MAX_AGE": 600,
+    }
     (tmp_path / "tests_of_site.py").write_text(TESTS)
     (tmp_path / "settings.py").write_text(
         f"SECRET_KEY, DATABASES = 'test', {{'default': {database}}}\n"
-        "CACHES = {'default': {'BACKEND': 'peerage.integrations.django.PeerageCache'}}\n")
-    done = run_python("-m", "django", "test", "--settings=settings", f"--pythonpath={tmp_path}", "--noinput",
-                      "tests_of_site")
+        "CACHES = {'default': {'BACKEND': 'peerage.integrations.django.PeerageCache'}}\n"
+    )
+    done = run_python(
+        "-m", "django", "test", "--settings=settings", f"--pythonpath={tmp_path}", "--noinput", "tests_of_site"
+    )
     assert done.returncode == 0 and "Ran 1 test" in done.stderr, done.stderr

@@ -54,11 +54,20 @@ def test_every_way_to_read_shares(peers):
     varying.set("a", table())
     with asyncio.Runner() as loop:
         for read in (
-            lambda: plain.get("a"), lambda: plain.get_many(["a"])["a"], lambda: plain.lookup("a").value,
-            lambda: loop.run(plain.aget("a")), lambda: loop.run(plain.aget_many(["a"]))["a"],
-            lambda: loop.run(plain.alookup("a")).value, lambda: varying.get("a"), lambda: loop.run(varying.aget("a")),
-            lambda: plain.get_or_load("b", table), lambda: varying.get_or_load("b", table), lambda: many([1])[1],
-            lambda: loop.run(later()), lambda: loop.run(later.lookup()).value, lambda: loop.run(many_later([1]))[1],
+            lambda: plain.get("a"),
+            lambda: plain.get_many(["a"])["a"],
+            lambda: plain.lookup("a").value,
+            lambda: loop.run(plain.aget("a")),
+            lambda: loop.run(plain.aget_many(["a"]))["a"],
+            lambda: loop.run(plain.alookup("a")).value,
+            lambda: varying.get("a"),
+            lambda: loop.run(varying.aget("a")),
+            lambda: plain.get_or_load("b", table),
+            lambda: varying.get_or_load("b", table),
+            lambda: many([1])[1],
+            lambda: loop.run(later()),
+            lambda: loop.run(later.lookup()).value,
+            lambda: loop.run(many_later([1]))[1],
         ):
             assert read() == table() and read() is read()
 
@@ -90,7 +99,8 @@ def test_each_worker_keeps_its_own_until_any_of_them_invalidates():
 def test_a_function_or_a_call_overrides_its_cache(peers):
     shared, own = peers.cache("shared", readonly=True), peers.cache("own")
     for read, is_shared in (
-        (shared.cached(readonly=False)(table), False), (lambda: shared.get_or_load("a", table, readonly=False), False),
+        (shared.cached(readonly=False)(table), False),
+        (lambda: shared.get_or_load("a", table, readonly=False), False),
         (lambda: own.get_or_load("a", table, readonly=True), True),
     ):
         read()
@@ -144,9 +154,16 @@ def test_verify_notices_a_change(cache):
 
 
 @pytest.mark.parametrize("pickle", [False, True])
-@pytest.mark.parametrize("change", [
-    lambda rows: setattr(rows[0], "is_mine", True), lambda rows: setattr(rows[0], "a", True),
-    lambda rows: rows[0].b.update(x=rows[0].b.pop("x")), lambda rows: rows[1].add(3), lambda rows: rows.pop()])
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda rows: setattr(rows[0], "is_mine", True),
+        lambda rows: setattr(rows[0], "a", True),
+        lambda rows: rows[0].b.update(x=rows[0].b.pop("x")),
+        lambda rows: rows[1].add(3),
+        lambda rows: rows.pop(),
+    ],
+)
 def test_verify_notices_at_its_end_what_equality_ignores(peers, pickle, change):
     @peers.cache("c", readonly=True, pickle=pickle).cached
     def rows() -> list[Record]:
@@ -183,7 +200,7 @@ def test_verify_finds_no_change_where_there_is_none(peers):
 
 def test_a_result_that_is_too_large_logs_one_line(caplog):
     peers = peerage.Peers(cache_bytes=1 << 20)
-    cached = peers.cache("tables").cached(name="f", readonly=True)(lambda n: [{}] * 5000)      # 10 KB when packed
+    cached = peers.cache("tables").cached(name="f", readonly=True)(lambda n: [{}] * 5000)  # 10 KB when packed
     assert all(cached(n) is not cached(n) for n in (1, 2) * 3) and cached.cache_info().load == 2
     assert caplog.text.count('Cache "tables" has a readonly value that is too large to keep') == 1
     assert peers.stats()["kept_bytes"] < 1000

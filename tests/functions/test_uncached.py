@@ -31,10 +31,15 @@ def size(data):
 
 
 @quick
-@pytest.mark.parametrize("make, reason", [
-    (lambda: bytes(17 << 20), "more than 32 MiB"), (lambda: [0] * 1_100_000, "1,048,576 values"),
-    (lambda: [collections.defaultdict(lambda: 0)], "Pass dict(...)"),
-    (lambda: functools.reduce(lambda inner, _: [inner], range(900), []), "too deep")])
+@pytest.mark.parametrize(
+    "make, reason",
+    [
+        (lambda: bytes(17 << 20), "more than 32 MiB"),
+        (lambda: [0] * 1_100_000, "1,048,576 values"),
+        (lambda: [collections.defaultdict(lambda: 0)], "Pass dict(...)"),
+        (lambda: functools.reduce(lambda inner, _: [inner], range(900), []), "too deep"),
+    ],
+)
 def test_an_argument_that_the_first_releases_took_runs_uncached(cache, peers, caplog, make, reason):
     cached, data = cache.cached(tags=["all"])(size), make()
     assert [cached(data), cached(data=data), cached.refresh(data)] == [len(data)] * 3
@@ -47,7 +52,7 @@ def test_an_argument_that_the_first_releases_took_runs_uncached(cache, peers, ca
 
 @quick
 def test_a_default_without_a_key_still_hits(cache):
-    cached = cache.cached(lambda counts=collections.defaultdict(lambda: 0): os.urandom(8))      # noqa: B008
+    cached = cache.cached(lambda counts=collections.defaultdict(lambda: 0): os.urandom(8))  # noqa: B008
     assert cached() == cached()
 
 
@@ -59,13 +64,15 @@ def point():
     return Point()
 
 
-def hidden() -> "Undefined":        # noqa: F821
+def hidden() -> "Undefined":  # noqa: F821
     return Point()
 
 
 @quick
-@pytest.mark.parametrize("function, cure", [
-    (plain, "return plain values"), (point, "annotation that names its class"), (hidden, "not defined at run time")])
+@pytest.mark.parametrize(
+    "function, cure",
+    [(plain, "return plain values"), (point, "annotation that names its class"), (hidden, "not defined at run time")],
+)
 def test_a_result_that_is_not_shared_names_a_cure_that_works(cache, caplog, function, cure):
     cached, pickled = cache.cached(function), cache.cached(name="pickled", pickle=True)(function)
     tiers = [function.lookup().tier for function in (cached, cached, pickled, pickled)]

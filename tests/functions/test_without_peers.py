@@ -100,7 +100,7 @@ class Script:
         for step in steps.split():
             getattr(self, step)()
             self.counts.append(len(runs))
-        peerage.testing.advance("3h")       # or an early refresh might run during the next script
+        peerage.testing.advance("3h")  # or an early refresh might run during the next script
         return len(runs)
 
 
@@ -183,10 +183,15 @@ def test_a_value_that_a_test_has_let_expire_is_left_to_its_next_caller(peers, ca
     assert runs == [1, 2] and peers.stats()["refreshes_early"] == 0
 
 
-@pytest.mark.parametrize("prelude", [
-    "", pytest.param("import gevent.monkey; gevent.monkey.patch_all()", marks=pytest.mark.gevent)])
+@pytest.mark.parametrize(
+    "prelude", ["", pytest.param("import gevent.monkey; gevent.monkey.patch_all()", marks=pytest.mark.gevent)]
+)
 def test_no_refresh_outlives_clean(prelude):
-    assert output_of("-c", prelude + PROGRAM + """
+    assert output_of(
+        "-c",
+        prelude
+        + PROGRAM
+        + """
 @early
 def function():
     runs.append(1)
@@ -200,12 +205,16 @@ peerage.testing.clean()
 ended = len(ends)
 time.sleep(0.5)
 print(len(ends) == ended, function())
-""").split() == ["True", "3"]
+""",
+    ).split() == ["True", "3"]
 
 
 @pytest.mark.parametrize("clean", ["peerage.testing.clean()", "loop.run_until_complete(clean())"])
 def test_no_async_refresh_outlives_clean(clean):
-    assert output_of("-c", PROGRAM + f"""
+    assert output_of(
+        "-c",
+        PROGRAM
+        + f"""
 loop, goes_on = asyncio.new_event_loop(), asyncio.Event()
 
 @early
@@ -223,4 +232,5 @@ until_refresh(lambda: loop.run_until_complete(function()))
 {clean}
 goes_on.set()
 print(loop.run_until_complete(function()), ends)
-""").split() == ["3", "[]"]
+""",
+    ).split() == ["3", "[]"]

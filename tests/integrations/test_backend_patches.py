@@ -16,9 +16,22 @@ from peerage.integrations.django import PeerageCache
 
 pytestmark = pytest.mark.quick
 
-ARGUMENTS = {"get": ["k"], "set": ["k", 1], "add": ["k", 1], "delete": ["k"], "touch": ["k"], "incr": ["k"],
-             "decr": ["k"], "has_key": ["k"], "get_many": [["k"]], "set_many": [{"k": 1}], "delete_many": [["k"]],
-             "get_or_set": ["k", 1], "incr_version": ["k"], "clear": []}
+ARGUMENTS = {
+    "get": ["k"],
+    "set": ["k", 1],
+    "add": ["k", 1],
+    "delete": ["k"],
+    "touch": ["k"],
+    "incr": ["k"],
+    "decr": ["k"],
+    "has_key": ["k"],
+    "get_many": [["k"]],
+    "set_many": [{"k": 1}],
+    "delete_many": [["k"]],
+    "get_or_set": ["k", 1],
+    "incr_version": ["k"],
+    "clear": [],
+}
 ARGUMENTS |= {f"a{name}": arguments for name, arguments in ARGUMENTS.items()}
 
 

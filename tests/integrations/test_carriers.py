@@ -63,8 +63,14 @@ class Order(serializers.Serializer):
 
 
 class Row(list): ...
+
+
 class Labels(set): ...
+
+
 class Ratio(float): ...
+
+
 class Digest(bytes): ...
 
 
@@ -83,23 +89,38 @@ def reordered():
 NOON, TWICE = dt.datetime(2026, 7, 1, 12), dt.datetime(2026, 10, 25, 2, 30)
 parse = pydantic.TypeAdapter(dt.datetime).validate_python
 OBJECTS = {
-    "serializer.data": Order({"id": 1}).data, "serializer.many": Order([{"id": 1}], many=True).data,
-    "serializer.errors": invalid_order().errors, "ErrorDetail": ErrorDetail("wrong", "invalid"),
-    "SafeString": mark_safe("<li>new</li>"), "Markup": Markup("<b>new</b>"),
-    "TextChoices": State.PAID, "IntegerChoices": Size.LARGE, "str enum": Plan.PRO, "IntEnum": http.HTTPStatus.CREATED,
-    "IntFlag": Rights.READ | Rights.WRITE, "enum keys": {State.PAID: [Size.LARGE]},
-    "OrderedDict": reordered(), "defaultdict": collections.defaultdict(list, a=[1]),
+    "serializer.data": Order({"id": 1}).data,
+    "serializer.many": Order([{"id": 1}], many=True).data,
+    "serializer.errors": invalid_order().errors,
+    "ErrorDetail": ErrorDetail("wrong", "invalid"),
+    "SafeString": mark_safe("<li>new</li>"),
+    "Markup": Markup("<b>new</b>"),
+    "TextChoices": State.PAID,
+    "IntegerChoices": Size.LARGE,
+    "str enum": Plan.PRO,
+    "IntEnum": http.HTTPStatus.CREATED,
+    "IntFlag": Rights.READ | Rights.WRITE,
+    "enum keys": {State.PAID: [Size.LARGE]},
+    "OrderedDict": reordered(),
+    "defaultdict": collections.defaultdict(list, a=[1]),
     "Counter": collections.Counter("aab"),
-    "QueryDict": QueryDict("a=1&a=2"), "MultiDict": ImmutableMultiDict([("a", 1), ("a", 2)]),
-    "named tuple": Point(1, 2), "list": Row([1]), "set": Labels("ab"), "float": Ratio(0.5), "bytes": Digest(b"\xff"),
-    "Pydantic UTC": parse("2026-01-01T10:00:00Z"), "Pydantic offset": parse("2026-01-01T10:00:00+02:00"),
+    "QueryDict": QueryDict("a=1&a=2"),
+    "MultiDict": ImmutableMultiDict([("a", 1), ("a", 2)]),
+    "named tuple": Point(1, 2),
+    "list": Row([1]),
+    "set": Labels("ab"),
+    "float": Ratio(0.5),
+    "bytes": Digest(b"\xff"),
+    "Pydantic UTC": parse("2026-01-01T10:00:00Z"),
+    "Pydantic offset": parse("2026-01-01T10:00:00+02:00"),
     "Pydantic time": parse("2026-01-01T10:00:00+02:00").timetz(),
-    "pytz": pytz.timezone("Europe/Prague").localize(NOON), "pytz UTC": pytz.utc.localize(NOON),
+    "pytz": pytz.timezone("Europe/Prague").localize(NOON),
+    "pytz UTC": pytz.utc.localize(NOON),
     "pytz twice": pytz.timezone("Europe/Prague").localize(TWICE, is_dst=False),
     "pytz not localized": NOON.replace(tzinfo=pytz.timezone("Europe/Prague")),
     "dateutil": NOON.replace(tzinfo=dateutil.tz.gettz("Europe/Prague")),
     "dateutil offset": NOON.replace(tzinfo=dateutil.tz.tzoffset(None, -3600)),
-}  # fmt: skip
+}
 VALUES = list(OBJECTS.values())
 
 
@@ -154,6 +175,7 @@ def by_channels(sending_peers, other, values):
 
 def by_socketio(sending_peers, other, values):
     """As far as the call by which the other server writes to its clients."""
+
     async def main():
         heard = asyncio.Queue()
 
@@ -178,6 +200,7 @@ def by_socketio(sending_peers, other, values):
 
 def by_relay(sender, other, values):
     """As events of a websocket, to the room's node and back."""
+
     async def echo(scope, receive, send):
         await receive()
         for _ in values:
@@ -226,7 +249,7 @@ def test_the_clients_of_all_socketio_servers_get_the_same(nodes):
 
 @pytest.mark.quick
 def test_everyday_objects_pass_a_relay():
-    with peerage.testing.fleet(2, timeout=5) as own:        # they close with their event loop
+    with peerage.testing.fleet(2, timeout=5) as own:  # they close with their event loop
         check(by_relay(*own, VALUES))
 
 
@@ -234,7 +257,10 @@ def test_everyday_objects_pass_a_relay():
 def test_a_hit_behaves_like_the_result(nodes):
     found = dict(zip(OBJECTS, by_result(*nodes, VALUES), strict=True))
     assert [name for name in OBJECTS if type(found[name]) is not type(OBJECTS[name])] == [
-        "serializer.data", "serializer.many", "serializer.errors"]
+        "serializer.data",
+        "serializer.many",
+        "serializer.errors",
+    ]
     assert found["defaultdict"]["new"] == [] and found["serializer.errors"]["id"][0].code == "required"
     assert found["QueryDict"].getlist("a") == ["1", "2"]
     assert str(found["pytz"].tzinfo) == "Europe/Prague"
@@ -273,21 +299,30 @@ def test_buffers_and_subclasses_of_dates_are_sent_as_plain_values():
 
 
 def test_the_release_before_reads_what_is_sent_and_set():
-    echo = ("from peerage._native import decode, encode\n"
-            "sys.stdout.buffer.write(encode(decode(2, sys.stdin.buffer.read(), False), False)[1])")
+    echo = (
+        "from peerage._native import decode, encode\n"
+        "sys.stdout.buffer.write(encode(decode(2, sys.stdin.buffer.read(), False), False)[1])"
+    )
     back = subprocess.check_output(releases.python(releases.PROTOCOL_1, echo), input=encode(VALUES, False)[1])
     check(decode(2, back, False))
 
 
 ZONES = st.sampled_from(["Europe/Prague", "Australia/Lord_Howe", "America/St_Johns"]).map(pytz.timezone)
 MIXTURES = st.recursive(
-    st.sampled_from(VALUES) | st.text().map(Markup) | st.builds(
+    st.sampled_from(VALUES)
+    | st.text().map(Markup)
+    | st.builds(
         lambda zone, moment: zone.localize(moment),
-        ZONES, st.datetimes(dt.datetime(1880, 1, 1), dt.datetime(2100, 1, 1))),
-    lambda inner: st.lists(inner).map(Row) | inner.map(lambda child: Point(child, [child, child]))
-    | st.dictionaries(st.text().map(mark_safe), inner).map(collections.OrderedDict),
+        ZONES,
+        st.datetimes(dt.datetime(1880, 1, 1), dt.datetime(2100, 1, 1)),
+    ),
+    lambda inner: (
+        st.lists(inner).map(Row)
+        | inner.map(lambda child: Point(child, [child, child]))
+        | st.dictionaries(st.text().map(mark_safe), inner).map(collections.OrderedDict)
+    ),
     max_leaves=8,
-)  # fmt: skip
+)
 
 
 @settings(database=None, deadline=None, derandomize=True, suppress_health_check=list(HealthCheck))

@@ -16,7 +16,7 @@ from backend_worker import MAIN  # noqa: E402
 
 from peerage.integrations.channels import PeerageChannelLayer  # noqa: E402
 
-pytestmark = pytest.mark.timeout(600)       # the first run builds the release
+pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
 SCRIPT = """
 from asgiref.sync import async_to_sync
@@ -55,6 +55,7 @@ class Readers:
 
     async def start(self):
         """Returns when the new reader has looked for its groups."""
+
         async def read():
             while True:
                 self.heard.append((await layer.receive("jobs"))["text"])
@@ -70,7 +71,7 @@ class Readers:
         for text in texts:
             await layer.group_send("room", {"text": text})
         await asyncio.to_thread(until, lambda: len(self.heard) >= len(texts))
-        await asyncio.sleep(0.2)        # for a second delivery
+        await asyncio.sleep(0.2)  # for a second delivery
         return self.heard
 
 
@@ -121,6 +122,7 @@ def test_a_new_reader_does_not_renew_a_membership(request):
 
 def test_a_message_before_a_discard_comes_once_and_none_after_it(request):
     """The adder is sync code, so no event loop of its own runs meanwhile."""
+
     async def run():
         readers, other = Readers(name=request.node.name), PeerageChannelLayer(request.node.name)
         await readers.start()

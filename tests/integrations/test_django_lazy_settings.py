@@ -58,12 +58,19 @@ assert len(runs) == 4
 ALL = ["nobody", "acme", "bobs"]
 
 
-@pytest.mark.parametrize(("settings", "tenants"), [
-    ("CACHES={'default': entry(KEY_PREFIX=text)}", ALL),
-    ("CACHES={'default': entry(VERSION=Text())}", ALL),
-    ("CACHES={'default': entry(), 'pages': late(entry(KEY_PREFIX=text))}, CACHE_MIDDLEWARE_ALIAS=late('pages')", ALL),
-    ("CACHES=late({'default': entry(KEY_PREFIX=text)})", ALL),
-    ("CACHES={'default': entry(KEY_PREFIX=text, KEY_FUNCTION=lambda *parts: '%s:%s:%s' % parts)}", ALL[1:]),
-], ids=["prefix", "version", "alias", "caches", "key function"])
+@pytest.mark.parametrize(
+    ("settings", "tenants"),
+    [
+        ("CACHES={'default': entry(KEY_PREFIX=text)}", ALL),
+        ("CACHES={'default': entry(VERSION=Text())}", ALL),
+        (
+            "CACHES={'default': entry(), 'pages': late(entry(KEY_PREFIX=text))}, CACHE_MIDDLEWARE_ALIAS=late('pages')",
+            ALL,
+        ),
+        ("CACHES=late({'default': entry(KEY_PREFIX=text)})", ALL),
+        ("CACHES={'default': entry(KEY_PREFIX=text, KEY_FUNCTION=lambda *parts: '%s:%s:%s' % parts)}", ALL[1:]),
+    ],
+    ids=["prefix", "version", "alias", "caches", "key function"],
+)
 def test_a_lazy_setting_is_read_by_each_call(settings, tenants):
     assert output_of("-c", SITE.format(settings=settings, tenants=tenants)) == ""

@@ -105,14 +105,20 @@ def test_the_locale_is_djangos_across_threads_tasks_overrides_and_settings(use_i
     run(WALK, use_i18n=use_i18n)
 
 
-@pytest.mark.parametrize("layout", [{"before": THREAD_LOCAL}, {"before": UNUSED_VARIABLE}, {"between": CRITICAL}],
-                         ids=["no variable", "an unused variable", "another kind of Local"])
+@pytest.mark.parametrize(
+    "layout",
+    [{"before": THREAD_LOCAL}, {"before": UNUSED_VARIABLE}, {"between": CRITICAL}],
+    ids=["no variable", "an unused variable", "another kind of Local"],
+)
 def test_django_is_asked_if_the_layout_is_unknown(layout):
-    run("""
+    run(
+        """
 check("fr", "Europe/Paris")
 with translation.override("de"), timezone.override("UTC"):
     check("de", "UTC")
-""", **layout)
+""",
+        **layout,
+    )
 
 
 def test_asgiref_raises_no_exception_while_nothing_is_active():
@@ -138,10 +144,14 @@ with mock.patch("django.utils.timezone.get_default_timezone_name", return_value=
 """)
 
 
-@pytest.mark.parametrize(("replaced", "expected"), [
-    ("translation.get_language = lambda: 'de'", ("de", "Europe/Paris")),
-    ("trans_real.get_language = lambda: 'de'; vars(translation._trans).clear()", ("de", "Europe/Paris")),
-    ("timezone.get_current_timezone_name = lambda: 'UTC'", ("fr", "UTC")),
-    ("timezone.get_current_timezone = lambda: datetime.timezone.utc", ("fr", "UTC"))])
+@pytest.mark.parametrize(
+    ("replaced", "expected"),
+    [
+        ("translation.get_language = lambda: 'de'", ("de", "Europe/Paris")),
+        ("trans_real.get_language = lambda: 'de'; vars(translation._trans).clear()", ("de", "Europe/Paris")),
+        ("timezone.get_current_timezone_name = lambda: 'UTC'", ("fr", "UTC")),
+        ("timezone.get_current_timezone = lambda: datetime.timezone.utc", ("fr", "UTC")),
+    ],
+)
 def test_functions_that_were_replaced_before_the_import_are_asked(replaced, expected):
     run(f"check(*{expected})", between=replaced)

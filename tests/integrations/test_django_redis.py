@@ -30,10 +30,16 @@ def cache():
     return PeerageCache("", {})
 
 
-@pytest.mark.parametrize("location", [
-    "redis://:hunter2@host/{}", "rediss://me:a@b/c?hunter2@host/{}", "unix:///socket?password=a@b&hunter2&db={}",
-    "redis://:hunter2@one/0,redis://:hunter2@two/{}", ":hunter2@host:6379:{}",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "location",
+    [
+        "redis://:hunter2@host/{}",
+        "rediss://me:a@b/c?hunter2@host/{}",
+        "unix:///socket?password=a@b&hunter2&db={}",
+        "redis://:hunter2@one/0,redis://:hunter2@two/{}",
+        ":hunter2@host:6379:{}",
+    ],
+)
 def test_a_location_keeps_databases_apart_without_its_password(cache, location):
     first, second = (PeerageCache(location.format(number), {}) for number in (1, 2))
     first.set("k", 1)
@@ -123,8 +129,17 @@ def test_a_lock_passes_between_workers_also_from_a_dead_one(spawn, peer_env, arb
         print(code, file=process.stdin, flush=True)
         return process.stdout.readline().strip()
 
-    first, second = (spawn([sys.executable, "-c", LOCKER], env=peer_env(PEER_ARBITER=arbiter), text=True,
-                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=None) for _ in range(2))  # fmt: skip
+    first, second = (
+        spawn(
+            [sys.executable, "-c", LOCKER],
+            env=peer_env(PEER_ARBITER=arbiter),
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=None,
+        )
+        for _ in range(2)
+    )
     assert run(first, "lock.acquire()") == "True"
     until(lambda: run(second, "lock.locked()") == "True")
     assert run(second, "lock.acquire(blocking=False)") == "False"
@@ -146,11 +161,18 @@ def test_keys_that_redis_took_get_no_warning(cache):
     assert {key: moved.get(key) for key in values} == values
 
 
-@pytest.mark.parametrize("delete", [
-    lambda cache: cache.delete("job"), lambda cache: cache.delete_many(iter(["job"])), lambda cache: cache.clear(),
-    lambda cache: cache.delete_pattern("j*"), lambda cache: asyncio.run(cache.adelete("job")),
-    lambda cache: asyncio.run(cache.adelete_many(["job"])), lambda cache: asyncio.run(cache.aclear()),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "delete",
+    [
+        lambda cache: cache.delete("job"),
+        lambda cache: cache.delete_many(iter(["job"])),
+        lambda cache: cache.clear(),
+        lambda cache: cache.delete_pattern("j*"),
+        lambda cache: asyncio.run(cache.adelete("job")),
+        lambda cache: asyncio.run(cache.adelete_many(["job"])),
+        lambda cache: asyncio.run(cache.aclear()),
+    ],
+)
 def test_deleting_its_key_frees_a_lock_that_this_process_left(cache, delete):
     left = cache.lock("job", timeout=600)
     assert left.acquire()

@@ -1,6 +1,5 @@
 """A Django site in the processes that `manage.py` and servers without hooks start."""
 
-
 import pytest
 from rig import Server, run_python, until
 
@@ -36,11 +35,14 @@ def env(peer_env, tmp_path):
     return peer_env(PEER_ARBITER="host", DJANGO_SETTINGS_MODULE="settings")
 
 
-@pytest.mark.parametrize("server,enabled", [
-    ("django runserver --noreload {port}", "false"),
-    ("gunicorn -b 127.0.0.1:{port} django.core.wsgi:get_wsgi_application()", "true"),
-    ("uvicorn --port {port} --factory django.core.asgi:get_asgi_application", "true"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "server,enabled",
+    [
+        ("django runserver --noreload {port}", "false"),
+        ("gunicorn -b 127.0.0.1:{port} django.core.wsgi:get_wsgi_application()", "true"),
+        ("uvicorn --port {port} --factory django.core.asgi:get_asgi_application", "true"),
+    ],
+)
 def test_schedules_run_although_no_view_uses_the_cache(spawn, env, tmp_path, base_port, server, enabled):
     site = spawn(server, Server, port=base_port + 15, env=env | {"ENABLE_PEERS": enabled}, cwd=tmp_path)
     site.await_page()

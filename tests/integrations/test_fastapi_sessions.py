@@ -30,7 +30,7 @@ def cookie_of(answer):
     assert answer.status == 204
     cookie = SimpleCookie(answer.headers["Set-Cookie"])[COOKIE]
     assert (cookie["secure"], cookie["httponly"], cookie["samesite"]) == (True, True, "lax")
-    assert (cookie["path"], cookie["domain"]) == ("/", "")      # or browsers refuse a cookie with this prefix
+    assert (cookie["path"], cookie["domain"]) == ("/", "")  # or browsers refuse a cookie with this prefix
     return cookie
 
 
@@ -38,10 +38,10 @@ def test_logins_and_logouts_hold_on_every_worker(serve, root, tmp_path):
     section = (root / "docs/FROM_OTHER_CACHES.md").read_text().split("\n## Sessions in FastAPI")[1]
     (tmp_path / "app.py").write_text(re.search(r"```python\n(.*?)```", section, re.DOTALL)[1] + OWNERS)
     workers = []
-    for _ in range(3):      # each has its own port, so the test chooses which worker answers
+    for _ in range(3):  # each has its own port, so the test chooses which worker answers
         workers.append(serve("uvicorn app:app --port {port}"))
         workers[-1].await_log("Uvicorn running")
-    until(lambda: all(worker.get("/owners").text == "3" for worker in workers))     # one that still joins is no replica
+    until(lambda: all(worker.get("/owners").text == "3" for worker in workers))  # one that still joins is no replica
 
     def statuses(session_id):
         return {worker.get("/me", headers=with_cookie(session_id)).status for worker in workers}

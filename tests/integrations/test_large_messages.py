@@ -17,7 +17,7 @@ import peerage  # noqa: E402
 from peerage.integrations._parts import MISSED, Joiner, split  # noqa: E402
 from peerage.integrations.socketio import PeerageManager  # noqa: E402
 
-pytestmark = pytest.mark.timeout(600)       # the first run builds the release
+pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
 BACKENDS = ["channels", "socketio"]
 LARGEST = (32 << 20) - 100

@@ -13,7 +13,7 @@ from peerage._warnings import warn_once
 from peerage.integrations import cachelib, channels, dogpile, fastapi, socketio
 from peerage.integrations.django import PeerageCache, cache_page, cached, cached_many
 
-REDIS = "redis://127.0.0.1:1/3"     # only a name: nothing connects to it
+REDIS = "redis://127.0.0.1:1/3"  # only a name: nothing connects to it
 
 
 @pytest.fixture(autouse=True)
@@ -21,10 +21,16 @@ def forget_warnings():
     warn_once.cache_clear()
 
 
-@pytest.mark.parametrize("option, meant", [
-    ("MAX_ENTIRES", "MAX_ENTRIES"), ("IGNORE_EXCEPTION", "IGNORE_EXCEPTIONS"), ("TIMEOUT", "TIMEOUT, beside OPTIONS"),
-    ("key_prefix", "KEY_PREFIX, beside OPTIONS"), ("CACHE_BYTES", "PEER_CACHE_BYTES, in the environment"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "option, meant",
+    [
+        ("MAX_ENTIRES", "MAX_ENTRIES"),
+        ("IGNORE_EXCEPTION", "IGNORE_EXCEPTIONS"),
+        ("TIMEOUT", "TIMEOUT, beside OPTIONS"),
+        ("key_prefix", "KEY_PREFIX, beside OPTIONS"),
+        ("CACHE_BYTES", "PEER_CACHE_BYTES, in the environment"),
+    ],
+)
 def test_an_unknown_option_of_django_is_refused_or_logged_as_before_and_gets_a_suggestion(option, meant, caplog):
     with pytest.raises(ImproperlyConfigured) as refused:
         PeerageCache("", {"OPTIONS": {option: "hunter2"}})
@@ -60,11 +66,18 @@ def test_a_misspelt_argument_of_dogpile_is_logged_and_ignored(caplog):
     assert "ignores lock_timout (did you mean lock_timeout?)" in caplog.text
 
 
-@pytest.mark.parametrize("make, option, meant", [
-    (cachelib.PeerageCache, "key_prefx", "key_prefix"), (channels.PeerageChannelLayer, "capacty", "capacity"),
-    (socketio.PeerageManager, "chanel", "channel"), (socketio.AsyncPeerageManager, "writeonly", "write_only"),
-    (fastapi.shared, "stael", "stale"), (cached, "localised", "localized"), (cached_many, "localize", "localized"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "make, option, meant",
+    [
+        (cachelib.PeerageCache, "key_prefx", "key_prefix"),
+        (channels.PeerageChannelLayer, "capacty", "capacity"),
+        (socketio.PeerageManager, "chanel", "channel"),
+        (socketio.AsyncPeerageManager, "writeonly", "write_only"),
+        (fastapi.shared, "stael", "stale"),
+        (cached, "localised", "localized"),
+        (cached_many, "localize", "localized"),
+    ],
+)
 def test_a_misspelt_keyword_stays_a_type_error_and_gets_a_suggestion(make, option, meant):
     with pytest.raises(TypeError, match=f"(?i)'{option}'. did you mean '{meant}'"):
         make(**{option: 1})

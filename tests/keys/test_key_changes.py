@@ -41,8 +41,12 @@ def record_with(getter, kind="dataclass", lazy=functools.cached_property):
 
 
 KINDS = [
-    ("dataclass", functools.cached_property), ("dataclass", django_property), ("dataclass", werkzeug_property),
-    ("attrs", functools.cached_property), ("pydantic", functools.cached_property)]
+    ("dataclass", functools.cached_property),
+    ("dataclass", django_property),
+    ("dataclass", werkzeug_property),
+    ("attrs", functools.cached_property),
+    ("pydantic", functools.cached_property),
+]
 
 
 def used(record):
@@ -89,9 +93,15 @@ def test_a_cached_property_may_make_a_tool(key, load):
     assert key(used(make())) == key(used(make()))
 
 
-@pytest.mark.parametrize("load", [
-    lambda: [{"id": number, "owner": "ann"} for number in range(50_000)], lambda: numpy.zeros(1 << 20),
-    lambda: ["x" * (40 << 20)], lambda: [Policy() for _ in range(2000)]])
+@pytest.mark.parametrize(
+    "load",
+    [
+        lambda: [{"id": number, "owner": "ann"} for number in range(50_000)],
+        lambda: numpy.zeros(1 << 20),
+        lambda: ["x" * (40 << 20)],
+        lambda: [Policy() for _ in range(2000)],
+    ],
+)
 def test_much_data_in_a_cached_property_counts(key, load):
     make = record_with(lambda self: load())
     changed = make()
@@ -222,15 +232,23 @@ class Shop:
         self.upload.close(), self.text.close(), self.db.close()
 
 
-@pytest.mark.parametrize("change, counts", [
-    (lambda shop: setattr(shop.http, "shop", "b"), True), (lambda shop: shop.http.cookies.set("login", "ann"), True),
-    (lambda shop: shop.http.cookies.set("AWSALB", "1"), False), (lambda shop: shop.dice.random(), True),
-    (lambda shop: shop.markdown.options.update(html=False), True), (lambda shop: shop.markdown.render("*a*"), False),
-    (lambda shop: shop.upload.write(b"ann"), True), (lambda shop: shop.text.write("ann"), True),
-    (lambda shop: shop.upload.rollover(), True), (lambda shop: shop.body.write(b"ann"), True),
-    (lambda shop: shop.db.execute("insert into orders values (1)"), True),
-    (lambda shop: shop.db.execute("select * from orders"), False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "change, counts",
+    [
+        (lambda shop: setattr(shop.http, "shop", "b"), True),
+        (lambda shop: shop.http.cookies.set("login", "ann"), True),
+        (lambda shop: shop.http.cookies.set("AWSALB", "1"), False),
+        (lambda shop: shop.dice.random(), True),
+        (lambda shop: shop.markdown.options.update(html=False), True),
+        (lambda shop: shop.markdown.render("*a*"), False),
+        (lambda shop: shop.upload.write(b"ann"), True),
+        (lambda shop: shop.text.write("ann"), True),
+        (lambda shop: shop.upload.rollover(), True),
+        (lambda shop: shop.body.write(b"ann"), True),
+        (lambda shop: shop.db.execute("insert into orders values (1)"), True),
+        (lambda shop: shop.db.execute("select * from orders"), False),
+    ],
+)
 def test_a_change_of_a_helper_counts_but_not_its_use(key, change, counts):
     shop = Shop()
     assert key(shop) == key(Shop())
@@ -285,12 +303,18 @@ def test_what_is_set_on_a_session_of_aiohttp_counts(key):
     assert len(set(asyncio.run(keys()))) == 3
 
 
-@pytest.mark.parametrize("make, change", [
-    (lambda: numpy.zeros(1 << 20), lambda numbers: numbers.put(7, 1)),
-    (lambda: [numpy.arange(1 << 20)], lambda arrays: arrays[0][::-1].sort()),
-    (lambda: pandas.DataFrame({"a": range(200_000), "b": "x"}), lambda frame: frame.replace("x", "y", inplace=True)),
-    (lambda: io.BytesIO(bytes(2 << 20)), lambda file: file.getbuffer().__setitem__(7, 1)),
-])
+@pytest.mark.parametrize(
+    "make, change",
+    [
+        (lambda: numpy.zeros(1 << 20), lambda numbers: numbers.put(7, 1)),
+        (lambda: [numpy.arange(1 << 20)], lambda arrays: arrays[0][::-1].sort()),
+        (
+            lambda: pandas.DataFrame({"a": range(200_000), "b": "x"}),
+            lambda frame: frame.replace("x", "y", inplace=True),
+        ),
+        (lambda: io.BytesIO(bytes(2 << 20)), lambda file: file.getbuffer().__setitem__(7, 1)),
+    ],
+)
 def test_large_data_counts_by_its_contents(key, make, change):
     changed = Holder(make())
     assert key(changed) == key(Holder(make()))

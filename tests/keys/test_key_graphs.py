@@ -53,7 +53,7 @@ def test_what_records_share_is_read_once(key):
     order, shared = Order([Line(number) for number in range(300)]), Counted()
     order.tax = Counted()
     assert key(order.lines) and key([holding(shared) for _ in range(300)])
-    assert order.tax.reads == shared.reads < 5     # a long key is written more than once
+    assert order.tax.reads == shared.reads < 5  # a long key is written more than once
 
 
 class Node:
@@ -167,15 +167,33 @@ class Page(pydantic.BaseModel, typing.Generic[T]):
 
 
 MAKERS = [
-    plain, with_attribute, inherited, called, with_default, wrapping(functools.cached_property),
-    wrapping(functools.cache), lambda value: type("Tax", (), {"rate": staticmethod((abs, min, max)[value])}),
+    plain,
+    with_attribute,
+    inherited,
+    called,
+    with_default,
+    wrapping(functools.cached_property),
+    wrapping(functools.cache),
+    lambda value: type("Tax", (), {"rate": staticmethod((abs, min, max)[value])}),
     lambda value: type("Tax", (), {"__rate__": value}),
-]  # fmt: skip
-RECORDS = [model, with_options, configured, with_metadata, member, lambda value: Box[(str, int, float)[value]], *(
-    lambda value, record=record, make=make: record(make(value))
-    for record in (dataclasses.dataclass, attrs.define) for make in MAKERS)]
-SUBCLASSES = [lambda value, base=base: type("Tax", (base,), {"rate": value})
-              for base in (str, bytes, int, float, list, tuple, set, dict, collections.OrderedDict)]
+]
+RECORDS = [
+    model,
+    with_options,
+    configured,
+    with_metadata,
+    member,
+    lambda value: Box[(str, int, float)[value]],
+    *(
+        lambda value, record=record, make=make: record(make(value))
+        for record in (dataclasses.dataclass, attrs.define)
+        for make in MAKERS
+    ),
+]
+SUBCLASSES = [
+    lambda value, base=base: type("Tax", (base,), {"rate": value})
+    for base in (str, bytes, int, float, list, tuple, set, dict, collections.OrderedDict)
+]
 
 
 def labelled(value):
@@ -196,8 +214,14 @@ def flags(value):
     return lambda: Rights(0)
 
 
-ENUMS = [labelled, flags, *(lambda value, wrap=wrap: lambda: enum.Enum("Plan", {"PRO": wrap(value)}).PRO for wrap in (
-    lambda value: ("Pro", value), lambda value: {"price": value}, Line))]
+ENUMS = [
+    labelled,
+    flags,
+    *(
+        lambda value, wrap=wrap: lambda: enum.Enum("Plan", {"PRO": wrap(value)}).PRO
+        for wrap in (lambda value: ("Pro", value), lambda value: {"price": value}, Line)
+    ),
+]
 
 
 @pytest.mark.parametrize("make", [*MAKERS, *RECORDS])
@@ -205,16 +229,25 @@ def test_held_objects_of_two_classes_with_one_name_differ(key, make):
     assert key(holding(make(1)())) == key(holding(make(1)())) != key(holding(make(2)()))
 
 
-@pytest.mark.parametrize("make", [
-    lambda name: pydantic.create_model("Row", **{name: (str, ...)}), lambda name: enum.Enum("Row", {"a": name}),
-    lambda name: dataclasses.make_dataclass("Row", [name]), lambda name: collections.namedtuple("Row", name), plain,
-    lambda name: configured(ord(name)), with_metadata])
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda name: pydantic.create_model("Row", **{name: (str, ...)}),
+        lambda name: enum.Enum("Row", {"a": name}),
+        lambda name: dataclasses.make_dataclass("Row", [name]),
+        lambda name: collections.namedtuple("Row", name),
+        plain,
+        lambda name: configured(ord(name)),
+        with_metadata,
+    ],
+)
 def test_held_classes_with_one_name_differ(key, make):
     assert key(holding(make("a"))) == key(holding(make("a"))) != key(holding(make("b")))
 
 
-@pytest.mark.parametrize("make", [
-    plain, *(lambda value, make=make: make(value)() for make in RECORDS + SUBCLASSES + ENUMS)])
+@pytest.mark.parametrize(
+    "make", [plain, *(lambda value, make=make: make(value)() for make in RECORDS + SUBCLASSES + ENUMS)]
+)
 def test_arguments_with_one_class_name_differ_and_are_invalidated_together(cache, make):
     found = cache.cached(lambda record: 1)
     assert [found.lookup(make(value)).tier for value in (1, 2, 1)] == ["load", "load", "local"]
@@ -296,8 +329,10 @@ print(peerage.cache().cached(name="f")(lambda record: 1).key(make(1)))
 
 
 def test_processes_agree_on_the_key_of_a_record_with_tools():
-    keys = {subprocess.check_output([sys.executable, "-c", OTHER_PROCESS], env=os.environ | {"PYTHONHASHSEED": seed})
-            for seed in "12"}
+    keys = {
+        subprocess.check_output([sys.executable, "-c", OTHER_PROCESS], env=os.environ | {"PYTHONHASHSEED": seed})
+        for seed in "12"
+    }
     assert len(keys) == 1
 
 

@@ -111,7 +111,7 @@ class Shop(Base):
 
 
 def row_with(number):
-    with sqlalchemy.create_engine("sqlite://").connect() as database:       # later tests would run in its transaction
+    with sqlalchemy.create_engine("sqlite://").connect() as database:  # later tests would run in its transaction
         return database.execute(sqlalchemy.text(f"select {number} as id")).one()
 
 
@@ -128,38 +128,81 @@ def searching(value, make=Search):
 
 
 HOLDERS = [
-    Rule, SlottedRule, cyclic, searching, lambda x: Rule(x).allows, lambda x: lambda: x, lambda x: lambda y=x: y,
-    lambda x: functools.partial(max, x), lambda x: functools.partial(min, x), lambda x: Rules([x]), lambda x: [x],
-    lambda x: {Rule(x)}, lambda x: {Rule(x): 0}, lambda x: collections.deque([x]),
-    lambda x: argparse.Namespace(by=x), lambda x: collections.UserDict(by=x), operator.itemgetter,
+    Rule,
+    SlottedRule,
+    cyclic,
+    searching,
+    lambda x: Rule(x).allows,
+    lambda x: lambda: x,
+    lambda x: lambda y=x: y,
+    lambda x: functools.partial(max, x),
+    lambda x: functools.partial(min, x),
+    lambda x: Rules([x]),
+    lambda x: [x],
+    lambda x: {Rule(x)},
+    lambda x: {Rule(x): 0},
+    lambda x: collections.deque([x]),
+    lambda x: argparse.Namespace(by=x),
+    lambda x: collections.UserDict(by=x),
+    operator.itemgetter,
     lambda x: searching(x, Query),
-]  # fmt: skip
+]
 LEAVES = [
-    lambda n: n, str, lambda n: re.compile(str(n)), lambda n: re.compile("a", n * re.IGNORECASE), complex,
-    lambda n: numpy.arange(3) * n, numpy.float32,
+    lambda n: n,
+    str,
+    lambda n: re.compile(str(n)),
+    lambda n: re.compile("a", n * re.IGNORECASE),
+    complex,
+    lambda n: numpy.arange(3) * n,
+    numpy.float32,
     lambda n: (int, str)[n],
-    lambda n: (lambda x: x > 1, lambda x: x > 2)[n], lambda n: (str.lower, str.upper)[n], lambda n: (min, max)[n],
-    lambda n: Shop.id == n, lambda n: models.Q(pk=n),
-    lambda n: {n: 0}.keys(), lambda n: functools.cache((abs, len)[n]), lambda n: ["long" * 100 + str(n)],
-    lambda n: jinja2.Template(f"{n}"), lambda n: {"a": "b", "ab": n}, lambda n: Unit(n),
-    lambda n: row_with(n), lambda n: re.compile(str(n)).search,
+    lambda n: (lambda x: x > 1, lambda x: x > 2)[n],
+    lambda n: (str.lower, str.upper)[n],
+    lambda n: (min, max)[n],
+    lambda n: Shop.id == n,
+    lambda n: models.Q(pk=n),
+    lambda n: {n: 0}.keys(),
+    lambda n: functools.cache((abs, len)[n]),
+    lambda n: ["long" * 100 + str(n)],
+    lambda n: jinja2.Template(f"{n}"),
+    lambda n: {"a": "b", "ab": n},
+    lambda n: Unit(n),
+    lambda n: row_with(n),
+    lambda n: re.compile(str(n)).search,
     lambda n: numpy.ma.array([1], mask=[n]),
     lambda n: jinja2.Environment().from_string("{{ n }}", {"n": n}),
-    lambda n: pandas.DataFrame({"a": [n], "b": ["x"]}), lambda n: pandas.DataFrame({"a": [0]}, index=[str(n)]),
-    lambda n: pandas.DataFrame({n: [0]}), lambda n: pandas.Series([0], name=n),
-    lambda n: pandas.Series([(1, "1")[n], ""]), lambda n: pandas.Series([0], index=[["a"], [n]]),
+    lambda n: pandas.DataFrame({"a": [n], "b": ["x"]}),
+    lambda n: pandas.DataFrame({"a": [0]}, index=[str(n)]),
+    lambda n: pandas.DataFrame({n: [0]}),
+    lambda n: pandas.Series([0], name=n),
+    lambda n: pandas.Series([(1, "1")[n], ""]),
+    lambda n: pandas.Series([0], index=[["a"], [n]]),
     lambda n: pandas.Series(["a"], dtype=pandas.CategoricalDtype("a b".split(), bool(n))),
     lambda n: pandas.Series(pandas.date_range("2026", periods=1, tz="UTC").tz_convert(("UTC", "Asia/Tokyo")[n])),
-    lambda n: [0] * 1000 + [(1, True)[n]], lambda n: {str(at) for at in range(1000 + n)},
-    lambda n: {*range(1000), str(n)}, lambda n: pandas.Series([n, None], dtype="Int64"),
-    lambda n: io.BytesIO(bytes(n)), lambda n: io.StringIO(str(n)), lambda n: pandas.Series([None, n, "x"] * 500),
-    lambda n: dict.fromkeys(range(1000), (Unit.ON, 1)[n]), lambda n: (list, tuple)[n](range(1000)),
-    lambda n: hashlib.sha256(bytes(n)), lambda n: hashlib.blake2b(bytes(n)), lambda n: iter([n]), random.Random,
-    lambda n: eval("lambda: n", {"n": n}), lambda n: dict.fromkeys(("ab", "ba")[n]), lambda n: list[(int, str)[n]],
-    lambda n: jinja2.Environment(trim_blocks=bool(n)).from_string(""), lambda n: memoryview(bytes(n)),
-    lambda n: struct.Struct("bh"[n]), lambda n: weakref.ref((Rule, Rules)[n]), lambda n: json.JSONDecoder(strict=n),
-    lambda n: numpy.zeros(1).view(Measured).in_unit(n), Zone,
-]  # fmt: skip
+    lambda n: [0] * 1000 + [(1, True)[n]],
+    lambda n: {str(at) for at in range(1000 + n)},
+    lambda n: {*range(1000), str(n)},
+    lambda n: pandas.Series([n, None], dtype="Int64"),
+    lambda n: io.BytesIO(bytes(n)),
+    lambda n: io.StringIO(str(n)),
+    lambda n: pandas.Series([None, n, "x"] * 500),
+    lambda n: dict.fromkeys(range(1000), (Unit.ON, 1)[n]),
+    lambda n: (list, tuple)[n](range(1000)),
+    lambda n: hashlib.sha256(bytes(n)),
+    lambda n: hashlib.blake2b(bytes(n)),
+    lambda n: iter([n]),
+    random.Random,
+    lambda n: eval("lambda: n", {"n": n}),
+    lambda n: dict.fromkeys(("ab", "ba")[n]),
+    lambda n: list[(int, str)[n]],
+    lambda n: jinja2.Environment(trim_blocks=bool(n)).from_string(""),
+    lambda n: memoryview(bytes(n)),
+    lambda n: struct.Struct("bh"[n]),
+    lambda n: weakref.ref((Rule, Rules)[n]),
+    lambda n: json.JSONDecoder(strict=n),
+    lambda n: numpy.zeros(1).view(Measured).in_unit(n),
+    Zone,
+]
 
 
 @pytest.mark.parametrize("make", [Search, Query])
@@ -167,8 +210,9 @@ def test_records_that_hold_different_objects_have_different_keys(cache, make):
     key, seeded = cache.cached(lambda record: None).key, random.Random(40)
     for leaf in LEAVES * 6:
         holders = seeded.choices(HOLDERS, k=seeded.randint(0, 3))
-        first, same, other = (key(searching(functools.reduce(lambda x, hold: hold(x), holders, leaf(n)), make))
-                            for n in (0, 0, 1))
+        first, same, other = (
+            key(searching(functools.reduce(lambda x, hold: hold(x), holders, leaf(n)), make)) for n in (0, 0, 1)
+        )
         assert first == same != other, (LEAVES.index(leaf), [*map(HOLDERS.index, holders)])
 
 
@@ -186,9 +230,14 @@ def test_a_later_change_of_a_held_object_counts(cache):
 
 
 TOOLS = [
-    threading.Event, asyncio.Lock, lambda: random.Random(1), httpx.Client, requests.Session,
-    lambda: sqlite3.connect(":memory:"), lambda: sqlalchemy.create_engine("sqlite://"),
-]  # fmt: skip
+    threading.Event,
+    asyncio.Lock,
+    lambda: random.Random(1),
+    httpx.Client,
+    requests.Session,
+    lambda: sqlite3.connect(":memory:"),
+    lambda: sqlalchemy.create_engine("sqlite://"),
+]
 
 
 @dataclasses.dataclass
@@ -225,14 +274,27 @@ def never():
 
 
 REFUSED = [
-    lambda: Buyer(pk=1), lambda: Buyer.objects, Buyer.objects.all, lambda: Shop(id=1), lambda: sqlalchemy.select(Shop),
-    lambda: sqlalchemy.orm.Query(Shop), lambda: SimpleLazyObject(never), lazy(never, str), lambda: LocalProxy(never)]
+    lambda: Buyer(pk=1),
+    lambda: Buyer.objects,
+    Buyer.objects.all,
+    lambda: Shop(id=1),
+    lambda: sqlalchemy.select(Shop),
+    lambda: sqlalchemy.orm.Query(Shop),
+    lambda: SimpleLazyObject(never),
+    lazy(never, str),
+    lambda: LocalProxy(never),
+]
 
 
-@pytest.mark.parametrize("make, is_shared", [
-    *((make, is_shared) for make in REFUSED for is_shared in (False, True)),
-    (lambda: dict.fromkeys(range(100)), True), (lambda: numpy.zeros(1 << 20), True),
-    (lambda: Rule(list(map(Rule, range(9000)))), True)])
+@pytest.mark.parametrize(
+    "make, is_shared",
+    [
+        *((make, is_shared) for make in REFUSED for is_shared in (False, True)),
+        (lambda: dict.fromkeys(range(100)), True),
+        (lambda: numpy.zeros(1 << 20), True),
+        (lambda: Rule(list(map(Rule, range(9000)))), True),
+    ],
+)
 def test_rows_queries_lazy_objects_and_large_variables_run_uncached(cache, peers, caplog, monkeypatch, make, is_shared):
     monkeypatch.setitem(globals(), "SHARED", [make()] if is_shared and make in REFUSED else make())
     record, found = Renderer() if is_shared else searching(make()), cache.cached(lambda record: 1)
@@ -251,11 +313,15 @@ def test_a_record_with_a_client_hits_and_the_log_names_the_cheaper_way(cache, ca
     assert ".client holds a" in line and "__cache_key__" in line
 
 
-@pytest.mark.parametrize("make, warning", [
-    (lambda: numpy.broadcast_to(0, 1 << 40), "a Service keeps too much"),
-    (lambda: (letter for letter in "abc"), "Service.tool holds a generator, which has no key"),
-    (lambda: Rule({"packer": zlib.compressobj()}), "Service.tool holds a Compress, which has no key"),
-    (lambda: Rule(Unruly()), "a Service holds an object, which has no key (ZeroDivisionError)")])
+@pytest.mark.parametrize(
+    "make, warning",
+    [
+        (lambda: numpy.broadcast_to(0, 1 << 40), "a Service keeps too much"),
+        (lambda: (letter for letter in "abc"), "Service.tool holds a generator, which has no key"),
+        (lambda: Rule({"packer": zlib.compressobj()}), "Service.tool holds a Compress, which has no key"),
+        (lambda: Rule(Unruly()), "a Service holds an object, which has no key (ZeroDivisionError)"),
+    ],
+)
 def test_a_record_that_can_not_be_read_runs_each_call_and_stores_nothing(cache, peers, caplog, make, warning):
     runs, service = [], Service()
     count = cache.cached(lambda record: runs.append(1) or len(runs))
@@ -296,13 +362,17 @@ def noting(text, note):
 @pytest.mark.parametrize("options", [{}, {"channel": "shop"}])
 @pytest.mark.parametrize("text", ["x", "long" * 100, "hashed" * 300], ids=["short", "long", "hashed"])
 @pytest.mark.parametrize("note", [None, "a"])
-@pytest.mark.parametrize("delete", [
-    lambda cache, found, record: found.invalidate(record),
-    lambda cache, found, record: asyncio.run(found.ainvalidate(record)),
-    lambda cache, found, record: cache.delete(found.key(record)),
-    lambda cache, found, record: asyncio.run(cache.adelete(found.key(record))),
-    lambda cache, found, record: cache.delete_many([found.key(record)]),
-    lambda cache, found, record: asyncio.run(cache.adelete_many([found.key(record)]))])
+@pytest.mark.parametrize(
+    "delete",
+    [
+        lambda cache, found, record: found.invalidate(record),
+        lambda cache, found, record: asyncio.run(found.ainvalidate(record)),
+        lambda cache, found, record: cache.delete(found.key(record)),
+        lambda cache, found, record: asyncio.run(cache.adelete(found.key(record))),
+        lambda cache, found, record: cache.delete_many([found.key(record)]),
+        lambda cache, found, record: asyncio.run(cache.adelete_many([found.key(record)])),
+    ],
+)
 def test_an_invalidation_reaches_records_with_the_same_fields_and_nothing_else(cache, options, text, note, delete):
     found = cache.cached(name="found", **options)(lambda record: 1)
     records = noting(text, None), noting(text, "a"), noting(text, "b"), noting("other", None), noting("other", "a")
@@ -438,7 +508,7 @@ def test_a_model_has_a_cached_method_as_a_class_variable(cache):
         offers: typing.ClassVar
 
         @cache.cached
-        def offers(self):       # noqa: F811
+        def offers(self):  # noqa: F811
             return self.number
 
     assert [Store(number=1).offers(), Store(number=2).offers(), Store(number=1).offers.lookup().tier] == [1, 2, "local"]
@@ -464,7 +534,7 @@ def test_a_proxy_does_not_count_by_its_name(cache):
 def test_a_text_has_one_key_whatever_python_has_noted_in_it(cache):
     key, text = cache.cached(lambda record: None).key, "ž" * int("20")
     before = key(searching(text))
-    cache.cached(lambda text: None)(text)       # it keeps the UTF-8
+    cache.cached(lambda text: None)(text)  # it keeps the UTF-8
     assert key(searching(text)) == before
 
 
@@ -496,8 +566,10 @@ def given(db):
     return service
 
 
-@pytest.mark.parametrize("make", [
-    Orders, given, lambda db: Bound().using(db), lambda db: searching(dataclasses.make_dataclass("Of", ["db"])(db))])
+@pytest.mark.parametrize(
+    "make",
+    [Orders, given, lambda db: Bound().using(db), lambda db: searching(dataclasses.make_dataclass("Of", ["db"])(db))],
+)
 def test_a_connection_from_the_caller_counts(cache, make):
     key = cache.cached(lambda record: None).key
     with sqlalchemy.orm.Session() as first, sqlalchemy.orm.Session() as other:
@@ -519,11 +591,19 @@ def test_a_variant_without_room_for_its_tag_is_never_stale(cache):
 
 
 @pytest.mark.parametrize("options", [{}, {"channel": "shop"}])
-@pytest.mark.parametrize("store", [
-    lambda cache, key: cache.set(key, 5), lambda cache, key: asyncio.run(cache.aset(key, 5, tags=["a"])),
-    lambda cache, key: cache.set_many({key: 5, "other": 1}), lambda cache, key: cache.add(key, 5),
-    lambda cache, key: cache.get_or_set(key, 5), lambda cache, key: cache.get_or_load(key, lambda: 5),
-    lambda cache, key: asyncio.run(cache.aget_or_load(key, lambda: 5)), lambda cache, key: cache.incr(key, initial=4)])
+@pytest.mark.parametrize(
+    "store",
+    [
+        lambda cache, key: cache.set(key, 5),
+        lambda cache, key: asyncio.run(cache.aset(key, 5, tags=["a"])),
+        lambda cache, key: cache.set_many({key: 5, "other": 1}),
+        lambda cache, key: cache.add(key, 5),
+        lambda cache, key: cache.get_or_set(key, 5),
+        lambda cache, key: cache.get_or_load(key, lambda: 5),
+        lambda cache, key: asyncio.run(cache.aget_or_load(key, lambda: 5)),
+        lambda cache, key: cache.incr(key, initial=4),
+    ],
+)
 def test_a_variant_that_was_stored_by_hand_is_invalidated_too(cache, options, store):
     found = cache.cached(**options)(lambda record: 1)
     store(cache, found.key(noting("x", "a")))

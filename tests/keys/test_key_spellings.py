@@ -128,11 +128,17 @@ def test_a_call_with_many_defaults_is_invalidated_too(cache, options):
 
 
 @pytest.mark.parametrize("options", [{}, {"channel": "titles"}])
-@pytest.mark.parametrize("renew", [
-    lambda cache, title: cache.delete(title.key(7)), lambda cache, title: cache.delete_many([title.key(7)]),
-    lambda cache, title: asyncio.run(cache.adelete(title.key(7))), lambda cache, title: title.refresh(7),
-    lambda cache, title: cache.set(title.key(7), "new"),
-    lambda cache, title: asyncio.run(cache.aset_many({title.key(7): "new"}))])
+@pytest.mark.parametrize(
+    "renew",
+    [
+        lambda cache, title: cache.delete(title.key(7)),
+        lambda cache, title: cache.delete_many([title.key(7)]),
+        lambda cache, title: asyncio.run(cache.adelete(title.key(7))),
+        lambda cache, title: title.refresh(7),
+        lambda cache, title: cache.set(title.key(7), "new"),
+        lambda cache, title: asyncio.run(cache.aset_many({title.key(7): "new"})),
+    ],
+)
 @pytest.mark.parametrize("vary", [(), str])
 def test_a_write_or_refresh_of_one_spelling_reaches_all(peers, options, renew, vary):
     cache = peers.cache("c", ttl=60, vary=vary)
@@ -140,7 +146,7 @@ def test_a_write_or_refresh_of_one_spelling_reaches_all(peers, options, renew, v
     title(7, page=1), title(8)
     renew(cache, title)
     assert title.lookup(7, page=1).tier == "load"
-    assert title.lookup(8).tier == "local" or (vary and options)        # that deletes the whole channel
+    assert title.lookup(8).tier == "local" or (vary and options)  # that deletes the whole channel
 
 
 @pytest.mark.parametrize("filled", [{}, {"page": 1}])

@@ -79,23 +79,29 @@ def templates():
 
 
 @quick
-@pytest.mark.parametrize("make, use, change", [
-    (markdown_it.MarkdownIt, lambda md: md.render("*a*"), lambda md: md.disable("emphasis")),
-    (markdown_it.MarkdownIt, lambda md: md.render("*a*"), lambda md: md.add_render_rule("text", lambda *_: "")),
-    pytest.param(
-        markdown.Markdown, lambda md: md.convert("*a* <b>c</b>"), lambda md: md.inlinePatterns.deregister("link"),
-        marks=pytest.mark.skipif(markdown.__version_info__ >= (3, 11, 5), reason="a use changes its private state")),
-    (templates, lambda pages: pages.get_template("page").render(), setting("trim_blocks", True)),
-    (templates, lambda pages: pages.get_template("page"), lambda pages: pages.add_extension("jinja2.ext.do")),
-    (textwrap.TextWrapper, lambda wrapper: wrapper.wrap("a b"), setting("width", 3)),
-    (decimal.Context, repr, setting("prec", 3)),
-    (threading.local, repr, setting("visitor", "ann")),
-    (lambda: contextvars.ContextVar("visitor"), repr, lambda variable: variable.set("ann")),
-    (threading.Event, lambda event: event.wait(0), threading.Event.set),
-    (asyncio.Event, repr, asyncio.Event.set),
-    (queue.Queue, lambda jobs: (jobs.put(1), jobs.get()), lambda jobs: jobs.put(1)),
-    (asyncio.Queue, lambda jobs: (jobs.put_nowait(1), jobs.get_nowait()), lambda jobs: jobs.put_nowait(1)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "make, use, change",
+    [
+        (markdown_it.MarkdownIt, lambda md: md.render("*a*"), lambda md: md.disable("emphasis")),
+        (markdown_it.MarkdownIt, lambda md: md.render("*a*"), lambda md: md.add_render_rule("text", lambda *_: "")),
+        pytest.param(
+            markdown.Markdown,
+            lambda md: md.convert("*a* <b>c</b>"),
+            lambda md: md.inlinePatterns.deregister("link"),
+            marks=pytest.mark.skipif(markdown.__version_info__ >= (3, 11, 5), reason="a use changes its private state"),
+        ),
+        (templates, lambda pages: pages.get_template("page").render(), setting("trim_blocks", True)),
+        (templates, lambda pages: pages.get_template("page"), lambda pages: pages.add_extension("jinja2.ext.do")),
+        (textwrap.TextWrapper, lambda wrapper: wrapper.wrap("a b"), setting("width", 3)),
+        (decimal.Context, repr, setting("prec", 3)),
+        (threading.local, repr, setting("visitor", "ann")),
+        (lambda: contextvars.ContextVar("visitor"), repr, lambda variable: variable.set("ann")),
+        (threading.Event, lambda event: event.wait(0), threading.Event.set),
+        (asyncio.Event, repr, asyncio.Event.set),
+        (queue.Queue, lambda jobs: (jobs.put(1), jobs.get()), lambda jobs: jobs.put(1)),
+        (asyncio.Queue, lambda jobs: (jobs.put_nowait(1), jobs.get_nowait()), lambda jobs: jobs.put_nowait(1)),
+    ],
+)
 def test_a_helper(key, make, use, change):
     check(key, make, use, change)
 
@@ -134,24 +140,32 @@ def site(monkeypatch):
 
 
 @quick
-@pytest.mark.parametrize("make, change", [
-    (requests.Session, setting("verify", False)), (requests.Session, setting("tenant", 7)),
-    (requests.Session, lambda session: session.hooks["response"].append(print)),
-    (requests.Session, lambda session: session.headers.update({"User-Agent": "phone"})),
-    (httpx.Client, setting("follow_redirects", True)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "make, change",
+    [
+        (requests.Session, setting("verify", False)),
+        (requests.Session, setting("tenant", 7)),
+        (requests.Session, lambda session: session.hooks["response"].append(print)),
+        (requests.Session, lambda session: session.headers.update({"User-Agent": "phone"})),
+        (httpx.Client, setting("follow_redirects", True)),
+    ],
+)
 def test_a_client_of_http(key, site, make, change):
     for client in check(key, make, lambda client: client.get(site), change):
         client.close()
 
 
 @quick
-@pytest.mark.parametrize("change", [
-    lambda session: session.info.update(tenant=7), setting("tenant", 7),
-    lambda session: session.bind.update_execution_options(schema_translate_map={None: "other"}),
-    lambda session: sqlalchemy.event.listen(session.bind, "connect", lambda *_: None),
-    lambda session: sqlalchemy.event.listen(session, "do_orm_execute", lambda _: None),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda session: session.info.update(tenant=7),
+        setting("tenant", 7),
+        lambda session: session.bind.update_execution_options(schema_translate_map={None: "other"}),
+        lambda session: sqlalchemy.event.listen(session.bind, "connect", lambda *_: None),
+        lambda session: sqlalchemy.event.listen(session, "do_orm_execute", lambda _: None),
+    ],
+)
 def test_a_session_of_sqlalchemy(key, tmp_path, change):
     def make():
         engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/a", poolclass=sqlalchemy.NullPool)
@@ -167,12 +181,17 @@ def storage(user="ann"):
 
 
 @quick
-@pytest.mark.parametrize("make, listen", [
-    (storage, lambda client, hook: client.meta.events.register("before-call.s3.GetObject", hook)),
-    (sqlalchemy.orm.sessionmaker, lambda maker, hook: sqlalchemy.event.listen(maker, "do_orm_execute", hook)),
-    (lambda: sqlalchemy.create_engine("sqlite://").execution_options(shop=1),
-     lambda engine, hook: sqlalchemy.event.listen(engine, "begin", hook)),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "make, listen",
+    [
+        (storage, lambda client, hook: client.meta.events.register("before-call.s3.GetObject", hook)),
+        (sqlalchemy.orm.sessionmaker, lambda maker, hook: sqlalchemy.event.listen(maker, "do_orm_execute", hook)),
+        (
+            lambda: sqlalchemy.create_engine("sqlite://").execution_options(shop=1),
+            lambda engine, hook: sqlalchemy.event.listen(engine, "begin", hook),
+        ),
+    ],
+)
 def test_listeners_count(key, make, listen):
     records = [record_of(make) for _ in range(3)]
     for record, name in zip(records, ("ann", "ann", "bob"), strict=True):
@@ -182,21 +201,35 @@ def test_listeners_count(key, make, listen):
 
 @quick
 def test_temporary_tables_of_sqlite_count(key, tmp_path):
-    for db in check(key, lambda: sqlite3.connect(tmp_path / "db"), lambda db: db.execute("select 1"),
-                    lambda db: db.execute("create temp table cart (item)")):
+    for db in check(
+        key,
+        lambda: sqlite3.connect(tmp_path / "db"),
+        lambda db: db.execute("select 1"),
+        lambda db: db.execute("create temp table cart (item)"),
+    ):
         db.close()
 
 
 @quick
-@pytest.mark.parametrize("make", [
-    lambda name: sqlite3.connect(name), lambda name: sqlite3.connect(name).cursor(),
-    lambda name: sqlalchemy.create_engine(f"sqlite:///{name}"), lambda name: redis.Redis(unix_socket_path=name),
-    lambda name: sqlalchemy.create_engine("postgresql+psycopg://", connect_args={"options": f"-csearch_path={name}"}),
-    lambda name: pymongo.MongoClient("127.0.0.1", username=name, password="secret", connect=False),
-    lambda name: pymongo.MongoClient("127.0.0.1", connect=False).shop[name],
-    lambda name: psycopg_pool.ConnectionPool(f"dbname={name}", open=False), storage, peerage.cache, peerage.bus,
-    lambda name: redis.Sentinel([(name, 1)]).master_for("shop"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda name: sqlite3.connect(name),
+        lambda name: sqlite3.connect(name).cursor(),
+        lambda name: sqlalchemy.create_engine(f"sqlite:///{name}"),
+        lambda name: redis.Redis(unix_socket_path=name),
+        lambda name: sqlalchemy.create_engine(
+            "postgresql+psycopg://", connect_args={"options": f"-csearch_path={name}"}
+        ),
+        lambda name: pymongo.MongoClient("127.0.0.1", username=name, password="secret", connect=False),
+        lambda name: pymongo.MongoClient("127.0.0.1", connect=False).shop[name],
+        lambda name: psycopg_pool.ConnectionPool(f"dbname={name}", open=False),
+        storage,
+        peerage.cache,
+        peerage.bus,
+        lambda name: redis.Sentinel([(name, 1)]).master_for("shop"),
+    ],
+)
 @pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
 def test_a_client_counts_by_what_it_is_connected_to(key, tmp_path, monkeypatch, make):
     monkeypatch.chdir(tmp_path)
@@ -206,8 +239,12 @@ def test_a_client_counts_by_what_it_is_connected_to(key, tmp_path, monkeypatch, 
 
 def test_a_client_of_redis(key, servers):
     url = servers("redis").url
-    clients = check(key, lambda: redis.from_url(url), lambda client: client.get("a"),
-                    lambda client: client.set_response_callback("GET", str))
+    clients = check(
+        key,
+        lambda: redis.from_url(url),
+        lambda client: client.get("a"),
+        lambda client: client.set_response_callback("GET", str),
+    )
     for client in clients:
         client.close()
 

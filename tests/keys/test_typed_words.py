@@ -14,11 +14,24 @@ Code = NewType("Code", str)
 ID = uuid.UUID(int=7)
 
 
-@pytest.mark.parametrize("hint, word, value", [
-    (str, "7", "7"), (str, '"7"', "7"), (str, "None", "None"), (str, '"7', '"7'),
-    (str | None, "7", "7"), (str | None, '"7"', "7"), (str | None, "None", None),
-    (Optional["str"], "7", "7"), (Annotated[str, "a code"], "7", "7"), (Code, "7", "7"),
-    (uuid.UUID | None, str(ID), ID), (int | str, "7", 7), (int | None, "7", 7)])
+@pytest.mark.parametrize(
+    "hint, word, value",
+    [
+        (str, "7", "7"),
+        (str, '"7"', "7"),
+        (str, "None", "None"),
+        (str, '"7', '"7'),
+        (str | None, "7", "7"),
+        (str | None, '"7"', "7"),
+        (str | None, "None", None),
+        (Optional["str"], "7", "7"),
+        (Annotated[str, "a code"], "7", "7"),
+        (Code, "7", "7"),
+        (uuid.UUID | None, str(ID), ID),
+        (int | str, "7", 7),
+        (int | None, "7", 7),
+    ],
+)
 def test_a_word_is_read_as_its_annotation_says(cache, peers, hint, word, value):
     @cache.cached(name="find", ignore=["db"])
     def find(code: hint, db: "OnlyForTypeCheckers" = None): ...  # noqa: F821
@@ -46,7 +59,7 @@ def test_a_text_is_not_compiled(cache, peers, recwarn):
     def find(phrase: str): ...
 
     assert make_key(peers._node, ["find", "1or 2"]) == find.key("1or 2")
-    assert not [each for each in recwarn if "literal" in str(each.message)]      # other tests' garbage may warn
+    assert not [each for each in recwarn if "literal" in str(each.message)]  # other tests' garbage may warn
 
 
 def test_an_annotation_stands_for_objects_only_if_they_have_keys(cache, peers):

@@ -43,11 +43,15 @@ def test_a_state_directory_that_can_not_be_written_gives_one_warning(migrates, t
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 def test_a_process_that_became_another_user_gets_leases(label):
-    process = run("""
+    process = run(
+        """
         with peers.lease("as root").hold(): pass
         os.setuid(65534)
         with peers.lease("job").hold(wait=60): print("held")
-        """, "host", label)
+        """,
+        "host",
+        label,
+    )
     assert process.communicate()[0] == "held\n"
 
 
@@ -91,8 +95,13 @@ except peerage.LeaseTimeout:
 def test_a_process_that_packs_its_state_directory_keeps_its_leases(release, monkeypatch, spawn, tmp_path, label):
     def rival(wait):
         env = {"PEER_LABEL": label, "PEER_STATE_DIR": str(state), "OWN_TMP": str(tmp_path / "other"), "WAIT": wait}
-        return spawn(releases.python(release, RIVAL), env=clean_environment() | env, text=True,
-                     stdin=subprocess.PIPE, stdout=subprocess.PIPE).stdout.readline()
+        return spawn(
+            releases.python(release, RIVAL),
+            env=clean_environment() | env,
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        ).stdout.readline()
 
     state = tmp_path / "state"
     monkeypatch.setattr(host, "FOLDER", tmp_path / "own")
@@ -109,14 +118,19 @@ def test_a_process_that_packs_its_state_directory_keeps_its_leases(release, monk
 
 @pytest.mark.parametrize("fork", ["os.fork", "ctypes.PyDLL(None).fork"])
 def test_a_child_does_not_keep_the_lease_of_its_dead_parent(fork, label):
-    parent = run(f"""
+    parent = run(
+        f"""
         import ctypes
         with peers.lease("job").hold():
             if {fork}() == 0:
                 os.write(1, b"forked\\n")
                 os.read(0, 1)
             os._exit(0)
-        """, "host", label, stdin=subprocess.PIPE)
+        """,
+        "host",
+        label,
+        stdin=subprocess.PIPE,
+    )
     with parent, peerage.Peers(label=label) as peers:
         assert parent.stdout.readline() == "forked\n" and parent.wait() == 0
         with peers.lease("job").hold(wait=60) as held:

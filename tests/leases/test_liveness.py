@@ -39,10 +39,14 @@ def test_commands_that_ask_once_open_the_arbiter_and_follow_a_dead_holder(server
 
 
 def test_a_schedule_with_an_interval_below_the_ttl_outlives_a_kill(server, label):
-    kill_during("""
+    kill_during(
+        """
         peers.every(1, name="job")(lambda: (print("held", flush=True), time.sleep(600)))
         with peers: time.sleep(600)
-        """, server, label)
+        """,
+        server,
+        label,
+    )
     runs = []
     with peerage.Peers(arbiter=server.url, lease_ttl=TTL, label=label) as peers:
         peers.every(1, name="job")(lambda: runs.append(1))

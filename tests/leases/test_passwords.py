@@ -8,8 +8,16 @@ import peerage
 
 FORMS = [
     *(f"app:hush{sign}hush@{{at}}/0" for sign in ["", "%", "%ff", "%00", *"/?#@: []\n℀"]),
-    "{at}/hush@{at}/0", "{at}?hush@{at}", "{at}?hush=hush@{at}", "127.0.0.1:hush", "app:hush@[::1", "app:hush@{at}x",
-    "{at}/0?password=hush&hush", "{at}/0?password=hush%&hush=hush", "{at}/0&password=hush", "app%3Ahush@{at}/0",
+    "{at}/hush@{at}/0",
+    "{at}?hush@{at}",
+    "{at}?hush=hush@{at}",
+    "127.0.0.1:hush",
+    "app:hush@[::1",
+    "app:hush@{at}x",
+    "{at}/0?password=hush&hush",
+    "{at}/0?password=hush%&hush=hush",
+    "{at}/0&password=hush",
+    "app%3Ahush@{at}/0",
 ]
 
 

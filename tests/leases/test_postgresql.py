@@ -19,6 +19,7 @@ from peerage.leases.postgresql import PostgresArbiter
 @pytest.fixture
 def database(servers):
     """database(encoding) -> the URL of a new one."""
+
     def make(encoding="UTF8"):
         server, name = servers("postgresql"), f"d{secrets.token_hex(4)}"
         server.execute(f"create database {name} template template0 encoding '{encoding}'")
@@ -33,8 +34,10 @@ def with_defaults(url, *settings):
 
 def test_sessions_may_differ_in_time_zone_and_date_style(servers, label):
     url = servers("postgresql").url
-    first, other = (Asker(PostgresArbiter(with_defaults(url, *settings), label, TTL))
-                  for settings in (["timezone=UTC"], ["timezone=Asia/Kolkata", "datestyle=German"]))
+    first, other = (
+        Asker(PostgresArbiter(with_defaults(url, *settings), label, TTL))
+        for settings in (["timezone=UTC"], ["timezone=Asia/Kolkata", "datestyle=German"])
+    )
     first.open("a")
     assert other.turn("b").granted and first.turn("c").granted
 
@@ -43,8 +46,10 @@ def test_a_role_needs_neither_wal_functions_nor_the_right_to_create_tables(datab
     url, role = database(), f"r{secrets.token_hex(4)}"
     Asker(PostgresArbiter(url, "makes the tables", TTL)).turn("a")
     with psycopg.connect(url) as admin:
-        admin.execute(f"create role {role} login; revoke execute on function pg_current_wal_lsn() from public;"
-                      f"grant select, insert, update, delete on all tables in schema public to {role}")
+        admin.execute(
+            f"create role {role} login; revoke execute on function pg_current_wal_lsn() from public;"
+            f"grant select, insert, update, delete on all tables in schema public to {role}"
+        )
     asker = Asker(PostgresArbiter(url.replace("postgres@", f"{role}@"), label, TTL))
     asker.open("a")
     assert set(asker.turn(after=TTL).claims) == {"a"}
@@ -61,7 +66,7 @@ def test_any_name_and_text_works_in_any_encoding(database, encoding, secret):
     reply = other.turn(*names)
     assert set(reply.holders) == names and reply.notes == dict.fromkeys(names, "完成")
     with psycopg.connect(url, client_encoding="UTF8") as own:
-        assert {"größe", "long" * 1000} < {name for name, in own.execute("select name from peerage_lease")}
+        assert {"größe", "long" * 1000} < {name for (name,) in own.execute("select name from peerage_lease")}
         for name, epoch in list(holder.session.claims.items()):
             assert own.execute(*holder.arbiter.guard(name, holder.session.id, epoch)).fetchone()
             holder.session.release(name, epoch)
@@ -88,7 +93,7 @@ def test_a_code_outlives_a_dropped_connection_and_a_stalled_server(database, sec
         codes.put(0)
         admin.execute(f"select pg_terminate_backend(pid) {ours}")
         code = codes.put(7)
-        backend, = admin.execute(f"select pid {ours} order by backend_start desc").fetchone()
+        (backend,) = admin.execute(f"select pid {ours} order by backend_start desc").fetchone()
     os.kill(backend, signal.SIGSTOP)
     try:
         with pytest.raises(peerage.UnreachableError, match="timed out"):
@@ -103,9 +108,11 @@ def test_a_server_that_is_slower_than_the_first_timeout_still_grants(database, l
     url = database()
     Asker(PostgresArbiter(url, "makes the tables", TTL)).turn("a")
     with psycopg.connect(url) as admin:
-        admin.execute("create function slow() returns trigger language plpgsql as "
-                      "'begin perform pg_sleep(1.5); return new; end';"
-                      "create trigger slow before insert on peerage_lease execute function slow()")
+        admin.execute(
+            "create function slow() returns trigger language plpgsql as "
+            "'begin perform pg_sleep(1.5); return new; end';"
+            "create trigger slow before insert on peerage_lease execute function slow()"
+        )
     with peerage.Peers(arbiter=url, label=label, lease_ttl=6) as peers:
         granted = []
         with contextlib.suppress(peerage.LeaseLost), peers.lease("a").hold(wait=30):

@@ -36,8 +36,9 @@ def process(spawn, tmp_path, label):
 
     def start(read_only, release=PRESENT, done="", **changes):
         command = [*([*READ_ONLY, tmp] if read_only else []), *python(release, PROGRAM), tmp, done]
-        started = spawn(command, env=env | changes, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                        stderr=sys.stderr)
+        started = spawn(
+            command, env=env | changes, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=sys.stderr
+        )
 
         def ask(line):
             print(line, file=started.stdin, flush=True)

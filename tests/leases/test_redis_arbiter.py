@@ -55,9 +55,15 @@ def test_the_options_of_an_applications_url_do_no_harm(start, secret, options):
     assert codes.take(codes.put(b"\xff")) == b"\xff"
 
 
-@pytest.mark.parametrize("form", [
-    "redis://pass#word@{at}/1", "VALKEY://:pass%23word@{at}/1/", "redis://{at}?db=1&password=pass%23word&family=0",
-    "redis://:pass#word@{at}/1?ssl_cert_reqs=CERT_NONE&socket_timeout=5s&pool_size=3"])  # fmt: skip
+@pytest.mark.parametrize(
+    "form",
+    [
+        "redis://pass#word@{at}/1",
+        "VALKEY://:pass%23word@{at}/1/",
+        "redis://{at}?db=1&password=pass%23word&family=0",
+        "redis://:pass#word@{at}/1?ssl_cert_reqs=CERT_NONE&socket_timeout=5s&pool_size=3",
+    ],
+)
 def test_arbiter_and_fallback_read_a_url_alike(start, secret, form):
     server = start("--requirepass", "pass#word")
     url = form.format(at=f"127.0.0.1:{server.port}")
@@ -71,8 +77,13 @@ def test_urls_of_earlier_releases_still_find_their_codes(start, secret, tmp_path
     server = start("--unixsocket", "r.sock", "--user", "app", "on", ">word", f">{token}", "~*", "+@all")
     at = f"127.0.0.1:{server.port}"
     codes = users_of(f"redis://{at}/1", secret)[1]
-    for url in (f"redis://app:{token}@{at}/1", f"redis://app:word\n@{at}/1", f"redis://{at}/%31", f"redis://{at}/0/1",
-                f"unix://?path={tmp_path}/r.sock&db=1"):  # fmt: skip
+    for url in (
+        f"redis://app:{token}@{at}/1",
+        f"redis://app:word\n@{at}/1",
+        f"redis://{at}/%31",
+        f"redis://{at}/0/1",
+        f"unix://?path={tmp_path}/r.sock&db=1",
+    ):
         assert users_of(url, secret)[1].take(codes.put(7)) == 7
 
 
@@ -89,7 +100,7 @@ def test_a_user_without_a_password_still_logs_in(start, secret):
 
 
 def test_a_restart_is_noticed_without_a_run_id(start, secret, monkeypatch):
-    server = start("--rename-command", "INFO", "")      # so a script can't read one either
+    server = start("--rename-command", "INFO", "")  # so a script can't read one either
     monkeypatch.setattr(redis.Redis, "info", lambda self: {"maxmemory_policy": "noeviction"})
     users_of(server.url, secret)[0].open("a")
     server("SAVE")
@@ -109,7 +120,7 @@ def test_a_restart_is_noticed_without_dangerous_commands(start, secret):
     server("SAVE")
     assert users_of(url, secret)[0].turn("b").granted
     server.kill()
-    server.start()      # without "b"
+    server.start()  # without "b"
     users_of(url, secret)[0].open("b")
 
 
@@ -135,7 +146,8 @@ def test_a_server_that_became_a_replica_is_left(stack, base_port, tmp_path, secr
     """A link stands for the name of a managed service."""
     old, new = (
         stack.enter_context(contextlib.closing(RedisServer(base_port + n, tmp_path, "--unixsocket", f"{n}.sock")))
-        for n in range(2))
+        for n in range(2)
+    )
     until(lambda: old("PING") and new("PING"))
     link = tmp_path / "r"
     link.symlink_to("0.sock")

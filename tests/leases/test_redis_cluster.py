@@ -39,15 +39,21 @@ def fail_over(cluster, primary, end):
     replica = cluster.add_replica(primary)
     end()
     replica("CLUSTER", "FAILOVER", "TAKEOVER")
-    until(lambda: all(replica.port in [slots[2][1] for slots in node("CLUSTER", "SLOTS")]
-                      and b"cluster_state:ok" in node("CLUSTER", "INFO")
-                      for node in cluster.nodes if node is not primary))  # fmt: skip
+    until(
+        lambda: all(
+            replica.port in [slots[2][1] for slots in node("CLUSTER", "SLOTS")]
+            and b"cluster_state:ok" in node("CLUSTER", "INFO")
+            for node in cluster.nodes
+            if node is not primary
+        )
+    )
 
 
 @pytest.mark.parametrize("end", ["kill", "stop"])
 def test_the_first_request_after_a_failover_is_repeated(cluster, secret, end):
     """A stopped server stands for a host that has vanished. `first` takes two commands, and the second one meets
     the lost shard."""
+
     def codes():
         made = peerage.Peers(arbiter=cluster.url, secret=secret).once("codes", ttl="1h")
         assert all(made.put(key, code=key) for key in keys)

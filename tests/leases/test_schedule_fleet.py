@@ -38,8 +38,8 @@ def end(process):
     process.wait()
 
 
-@pytest.mark.timeout(600)       # it may have to build that release
-@pytest.mark.parametrize("arbiter", ["host", *(kind for kind in SERVERS if kind != "cluster")])    # it knew none
+@pytest.mark.timeout(600)  # it may have to build that release
+@pytest.mark.parametrize("arbiter", ["host", *(kind for kind in SERVERS if kind != "cluster")])  # it knew none
 def test_a_fleet_of_two_releases_runs_each_job_once(arbiter, servers, spawn, peer_env, tmp_path):
     url = "host" if arbiter == "host" else servers(arbiter).url
     env, started = peer_env(PEER_ARBITER=url, PEER_LEASE_TTL=3, ENABLE_PEERS=None), []

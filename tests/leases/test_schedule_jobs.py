@@ -29,10 +29,17 @@ class Report:
         self.ran.add(what)
 
 
-@pytest.mark.parametrize("make", [
-    lambda shop: lambda: shop, lambda shop: lambda shop=shop: shop, Report, lambda shop: Report(shop).__call__,
-    lambda shop: functools.partial(len, [shop]),
-], ids=["closure", "default", "object", "method", "partial"])
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda shop: lambda: shop,
+        lambda shop: lambda shop=shop: shop,
+        Report,
+        lambda shop: Report(shop).__call__,
+        lambda shop: functools.partial(len, [shop]),
+    ],
+    ids=["closure", "default", "object", "method", "partial"],
+)
 def test_jobs_that_differ_can_not_share_a_name(peers, make):
     peers.every("1d")(make("north"))
     with pytest.raises(ValueError, match="give each its own name="):

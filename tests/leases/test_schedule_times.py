@@ -57,16 +57,21 @@ def shown(worker):
 
 
 def settled(worker, clock):
-    return until(lambda: (row := shown(worker))["next_run"] > clock.now
-                 and row["result"] not in ("running", "unknown") and row)
+    return until(
+        lambda: (row := shown(worker))["next_run"] > clock.now and row["result"] not in ("running", "unknown") and row
+    )
 
 
-@pytest.mark.parametrize("eve, wanted", [
-    ("2027-03-27", ["27 02:30 CET", "28 03:00 CEST", "29 02:30 CEST"]),
-    ("2027-10-30", ["30 02:30 CEST", "31 02:30 CEST", "01 02:30 CET"]),
-])
+@pytest.mark.parametrize(
+    "eve, wanted",
+    [
+        ("2027-03-27", ["27 02:30 CET", "28 03:00 CEST", "29 02:30 CEST"]),
+        ("2027-10-30", ["30 02:30 CEST", "31 02:30 CEST", "01 02:30 CET"]),
+    ],
+)
 def test_a_daily_job_runs_once_on_the_days_when_the_clocks_change(start, clock, eve, wanted):
     """One of two workers is replaced again and again during that night."""
+
     def job():
         ran.append(f"{datetime.datetime.fromtimestamp(clock.now, BERLIN):%d %H:%M %Z}")
 
@@ -100,22 +105,33 @@ def test_a_range_of_weekdays_may_end_with_sunday():
     assert [weekend.after(at(day)) for day in ("2031-01-11", "2031-01-12")] == [at("2031-01-12"), at("2031-01-18")]
 
 
-@pytest.mark.parametrize("expression, tz, error, text", [
-    ("61 * * * *", "UTC", ValueError, "bad minute"), ("0 0 30 2 *", "UTC", ValueError, "bad day-of-month"),
-    ("* * * * * *", "UTC", ValueError, "five fields"), (len, "UTC", TypeError, "expression: a text"),
-    ("@daily", "Europe/Berln", ValueError, "unknown time zone"), ("@daily", 2, TypeError, "tz: a name"),
-])
+@pytest.mark.parametrize(
+    "expression, tz, error, text",
+    [
+        ("61 * * * *", "UTC", ValueError, "bad minute"),
+        ("0 0 30 2 *", "UTC", ValueError, "bad day-of-month"),
+        ("* * * * * *", "UTC", ValueError, "five fields"),
+        (len, "UTC", TypeError, "expression: a text"),
+        ("@daily", "Europe/Berln", ValueError, "unknown time zone"),
+        ("@daily", 2, TypeError, "tz: a name"),
+    ],
+)
 def test_wrong_expressions_are_refused(peers, expression, tz, error, text):
     with pytest.raises(error, match=text):
         peers.cron(expression, tz=tz)
 
 
-@pytest.mark.parametrize("back, options, result, missed", [
-    ("10T02:40", {}, "ok", ""), ("10T04:00", {}, "missed", "at 2031-01-10T01:30:00Z"),
-    ("10T04:00", {"grace": "2h"}, "ok", ""),
-    ("12T02:40", {}, "ok", "from 2031-01-10T01:30:00Z to 2031-01-11T01:30:00Z"),
-    ("10T02:40", {"name": "new"}, "none", ""), ("10T02:40", {"expression": "35 2 * * *"}, "none", ""),
-])
+@pytest.mark.parametrize(
+    "back, options, result, missed",
+    [
+        ("10T02:40", {}, "ok", ""),
+        ("10T04:00", {}, "missed", "at 2031-01-10T01:30:00Z"),
+        ("10T04:00", {"grace": "2h"}, "ok", ""),
+        ("12T02:40", {}, "ok", "from 2031-01-10T01:30:00Z to 2031-01-11T01:30:00Z"),
+        ("10T02:40", {"name": "new"}, "none", ""),
+        ("10T02:40", {"expression": "35 2 * * *"}, "none", ""),
+    ],
+)
 def test_a_run_due_during_a_restart_is_made_up_once_or_logged(start, clock, caplog, back, options, result, missed):
     ran = []
     start(lambda: ran.append(1)).close()
@@ -129,9 +145,12 @@ def test_a_run_due_during_a_restart_is_made_up_once_or_logged(start, clock, capl
 
 def test_results_and_overdue_runs_are_shown(start, clock, caplog):
     def measured():
-        return {sample.name.removeprefix("peerage_schedule_"): sample.value
-                for family in text_string_to_metric_families(metrics.text(other))
-                for sample in family.samples if sample.labels.get("schedule") == name}
+        return {
+            sample.name.removeprefix("peerage_schedule_"): sample.value
+            for family in text_string_to_metric_families(metrics.text(other))
+            for sample in family.samples
+            if sample.labels.get("schedule") == name
+        }
 
     name, goes_on, due = 'a "b"\\\n', threading.Event(), at("2031-01-10T02:30")
     worker = start(lambda: goes_on.wait(100) / 0, name=name)
@@ -139,7 +158,11 @@ def test_results_and_overdue_runs_are_shown(start, clock, caplog):
     until(lambda: shown(worker)["result"] == "running")
     other = start(lambda: 1 / 0, name=name)
     assert measured() == {
-        "last_run_timestamp_seconds": due, "last_run_failed": 0, "next_run_timestamp_seconds": due + DAY, "overdue": 0}
+        "last_run_timestamp_seconds": due,
+        "last_run_failed": 0,
+        "next_run_timestamp_seconds": due + DAY,
+        "overdue": 0,
+    }
     clock.now += DAY + HOUR
     assert measured()["overdue"] and Fleet(other).snapshot()["verdict"] == ("bad", f"The schedule {name} is overdue")
     until(lambda: "is due, but can't run" in caplog.text)
@@ -159,7 +182,7 @@ def test_a_run_under_a_clock_that_was_ahead_does_not_stop_the_schedule(start, cl
         worker.close(0)
         worker = start(lambda: runs.append(clock.now))
     until(lambda: all(schedule._since <= clock.now + 1 for schedule in worker._schedules._mine()))
-    time.sleep(0.1)     # for its thread to see the corrected time
+    time.sleep(0.1)  # for its thread to see the corrected time
     clock.now = at("2031-01-10T02:30")
     until(lambda: len(runs) == 2)
     until(lambda: shown(worker)["next_run"] == at("2031-01-11T02:30"))

@@ -26,7 +26,7 @@ import broken_rules  # noqa: E402
 import peerage  # noqa: E402
 from peerage._databases.tables.invalidation import Site  # noqa: E402
 
-if "FAKETIME" in os.environ and "gevent" not in OPTIONS:        # libfaketime makes Python's own sleep fail
+if "FAKETIME" in os.environ and "gevent" not in OPTIONS:  # libfaketime makes Python's own sleep fail
     time.sleep = lambda seconds: select.select([], [], [], seconds)
 logging.basicConfig(stream=sys.stderr, level="WARNING")
 orm = importlib.import_module("office_django" if os.environ["TEST_LIBRARY"] == "django" else "office_sqlalchemy")
@@ -85,7 +85,7 @@ def sell_seats(concert, lock, seed, sellers, sales):
     def seller():
         for _ in range(sales):
             while True:
-                with autocommit() as db:        # a visitor looks at the page
+                with autocommit() as db:  # a visitor looks at the page
                     count(db, concert)
                 try:
                     sell(concert, lock, count)

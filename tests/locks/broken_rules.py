@@ -6,7 +6,7 @@ from peerage._databases.tables import run_reads
 
 CHANGES = {
     "1": (Announcements, "send", lambda *_: None),
-    "2": (Announcements, "doubt", lambda _: lambda _: False),       # without its part on waiting, the sale would hang
+    "2": (Announcements, "doubt", lambda _: lambda _: False),  # without its part on waiting, the sale would hang
     "3": (Announcements, "begin", lambda *_: None),
     "4": (ConnectionLocks, "note_level", lambda *_, **__: None),
     "5": (run_reads, "LOCKS", ""),

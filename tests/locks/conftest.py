@@ -12,7 +12,7 @@ from rig.workers import started
 
 OFFICE = [sys.executable, "-c", "import box_office; box_office.orm.run(box_office.serve)"]
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
-SPARE_TABLES = 24       # an announcement lasts ten seconds, so each check takes tables of its own
+SPARE_TABLES = 24  # an announcement lasts ten seconds, so each check takes tables of its own
 
 
 def connect(kind, where):
@@ -28,9 +28,11 @@ def connect(kind, where):
 
 
 def schema(kind):
-    yield from {"postgresql": ["DROP SCHEMA public CASCADE", "CREATE SCHEMA public"],
-                "mariadb": ["DROP DATABASE shop", "CREATE DATABASE shop", "USE shop"],
-                "sqlite": ["PRAGMA journal_mode = WAL", "PRAGMA synchronous = OFF"]}[kind]
+    yield from {
+        "postgresql": ["DROP SCHEMA public CASCADE", "CREATE SCHEMA public"],
+        "mariadb": ["DROP DATABASE shop", "CREATE DATABASE shop", "USE shop"],
+        "sqlite": ["PRAGMA journal_mode = WAL", "PRAGMA synchronous = OFF"],
+    }[kind]
     for table in "concert", "skipped", *(f"spare{number}" for number in range(SPARE_TABLES)):
         yield f"CREATE TABLE {table} (id integer PRIMARY KEY, n integer)"
         yield f"INSERT INTO {table} VALUES (1, 0)"
@@ -54,8 +56,14 @@ class Venue:
     def worker(self, clock_ahead_s=0, **changes):
         """Return a worker whose node has not started. Without libfaketime, its clock is right."""
         if clock_ahead_s and FAKETIME:
-            changes |= {"LD_PRELOAD": FAKETIME, "FAKETIME": f"{clock_ahead_s:+}", "FAKETIME_DONT_FAKE_MONOTONIC": 1,
-                        "FAKETIME_FORCE_MONOTONIC_FIX": 0, "FAKETIME_DISABLE_SHM": 1, "NO_FAKE_STAT": 1}
+            changes |= {
+                "LD_PRELOAD": FAKETIME,
+                "FAKETIME": f"{clock_ahead_s:+}",
+                "FAKETIME_DONT_FAKE_MONOTONIC": 1,
+                "FAKETIME_FORCE_MONOTONIC_FIX": 0,
+                "FAKETIME_DISABLE_SHM": 1,
+                "NO_FAKE_STAT": 1,
+            }
         return self._launch(changes)
 
     def fleet(self, count):
@@ -67,13 +75,20 @@ class Venue:
 @pytest.fixture
 def venue(servers, tmp_path, stack, peer_env, launch):  # noqa: F811
     """venue(library, kind, options) -> a Venue with new tables. A caller who waits for a blocked run hangs."""
+
     def make(library, kind, options=""):
         where = tmp_path / "seats.db" if kind == "sqlite" else servers(kind).port
         cursor = stack.enter_context(contextlib.closing(connect(kind, where))).cursor()
         for statement in schema(kind):
             cursor.execute(statement)
-        variables = {"PEER_ROLE": "worker", "PEER_LOAD_TIMEOUT": 3600, "TEST_LIBRARY": library, "TEST_DATABASE": kind,
-                     "TEST_WHERE": where, "TEST_OPTIONS": options}
+        variables = {
+            "PEER_ROLE": "worker",
+            "PEER_LOAD_TIMEOUT": 3600,
+            "TEST_LIBRARY": library,
+            "TEST_DATABASE": kind,
+            "TEST_WHERE": where,
+            "TEST_OPTIONS": options,
+        }
         return Venue(cursor, lambda changes: launch(peer_env(**variables | changes), OFFICE))
 
     return make

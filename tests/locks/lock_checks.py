@@ -68,9 +68,16 @@ def raised(function, *arguments):
 
 
 def each_way_to_commit_announces():
-    ways = [(transaction, "{}"), (autocommit, "{}"), (autocommit, "BEGIN;{};COMMIT"), *{
-        "postgresql": [(transaction, "{};END")], "sqlite": [(autocommit, "SAVEPOINT a;{};RELEASE a")],
-        "mariadb": [(autocommit, "XA START 'a';{};XA END 'a';XA PREPARE 'a';XA COMMIT 'a'")]}[orm.KIND]]
+    ways = [
+        (transaction, "{}"),
+        (autocommit, "{}"),
+        (autocommit, "BEGIN;{};COMMIT"),
+        *{
+            "postgresql": [(transaction, "{};END")],
+            "sqlite": [(autocommit, "SAVEPOINT a;{};RELEASE a")],
+            "mariadb": [(autocommit, "XA START 'a';{};XA END 'a';XA PREPARE 'a';XA COMMIT 'a'")],
+        }[orm.KIND],
+    ]
     for block, script in ways:
         table = Spare()
         with invalidations_held():
@@ -98,6 +105,7 @@ def import_reuses_its_own_result():
     taxes = Spare()
     alone(sql, taxes.bump)
     with transaction() as db:
+
         def runs_of_three_rows():
             return sum(orm.add_ticket(db, 1, 0) or counted(query, db, taxes.read)[1] for _ in range(3))
 
@@ -115,6 +123,7 @@ def import_reuses_its_own_result():
 def import_reuses_an_outer_result():
     taxes = Spare()
     for number, option in enumerate(["tables", "dependent"], 2):
+
         @orm.cached(name=f"outer with {option}", **{option: True})
         def outer(db, depth):
             return ran(outer(db, depth - 1) if depth else query(db, taxes.read))
@@ -131,7 +140,7 @@ def import_reuses_an_outer_result():
             assert counted(outer, db, 1) == (before, 3)
             sql(db, f"INSERT INTO {taxes.name} VALUES ({number}, 70)")
             assert (outer(db, 1), elsewhere(outer, 1)) == (70, before)
-            raise KeyError      # rolls back
+            raise KeyError  # rolls back
         assert alone(outer, 3) == before
 
 
@@ -248,7 +257,7 @@ def holder_keeps_stale_results_and_cached_errors():
 def lock_concerns_only_its_own_request():
     table = Spare().edit()
     with request(), transaction() as db:
-        contextvars.copy_context().run(sql, db, LOCK)       # as in a dependency of FastAPI
+        contextvars.copy_context().run(sql, db, LOCK)  # as in a dependency of FastAPI
         assert counted(query, db, table.read) == (1, 1)
         with mock.patch.object(holders, "of_caller", side_effect=AssertionError("the hit went through Python")):
             assert counted(elsewhere, query, table.read) == (1, 0)
@@ -263,7 +272,7 @@ def own_result_does_not_hide_unflushed_rows():
         sql(db, UPDATE.format(2))
         assert (sold(db, 2), query(db, taxes.read)) == (0, 1)
         db.add(orm.Seat(concert_id=2, n=1))
-        assert (counted(query, db, taxes.read), sold(db, 2)) == ((1, 1), 1)     # the first flush may write anything
+        assert (counted(query, db, taxes.read), sold(db, 2)) == ((1, 1), 1)  # the first flush may write anything
         db.add(orm.Seat(concert_id=2, n=2))
         assert (counted(query, db, taxes.read), sold(db, 2)) == ((1, 0), 2)
 
@@ -324,7 +333,7 @@ def bypass_cures_a_function_without_tables():
         return sql(db, text)
 
     table = Spare()
-    alone(by_hand, table.read), alone(sql, table.bump)      # the writer has yet to call `invalidate`
+    alone(by_hand, table.read), alone(sql, table.bump)  # the writer has yet to call `invalidate`
     locked(_is_cured, by_hand, table)
 
 
@@ -341,7 +350,7 @@ def bypass_cures_a_lock_of_the_session():
 
 def bypass_cures_a_writer_that_does_not_announce():
     table = Spare()
-    with invalidations_held(), mock.patch.object(announcements.Announcements, "send"):      # as in 0.8.0
+    with invalidations_held(), mock.patch.object(announcements.Announcements, "send"):  # as in 0.8.0
         alone(sql, table.bump)
         locked(_is_cured, query, table)
 

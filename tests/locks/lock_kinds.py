@@ -15,12 +15,16 @@ ON_SERVERS = {
     "FOR UPDATE after an own BEGIN": lock("BEGIN", FOR_UPDATE, frees=["COMMIT"], autocommits=True),
 }
 LOCKS = {
-    "postgresql": ON_SERVERS | ANYWHERE | {
+    "postgresql": ON_SERVERS
+    | ANYWHERE
+    | {
         "advisory": lock("SELECT pg_advisory_xact_lock({0})"),
         "LOCK": lock("LOCK seat"),
         "in a routine": lock("SELECT reserve({0})"),
     },
-    "mariadb": ON_SERVERS | ANYWHERE | {
+    "mariadb": ON_SERVERS
+    | ANYWHERE
+    | {
         "LOCK TABLES in autocommit": lock("LOCK TABLES seat WRITE", frees=["UNLOCK TABLES"], autocommits=True),
         "LOCK TABLES": lock("LOCK TABLES seat WRITE", frees=["UNLOCK TABLES"]),
         "GET_LOCK": lock("SELECT GET_LOCK('{0}', 60)", frees=["SELECT RELEASE_LOCK('{0}')"], autocommits=True),

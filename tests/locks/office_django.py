@@ -21,13 +21,19 @@ DATABASE = {
     "mariadb": {"ENGINE": "django.db.backends.mysql", "NAME": "shop", "USER": "root", "PORT": WHERE},
 }[KIND] | {"HOST": "127.0.0.1"}
 # Each of these further aliases is SERIALIZABLE in another way.
-STRICT = {"postgresql": [{"isolation_level": 4}, {"options": "-c default_transaction_isolation=serializable"}],
-          "mariadb": [{"isolation_level": "serializable"}], "sqlite": []}[KIND]
+STRICT = {
+    "postgresql": [{"isolation_level": 4}, {"options": "-c default_transaction_isolation=serializable"}],
+    "mariadb": [{"isolation_level": "serializable"}],
+    "sqlite": [],
+}[KIND]
 settings.configure(
     DATABASES={"default": DATABASE, **{str(options): DATABASE | {"OPTIONS": options} for options in STRICT}},
     INSTALLED_APPS=["peerage.integrations.django"],
     CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
-    PEERAGE_WATCH_TABLES=True, PEERAGE_WATCH_ROWS="rows" in OPTIONS, PEERAGE_SKIP_TABLES=["skipped"])
+    PEERAGE_WATCH_TABLES=True,
+    PEERAGE_WATCH_ROWS="rows" in OPTIONS,
+    PEERAGE_SKIP_TABLES=["skipped"],
+)
 django.setup()
 
 from django.db import DatabaseError, connection, models  # noqa: E402, F401
@@ -89,7 +95,7 @@ def concurrently(functions):
 
 
 def next_line():
-    select.select([sys.stdin], [], [])      # with gevent, the hub runs meanwhile
+    select.select([sys.stdin], [], [])  # with gevent, the hub runs meanwhile
     return sys.stdin.readline()
 
 

@@ -7,16 +7,30 @@ from rig import DEADLINE_S, until
 from rig.workers import Failed
 
 ANYWHERE = [
-    "each_way_to_commit_announces", "each_lock_doubts_only_announced_tables", "import_reuses_its_own_result",
-    "later_write_drops_what_is_unfollowed", "holder_waits_for_no_run", "interrupted_announcement_commits_nothing",
-    "bypass_cures_a_call_before_the_lock", "bypass_cures_a_function_without_tables",
-    "bypass_cures_a_writer_that_does_not_announce", "import_reuses_an_outer_result",
+    "each_way_to_commit_announces",
+    "each_lock_doubts_only_announced_tables",
+    "import_reuses_its_own_result",
+    "later_write_drops_what_is_unfollowed",
+    "holder_waits_for_no_run",
+    "interrupted_announcement_commits_nothing",
+    "bypass_cures_a_call_before_the_lock",
+    "bypass_cures_a_function_without_tables",
+    "bypass_cures_a_writer_that_does_not_announce",
+    "import_reuses_an_outer_result",
     "outer_result_ends_with_what_it_has_read",
 ]
-ON_SERVERS = ["serializable_reads_for_itself", "run_that_locks_is_not_stored", "lock_concerns_only_its_own_request",
-              "holder_keeps_stale_results_and_cached_errors"]
-WITH_SESSIONS = ["own_result_does_not_hide_unflushed_rows", "serializable_session_on_demand_gets_no_hit",
-                 "bypass_cures_a_lock_from_another_context", "unflushed_update_is_a_lock"]
+ON_SERVERS = [
+    "serializable_reads_for_itself",
+    "run_that_locks_is_not_stored",
+    "lock_concerns_only_its_own_request",
+    "holder_keeps_stale_results_and_cached_errors",
+]
+WITH_SESSIONS = [
+    "own_result_does_not_hide_unflushed_rows",
+    "serializable_session_on_demand_gets_no_hit",
+    "bypass_cures_a_lock_from_another_context",
+    "unflushed_update_is_a_lock",
+]
 
 
 @pytest.mark.parametrize("kind", ["postgresql", "mariadb", "sqlite"])
@@ -51,7 +65,7 @@ def test_an_announcement_reaches_a_new_worker_and_outlasts_its_fast_clock(venue)
 def test_commits_share_an_announcement_and_explain_names_their_misses(venue, spawn, peer_env):
     [worker] = venue("django", "postgresql").fleet(1)
     sent, seconds = worker("check", "count_announcements", 100)
-    assert 1 <= sent <= 1 + seconds     # one in two seconds, which the renewal may happen to repeat
+    assert 1 <= sent <= 1 + seconds  # one in two seconds, which the renewal may happen to repeat
     worker("check", "miss_often")
     for name, cause in ("under_lock", "transaction that has locked"), ("under_serializable", "SERIALIZABLE"):
         explaining = spawn([sys.executable, "-m", "peerage", "explain", f"lock_checks.{name}"], env=peer_env())

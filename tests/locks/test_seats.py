@@ -10,12 +10,19 @@ from lock_kinds import LOCKS
 from rig import DEADLINE_S
 from rig.seeds import seeds
 
-SALES = 4       # of each seller, under each lock
+SALES = 4  # of each seller, under each lock
 SETTINGS = [
-    ("django", "postgresql", "rows"), ("sqlalchemy", "postgresql", "alone"), ("django", "mariadb", "gevent"),
-    ("async", "sqlite", "guest"), ("async", "postgresql", "rows"), ("sqlalchemy", "mariadb", ""),
-    ("django", "sqlite", "alone"), ("async", "mariadb", "alone"), ("sqlalchemy", "sqlite", ""),
-    ("django", "postgresql", "gevent alone"), ("sqlalchemy", "postgresql", "guest"),
+    ("django", "postgresql", "rows"),
+    ("sqlalchemy", "postgresql", "alone"),
+    ("django", "mariadb", "gevent"),
+    ("async", "sqlite", "guest"),
+    ("async", "postgresql", "rows"),
+    ("sqlalchemy", "mariadb", ""),
+    ("django", "sqlite", "alone"),
+    ("async", "mariadb", "alone"),
+    ("sqlalchemy", "sqlite", ""),
+    ("django", "postgresql", "gevent alone"),
+    ("sqlalchemy", "postgresql", "guest"),
 ]
 
 
@@ -26,7 +33,7 @@ def test_no_seat_is_sold_twice(venue, seed):
     names = draw.sample(list(LOCKS[kind]), len(LOCKS[kind]))
     if "alone" in options:
         workers, sellers, late = [place.worker(ENABLE_PEERS="false")], 4, []
-    else:       # the late one joins by its first sale, while the others are selling
+    else:  # the late one joins by its first sale, while the others are selling
         workers, sellers = place.fleet(2), 2
         late = [place.worker(draw.choice([-20, 20, 20]), PEER_ROLE="guest" if "guest" in options else "worker")]
     joins_at, twice = draw.choice(names), {}

@@ -8,10 +8,19 @@ from peerage._databases.sqlalchemy.sessions import unflushed_tables
 
 
 @pytest.mark.parametrize("lazy", ["select", "selectin", "dynamic"])
-@pytest.mark.parametrize("change", [
-    "db.add(Sale(batch=full))", "full.sales.append(Sale())", "full.returns.append(Sale())",
-    "sale.batch = empty", "empty.returns.append(sale)", "full.returns.remove(sale)",
-    "full.sales.append(Sale()); full.n = 1", "full.sales.append(Sale()); db.delete(sale)"])
+@pytest.mark.parametrize(
+    "change",
+    [
+        "db.add(Sale(batch=full))",
+        "full.sales.append(Sale())",
+        "full.returns.append(Sale())",
+        "sale.batch = empty",
+        "empty.returns.append(sale)",
+        "full.returns.remove(sale)",
+        "full.sales.append(Sale()); full.n = 1",
+        "full.sales.append(Sale()); db.delete(sale)",
+    ],
+)
 def test_only_new_children_need_no_lock(change, lazy):
     base, engine, sent = orm.declarative_base(), sa.create_engine("sqlite://"), []
 

@@ -127,7 +127,7 @@ def test_every_departure_is_reported_after_a_reload_and_after_kills(peer_env, tm
         os.kill(announcer.pid, signal.SIGKILL)
         until(lambda: departures() == [3, gone])
 
-        last, = set(workers) - {announcer}
+        (last,) = set(workers) - {announcer}
         last("come", "a", 4)
         until(lambda: "[4, true]" in notes.read_text())
         os.kill(last.pid, signal.SIGKILL)

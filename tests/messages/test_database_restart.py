@@ -95,6 +95,7 @@ asyncio.run(main())
 
 def test_callbacks_get_a_new_connection(servers):  # noqa: F811
     server = servers("postgresql")
-    done = subprocess.run([sys.executable, "-c", PROGRAM, str(server.port), server.url],
-                          capture_output=True, text=True, timeout=200)
+    done = subprocess.run(
+        [sys.executable, "-c", PROGRAM, str(server.port), server.url], capture_output=True, text=True, timeout=200
+    )
     assert (done.stdout, done.stderr) == ("2 2 2\n", "")

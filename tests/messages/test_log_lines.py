@@ -31,8 +31,11 @@ def test_the_text_of_an_exception_stays_on_one_line(peers, caplog):
         rooms.publish("room", 1)
         until(lambda: "failed" in caplog.text)
     lines = caplog.text.split("\n")
-    assert {r"ValueError: no such room: red\nERROR forged\x1b[31m", r"OSError: red\nERROR forged\x1b[31m",
-            "    raise OSError(text) from error"} <= set(lines)
+    assert {
+        r"ValueError: no such room: red\nERROR forged\x1b[31m",
+        r"OSError: red\nERROR forged\x1b[31m",
+        "    raise OSError(text) from error",
+    } <= set(lines)
     assert not [line for line in lines if line.startswith("ERROR forged")]
     assert all(map(str.isprintable, lines)) and caplog.records[-1].exc_info[0] is OSError
 
@@ -97,7 +100,12 @@ def test_each_different_exception_of_a_callback_is_logged(peers, caplog, callbac
         with rooms.subscribe("room", call, lost=print):
             publish()
     assert [repr(record.exc_info[1]) for record in caplog.records] == [
-        "ValueError('no')", "KeyError('no')", "ValueError('no')", "ValueError('other')", "ValueError('no')"]
+        "ValueError('no')",
+        "KeyError('no')",
+        "ValueError('no')",
+        "ValueError('other')",
+        "ValueError('no')",
+    ]
 
 
 @pytest.mark.quick
@@ -121,7 +129,7 @@ def test_a_burst_lets_asyncio_notice_a_closed_socket(peers, caplog, monkeypatch)
             calls.append(message)
             if message == 10:
                 there.close()
-            if not reader.exception():      # as a web server, it hears of that from the loop
+            if not reader.exception():  # as a web server, it hears of that from the loop
                 writer.write(b"news")
 
         await rooms.subscribe("room", send, lost=print)

@@ -19,6 +19,14 @@ def stock_env(servers, peer_env):  # noqa: F811
     server.execute(f"CREATE DATABASE {name}")
     with psycopg.connect(server.url, dbname=name) as connection:
         connection.execute(SCHEMA)
-    yield with_import_path(peer_env(PEER_ROLE="worker", PEER_LOAD_TIMEOUT=3600, PGHOST="127.0.0.1", PGPORT=server.port,
-                                    PGUSER="postgres", PGDATABASE=name))
+    yield with_import_path(
+        peer_env(
+            PEER_ROLE="worker",
+            PEER_LOAD_TIMEOUT=3600,
+            PGHOST="127.0.0.1",
+            PGPORT=server.port,
+            PGUSER="postgres",
+            PGDATABASE=name,
+        )
+    )
     server.execute(f"DROP DATABASE {name} WITH (FORCE)")

@@ -109,7 +109,7 @@ def moment_of(frame, event):
     if package != "peerage" and frame.f_code is not Count.__setstate__.__code__:
         return None
     if any(each.f_code.co_name == "_finalize_fairy" for each, _ in traceback.walk_stack(frame)):
-        return None     # SQLAlchemy's pool discards any exception while it resets a connection
+        return None  # SQLAlchemy's pool discards any exception while it resets a connection
     return tuple((each.f_code, each.f_lasti) for each in (frame, frame.f_back, frame.f_back.f_back))
 
 
@@ -136,7 +136,7 @@ def interrupt(action, moment, kind):
     try:
         run(action, lambda now: now == moment and signal.raise_signal(signal.SIGALRM))
     except Exception as error:
-        return places, type(getattr(error, "orig", error)) is kind      # SQLAlchemy wraps some in a StatementError
+        return places, type(getattr(error, "orig", error)) is kind  # SQLAlchemy wraps some in a StatementError
     return places, False
 
 
@@ -152,12 +152,12 @@ def follows_rows():
 def faults_after(action):
     if _native.collecting.get() is not None or watchers.get() or _native.chain.get():
         yield "the caller's context still has the run"
-    site.catch_up()     # the node does this each second. If it is doing so just now, `is_current` has to wait
+    site.catch_up()  # the node does this each second. If it is doing so just now, `is_current` has to wait
     if not any(is_current() or time.sleep(0.1) for _ in range(50)):
         yield "an old result stays"
     if action == "commit of an invalidation" and by_hand() != committed():
         yield "the invalidation was not repeated"
-    site._unknown.clear()       # an unknown outcome invalidates its whole table for minutes
+    site._unknown.clear()  # an unknown outcome invalidates its whole table for minutes
     if _patches.failures or not any(follows_rows() for _ in range(3)):
         yield "rows are no longer followed"
     is_current(), shop.add(1)
@@ -171,7 +171,7 @@ def faults_after(action):
 def main():
     count = 0
     for action in ACTIONS:
-        for _ in range(3):      # the first runs fill caches, and take other paths
+        for _ in range(3):  # the first runs fill caches, and take other paths
             run(action, (moments := {}).setdefault)
         random.Random(0).shuffle(drawn := list(moments))
         gc.freeze()

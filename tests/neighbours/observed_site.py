@@ -42,10 +42,16 @@ def start_sentry():
         def capture_envelope(self, envelope):
             envelopes.append(envelope.serialize().decode())
 
-    sentry_sdk.init(dsn="", transport=StandIn(), spotlight=False, traces_sample_rate=1.0, release="test",
-                    auto_enabling_integrations=False,
-                    integrations=[DjangoIntegration(cache_spans=True), SqlalchemyIntegration()])
-    traced = sentry_sdk.start_span(name="visits").__enter__()        # Django's test client begins none
+    sentry_sdk.init(
+        dsn="",
+        transport=StandIn(),
+        spotlight=False,
+        traces_sample_rate=1.0,
+        release="test",
+        auto_enabling_integrations=False,
+        integrations=[DjangoIntegration(cache_spans=True), SqlalchemyIntegration()],
+    )
+    traced = sentry_sdk.start_span(name="visits").__enter__()  # Django's test client begins none
     return lambda: traced.__exit__(None, None, None) or sentry_sdk.flush() or "".join(envelopes)
 
 
@@ -56,8 +62,9 @@ def start_opentelemetry():
     AsyncioInstrumentor().instrument()
     DjangoInstrumentor().instrument(is_sql_commentor_enabled=True)
     PsycopgInstrumentor().instrument(enable_commenter=True)
-    SQLAlchemyInstrumentor().instrument(enable_commenter=True, skip_dep_check=True,
-                                        **{"engine": shops["sqlalchemy"].engine} if shops else {})
+    SQLAlchemyInstrumentor().instrument(
+        enable_commenter=True, skip_dep_check=True, **{"engine": shops["sqlalchemy"].engine} if shops else {}
+    )
     return lambda: "".join(str(dict(span.attributes)) for span in spans.get_finished_spans())
 
 
@@ -71,7 +78,8 @@ TOOLBAR = {
     "DEBUG_TOOLBAR_CONFIG": {"SHOW_TOOLBAR_CALLBACK": bool, "RENDER_PANELS": True, "ENABLE_STACKTRACES": False},
     "DEBUG_TOOLBAR_PANELS": ["debug_toolbar.panels.sql.SQLPanel", "debug_toolbar.panels.cache.CachePanel"],
     "TEMPLATES": [{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP_DIRS": True}],
-    "STATIC_URL": "/static/"}
+    "STATIC_URL": "/static/",
+}
 
 
 # -- the site --------------------------------------------------------------------------------------------
@@ -150,20 +158,35 @@ def run_case(library, order):
     with psycopg.connect() as direct:
         direct.execute("UPDATE stock SET n = 0")
     apps = ["peerage.integrations.django", *["debug_toolbar"] * (library == "toolbar")]
-    configure_django(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], SECRET_KEY="test", MIDDLEWARE=[], **TOOLBAR,
-                     INSTALLED_APPS=apps[::-1] if order == "before" else apps)
+    configure_django(
+        ROOT_URLCONF=__name__,
+        ALLOWED_HOSTS=["*"],
+        SECRET_KEY="test",
+        MIDDLEWARE=[],
+        **TOOLBAR,
+        INSTALLED_APPS=apps[::-1] if order == "before" else apps,
+    )
     reports = LIBRARIES[library]() if order == "before" else str
     start_site()
     if library == "toolbar":
         urlpatterns.append(path("debug/", include("debug_toolbar.urls")))
-    visits = [visit("plain", orm) for orm in shops]     # peerage installs some patches at the first miss
+    visits = [visit("plain", orm) for orm in shops]  # peerage installs some patches at the first miss
     if order == "after":
         reports = LIBRARIES[library]()
     visits += [visit(view, orm) for orm in shops for view in ["write", *["plain", "asynchronous", "whole"] * 2] * 2]
     import peerage._patches
 
-    print(json.dumps({"case": f"{library} {order}", "visits": visits, "failures": peerage._patches.failures,
-                      "has_reported_write": "UPDATE" in reports()}), flush=True)
+    print(
+        json.dumps(
+            {
+                "case": f"{library} {order}",
+                "visits": visits,
+                "failures": peerage._patches.failures,
+                "has_reported_write": "UPDATE" in reports(),
+            }
+        ),
+        flush=True,
+    )
     peerage.get_peers().close()
 
 

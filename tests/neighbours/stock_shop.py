@@ -10,10 +10,15 @@ from sqlalchemy import orm
 
 
 def configure_django(**more):
-    settings.configure(**{
-        "DATABASES": {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": os.environ["PGDATABASE"]}},
-        "CACHES": {"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
-        "INSTALLED_APPS": ["peerage.integrations.django"], "PEERAGE_WATCH_ROWS": True} | more)
+    settings.configure(
+        **{
+            "DATABASES": {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": os.environ["PGDATABASE"]}},
+            "CACHES": {"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
+            "INSTALLED_APPS": ["peerage.integrations.django"],
+            "PEERAGE_WATCH_ROWS": True,
+        }
+        | more
+    )
 
 
 class WithDjango:

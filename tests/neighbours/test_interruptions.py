@@ -21,8 +21,9 @@ class TimeLimit(Exception):
 
 @pytest.mark.parametrize("orm", ["django", "sqlalchemy"])
 def test_the_caller_gets_a_time_limit_at_any_moment_and_no_old_result_stays(stock_env, orm):
-    *faults, count = output_of(Path(__file__).with_name("interrupted_worker.py"), orm, *seeds(25), env=stock_env,
-                               timeout=3600).splitlines()
+    *faults, count = output_of(
+        Path(__file__).with_name("interrupted_worker.py"), orm, *seeds(25), env=stock_env, timeout=3600
+    ).splitlines()
     assert not faults, "\n".join(faults)
     assert int(count) > 0
 
@@ -68,8 +69,9 @@ def handle(stack):
 
 @pytest.mark.quick
 @pytest.mark.parametrize("classes", [(), (Exception,), (OSError,)])
-@pytest.mark.parametrize("handler", [with_any_arguments, without_its_arguments, Penalty(),
-                                     functools.partial(with_any_arguments, "job")])
+@pytest.mark.parametrize(
+    "handler", [with_any_arguments, without_its_arguments, Penalty(), functools.partial(with_any_arguments, "job")]
+)
 def test_no_class_is_expected_from_a_signal_handler(handle, handler, classes):
     handle(handler)
     with pytest.raises(TimeoutError), ignoring(*classes):
@@ -79,10 +81,19 @@ def test_no_class_is_expected_from_a_signal_handler(handle, handler, classes):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize(("kind", "is_expected"), [
-    (AttributeError, True), (sqlite3.Error, True), (psycopg.errors.QueryCanceled, True), (peerage.Error, True),
-    (type("MySQLError", (Exception,), {"__module__": "asyncmy.errors"}), True),
-    (TimeLimit, False), (Exception, False), (KeyboardInterrupt, False)])
+@pytest.mark.parametrize(
+    ("kind", "is_expected"),
+    [
+        (AttributeError, True),
+        (sqlite3.Error, True),
+        (psycopg.errors.QueryCanceled, True),
+        (peerage.Error, True),
+        (type("MySQLError", (Exception,), {"__module__": "asyncmy.errors"}), True),
+        (TimeLimit, False),
+        (Exception, False),
+        (KeyboardInterrupt, False),
+    ],
+)
 def test_a_hook_expects_only_the_errors_of_what_it_calls(kind, is_expected):
     try:
         raise kind
@@ -99,6 +110,7 @@ def test_stale_hides_a_timeout_of_the_function_but_none_that_comes_while_its_res
     handle(with_any_arguments)
     steps = [SlowToPickle, lambda: signal.raise_signal(signal.SIGUSR1), lambda: "old"]
     with peerage.Peers(enable_peers=False) as peers:
+
         @peers.cache("limits", pickle=True).cached(ttl=0.01, stale="1h")
         def report():
             return steps.pop()()

@@ -17,11 +17,19 @@ def test_a_site_has_the_same_answers_and_hits_beside_sentry_opentelemetry_and_th
     assert len(done.stdout.splitlines()) == 7, done.stderr
     alone, *others = map(json.loads, done.stdout.splitlines())
     assert alone["visits"][-6:] == [
-        ["/plain/sqlalchemy", [4, 0] * 3, [1] * 3], ["/asynchronous/sqlalchemy", [4, 0], [1]],
+        ["/plain/sqlalchemy", [4, 0] * 3, [1] * 3],
+        ["/asynchronous/sqlalchemy", [4, 0], [1]],
         ["/whole/sqlalchemy", 4, [1]],
-        ["/plain/sqlalchemy", [4, 0] * 3, []], ["/asynchronous/sqlalchemy", [4, 0], []], ["/whole/sqlalchemy", 4, []]]
-    differences = [(case["case"], visit, right) for case in others
-                   for visit, right in zip(case["visits"], alone["visits"], strict=True) if visit != right]
+        ["/plain/sqlalchemy", [4, 0] * 3, []],
+        ["/asynchronous/sqlalchemy", [4, 0], []],
+        ["/whole/sqlalchemy", 4, []],
+    ]
+    differences = [
+        (case["case"], visit, right)
+        for case in others
+        for visit, right in zip(case["visits"], alone["visits"], strict=True)
+        if visit != right
+    ]
     assert not differences, "\n".join([*map(str, differences), done.stderr])
     assert [case["case"] for case in others if case["failures"] or not case["has_reported_write"]] == []
 

@@ -33,7 +33,7 @@ def test_a_worker_that_ends_refuses_what_it_has_not_begun(relay, unix_sockets, m
         if relay == "used before":
             connection.send(("rooms", "first"))
             assert await connection.receive() == END
-        connection.loop.remove_reader(connection._native.fileno())      # it hears nothing until it has asked
+        connection.loop.remove_reader(connection._native.fileno())  # it hears nothing until it has asked
         connection._reads = False
         await ending.end("rooms", 10)
         connection.send(("rooms", "second"), now=True)
@@ -98,7 +98,7 @@ def test_a_front_that_the_owner_does_not_know_yet_gets_its_answer(monkeypatch):
         connection = await Relays(first._node).open(*name_of(other, first))
         connection.send(("rooms", "first"))
         assert await connection.receive() == END
-        monkeypatch.setattr(relays, "UNKNOWN_S", 0.2)       # it stays unknown
+        monkeypatch.setattr(relays, "UNKNOWN_S", 0.2)  # it stays unknown
         owner._close_dead()
         assert await connection.receive() == REFUSED
         connection.close()

@@ -11,7 +11,7 @@ from peerage.owned._upstream import frames, holder
 def test_the_peers_user_comes_from_local_peercred(monkeypatch):
     def getsockopt(level, option, size):
         assert (level, option) == (0, 1)
-        return struct.pack("IIh16I", 0, 501, 1, *[20] * 16)[:size]      # struct xucred
+        return struct.pack("IIh16I", 0, 501, 1, *[20] * 16)[:size]  # struct xucred
 
     monkeypatch.delattr(socket, "SO_PEERCRED", raising=False)
     assert frames.peer_uid(SimpleNamespace(getsockopt=getsockopt)) == 501

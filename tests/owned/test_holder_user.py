@@ -46,7 +46,7 @@ def said(accounts):
 def test_only_the_served_user_can_use_the_holder(accounts, said):
     has_acl = not accounts.hold(accounts.worker).logged("access control list")
     assert said(accounts.worker, ASK, accounts.holder) == "served\n"
-    for uid in (accounts.holder, 0):        # the socket's permissions don't stop these two
+    for uid in (accounts.holder, 0):  # the socket's permissions don't stop these two
         assert f"serves only the user {accounts.worker}, and this worker has another ({uid})" in said(uid, LISTEN)
     if has_acl:
         assert "may not use the holder" in said(accounts.third, ASK, accounts.holder)

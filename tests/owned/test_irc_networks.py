@@ -30,7 +30,7 @@ def online(workers):
 def keeps_rate(server, workers, event, is_over):
     """Cause an event, and check until it is over that the server gets no more connections than its rate allows."""
     ended, before, began = len(online(workers)), accepted(server), time.monotonic()
-    under_way = sum(worker.logged("calling: fast") for worker in workers) - ended       # as when a name just moves
+    under_way = sum(worker.logged("calling: fast") for worker in workers) - ended  # as when a name just moves
     event()
 
     def check():
@@ -47,8 +47,11 @@ def test_a_takeover_keeps_each_rate_and_a_slow_server_delays_no_other(held, spaw
     host = "127." + ".".join(str(random.SystemRandom().randrange(1, 255)) for _ in range(3))
     slow, fast = (stack.enter_context(ngircd.running(spawn, ports.base + offset, host)) for offset in (18, 20))
     count, workers = BOTS // 2, []
-    bots = {f"{kind}{number}": {"host": host, "port": ports.base + offset, "rate": rate}
-            for kind, offset, rate in (("slow", 18, 1 / 3600), ("fast", 20, RATE)) for number in range(count)}
+    bots = {
+        f"{kind}{number}": {"host": host, "port": ports.base + offset, "rate": rate}
+        for kind, offset, rate in (("slow", 18, 1 / 3600), ("fast", 20, RATE))
+        for number in range(count)
+    }
     env = peer_env(PEER_ARBITER="host", BOTS=json.dumps(bots))
     if held:
         holder = accounts.hold(accounts.worker)

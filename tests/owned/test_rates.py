@@ -82,16 +82,20 @@ def test_the_state_directory_may_be_the_folder_in_tmp(home):
 
 def test_the_file_of_this_release_opens(home, monkeypatch):
     home.mkdir(mode=0o700)
-    (home / "connection-rates-1").write_bytes(bytes.fromhex("b9dc136711b3828d 0000000000005940"))       # at 100 s
+    (home / "connection-rates-1").write_bytes(bytes.fromhex("b9dc136711b3828d 0000000000005940"))  # at 100 s
     monkeypatch.setattr(rates, "boot_time", lambda: 101.0)
     assert not connects_at_once(interval_s=2) and connects_at_once(interval_s=1)
 
 
-@pytest.mark.parametrize("damage", [
-    lambda path: path.unlink(),
-    lambda path: path.write_bytes(b"\xff" * 21),
-    lambda path: path.write_bytes(RECORD.pack(path.read_bytes()[:8], 1e12)),
-], ids=["deleted", "garbage", "from before a reboot"])
+@pytest.mark.parametrize(
+    "damage",
+    [
+        lambda path: path.unlink(),
+        lambda path: path.write_bytes(b"\xff" * 21),
+        lambda path: path.write_bytes(RECORD.pack(path.read_bytes()[:8], 1e12)),
+    ],
+    ids=["deleted", "garbage", "from before a reboot"],
+)
 def test_a_file_without_a_usable_record_begins_again(home, damage):
     assert connects_at_once()
     damage(home / FILE_NAME)

@@ -66,7 +66,7 @@ def test_only_event_streams_of_a_get_end_when_their_name_moves(nodes, monkeypatc
         await send({"type": "http.response.start", "status": 200, "headers": headers})
         await send({"type": "http.response.body", "body": b"data: 1\n\n", "more_body": path != "/finished events"})
         await (asyncio.Event() if path in ("/events", "/late events") else may_end).wait()
-        if path != "/finished events":      # that one has done a background task
+        if path != "/finished events":  # that one has done a background task
             await send({"type": "http.response.body", "body": b"the rest"})
         ended.append(path)
 

@@ -78,13 +78,26 @@ class Scene:
         return reader, writer
 
     def attach(self, **fields):
-        return frame(ATTACH, {"version": 1, "group": f"{self.label}/bots", "name": "bot", "key": "main", "epoch": 1,
-                              "host": "127.0.0.1", "port": self.port, "ping": "PING", "pong": "PONG", **fields})
+        return frame(
+            ATTACH,
+            {
+                "version": 1,
+                "group": f"{self.label}/bots",
+                "name": "bot",
+                "key": "main",
+                "epoch": 1,
+                "host": "127.0.0.1",
+                "port": self.port,
+                "ping": "PING",
+                "pong": "PONG",
+                **fields,
+            },
+        )
 
 
 @pytest.fixture
 def scene(spawn, label):
-    with tempfile.TemporaryDirectory() as folder:       # tmp_path is too long for a socket
+    with tempfile.TemporaryDirectory() as folder:  # tmp_path is too long for a socket
         made = Scene(folder, spawn, label)
         yield made
     assert not hasattr(made, "holder") or "Traceback" not in made.holder.log.read_text()
@@ -168,10 +181,16 @@ async def test_after_a_crash_or_takeover_the_next_worker_is_told_of_a_gap(scene,
         await upstream.reader.read()
 
 
-@pytest.mark.parametrize(("option", "reason"), [
-    ("--buffer=1kB", "overflow"), ("--total-buffer=1kB", "overflow"), ("--detached=0.2", "timeout"),
-    ("--detached=1h", "server"), ("--detached=1h", "changed"),
-])
+@pytest.mark.parametrize(
+    ("option", "reason"),
+    [
+        ("--buffer=1kB", "overflow"),
+        ("--total-buffer=1kB", "overflow"),
+        ("--detached=0.2", "timeout"),
+        ("--detached=1h", "server"),
+        ("--detached=1h", "changed"),
+    ],
+)
 @played
 async def test_the_next_worker_is_told_why_a_connection_was_closed(scene, option, reason):
     scene.hold(option)
@@ -248,7 +267,7 @@ async def test_workers_reconnect_paced_when_the_holder_is_killed(scene):
         await first[0].reader.read()
     second = [await scene.opened.get() for _ in scene.names]
     assert all(upstream.held and not upstream.resumed for upstream in second)
-    assert asyncio.get_running_loop().time() - began > 0.5 + 59 / 50    # `run` pauses for at least 0.5 s
+    assert asyncio.get_running_loop().time() - began > 0.5 + 59 / 50  # `run` pauses for at least 0.5 s
 
 
 @played
@@ -329,8 +348,11 @@ async def test_a_rate_delays_only_new_connections_to_its_server(scene, tmp_path,
     await scene.worker(rate=1 / 3600, pace=pace)
     await scene.stop()
     assert (await scene.worker(rate=1 / 3600, pace=pace)).resumed and len(paced) == 1
-    waiting = asyncio.create_task(scene.stack.enter_async_context(
-        scene.bots.upstream("bot", "127.0.0.1", scene.port, key="second", rate=1 / 3600, pace=pace)))
+    waiting = asyncio.create_task(
+        scene.stack.enter_async_context(
+            scene.bots.upstream("bot", "127.0.0.1", scene.port, key="second", rate=1 / 3600, pace=pace)
+        )
+    )
     await auntil(lambda: len(paced) == 2)
     async with scene.bots.upstream("bot", "localhost", scene.port, key="third", rate=1 / 3600):
         assert not waiting.done()

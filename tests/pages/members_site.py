@@ -14,23 +14,43 @@ import django
 from django.conf import settings
 
 settings.configure(
-    SECRET_KEY="test", ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], LOGIN_REDIRECT_URL="/sync/news/home",
-    INSTALLED_APPS=[*(f"django.contrib.{name}" for name in ("auth", "contenttypes", "sessions", "messages")),
-                    "allauth", "allauth.account", "peerage.integrations.django"],
+    SECRET_KEY="test",
+    ROOT_URLCONF=__name__,
+    ALLOWED_HOSTS=["*"],
+    LOGIN_REDIRECT_URL="/sync/news/home",
+    INSTALLED_APPS=[
+        *(f"django.contrib.{name}" for name in ("auth", "contenttypes", "sessions", "messages")),
+        "allauth",
+        "allauth.account",
+        "peerage.integrations.django",
+    ],
     MIDDLEWARE=[
-        "django.contrib.sessions.middleware.SessionMiddleware", "django.middleware.csrf.CsrfViewMiddleware",
+        "django.contrib.sessions.middleware.SessionMiddleware",
+        "django.middleware.csrf.CsrfViewMiddleware",
         "django.contrib.auth.middleware.AuthenticationMiddleware",
         "django.contrib.messages.middleware.MessageMiddleware",
-        "django.middleware.clickjacking.XFrameOptionsMiddleware", "allauth.account.middleware.AccountMiddleware",
-        f"{__name__}.recognise"],
+        "django.middleware.clickjacking.XFrameOptionsMiddleware",
+        "allauth.account.middleware.AccountMiddleware",
+        f"{__name__}.recognise",
+    ],
     AUTHENTICATION_BACKENDS=["allauth.account.auth_backends.AuthenticationBackend"],
     PASSWORD_HASHERS=["django.contrib.auth.hashers.MD5PasswordHasher"],
     CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
     DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}},
-    TEMPLATES=[{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP_DIRS": True, "OPTIONS": {
-        "context_processors": ["django.template.context_processors.request",
-                               "django.contrib.auth.context_processors.auth",
-                               "django.contrib.messages.context_processors.messages"]}}])
+    TEMPLATES=[
+        {
+            "BACKEND": "django.template.backends.django.DjangoTemplates",
+            "APP_DIRS": True,
+            "OPTIONS": {
+                "context_processors": [
+                    "django.template.context_processors.request",
+                    "django.contrib.auth.context_processors.auth",
+                    "django.contrib.messages.context_processors.messages",
+                ]
+            },
+        }
+    ],
+)
 django.setup()
 logging.basicConfig()
 
@@ -58,6 +78,7 @@ current_user = contextvars.ContextVar("current_user")
 
 def recognise(get_response):
     """The cookie `by=HOW.NAME` stands for the ways in which middleware knows a visitor."""
+
     def respond(request):
         how, _, name = request.COOKIES.get("by", "").partition(".")
         if how == "token":
@@ -93,7 +114,7 @@ def become(request, how, name):
     elif how == "message":
         messages.info(request, name)
     else:
-        request.session.create()        # an empty one
+        request.session.create()  # an empty one
     return HttpResponse()
 
 
@@ -132,12 +153,16 @@ def cached(view, **options):
 
 for_proxies = cache_control(public=True, max_age=0, s_maxage=600)
 urlpatterns = [
-    path("accounts/", include("allauth.urls")), path("members", lambda request: HttpResponse(members())),
-    path("become/<how>/<name>", become), path("edit/<text>", edit),
-    path("sync/news/<case>", cached(news, anonymous=True)), path("async/news/<case>", cached(anews, anonymous=True)),
+    path("accounts/", include("allauth.urls")),
+    path("members", lambda request: HttpResponse(members())),
+    path("become/<how>/<name>", become),
+    path("edit/<text>", edit),
+    path("sync/news/<case>", cached(news, anonymous=True)),
+    path("async/news/<case>", cached(anews, anonymous=True)),
     path("calls-auser/<case>", cached(calls_auser, anonymous=True)),
     path("for-proxies/<case>", cached(for_proxies(news), anonymous=True)),
-    path("kept/<case>", cached(price)), path("asked/<case>", cached(price, max_age=0)),
+    path("kept/<case>", cached(price)),
+    path("asked/<case>", cached(price, max_age=0)),
     path("framing", lambda request: HttpResponse('<iframe src="/asked/framed"></iframe>')),
 ]
 wsgi, asgi = get_wsgi_application(), get_asgi_application()

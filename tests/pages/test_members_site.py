@@ -21,8 +21,10 @@ HERE = Path(__file__).parent
 NAMES = "ANN", "BOB"
 GUNICORN = "gunicorn -b 127.0.0.1:{} --threads 4 -c python:peerage.integrations.gunicorn members_site:wsgi"
 SERVERS = {
-    "gunicorn": (releases.PRESENT, GUNICORN), "uvicorn": (releases.PRESENT, "uvicorn --port {} members_site:asgi"),
-    "old": (releases.V0_4, GUNICORN)}
+    "gunicorn": (releases.PRESENT, GUNICORN),
+    "uvicorn": (releases.PRESENT, "uvicorn --port {} members_site:asgi"),
+    "old": (releases.V0_4, GUNICORN),
+}
 NGINX = """daemon off; master_process off; pid nginx.pid; error_log stderr; events {}
 http {
     access_log off;
@@ -44,15 +46,26 @@ def urls(tmp_path_factory):
     subprocess.run([sys.executable, HERE / "members_site.py"], cwd=folder, env=env, check=True)
     with contextlib.ExitStack() as stack:
         ports, found = stack.enter_context(contextlib.closing(Ports())), {}
-        env |= {"ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_PORT": str(ports.base),
-                "PEER_PORT_RANGE": "16", "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1",
-                "PEER_TIMEOUT": str(5 * PATIENT_S)}
+        env |= {
+            "ENABLE_PEERS": "true",
+            "PEER_SECRET": secrets.token_hex(32),
+            "PEER_PORT": str(ports.base),
+            "PEER_PORT_RANGE": "16",
+            "PEER_LISTEN": "127.0.0.1",
+            "PEER_ADVERTISE_ADDR": "127.0.0.1",
+            "PEER_TIMEOUT": str(5 * PATIENT_S),
+        }
         for port, (name, (release, command)) in enumerate(SERVERS.items(), ports.base + 20):
             module, *arguments = command.format(port).split()
             code = f"import runpy; runpy.run_module({module!r}, run_name='__main__', alter_sys=True)"
-            server = stack.enter_context(subprocess.Popen(
-                [*releases.python(release, code), *arguments, "--log-level=warning"], cwd=folder, env=env,
-                start_new_session=True))
+            server = stack.enter_context(
+                subprocess.Popen(
+                    [*releases.python(release, code), *arguments, "--log-level=warning"],
+                    cwd=folder,
+                    env=env,
+                    start_new_session=True,
+                )
+            )
             stack.callback(os.killpg, server.pid, signal.SIGKILL)
             found[name] = f"http://127.0.0.1:{port}"
         for url in found.values():
@@ -61,7 +74,7 @@ def urls(tmp_path_factory):
 
 
 def get(url, cookie="", **headers):
-    with httpx.Client(verify=False, trust_env=False, timeout=60) as client:       # no certificates to load
+    with httpx.Client(verify=False, trust_env=False, timeout=60) as client:  # no certificates to load
         return client.get(url, headers={"host": "shop.test"} | ({"cookie": cookie} if cookie else {}) | headers)
 
 
@@ -98,10 +111,30 @@ def test_40_anonymous_visitors_cost_one_render(urls, kind):
     assert {(page.headers["cache-control"], page.headers["vary"]) for page in got} == {("max-age=0", "Cookie")}
 
 
-@pytest.mark.parametrize("route, how", [
-    *((route, how) for route in ("sync/news", "async/news") for how in (
-        "login", "cart", "message", "key", "token", "guest", "country", "device", "ip", "bucket", "greeting")),
-    ("async/news", "auser"), ("calls-auser", "auser")])
+@pytest.mark.parametrize(
+    "route, how",
+    [
+        *(
+            (route, how)
+            for route in ("sync/news", "async/news")
+            for how in (
+                "login",
+                "cart",
+                "message",
+                "key",
+                "token",
+                "guest",
+                "country",
+                "device",
+                "ip",
+                "bucket",
+                "greeting",
+            )
+        ),
+        ("async/news", "auser"),
+        ("calls-auser", "auser"),
+    ],
+)
 def test_nobody_gets_the_page_of_another(urls, route, how):
     known = {name: visitor(urls, how, name) for name in NAMES}
     for turns in ("ANN", "", "BOB", "", ""), ("", "ANN", "BOB", ""):
@@ -130,8 +163,10 @@ def test_an_unchanged_view_has_the_headers_of_0_4_and_shares_its_pages(urls):
     def shown(answer):
         return {name: name in ("date", "expires", "age") or value for name, value in answer.headers.items()}
 
-    old, new_hit, new, old_hit = (get(f"{urls[server]}/kept/{case}") for server, case in (
-        ("old", "by-old"), ("gunicorn", "by-old"), ("gunicorn", "by-new"), ("old", "by-new")))
+    old, new_hit, new, old_hit = (
+        get(f"{urls[server]}/kept/{case}")
+        for server, case in (("old", "by-old"), ("gunicorn", "by-old"), ("gunicorn", "by-new"), ("old", "by-new"))
+    )
     assert (old.text, new.text) == (new_hit.text, old_hit.text)
     assert (shown(new), shown(new_hit)) == (shown(old), shown(old_hit))
 
@@ -140,7 +175,7 @@ def test_in_a_browser(urls, open_page):
     url = urls["gunicorn"]
 
     def shown(path):
-        if browser.url == url + path:       # going there again would be a reload
+        if browser.url == url + path:  # going there again would be a reload
             browser.goto(f"{url}/members")
         browser.goto(url + path)
         return browser.inner_text("body")

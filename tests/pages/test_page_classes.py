@@ -60,8 +60,12 @@ class Table(dict):
         return self["country"]
 
 
-def home(*_): return "home"
-def abroad(*_): return "abroad"
+def home(*_):
+    return "home"
+
+
+def abroad(*_):
+    return "abroad"
 
 
 def with_closure(country):
@@ -74,21 +78,29 @@ def with_closure(country):
 
 def with_key(country):
     class Prices:
-        def __cache_key__(self): return ()
-        def __call__(self): return country
+        def __cache_key__(self):
+            return ()
+
+        def __call__(self):
+            return country
 
     return Prices
 
 
 def of_other_code(country):
     if country == "home":
+
         @dataclasses.dataclass
         class Prices:
-            def __call__(self): return "home"
+            def __call__(self):
+                return "home"
     else:
+
         @dataclasses.dataclass
         class Prices:
-            def __call__(self): return "abroad"
+            def __call__(self):
+                return "abroad"
+
     return Prices
 
 
@@ -144,9 +156,14 @@ def test_also_with_a_declaration(strategy):
     assert seen(cache_page(60, vary=())(showing(prices)), choosing(STRATEGIES[strategy])) == (COUNTRIES, 2)
 
 
-@pytest.mark.parametrize("make", [
-    lambda request, country: SimpleLazyObject(lambda: [CLASSES[country](request)]),
-    lambda request, country: [CLASSES[country](request)], lambda request, country: [FUNCTIONS[country]]])
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda request, country: SimpleLazyObject(lambda: [CLASSES[country](request)]),
+        lambda request, country: [CLASSES[country](request)],
+        lambda request, country: [FUNCTIONS[country]],
+    ],
+)
 def test_a_strategy_inside_another_object_is_not_mixed_up(make):
     assert seen(cache_page(60)(showing(lambda request: request.prices[0]())), choosing(make))[0] == COUNTRIES
 
@@ -165,7 +182,9 @@ def test_a_public_page_varies_on_the_class_of_an_object_without_a_key():
 def test_a_visitor_without_a_strategy_has_another_page():
     view = cache_page(60)(showing(lambda request: "abroad" if hasattr(request, "prices") else "home"))
     assert seen(view, lambda request, country: country == "abroad" and setattr(request, "prices", Abroad(request))) == (
-        COUNTRIES, 2)
+        COUNTRIES,
+        2,
+    )
 
 
 class AbroadRequest(WSGIRequest):
@@ -221,8 +240,12 @@ class Shouting(renderers.JSONRenderer):
 
 
 def test_the_renderer_of_an_open_api():
-    view = api(options={"tokens": False}, authentication_classes=(), permission_classes=(permissions.AllowAny,),
-               get_renderers=lambda view: [Shouting() if "Loud" in view.request.headers else renderers.JSONRenderer()])
+    view = api(
+        options={"tokens": False},
+        authentication_classes=(),
+        permission_classes=(permissions.AllowAny,),
+        get_renderers=lambda view: [Shouting() if "Loud" in view.request.headers else renderers.JSONRenderer()],
+    )
     pages = [ask(view, **headers) for headers in ({}, {"Loud": "1"}) * 2]
     assert [page.content[2:5] for page in pages] == [b"all", b"ALL"] * 2 and renders(pages) == 2
 
@@ -251,13 +274,16 @@ def unavailable():
 
 
 async def basket(request):
-    return page("{{ nothing|default:basket }}")(request)        # a missing argument of a filter raises
+    return page("{{ nothing|default:basket }}")(request)  # a missing argument of a filter raises
 
 
 urlpatterns = [
-    path("basket", cache_page(60)(page("{{ nothing|default:basket }}"))), path("async", cache_page(60)(basket)),
-    path("news", cache_page(60)(page("news"))), path("down", cache_page(60)(page("{{ rows }}", rows=unavailable))),
-    path("rendered", cache_page(60)(lambda request: page("news")(request).render()))]
+    path("basket", cache_page(60)(page("{{ nothing|default:basket }}"))),
+    path("async", cache_page(60)(basket)),
+    path("news", cache_page(60)(page("news"))),
+    path("down", cache_page(60)(page("{{ rows }}", rows=unavailable))),
+    path("rendered", cache_page(60)(lambda request: page("news")(request).render())),
+]
 
 
 @pytest.fixture

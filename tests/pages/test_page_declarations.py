@@ -62,12 +62,16 @@ def audit(request, who):
     LOCAL.request = request
 
 
-@pytest.mark.parametrize("of_view, of_site", [
-    (tenant, None), (None, tenant), (None, f"{__name__}.tenant"), ((), [tenant]), (lambda request: 1, tenant)])
+@pytest.mark.parametrize(
+    "of_view, of_site",
+    [(tenant, None), (None, tenant), (None, f"{__name__}.tenant"), ((), [tenant]), (lambda request: 1, tenant)],
+)
 def test_with_a_declaration_no_middleware_makes_a_page_personal(caplog, of_view, of_site):
     with override_settings(PEERAGE_PAGE_VARY=of_site):
         assert visit(cache_page(60, vary=of_view)(showing(tenant)), audit, ["ann", "bob", "ann", "eve"]) == (
-            ["ann", "bob", "ann", "eve"], 3)
+            ["ann", "bob", "ann", "eve"],
+            3,
+        )
     assert not caplog.records
     assert LOCAL.request.session.accessed and LOCAL.request.META["CSRF_COOKIE_NEEDS_UPDATE"]
 
@@ -84,13 +88,19 @@ def with_attribute(request):
     return response
 
 
-@pytest.mark.parametrize("view, vary, reason", [
-    (showing(str), None, "middleware reads the user or the session. Declare"),
-    (showing(lambda request: request.user.name), (), "the view reads the user"),
-    (showing(lambda request: request.session.get("cart")), (), "the view reads the user or the session"),
-    (showing(get_token), (), "CSRF token"), (setting_cookie, (), "sets a cookie"),
-    (never_cache(showing(str)), (), "Cache-Control"), (with_attribute, (), "attribute 'policy'"),
-    (showing(str), lambda request: object(), "vary returns an object")])
+@pytest.mark.parametrize(
+    "view, vary, reason",
+    [
+        (showing(str), None, "middleware reads the user or the session. Declare"),
+        (showing(lambda request: request.user.name), (), "the view reads the user"),
+        (showing(lambda request: request.session.get("cart")), (), "the view reads the user or the session"),
+        (showing(get_token), (), "CSRF token"),
+        (setting_cookie, (), "sets a cookie"),
+        (never_cache(showing(str)), (), "Cache-Control"),
+        (with_attribute, (), "attribute 'policy'"),
+        (showing(str), lambda request: object(), "vary returns an object"),
+    ],
+)
 def test_a_view_that_is_not_stored_says_why_once(caplog, view, vary, reason):
     cached, peers = cache_page(60, vary=vary)(view), peerage.get_peers()
     assert visit(cached, audit)[1] == 4
@@ -111,8 +121,11 @@ def test_a_declaration_covers_an_object_of_the_request_only_if_it_names_it(caplo
         request.shop = make(who)
 
     view = showing(lambda request: bool(request.shop) and LOCAL.tenant)
-    for declared, runs in [({"vary": ()}, 4), ({"vary": tenant, "ignore": ["shop"]}, 2),
-                           ({"vary": lambda request: request.shop and LOCAL.tenant}, 2)]:
+    for declared, runs in [
+        ({"vary": ()}, 4),
+        ({"vary": tenant, "ignore": ["shop"]}, 2),
+        ({"vary": lambda request: request.shop and LOCAL.tenant}, 2),
+    ]:
         peerage.testing.clean()
         assert visit(cache_page(60, **declared)(view), keep) == ([*VISITORS], runs)
     assert caplog.text.count("request.shop") == 1 and "ignore=['shop']" in caplog.text
@@ -151,9 +164,14 @@ def from_address(request, who):
     request.META.update(REMOTE_ADDR=who, HTTP_X_FORWARDED_FOR=who)
 
 
-@pytest.mark.parametrize("read", [
-    lambda request: request.META["REMOTE_ADDR"], lambda request: request.headers["X-Forwarded-For"],
-    lambda request: len(dict(request.META))])
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda request: request.META["REMOTE_ADDR"],
+        lambda request: request.headers["X-Forwarded-For"],
+        lambda request: len(dict(request.META)),
+    ],
+)
 def test_the_address_counts_unless_the_view_or_the_site_says_otherwise(caplog, read):
     view, visitors = showing(lambda request: read(request) and "all"), [f"127.0.0.{at}" for at in range(30)]
 
@@ -168,8 +186,9 @@ def test_the_address_counts_unless_the_view_or_the_site_says_otherwise(caplog, r
     assert runs(cache_page(60)(view)) == 30 and caplog.text.count("that nobody hits") == 1
 
 
-@pytest.mark.parametrize("vary, named", [
-    (None, "(request_id)"), (lambda request: LOCAL.request_id, "vary or an argument")])
+@pytest.mark.parametrize(
+    "vary, named", [(None, "(request_id)"), (lambda request: LOCAL.request_id, "vary or an argument")]
+)
 def test_pages_that_nobody_hits_are_reported_with_their_cause(caplog, vary, named):
     view = cache_page(60, vary=vary)(showing(str))
     visit(view, lambda *_: setattr(LOCAL, "request_id", secrets.token_hex(8)), "a" * 20)
@@ -177,15 +196,27 @@ def test_pages_that_nobody_hits_are_reported_with_their_cause(caplog, vary, name
     assert "that nobody hits" in line and named in line
 
 
-@pytest.mark.parametrize("read", [
-    lambda held: held.pop("HTTP_X", None), lambda held: held.setdefault("HTTP_X"), lambda held: held | {},
-    lambda held: {} | held, lambda held: dict(held.popitem() for _ in range(len(held))), repr, len, copy.copy,
-    lambda held: [*reversed(held)], lambda held: held == {}, lambda held: held != {}])
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda held: held.pop("HTTP_X", None),
+        lambda held: held.setdefault("HTTP_X"),
+        lambda held: held | {},
+        lambda held: {} | held,
+        lambda held: dict(held.popitem() for _ in range(len(held))),
+        repr,
+        len,
+        copy.copy,
+        lambda held: [*reversed(held)],
+        lambda held: held == {},
+        lambda held: held != {},
+    ],
+)
 @pytest.mark.parametrize("part", ["META", "COOKIES"])
 def test_every_method_of_a_dict_is_watched(part, read):
     view = cache_page(60, vary=())(showing(lambda request: [read(getattr(request, part)), LOCAL.tenant][1]))
     visitors = ["nobody", *VISITORS]
-    keep = lambda request, who: who == "nobody" or getattr(request, part).update(HTTP_X=who)       # noqa: E731
+    keep = lambda request, who: who == "nobody" or getattr(request, part).update(HTTP_X=who)  # noqa: E731
     assert visit(view, keep, visitors)[0] == visitors
 
 
@@ -193,9 +224,16 @@ class Embedded(HttpResponse):
     xframe_options_exempt = True
 
 
-@pytest.mark.parametrize("view", [
-    xframe_options_exempt(lambda request: HttpResponse()), lambda request: Embedded(),
-    xframe_options_exempt(lambda request: TemplateResponse(request, engines["django"].from_string(""), {1: object()}))])
+@pytest.mark.parametrize(
+    "view",
+    [
+        xframe_options_exempt(lambda request: HttpResponse()),
+        lambda request: Embedded(),
+        xframe_options_exempt(
+            lambda request: TemplateResponse(request, engines["django"].from_string(""), {1: object()})
+        ),
+    ],
+)
 def test_a_hit_has_the_attributes_of_its_miss(view):
     def marking(request):
         response = view(request)

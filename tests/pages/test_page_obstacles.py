@@ -43,9 +43,18 @@ def untidy_visit():
     return request
 
 
-OF_UNTIDY = ["sets a cookie", "reads a cookie", "CSRF", "message", "Cache-Control", "'policy'",
-             "the user or the session", "request.basket, which is lazy", "request.strategy, which has no",
-             "ignore=['basket', 'strategy']"]
+OF_UNTIDY = [
+    "sets a cookie",
+    "reads a cookie",
+    "CSRF",
+    "message",
+    "Cache-Control",
+    "'policy'",
+    "the user or the session",
+    "request.basket, which is lazy",
+    "request.strategy, which has no",
+    "ignore=['basket', 'strategy']",
+]
 
 
 def missing(caplog, words):
@@ -104,11 +113,19 @@ def as_guest(request):
 
 
 @pytest.mark.parametrize("vary", [None, ()])
-@pytest.mark.parametrize("middleware, does, says", [
-    (lambda request: request.session.update({"seen": 1}), cart, "middleware has written to the session"),
-    (lambda request: None, lambda request: request.session.update({"seen": 1}), "the view writes to the session"),
-    (lambda request: setattr(request.session, "_session_key", of_last_visit()), cart, "reads the user or the session"),
-    (as_guest, lambda request: request.user.number, "reads the user or the session")])
+@pytest.mark.parametrize(
+    "middleware, does, says",
+    [
+        (lambda request: request.session.update({"seen": 1}), cart, "middleware has written to the session"),
+        (lambda request: None, lambda request: request.session.update({"seen": 1}), "the view writes to the session"),
+        (
+            lambda request: setattr(request.session, "_session_key", of_last_visit()),
+            cart,
+            "reads the user or the session",
+        ),
+        (as_guest, lambda request: request.user.number, "reads the user or the session"),
+    ],
+)
 def test_anonymous_is_not_advised_where_it_would_not_help(caplog, decorated, middleware, does, says, vary):
     def ask(view):
         middleware(request := visit())
@@ -121,9 +138,13 @@ def test_anonymous_is_not_advised_where_it_would_not_help(caplog, decorated, mid
 
 
 @pytest.mark.parametrize("anonymous", [False, True])
-@pytest.mark.parametrize("name, says", [
-    ("user", ": middleware writes to the session when request.user is read"),
-    ("country", "or middleware does when the view reads request.country")])
+@pytest.mark.parametrize(
+    "name, says",
+    [
+        ("user", ": middleware writes to the session when request.user is read"),
+        ("country", "or middleware does when the view reads request.country"),
+    ],
+)
 def test_a_write_of_lazy_middleware_is_not_blamed_on_the_view(caplog, anonymous, name, says):
     def load():
         request.session["is_guest"] = True

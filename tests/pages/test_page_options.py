@@ -44,10 +44,15 @@ def test_a_page_that_reads_the_session_is_shared_only_on_request_and_the_log_say
     assert renders(view(visit()) for _ in range(3)) == 1
 
 
-@pytest.mark.parametrize("does, reason", [
-    (lambda request: request.session.update({"seen": 1}), "writes to the session"),
-    (lambda request: request.session.flush(), "writes to the session"),
-    (lambda request: messages.info(request, "Hello"), "message"), (get_token, "CSRF token")])
+@pytest.mark.parametrize(
+    "does, reason",
+    [
+        (lambda request: request.session.update({"seen": 1}), "writes to the session"),
+        (lambda request: request.session.flush(), "writes to the session"),
+        (lambda request: messages.info(request, "Hello"), "message"),
+        (get_token, "CSRF token"),
+    ],
+)
 def test_what_a_hit_would_skip_is_not_stored(caplog, decorated, does, reason):
     view = decorated(showing(does), anonymous=True)
     assert renders(view(visit()) for _ in range(3)) == 3 and reason in caplog.text
@@ -97,10 +102,16 @@ def test_the_log_says_if_middleware_gives_everybody_a_session(caplog):
     assert "nobody is anonymous" in caplog.text
 
 
-@pytest.mark.parametrize("options, error", [
-    ({"anonymous": "no"}, "anonymous: True or False"), ({"max_age": -1}, "max_age: seconds, 0 or more"),
-    ({"max_age": True}, "max_age: seconds"), ({"ignore_query": "gclid"}, "several names of parameters"),
-    ({"ignore_query": [b"gclid"]}, "ignore_query: names of parameters")])
+@pytest.mark.parametrize(
+    "options, error",
+    [
+        ({"anonymous": "no"}, "anonymous: True or False"),
+        ({"max_age": -1}, "max_age: seconds, 0 or more"),
+        ({"max_age": True}, "max_age: seconds"),
+        ({"ignore_query": "gclid"}, "several names of parameters"),
+        ({"ignore_query": [b"gclid"]}, "ignore_query: names of parameters"),
+    ],
+)
 def test_a_wrong_option_is_a_clear_error(options, error):
     with pytest.raises((TypeError, ValueError), match=error):
         cache_page(600, **options)
@@ -126,9 +137,13 @@ def test_a_304_keeps_the_policies_of_its_page(decorated):
     assert again["Cache-Control"] == "max-age=0" and "Content-Type" not in again
 
 
-@pytest.mark.parametrize("validator, condition", [
-    ({"ETag": '"1"'}, "HTTP_IF_NONE_MATCH"),
-    ({"Last-Modified": "Thu, 01 Jan 2015 00:00:00 GMT"}, "HTTP_IF_MODIFIED_SINCE")])
+@pytest.mark.parametrize(
+    "validator, condition",
+    [
+        ({"ETag": '"1"'}, "HTTP_IF_NONE_MATCH"),
+        ({"Last-Modified": "Thu, 01 Jan 2015 00:00:00 GMT"}, "HTTP_IF_MODIFIED_SINCE"),
+    ],
+)
 def test_a_304_for_the_views_own_validator_has_the_new_headers(decorated, validator, condition):
     headers, has = validator | {"X-Total": "1"}, {condition: next(iter(validator.values()))}
     view = decorated(lambda request: HttpResponse("the same", headers=headers), tags=["news"])
@@ -169,8 +184,10 @@ def test_a_new_max_age_does_not_get_the_page_with_the_old_headers():
     assert cache_page(600, max_age=0)(showing())(visit())["Cache-Control"] == "max-age=0"
 
 
-@pytest.mark.parametrize("said, ttl", [
-    ({"max_age": 0, "s_maxage": 100}, 100), ({"max_age": 0, "s_maxage": 9000}, 600), ({"s_maxage": 100}, 600)])
+@pytest.mark.parametrize(
+    "said, ttl",
+    [({"max_age": 0, "s_maxage": 100}, 100), ({"max_age": 0, "s_maxage": 9000}, 600), ({"s_maxage": 100}, 600)],
+)
 def test_a_page_for_proxies_is_stored_for_at_most_the_timeout(said, ttl):
     view = cache_page(600)(cache_control(**said)(showing()))
     assert renders(view(visit()) for _ in range(2)) == 1
@@ -182,8 +199,9 @@ def test_a_page_for_proxies_keeps_its_headers():
     assert cache_page(600)(plain)(visit()).headers == plain(visit()).headers
 
 
-@pytest.mark.parametrize("said", [
-    {"max_age": 0}, {"max_age": 0, "s_maxage": 0}, {"max_age": 0, "s_maxage": 9, "private": True}])
+@pytest.mark.parametrize(
+    "said", [{"max_age": 0}, {"max_age": 0, "s_maxage": 0}, {"max_age": 0, "s_maxage": 9, "private": True}]
+)
 def test_a_page_that_no_proxy_may_keep_is_not_stored(said):
     view = cache_page(600, max_age=0)(cache_control(**said)(showing()))
     assert renders(view(visit()) for _ in range(2)) == 2
@@ -193,8 +211,13 @@ def test_a_page_that_no_proxy_may_keep_is_not_stored(said):
 
 
 def all_queries(request):
-    return (request.build_absolute_uri(), request.GET.dict(), *map(request.META.get, ("RAW_URI", "REQUEST_URI")),
-            getattr(request, "environ", {}).get("QUERY_STRING"), getattr(request, "scope", {}).get("query_string"))
+    return (
+        request.build_absolute_uri(),
+        request.GET.dict(),
+        *map(request.META.get, ("RAW_URI", "REQUEST_URI")),
+        getattr(request, "environ", {}).get("QUERY_STRING"),
+        getattr(request, "scope", {}).get("query_string"),
+    )
 
 
 def by_wsgi(query):
@@ -253,8 +276,10 @@ def test_a_browser_does_not_keep_the_page_of_a_json_client_from_being_stored(dec
 def test_the_same_in_rest_framework():
     class Api(APIView):
         def get(self, request):
-            return Response(secrets.token_hex(8), headers={} if request.accepted_media_type.endswith("json") else {
-                "Cache-Control": "private"})
+            return Response(
+                secrets.token_hex(8),
+                headers={} if request.accepted_media_type.endswith("json") else {"Cache-Control": "private"},
+            )
 
     view = cache_page(600)(Api.as_view(renderer_classes=django_site.Api.renderer_classes))
     got = [view(visit(HTTP_ACCEPT=kind)) for kind in ("text/html", "application/json") * 6]
@@ -264,15 +289,25 @@ def test_the_same_in_rest_framework():
 # -- delete_pattern ----------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("pattern, deleted", [
-    ("*news*", {"news"}), ("views.decorators.cache.cache_page.shop.GET.*", {"shop"}),
-    ("*cache_header.news.*", {"news"}),
-    ("views.decorators.cache.*", {"news", "shop", ""}), ("*", {"news", "shop", ""}),
-    (f"*{hashlib.md5(b'http://testserver/news').hexdigest()}*", {"news", "shop", ""}),
-    ("news*", set()), ("*testserver*", set()), ("*[0-9]*", set())])
+@pytest.mark.parametrize(
+    "pattern, deleted",
+    [
+        ("*news*", {"news"}),
+        ("views.decorators.cache.cache_page.shop.GET.*", {"shop"}),
+        ("*cache_header.news.*", {"news"}),
+        ("views.decorators.cache.*", {"news", "shop", ""}),
+        ("*", {"news", "shop", ""}),
+        (f"*{hashlib.md5(b'http://testserver/news').hexdigest()}*", {"news", "shop", ""}),
+        ("news*", set()),
+        ("*testserver*", set()),
+        ("*[0-9]*", set()),
+    ],
+)
 def test_delete_pattern_finds_pages_by_the_keys_that_django_gives_them(pattern, deleted):
-    views = {prefix: cache_page(600, key_prefix=prefix)(showing(lambda request: request.headers["Accept"]))
-             for prefix in ("news", "shop", "")}
+    views = {
+        prefix: cache_page(600, key_prefix=prefix)(showing(lambda request: request.headers["Accept"]))
+        for prefix in ("news", "shop", "")
+    }
     result = cached(name="news")(lambda: secrets.token_hex(8))
 
     def pages(prefix):
@@ -283,5 +318,6 @@ def test_delete_pattern_finds_pages_by_the_keys_that_django_gives_them(pattern, 
     before, kept = {prefix: set(pages(prefix)) for prefix in views}, result()
     assert bool(cache.delete_pattern(pattern)) is bool(deleted)
     assert {prefix: len(before[prefix] & set(pages(prefix))) for prefix in views} == {
-        prefix: 0 if prefix in deleted else 3 for prefix in views}
+        prefix: 0 if prefix in deleted else 3 for prefix in views
+    }
     assert result() == kept

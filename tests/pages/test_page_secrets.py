@@ -32,7 +32,7 @@ ENGINE = Engine(context_processors=["django.template.context_processors.request"
 def with_secret(secret):
     request = visit(**({"HTTP_COOKIE": f"csrftoken={secret}"} if secret else {}))
     CsrfViewMiddleware(HttpResponse).process_request(request)
-    request.early = request.META        # as a helper of middleware holds it
+    request.early = request.META  # as a helper of middleware holds it
     return request
 
 
@@ -62,14 +62,15 @@ def test_each_visitor_sees_their_own_secret(way, options, decorated):
     for order, visitors in enumerate([(ANN, BOB, None), (None, ANN, BOB)]):
         view = decorated(showing(WAYS[way]), key_prefix=str(order), **options)
         assert [shown(view(with_secret(who))) for who in visitors * 2] == [
-            str(WAYS[way](with_secret(who))) for who in visitors * 2]
+            str(WAYS[way](with_secret(who))) for who in visitors * 2
+        ]
 
 
 @pytest.mark.parametrize("wrap", [lambda view: view, cache_page(60, key_prefix="inner")], ids=["alone", "nested"])
 def test_only_the_page_without_a_secret_is_stored_and_the_log_says_why(caplog, wrap):
     view = cache_page(60)(wrap(showing(WAYS["changed"])))
     assert renders(view(with_secret(ANN)) for _ in range(3)) == 3 and "reads the CSRF secret" in caplog.text
-    view(with_secret(None))     # it ends the pause that follows a personal page
+    view(with_secret(None))  # it ends the pause that follows a personal page
     assert renders(view(with_secret(None)) for _ in range(3)) == 1
     assert shown(view(with_secret(BOB))) == BOB.upper()
 
@@ -88,9 +89,15 @@ def in_header(request):
     return HttpResponse(secrets.token_hex(8), headers={"X-Token": request.early["CSRF_COOKIE"]})
 
 
-@pytest.mark.parametrize("view", [
-    showing(lambda request: request.early["CSRF_COOKIE"]), showing(WAYS["get"]), in_header,
-    gzip_page(showing(lambda request: request.early["CSRF_COOKIE"] * 20))])
+@pytest.mark.parametrize(
+    "view",
+    [
+        showing(lambda request: request.early["CSRF_COOKIE"]),
+        showing(WAYS["get"]),
+        in_header,
+        gzip_page(showing(lambda request: request.early["CSRF_COOKIE"] * 20)),
+    ],
+)
 def test_no_declaration_shares_a_page_that_shows_the_secret(view):
     view = cache_page(60, vary=(), ignore=["early", "CSRF_COOKIE"])(view)
     for who in ANN, BOB:
@@ -118,8 +125,17 @@ def test_pages_that_were_right_keep_their_hits(caplog):
 
 # -- other keys of META ------------------------------------------------------------------------
 
-OF_MIDDLEWARE = ["REQUEST_COUNTRY", "SERVER_TENANT", "SERVER_PROTOCOL", "SCRIPT_NONCE", "PATH_PREFIX", "CSRF_TOKEN",
-                 "HTTP_IF_MEMBER", "geo.country", "wsgi.user"]
+OF_MIDDLEWARE = [
+    "REQUEST_COUNTRY",
+    "SERVER_TENANT",
+    "SERVER_PROTOCOL",
+    "SCRIPT_NONCE",
+    "PATH_PREFIX",
+    "CSRF_TOKEN",
+    "HTTP_IF_MEMBER",
+    "geo.country",
+    "wsgi.user",
+]
 IDS = ["UNIQUE_ID", "REQUEST_ID", "HTTP_X_REQUEST_ID", "HTTP_TRACEPARENT"]
 
 
@@ -145,8 +161,13 @@ def test_also_from_the_headers_of_the_scope():
 @pytest.mark.parametrize("read", [dict, lambda meta: [meta[key] for key in (*IDS, "wsgi.input", "QUERY_STRING")]])
 def test_ids_and_values_of_servers_that_the_view_only_logs_cost_no_hits(read):
     view = cache_page(60)(showing(lambda request: bool(read(request.META))))
-    assert renders(view(visit(**dict.fromkeys([*IDS, "server.started"], str(number)), **{"server.socket": object()}))
-                   for number in range(3)) == 1
+    assert (
+        renders(
+            view(visit(**dict.fromkeys([*IDS, "server.started"], str(number)), **{"server.socket": object()}))
+            for number in range(3)
+        )
+        == 1
+    )
 
 
 # -- nonces ------------------------------------------------------------------------------------

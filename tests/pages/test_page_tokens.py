@@ -66,8 +66,10 @@ def on_a_thread(view, request):
 
 
 READS = {
-    "user": lambda view, request: view.request.user.name, "auth": lambda view, request: request.auth,
-    "_user": lambda view, request: request._user.name, "_auth": lambda view, request: request._auth,
+    "user": lambda view, request: view.request.user.name,
+    "auth": lambda view, request: request.auth,
+    "_user": lambda view, request: request._user.name,
+    "_auth": lambda view, request: request._auth,
     "Django's user": lambda view, request: request._request.user.name,
     "Django's auth": lambda view, request: request._request.auth,
     "authenticator": lambda view, request: request.successful_authenticator.name,
@@ -79,7 +81,9 @@ READS = {
     "vars": lambda view, request: vars(request)["_auth"],
     "Django's vars": lambda view, request: vars(request._request)["auth"],
     "copy": lambda view, request: copy.copy(request._request).auth,
-    "context": lambda view, request: view.get_renderer_context()["request"].auth, "thread": on_a_thread}
+    "context": lambda view, request: view.get_renderer_context()["request"].auth,
+    "thread": on_a_thread,
+}
 
 
 @pytest.mark.parametrize("read", READS.values(), ids=READS)
@@ -101,30 +105,45 @@ def keeping(holder, value):
 
 
 HOLDERS = [lambda view, request: view, lambda view, request: request, lambda view, request: request._request]
-KEPT = [(lambda request: request.user, lambda kept: kept.name), (lambda request: request.auth.upper(), str.lower),
-        (lambda request: request.user.get_name, lambda kept: kept()),
-        (lambda request: [request.user], lambda kept: kept[0].name),
-        (lambda request: request.headers, lambda kept: kept["Authorization"]),
-        (lambda request: lambda user=request.user: user.name, lambda kept: kept())]
+KEPT = [
+    (lambda request: request.user, lambda kept: kept.name),
+    (lambda request: request.auth.upper(), str.lower),
+    (lambda request: request.user.get_name, lambda kept: kept()),
+    (lambda request: [request.user], lambda kept: kept[0].name),
+    (lambda request: request.headers, lambda kept: kept["Authorization"]),
+    (lambda request: lambda user=request.user: user.name, lambda kept: kept()),
+]
 
 
 @pytest.mark.parametrize("holder", HOLDERS)
 @pytest.mark.parametrize("keep, read", KEPT)
 def test_what_the_checks_have_kept_of_a_client_reaches_no_other(holder, keep, read):
     for vary in None, ():
-        view = api(lambda view, request: read(holder(view, request).kept), before=keeping(holder, keep),
-                   below=[cache_control(public=True)], options={"vary": vary})
+        view = api(
+            lambda view, request: read(holder(view, request).kept),
+            before=keeping(holder, keep),
+            below=[cache_control(public=True)],
+            options={"vary": vary},
+        )
         assert seen(view, "ann", "bob")[0] == ["ann", "bob"]
 
 
-@pytest.mark.parametrize("before, read", [
-    (lambda view, request: current.set(request.user), lambda view, request: current.get().name),
-    (lambda view, request: current.set(request), lambda view, request: current.get().user.name),
-    (lambda view, request: request.META.update({"jwt.sub": request.auth}),
-     lambda view, request: request.META["jwt.sub"]),
-    (lambda view, request: setattr(request, "_full_data", {"of": request.auth}),
-     lambda view, request: request.data["of"]),
-    (lambda view, request: None, lambda view, request: request.headers["X-Token"])])
+@pytest.mark.parametrize(
+    "before, read",
+    [
+        (lambda view, request: current.set(request.user), lambda view, request: current.get().name),
+        (lambda view, request: current.set(request), lambda view, request: current.get().user.name),
+        (
+            lambda view, request: request.META.update({"jwt.sub": request.auth}),
+            lambda view, request: request.META["jwt.sub"],
+        ),
+        (
+            lambda view, request: setattr(request, "_full_data", {"of": request.auth}),
+            lambda view, request: request.data["of"],
+        ),
+        (lambda view, request: None, lambda view, request: request.headers["X-Token"]),
+    ],
+)
 def test_nor_does_what_they_have_left_elsewhere(before, read):
     assert seen(api(read, before=before), "ann", "bob", header="X-Token")[0] == ["ann", "bob"]
 
@@ -172,8 +191,11 @@ def test_a_permission_on_the_object_is_checked_for_each_client():
             return owner is None or request.user.name == owner
 
     def of(owner):
-        return api(lambda view, request: view.check_object_permissions(request, owner) or "all",
-                   options={"key_prefix": owner}, permission_classes=[permissions.IsAuthenticated, IsOwner])
+        return api(
+            lambda view, request: view.check_object_permissions(request, owner) or "all",
+            options={"key_prefix": owner},
+            permission_classes=[permissions.IsAuthenticated, IsOwner],
+        )
 
     view = of("ann")
     assert [ask(view, token).status_code for token in ("ann", "bob", "ann", None)] == [200, 403, 200, 403]
@@ -204,8 +226,11 @@ def test_a_renderer_that_shows_the_user_does_not_keep_json_from_being_shared():
 
 @pytest.mark.parametrize("anonymous", [False, True])
 def test_strangers_and_clients_never_get_each_others_page(anonymous):
-    view = api(lambda view, request: getattr(request.user, "name", "nobody"), permission_classes=[],
-               options={"anonymous": anonymous})
+    view = api(
+        lambda view, request: getattr(request.user, "name", "nobody"),
+        permission_classes=[],
+        options={"anonymous": anonymous},
+    )
     assert seen(view, None, "ann", None, "bob")[0] == ["nobody", "ann", "nobody", "bob"]
     assert "private" in ask(view)["Cache-Control"]
 
@@ -226,16 +251,18 @@ def test_before_the_checks_nothing_is_shared_and_the_log_says_where_it_belongs(c
 
 
 @pytest.mark.parametrize("header", ["Authorization", "X-Token"])
-@pytest.mark.parametrize("show, helps", [
-    (lambda view, request: "all", True), (READS["user"], False), (READS["auth"], False)])
+@pytest.mark.parametrize(
+    "show, helps", [(lambda view, request: "all", True), (READS["user"], False), (READS["auth"], False)]
+)
 def test_the_option_is_advised_only_if_it_would_help(caplog, header, show, helps):
     assert seen(api(show, options={"tokens": False}), "ann", "bob", "ann", header=header)[1] == 3
     [line] = caplog.messages
     assert ("tokens=True" in line) is helps and "anonymous" not in line
 
 
-@pytest.mark.parametrize("show, pages", [
-    (lambda request: "all", (["all", "all"], 1)), (lambda request: request.auth, (["ann", "bob"], 2))])
+@pytest.mark.parametrize(
+    "show, pages", [(lambda request: "all", (["all", "all"], 1)), (lambda request: request.auth, (["ann", "bob"], 2))]
+)
 def test_an_async_method_follows_the_same_rules(show, pages):
     @cache_page(600, tokens=True)
     async def get(request):
@@ -267,9 +294,14 @@ def test_tokens_are_not_advised_in_vain(caplog, obstacle):
     assert ("Vary names the header" in caplog.text) == (obstacle == "Vary")
 
 
-@pytest.mark.parametrize("view, cure", [
-    (api(options={"tokens": False}), "Pass tokens=True"), (api(where="dispatch"), "put cache_page(tokens=True) on the"),
-    (api(lambda view, request: request.user.name), "Cache the view's data with @cached")])
+@pytest.mark.parametrize(
+    "view, cure",
+    [
+        (api(options={"tokens": False}), "Pass tokens=True"),
+        (api(where="dispatch"), "put cache_page(tokens=True) on the"),
+        (api(lambda view, request: request.user.name), "Cache the view's data with @cached"),
+    ],
+)
 def test_the_diagnosis_advises_what_the_log_does(caplog, view, cure):
     for _ in range(30):
         ask(view, "ann")

@@ -109,14 +109,20 @@ def own_nonce(view):
     return respond
 
 
-@pytest.mark.parametrize("view", [
-    CSPMiddleware(cached(lambda request: HttpResponse(str(request.csp_nonce)))),
-    own_nonce(cached(lambda request: HttpResponse(request.nonce))),
-    cached(lambda request: HttpResponse(f'<script nonce="{secrets.token_hex(8)}">')),
-    cached(lambda request: HttpResponse(
-        secrets.token_hex(8), headers={"Content-Security-Policy": "script-src 'nonce-a'"})),
-    cached(lambda request: HttpResponse(secrets.token_hex(8), headers={"set-cookie": "cart=1"})),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "view",
+    [
+        CSPMiddleware(cached(lambda request: HttpResponse(str(request.csp_nonce)))),
+        own_nonce(cached(lambda request: HttpResponse(request.nonce))),
+        cached(lambda request: HttpResponse(f'<script nonce="{secrets.token_hex(8)}">')),
+        cached(
+            lambda request: HttpResponse(
+                secrets.token_hex(8), headers={"Content-Security-Policy": "script-src 'nonce-a'"}
+            )
+        ),
+        cached(lambda request: HttpResponse(secrets.token_hex(8), headers={"set-cookie": "cart=1"})),
+    ],
+)
 def test_a_nonce_or_a_cookie_is_for_one_visitor(view):
     assert get(view) != get(view)
 
@@ -266,18 +272,22 @@ def by_thread(table, key):
 PERSONAL_INPUTS = {
     "dict by thread id": by_thread(BY_ID, threading.get_ident),
     "dict by thread": by_thread(BY_THREAD, threading.current_thread),
-    "attribute of the thread": kept(lambda _, who: setattr(threading.current_thread(), "shop", who),
-                                    lambda _: threading.current_thread().shop),
+    "attribute of the thread": kept(
+        lambda _, who: setattr(threading.current_thread(), "shop", who), lambda _: threading.current_thread().shop
+    ),
     "private attribute of the thread": in_local(LocalProxy(threading.current_thread), "_shop"),
     "tenant of the connection": in_local(connection, "tenant"),
     "tenant's id of the connection": in_local(connection, "tenant_id"),
-    "dict on the thread": kept(lambda _, who: setattr(threading.current_thread(), "shop", {"name": who}),
-                               lambda _: threading.current_thread().shop["name"]),
+    "dict on the thread": kept(
+        lambda _, who: setattr(threading.current_thread(), "shop", {"name": who}),
+        lambda _: threading.current_thread().shop["name"],
+    ),
     "text with the name of a timer": in_local(OF_THREAD, "time_zone"),
     "schema of the connection": in_local(connection, "schema_name"),
     "vars": with_cart(cached(lambda request: page(vars(request).get("cart")))),
-    "nested vars": with_cart(cached(cache_page(60, key_prefix="inner")(
-        lambda request: page(request.__dict__.get("cart"))))),
+    "nested vars": with_cart(
+        cached(cache_page(60, key_prefix="inner")(lambda request: page(request.__dict__.get("cart"))))
+    ),
     "thread-local": in_local(OF_THREAD),
     "model in asgiref's Local": in_local(OF_TASK, make=lambda who: Cart(pk=who)),
     "context variable": kept(lambda _, who: SHOP.set(who), lambda _: SHOP.get()),
@@ -291,16 +301,19 @@ PERSONAL_INPUTS = {
     "copy of META": in_meta(lambda request: request.META.copy().get("SHOP")),
     "unpacked META": in_meta(lambda request: {**request.META}.get("SHOP")),
     "all headers": cached(lambda request: page(dict(request.headers).get("X-User"))),
-    "helper of the request": kept(lambda request, _: setattr(request, "htmx", SimpleNamespace(request=request)),
-                                  lambda request: request.htmx.request.headers.get("x-user")),
+    "helper of the request": kept(
+        lambda request, _: setattr(request, "htmx", SimpleNamespace(request=request)),
+        lambda request: request.htmx.request.headers.get("x-user"),
+    ),
     "underscore": kept(lambda request, who: setattr(request, "_shop", who), lambda request: request._shop),
     "request.id": kept(lambda request, who: setattr(request, "id", who), lambda request: request.id),
     "view.id": in_view("id"),
     "default of the class": in_view("who", who="None"),
     "cached property": in_view("who", who=cached_property(lambda view: None)),
     "extra_context": in_view("extra_context", lambda who: {"cart": Cart(pk=who)}, lambda found: found["cart"]),
-    "queryset": in_view("queryset", lambda who: Cart.objects.filter(pk__regex=who),
-                        lambda found: found.query.sql_with_params()[1][0]),
+    "queryset": in_view(
+        "queryset", lambda who: Cart.objects.filter(pk__regex=who), lambda found: found.query.sql_with_params()[1][0]
+    ),
     "middleware": with_cart(cached(show_cart)),
     "nested": with_cart(cached(cache_page(60, key_prefix="inner")(show_cart))),
     "argument": lambda request: cached(lambda request, who: page(who))(request, who=request.headers.get("x-user")),
@@ -319,10 +332,15 @@ def test_a_page_varies_on_what_its_view_has_read(source, visitors):
     assert len({page for page in pages[3:] if not page.startswith("None")}) == 2
 
 
-@pytest.mark.parametrize("view,is_shared", [
-    (cached(show_cart), False), (lambda request: cached(lambda _, cart: page(cart))(request, request.cart), False),
-    (cached(cache_control(public=True)(show_cart)), True), (cached(lambda request: page("all")), True),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "view,is_shared",
+    [
+        (cached(show_cart), False),
+        (lambda request: cached(lambda _, cart: page(cart))(request, request.cart), False),
+        (cached(cache_control(public=True)(show_cart)), True),
+        (cached(lambda request: page("all")), True),
+    ],
+)
 def test_an_object_without_a_key_makes_a_page_personal(view, is_shared):
     view = with_cart(view, lambda who: object())
     assert (get(view, HTTP_X_USER="ann") == get(view, HTTP_X_USER="bob")) is is_shared
@@ -349,15 +367,18 @@ def test_a_view_that_changes_its_input_stores_no_page_for_each_request():
     assert len(results().keys("*")) == 2
 
 
-@pytest.mark.parametrize("view,is_shared", [
-    (in_local(OF_THREAD, "request_id"), False),
-    (in_local(OF_THREAD, "db", lambda _: sqlite3.connect(":memory:")), True),
-    (in_local(OF_THREAD, "shop", lambda who: [who, object()]), False),
-    (in_local(OF_THREAD, "client", lambda who: Current()), False),
-    (in_local(OF_THREAD, "cid", lambda who: secrets.token_hex(16)), False),
-    (kept(lambda request, _: setattr(request, "id", secrets.token_hex(16)), lambda request: request.id), False),
-    (kept(lambda request, who: setattr(request, "who", lambda: who), lambda request: request.who()), False),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "view,is_shared",
+    [
+        (in_local(OF_THREAD, "request_id"), False),
+        (in_local(OF_THREAD, "db", lambda _: sqlite3.connect(":memory:")), True),
+        (in_local(OF_THREAD, "shop", lambda who: [who, object()]), False),
+        (in_local(OF_THREAD, "client", lambda who: Current()), False),
+        (in_local(OF_THREAD, "cid", lambda who: secrets.token_hex(16)), False),
+        (kept(lambda request, _: setattr(request, "id", secrets.token_hex(16)), lambda request: request.id), False),
+        (kept(lambda request, who: setattr(request, "who", lambda: who), lambda request: request.who()), False),
+    ],
+)
 def test_a_connection_is_no_visitor_but_an_id_of_any_name_may_be(view, is_shared):
     assert (get(view, HTTP_X_USER="ann") == get(view, HTTP_X_USER="bob")) is is_shared
 
@@ -453,12 +474,19 @@ def test_the_environ_counts_like_meta():
     assert (ann[:3], bob[:3], again) == ("ann", "bob", ann)
 
 
-@pytest.mark.parametrize("read", [
-    lambda scope: scope["headers"], lambda scope: scope.get("tenant"), lambda scope: scope["client"][0], dict])
+@pytest.mark.parametrize(
+    "read", [lambda scope: scope["headers"], lambda scope: scope.get("tenant"), lambda scope: scope["client"][0], dict]
+)
 def test_a_page_varies_on_what_it_reads_in_the_asgi_scope(read):
     def ask(who, port):
-        scope = {"type": "http", "method": "GET", "path": "/", "tenant": who, "client": (who, port),
-                 "headers": [(b"host", b"testserver"), (b"x-user", who.encode())]}
+        scope = {
+            "type": "http",
+            "method": "GET",
+            "path": "/",
+            "tenant": who,
+            "client": (who, port),
+            "headers": [(b"host", b"testserver"), (b"x-user", who.encode())],
+        }
         request = ASGIRequest(scope, io.BytesIO())
         page = view(request).content.decode()
         assert request.scope is scope
@@ -489,7 +517,7 @@ def test_a_key_function_keeps_the_pages_and_results_of_tenants_apart():
     seen, result = [], integration.cached(name="schema")(lambda: schema)
     backend = {"BACKEND": "django.core.cache.backends.locmem.LocMemCache", "KEY_FUNCTION": lambda key, *_: schema + key}
     with override_settings(CACHES={"default": backend}):
-        for schema in "aba":        # noqa: B007
+        for schema in "aba":  # noqa: B007
             seen.append(get(cached(page)))
     assert [page[0] + page[-1] for page in seen] == ["aa", "bb", "aa"] and seen[0] == seen[2]
 
@@ -535,10 +563,14 @@ def only_for_known(name):
     return kept(lambda request, who: who and setattr(request, name, who), lambda request: getattr(request, name, None))
 
 
-@pytest.mark.parametrize("view", [
-    by_method(lambda request: request.auth, authentication_classes=[ByKey]),
-    by_method(lambda request: request.successful_authenticator and "ann", authentication_classes=[ByKey]),
-    *map(only_for_known, ("user", "auth", "session"))])
+@pytest.mark.parametrize(
+    "view",
+    [
+        by_method(lambda request: request.auth, authentication_classes=[ByKey]),
+        by_method(lambda request: request.successful_authenticator and "ann", authentication_classes=[ByKey]),
+        *map(only_for_known, ("user", "auth", "session")),
+    ],
+)
 def test_a_known_visitor_does_not_get_the_page_that_found_nobody(view):
     first = get(view)
     assert first.startswith("None") and get(view, HTTP_X_USER="ann").startswith("ann") and get(view) == first
@@ -577,8 +609,9 @@ def test_each_kind_of_thread_shares_a_public_page(kind):
     subprocess.run([sys.executable, "-c", IN_THREADS, kind], env=clean_environment(), timeout=120, check=True)
 
 
-@pytest.mark.parametrize("holder", [OF_THREAD, connection, LocalProxy(threading.current_thread)],
-                         ids=["local", "connection", "thread"])
+@pytest.mark.parametrize(
+    "holder", [OF_THREAD, connection, LocalProxy(threading.current_thread)], ids=["local", "connection", "thread"]
+)
 def test_an_async_view_varies_on_what_sync_middleware_keeps_by_thread(holder):
     @cached
     async def view(request):

@@ -96,18 +96,26 @@ cache.set("key", "kept"), print(cache.get("key"))
 TRANSACTIONS = [
     ("django.transactions", DJANGO, "import django.db.backends.signals as signals; del signals.connection_created"),
     ("django.transactions", DJANGO, "type(django.db.connections['default']).close = None"),
-    ("django.transactions", DJANGO, "import django.db.backends.signals as signals, peerage.integrations.django\n"
-                                    "signals.connection_created.send(None, link=connection)"),
+    (
+        "django.transactions",
+        DJANGO,
+        "import django.db.backends.signals as signals, peerage.integrations.django\n"
+        "signals.connection_created.send(None, link=connection)",
+    ),
     ("sqlalchemy.transactions", SQLALCHEMY, "engine.dialect.do_commit_twophase = None"),
     ("sqlalchemy.transactions", SQLALCHEMY, "del sa.util.await_only"),
     ("sqlalchemy.get", SQLALCHEMY, "del orm.Session.get"),
-    ("python.threads", DJANGO, "import sys, threading, types\n"
-                               "names = [name for name in dir(sys.flags) if name[0] != '_']\n"
-                               "flags = {name: getattr(sys.flags, name) for name in names}\n"
-                               "sys.flags = types.SimpleNamespace(**flags | {'thread_inherit_context': 1})\n"
-                               "class Fixed(type):\n"
-                               "    def __setattr__(cls, name, value): raise TypeError('immutable type')\n"
-                               "threading.Thread = Fixed('Thread', (threading.Thread,), {})"),
+    (
+        "python.threads",
+        DJANGO,
+        "import sys, threading, types\n"
+        "names = [name for name in dir(sys.flags) if name[0] != '_']\n"
+        "flags = {name: getattr(sys.flags, name) for name in names}\n"
+        "sys.flags = types.SimpleNamespace(**flags | {'thread_inherit_context': 1})\n"
+        "class Fixed(type):\n"
+        "    def __setattr__(cls, name, value): raise TypeError('immutable type')\n"
+        "threading.Thread = Fixed('Thread', (threading.Thread,), {})",
+    ),
 ]
 
 
@@ -115,7 +123,9 @@ TRANSACTIONS = [
 def test_without_a_patch_for_transactions_no_undone_row_is_cached_and_no_error_is_hidden(patch, setting, change):
     only_one_library = f"import sys; sys.modules[{'sqlalchemy' if setting is DJANGO else 'django'!r}] = None"
     assert run(only_one_library + setting + change + ROLLED_BACK) == (
-        [*["11"] * 3, *["10"] * 3, *["12"] * 6, "raised", "kept"], [patch])
+        [*["11"] * 3, *["10"] * 3, *["12"] * 6, "raised", "kept"],
+        [patch],
+    )
 
 
 WATCHED = """
@@ -202,13 +212,17 @@ REQUESTS = [
 @cases(ROWS)
 def test_without_a_patch_for_rows_calls_are_invalidated_and_keep_their_hits(patch, setting, change):
     assert run(setting + change + EDITED.format(load="load()", price_of="row.price")) == (
-        ["10", "10", "1", "11", "11", "2"], [patch])
+        ["10", "10", "1", "11", "11", "2"],
+        [patch],
+    )
 
 
 @cases(REQUESTS)
 def test_without_a_patch_for_requests_calls_are_invalidated_and_keep_their_hits(patch, setting, change):
     assert run(setting + change + EDITED.format(load="[read()]", price_of="row[0]")) == (
-        ["10", "10", "1", "11", "11", "2"], [patch])
+        ["10", "10", "1", "11", "11", "2"],
+        [patch],
+    )
 
 
 RENEWAL = [("sqlalchemy.renewal", SQLALCHEMY, "del Product.__cache_key__, sa.event.attr._EmptyListener.for_modify")]
@@ -216,13 +230,17 @@ RENEWAL = [("sqlalchemy.renewal", SQLALCHEMY, "del Product.__cache_key__, sa.eve
 
 @cases(RENEWAL)
 def test_without_the_patch_for_renewal_a_query_still_renews_a_cached_row(patch, setting, change):
-    assert run(setting + change + """
+    assert run(
+        setting
+        + change
+        + """
 import peerage
 product = peerage.cache().cached(name="row", ignore=["db"], pickle=True, session="db")(lambda db: db.get(Product, 1))
 product(db), db.expunge_all(), write(11)
 row = product(db)
 print(row.price, db.scalars(sa.select(Product).options(orm.load_only(Product.id))).one().price)
-""") == (["10", "11"], [patch])
+"""
+    ) == (["10", "11"], [patch])
 
 
 EXPIRY = [("sqlalchemy.expiry", SQLALCHEMY, "orm.loading._new_runid = object")]
@@ -230,12 +248,16 @@ EXPIRY = [("sqlalchemy.expiry", SQLALCHEMY, "orm.loading._new_runid = object")]
 
 @cases(EXPIRY)
 def test_without_the_patch_for_expiry_a_row_that_lacks_a_column_is_not_stored(patch, setting, change):
-    assert run(setting + change + """
+    assert run(
+        setting
+        + change
+        + """
 import peerage
 query = sa.select(Product).from_statement(sa.text("SELECT id FROM product"))
 product = peerage.cache().cached(name="row", pickle=True, session="db")(lambda db: db.scalar(query))
 print(*[product.lookup(orm.Session(engine)).tier for _ in range(2)])
-""") == (["load", "load"], [patch])
+"""
+    ) == (["load", "load"], [patch])
 
 
 # -- servers ---------------------------------------------------------------------------------------------
@@ -286,17 +308,29 @@ async def asgi(scope, receive, send):
 GRANIAN = "{python} -m granian --port {port} --interface asgi {site}:asgi"
 SERVERS = [
     ("uvicorn.shutdown", KINDS["uvicorn"].command, "made_plain('uvicorn.server:Server', 'shutdown')"),
-    ("hypercorn.lifespan", KINDS["hypercorn"].command,
-     "made_plain('hypercorn.asyncio.lifespan:Lifespan', 'wait_for_shutdown')"),
+    (
+        "hypercorn.lifespan",
+        KINDS["hypercorn"].command,
+        "made_plain('hypercorn.asyncio.lifespan:Lifespan', 'wait_for_shutdown')",
+    ),
     ("granian.lifespan", GRANIAN, "made_plain('granian.asgi:LifespanProtocol', 'shutdown')"),
     ("granian.exit", GRANIAN, "refusing('multiprocessing.util', 'Finalize', lambda owner, *_: owner is None)"),
-    ("gunicorn.lifespan", GUNICORN + "-k asgi {site}:asgi",
-     "made_plain('gunicorn.asgi.lifespan:LifespanManager', 'shutdown')"),
+    (
+        "gunicorn.lifespan",
+        GUNICORN + "-k asgi {site}:asgi",
+        "made_plain('gunicorn.asgi.lifespan:LifespanManager', 'shutdown')",
+    ),
     ("gunicorn.heartbeat", KINDS["gunicorn"].command, "read_only('gunicorn.workers.workertmp:WorkerTmp', 'close')"),
-    ("gunicorn.hooks", KINDS["gunicorn"].command,
-     "refusing('gunicorn.config:Config', 'set', lambda _, name, hook: name == 'worker_abort')"),
-    ("gunicorn.uvicorn_worker", GUNICORN + HOOKS + "-k uvicorn_worker.UvicornWorker {site}:asgi",
-     "pkgutil.resolve_name('uvicorn:Config').lifespan = property(lambda _: 'auto')"),
+    (
+        "gunicorn.hooks",
+        KINDS["gunicorn"].command,
+        "refusing('gunicorn.config:Config', 'set', lambda _, name, hook: name == 'worker_abort')",
+    ),
+    (
+        "gunicorn.uvicorn_worker",
+        GUNICORN + HOOKS + "-k uvicorn_worker.UvicornWorker {site}:asgi",
+        "pkgutil.resolve_name('uvicorn:Config').lifespan = property(lambda _: 'auto')",
+    ),
     ("uwsgi.fork", KINDS["uWSGI"].command, "without_hook('post_fork_hook')"),
     ("uwsgi.exit", KINDS["uWSGI --gevent"].command, "without_hook('atexit')"),
 ]
@@ -305,6 +339,7 @@ SERVERS = [
 @pytest.fixture
 def server_with(tmp_path, monkeypatch):
     """server_with(command, change, **environment) serves APPLICATION, after `change` has altered the server."""
+
     def start(command, change, workers=1, **settings):
         (tmp_path / "changed.py").write_text(APPLICATION.format(change=change))
         monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")
@@ -327,8 +362,9 @@ def doctor(env):
     told = json.loads(done.stdout)
     assert told.keys() == {"well", "findings"}
     assert all(finding.keys() == {"level", "about", "kind", "said", "fix"} for finding in told["findings"])
-    return done.returncode, [(finding["kind"], finding["said"]) for finding in told["findings"]
-                             if finding["about"] == "patches"]
+    return done.returncode, [
+        (finding["kind"], finding["said"]) for finding in told["findings"] if finding["about"] == "patches"
+    ]
 
 
 def test_the_doctor_lists_what_the_workers_have_patched_and_what_has_failed(server_with):
@@ -359,25 +395,41 @@ runs = itertools.count()
 count = peerage.cache().cached(name="count", dependent=True)(lambda: next(runs))
 assert count() != count()"""
 OTHERS = [
-    ("celery.workers", "from peerage.integrations import celery; celery.connect()",
-     "import celery.signals; del celery.signals.worker_shutdown"),
-    ("celery.exit", "from peerage.processes import _exits; _exits.close_with_pool(print)",
-     "import celery.signals; del celery.signals.worker_process_shutdown"),
-    ("daphne.shutdown", "from peerage.processes import _exits\n"
-                        "async def main(): _exits.before_loop_stops(print)\nasyncio.run(main())",
-     "import asyncio\nfrom twisted.internet import defer, reactor\n"
-     "reactor.running = True; del defer.Deferred.fromFuture"),
+    (
+        "celery.workers",
+        "from peerage.integrations import celery; celery.connect()",
+        "import celery.signals; del celery.signals.worker_shutdown",
+    ),
+    (
+        "celery.exit",
+        "from peerage.processes import _exits; _exits.close_with_pool(print)",
+        "import celery.signals; del celery.signals.worker_process_shutdown",
+    ),
+    (
+        "daphne.shutdown",
+        "from peerage.processes import _exits\nasync def main(): _exits.before_loop_stops(print)\nasyncio.run(main())",
+        "import asyncio\nfrom twisted.internet import defer, reactor\n"
+        "reactor.running = True; del defer.Deferred.fromFuture",
+    ),
     # This process lacks the signal handlers of uWSGI.
-    ("uwsgi.signals", "uwsgi._guard_signals(0)\n"
-                      "[thread.join() for thread in threading.enumerate() if 'exit-guard' in thread.name]",
-     "import threading\nfrom peerage.processes._servers import uwsgi\nuwsgi.HANDLERS_WAIT_S = 0"),
+    (
+        "uwsgi.signals",
+        "uwsgi._guard_signals(0)\n[thread.join() for thread in threading.enumerate() if 'exit-guard' in thread.name]",
+        "import threading\nfrom peerage.processes._servers import uwsgi\nuwsgi.HANDLERS_WAIT_S = 0",
+    ),
     ("python.dependent_threads", RUNS_UNCACHED, "import concurrent.futures as f; f.ThreadPoolExecutor.submit = None"),
     ("gevent.dependent_greenlets", RUNS_UNCACHED, "import gevent.threadpool as pools; pools.ThreadPool.spawn = None"),
-    ("python.exit", "import peerage; peerage.every(3600, name='job')(lambda: None)",
-     "import concurrent.futures.thread, threading; del threading._register_atexit"),
-    ("python.lazy_imports", "sys.modules['gunicorn'] = sys; import peerage; sys.version_info = version",
-     "import sys\nversion, sys.version_info, sys.get_lazy_imports = sys.version_info, (3, 15), lambda: 'all'\n"
-     "sys.set_lazy_imports_filter = None"),
+    (
+        "python.exit",
+        "import peerage; peerage.every(3600, name='job')(lambda: None)",
+        "import concurrent.futures.thread, threading; del threading._register_atexit",
+    ),
+    (
+        "python.lazy_imports",
+        "sys.modules['gunicorn'] = sys; import peerage; sys.version_info = version",
+        "import sys\nversion, sys.version_info, sys.get_lazy_imports = sys.version_info, (3, 15), lambda: 'all'\n"
+        "sys.set_lazy_imports_filter = None",
+    ),
 ]
 
 

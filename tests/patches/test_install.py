@@ -40,12 +40,20 @@ def test_a_failed_patch_is_taken_back_and_logged_once(caplog):
     assert len(caplog.messages) == 1 and NAME in caplog.text and "missing" in caplog.text
 
 
-@pytest.mark.parametrize(("target", "wrapper", "takes", "fits"), [
-    (plain, plain, ("using",), True), (coroutine, coroutine, (), True), (None, plain, (), False),
-    (coroutine, plain, (), False), (plain, coroutine, (), False), (plain, plain, ("fields",), False),
-    # Other libraries have wrapped these.
-    (lambda *args, **kwargs: None, plain, ("fields",), True),
-    (functools.wraps(coroutine)(lambda self: coroutine(self)), coroutine, (), True)])
+@pytest.mark.parametrize(
+    ("target", "wrapper", "takes", "fits"),
+    [
+        (plain, plain, ("using",), True),
+        (coroutine, coroutine, (), True),
+        (None, plain, (), False),
+        (coroutine, plain, (), False),
+        (plain, coroutine, (), False),
+        (plain, plain, ("fields",), False),
+        # Other libraries have wrapped these.
+        (lambda *args, **kwargs: None, plain, ("fields",), True),
+        (functools.wraps(coroutine)(lambda self: coroutine(self)), coroutine, (), True),
+    ],
+)
 def test_a_function_is_wrapped_only_if_it_has_the_expected_form(target, wrapper, takes, fits):
     library, made = types.SimpleNamespace(function=target), functools.partial(wrapper)
     with install(NAME) as patch:
@@ -66,4 +74,5 @@ def test_the_doctor_counts_only_the_workers_that_answer_and_takes_patches_of_lat
     answers = [b'{"later.patch": "", "django.rows": ""}', None, b'{"django.rows": ""}']
     assert [said for _, _, said, _ in reports.findings(answers)] == [
         "django.rows notes when rows are loaded and saved (in 2 of 2 workers)",
-        "later.patch is installed (in 1 of 2 workers)"]
+        "later.patch is installed (in 1 of 2 workers)",
+    ]

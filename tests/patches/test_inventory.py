@@ -18,7 +18,8 @@ REGISTERING = re.compile(
     r".*signal.*\.connect|.*\.(listen|listens_for|base_listen|Finalize|addSystemEventTrigger|add_signal_handler)|receiver"
     r"|signal\.(signal|set_wakeup_fd)|threading\.(_register_atexit|set\w+)|sys\.(set\w+|addaudithook|monitoring\..*)"
     r"|(sys\.(meta_path|path_hooks)|gc\.callbacks|.*\.execute_wrappers)\.(append|insert)|.*\.cfg\.set"
-    r"|_native\.Node\.guard_\w+|(mock\.)?patch(\.object)?")
+    r"|_native\.Node\.guard_\w+|(mock\.)?patch(\.object)?"
+)
 LOOKED_UP = re.compile(r"sys\.modules|importlib\.import_module\(|pkgutil\.resolve_name\(|_module\(")
 # Changes that end with their call, concern only peerage, or are described under "What is not a patch" in the manual.
 NO_PATCHES = {
@@ -27,7 +28,7 @@ NO_PATCHES = {
     "_databases/sqlalchemy/transactions.py": {"context.post_exec"},
     "processes/_connections.py": {"mock.patch.object"},
     "processes/_exits.py": {"signal.signal"},
-    "owned/_upstream/holder.py": {"signal.signal", "loop.add_signal_handler"},      # it is a program of its own
+    "owned/_upstream/holder.py": {"signal.signal", "loop.add_signal_handler"},  # it is a program of its own
     "integrations/django/_pages/declarations.py": {"receiver"},
     "integrations/django/_definitions.py": {"setting_changed.connect"},
 }
@@ -75,7 +76,8 @@ def is_wrapper_of(value, target, nodes):
         return "partial" in dotted(value.func) and text in map(dotted, value.args)
     functions = {node.name for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
     return (isinstance(value, ast.Lambda) or dotted(value) in functions) and any(
-        isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Load) and dotted(node) == text for node in nodes)
+        isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Load) and dotted(node) == text for node in nodes
+    )
 
 
 def patches_in(source):
@@ -84,8 +86,12 @@ def patches_in(source):
     imported = imported_names(node for nodes in scopes for node in nodes)
     for nodes in scopes:
         steps = [node for node in nodes if type(node) in (ast.Assign, ast.Call)]
-        names = imported | {target.id for step in steps for target in getattr(step, "targets", ())
-                            if isinstance(target, ast.Name) and is_foreign(step.value, imported)}
+        names = imported | {
+            target.id
+            for step in steps
+            for target in getattr(step, "targets", ())
+            if isinstance(target, ast.Name) and is_foreign(step.value, imported)
+        }
         for step in steps:
             match step:
                 case ast.Call(ast.Name("setattr" | "delattr"), [owner, *_]) if is_foreign(owner, names):
@@ -95,8 +101,12 @@ def patches_in(source):
                 case ast.Call(function) if REGISTERING.fullmatch(dotted(function)):
                     found.add(dotted(function))
                 case ast.Assign(targets, value):
-                    found |= {dotted(target) for target in targets if isinstance(target, ast.Attribute)
-                              and (is_foreign(target.value, names) or is_wrapper_of(value, target, nodes))}
+                    found |= {
+                        dotted(target)
+                        for target in targets
+                        if isinstance(target, ast.Attribute)
+                        and (is_foreign(target.value, names) or is_wrapper_of(value, target, nodes))
+                    }
     return found
 
 
@@ -107,13 +117,24 @@ def test_nothing_is_patched_outside_of_install():
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize("statement", [
-    "Session.get = get", "threading.Thread.start = start", "sys.modules['uwsgi'].atexit = close",
-    "server = sys.modules['uvicorn.server'].Server; server.shutdown = shutdown",
-    "setattr(pkgutil.resolve_name(path), name, wrapper)", "db.commit = functools.partial(commit_by, db.commit)",
-    "own = worker.notify; worker.notify = lambda: own()", "signals.task_prerun.connect(begin)",
-    "connection_created.connect(watch)", "event.listen(Session, 'after_begin', watch)", "signal.signal(15, stop)",
-    "db.execute_wrappers.append(watch)", "sys.addaudithook(watch)"])
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "Session.get = get",
+        "threading.Thread.start = start",
+        "sys.modules['uwsgi'].atexit = close",
+        "server = sys.modules['uvicorn.server'].Server; server.shutdown = shutdown",
+        "setattr(pkgutil.resolve_name(path), name, wrapper)",
+        "db.commit = functools.partial(commit_by, db.commit)",
+        "own = worker.notify; worker.notify = lambda: own()",
+        "signals.task_prerun.connect(begin)",
+        "connection_created.connect(watch)",
+        "event.listen(Session, 'after_begin', watch)",
+        "signal.signal(15, stop)",
+        "db.execute_wrappers.append(watch)",
+        "sys.addaudithook(watch)",
+    ],
+)
 def test_that_check_finds_each_kind_of_patch(statement):
     imports = "import sys, threading\nfrom library import Session, connection_created\n"
     assert patches_in(f"{imports}def patch():\n    {statement}")
@@ -186,5 +207,6 @@ def test_each_feature_installs_only_its_own_patches_and_no_function_of_ours_gets
         ["django.transactions", "sqlalchemy.transactions"],
         ["sqlalchemy.get"],
         ["celery.tasks", "django.models", "django.requests", "flask.requests", "sqlalchemy.models"],
-        ["django.rows", "sqlalchemy.rows", "sqlalchemy.sessions"]]
+        ["django.rows", "sqlalchemy.rows", "sqlalchemy.sessions"],
+    ]
     assert count >= 6 and (unrecorded, failures) == ([], {})

@@ -61,8 +61,19 @@ def shell(spawn, peer_env, tmp_path):
     def make(prefix=(), release=PRESENT, **changes):
         log = tmp_path / f"shell-{len(made)}.log"
         with log.open("w") as errors:
-            made.append(Shell(spawn([*prefix, *python(release, PROGRAM)], env=peer_env(**changes), text=True,
-                                    stderr=errors, stdin=subprocess.PIPE, stdout=subprocess.PIPE), log))  # fmt: skip
+            made.append(
+                Shell(
+                    spawn(
+                        [*prefix, *python(release, PROGRAM)],
+                        env=peer_env(**changes),
+                        text=True,
+                        stderr=errors,
+                        stdin=subprocess.PIPE,
+                        stdout=subprocess.PIPE,
+                    ),
+                    log,
+                )
+            )
         return made[-1]
 
     yield make
@@ -75,6 +86,9 @@ def shell(spawn, peer_env, tmp_path):
 def bad_disk(tmp_path):
     """The environment for workers with the disk of bad_disk.c."""
     library = tmp_path / "bad_disk.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("bad_disk.c")], check=True,
-                   env={name: value for name, value in os.environ.items() if name != "LD_PRELOAD"})
+    subprocess.run(
+        ["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("bad_disk.c")],
+        check=True,
+        env={name: value for name, value in os.environ.items() if name != "LD_PRELOAD"},
+    )
     return {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}".strip(), "SLOW_DISK": tmp_path / "gate"}

@@ -57,10 +57,13 @@ COMMANDS = {
 }
 
 
-@pytest.mark.parametrize("name,settings", [
-    *((name, {}) for name in COMMANDS),
-    *((name, {"LOOKUP": "1"}) for name in ("gunicorn", "uvicorn", "gevent, preloaded")),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "name,settings",
+    [
+        *((name, {}) for name in COMMANDS),
+        *((name, {"LOOKUP": "1"}) for name in ("gunicorn", "uvicorn", "gevent, preloaded")),
+    ],
+)
 def test_a_schedule_begins_when_the_server_serves(name, settings, tmp_path, monkeypatch):
     (tmp_path / "scheduling.py").write_text(APPLICATION)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")

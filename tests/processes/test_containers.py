@@ -14,7 +14,7 @@ from rig.releases import LAST, PRESENT, V0_3, V0_4
 
 needs_namespaces = pytest.mark.skipif(bool(hosts.why_not()), reason="needs namespaces")
 ELSEWHERE = {"PEER_LISTEN": "127.0.0.2", "PEER_ADVERTISE_ADDR": "127.0.0.2"}
-UNPUBLISHED = {"PEER_LISTEN": "127.0.0.2", "PEER_UNIX_SOCKETS": "false"}      # it advertises the workers' address
+UNPUBLISHED = {"PEER_LISTEN": "127.0.0.2", "PEER_UNIX_SOCKETS": "false"}  # it advertises the workers' address
 READY = "from peerage.health import health; health(peers)['ready']"
 
 
@@ -52,8 +52,10 @@ def doctor(env, *before):
     return [found for found in json.loads(done.stdout)["findings"] if found["level"] == "fault"]
 
 
-@pytest.mark.parametrize("first, second", [
-    (PRESENT, PRESENT), *(pytest.param(*pair, marks=pytest.mark.slow) for pair in [(V0_4, PRESENT), (PRESENT, LAST)])])
+@pytest.mark.parametrize(
+    "first, second",
+    [(PRESENT, PRESENT), *(pytest.param(*pair, marks=pytest.mark.slow) for pair in [(V0_4, PRESENT), (PRESENT, LAST)])],
+)
 def test_two_addresses_on_one_directory_are_one_host(node, first, second):
     web, tasks = node(release=first), node(release=second, **ELSEWHERE)
     settle(web, tasks)
@@ -151,8 +153,10 @@ def test_leases_exclude_all_who_share_the_directory_or_tmp(shell, state, tmp_pat
     assert hold(there, 60) is None and "LeaseTimeout" in hold(here, 0.5)
     there("hold.__exit__(None, None, None)")
     assert hold(here, 60) is None and "LeaseTimeout" in hold(there, 0.5) and "LeaseTimeout" in hold(older, 0.5)
-    once = ("h = peerage.lease('once').hold(wait=60, done='1'); runs = bool(h.__enter__()); "
-            "h.__exit__(None, None, None); runs")
+    once = (
+        "h = peerage.lease('once').hold(wait=60, done='1'); runs = bool(h.__enter__()); "
+        "h.__exit__(None, None, None); runs"
+    )
     assert (there(once), here(once)) == (True, False)
 
 
@@ -185,8 +189,15 @@ def test_root_reaches_a_directory_that_its_owner_can_not(node, state, tmp_path):
 def test_a_directory_from_an_image_is_named_when_it_can_not_be_compacted(node, state, tmp_path):
     for name in "upper", "work", "state":
         (tmp_path / name).mkdir()
-    overlay = ["unshare", "-m", "sh", "-c", 'cd "$0" && mount -t overlay -o lowerdir=state,upperdir=upper,workdir=work,'
-               'redirect_dir=off overlay state && exec "$@"', tmp_path]
+    overlay = [
+        "unshare",
+        "-m",
+        "sh",
+        "-c",
+        'cd "$0" && mount -t overlay -o lowerdir=state,upperdir=upper,workdir=work,'
+        'redirect_dir=off overlay state && exec "$@"',
+        tmp_path,
+    ]
     if subprocess.run([*overlay, "true"], check=False).returncode:
         pytest.skip("needs overlayfs")
     builder = node()

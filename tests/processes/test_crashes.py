@@ -12,10 +12,15 @@ from rig import PATIENT_S
 SCRIPT = Path(__file__).resolve().parents[2] / "scripts" / "crashes.py"
 
 
-@pytest.mark.parametrize(("seed", "events"), [
-    (1, "scale, kill, restart"), (14, "reload, reload, commands, kill-master"), (23, "kill"),
-    (39, "hang-redis, commands"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("seed", "events"),
+    [
+        (1, "scale, kill, restart"),
+        (14, "reload, reload, commands, kill-master"),
+        (23, "kill"),
+        (39, "hang-redis, commands"),
+    ],
+)
 def test_real_servers_lose_no_confirmed_write(seed, events):
     options = f"--seed {seed} --rounds {len(events.split())} --set PEER_TIMEOUT={PATIENT_S}"
     done = subprocess.run([sys.executable, SCRIPT, *options.split()], capture_output=True, text=True, timeout=240)
@@ -23,17 +28,20 @@ def test_real_servers_lose_no_confirmed_write(seed, events):
     assert f": {events}: 0 violations" in done.stdout
 
 
-@pytest.mark.parametrize(("history", "violations"), [
-    ([("set", 1, None), ("get", 0, None)], 1),
-    ([("set", 1, None), ("set", 2, None), ("get", 0, 1)], 1),
-    ([("set", 1, None), ("delete", 0, None), ("get", 0, 1)], 1),
-    ([("set", 1, None), ("delete", 0, UNCONFIRMED), ("get", 0, None), ("get", 0, 1)], 0),
-    ([("add", 1, True), ("add", 2, False), ("get", 0, 1), ("add", 3, True)], 1),
-    ([("incr", 2, 2), ("incr", 3, 8)], 1),
-    ([("incr", 2, 2), ("incr", 3, UNCONFIRMED), ("get", 0, 5), ("get", 0, 2), ("get", 0, 8)], 1),
-    ([("put", 1, None), ("take", 0, None)], 1),
-    ([("put", 1, None), ("take", 0, UNCONFIRMED), ("take", 0, 1), ("take", 0, 1)], 1),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("history", "violations"),
+    [
+        ([("set", 1, None), ("get", 0, None)], 1),
+        ([("set", 1, None), ("set", 2, None), ("get", 0, 1)], 1),
+        ([("set", 1, None), ("delete", 0, None), ("get", 0, 1)], 1),
+        ([("set", 1, None), ("delete", 0, UNCONFIRMED), ("get", 0, None), ("get", 0, 1)], 0),
+        ([("add", 1, True), ("add", 2, False), ("get", 0, 1), ("add", 3, True)], 1),
+        ([("incr", 2, 2), ("incr", 3, 8)], 1),
+        ([("incr", 2, 2), ("incr", 3, UNCONFIRMED), ("get", 0, 5), ("get", 0, 2), ("get", 0, 8)], 1),
+        ([("put", 1, None), ("take", 0, None)], 1),
+        ([("put", 1, None), ("take", 0, UNCONFIRMED), ("take", 0, 1), ("take", 0, 1)], 1),
+    ],
+)
 def test_the_ledger_finds_what_is_lost_or_back(history, violations):
     ledger = Ledger("client", random.Random(1))
     first = ledger.next_calls()[0]

@@ -50,8 +50,9 @@ def start(command):
 def cli(peer_env, state):
     def run(*words, **changes):
         env = peer_env(**{"PEER_STATE_DIR": state, **changes})
-        return subprocess.run([sys.executable, "-m", "peerage", *words], env=env,
-                              capture_output=True, text=True, timeout=60, check=False).stdout  # fmt: skip
+        return subprocess.run(
+            [sys.executable, "-m", "peerage", *words], env=env, capture_output=True, text=True, timeout=60, check=False
+        ).stdout
 
     return run
 
@@ -105,7 +106,7 @@ def test_a_survivor_misses_nothing_when_workers_die_with_all_who_watched_them(st
     survivor, *others = start(8)
     fill(survivor)
     for worker in others:
-        worker.process.send_signal(signal.SIGSTOP)     # so that none tells of another's end
+        worker.process.send_signal(signal.SIGSTOP)  # so that none tells of another's end
     kill(*others)
     assert survivor(f"sessions.get_many({KEYS})") == FILLED
     assert survivor("len(peers.members()), peers.stats()['reads_unanswered']") == (1, 0)
@@ -178,11 +179,15 @@ def flip(path, at=-20):
     path.write_bytes(content)
 
 
-@pytest.mark.parametrize("spoil, problem", [
-    (flip, "is damaged"),
-    (lambda path: os.truncate(path, path.stat().st_size - 20), "is damaged"),
-    (Path.unlink, "lacks a file"),
-], ids=["flipped", "cut", "removed"])  # fmt: skip
+@pytest.mark.parametrize(
+    "spoil, problem",
+    [
+        (flip, "is damaged"),
+        (lambda path: os.truncate(path, path.stat().st_size - 20), "is damaged"),
+        (Path.unlink, "lacks a file"),
+    ],
+    ids=["flipped", "cut", "removed"],
+)
 def test_a_delete_that_is_lost_from_the_files_voids_them(start, command, state, spoil, problem):
     (worker,) = start()
     fill(worker)
@@ -267,7 +272,7 @@ def test_a_compaction_that_fails_leaves_its_sources(start, command, secret, stat
     worker = command(PEER_ROLE="worker", PEER_SECRET=rotating)
     worker("import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (4000, 4000)); me(); 0")
     until(lambda: list(state.glob("*.journals/live/older/*")))
-    time.sleep(0.5)     # nothing shows the failure
+    time.sleep(0.5)  # nothing shows the failure
     kill(worker)
     assert start(PEER_SECRET=rotating)[0](f"sessions.get_many({KEYS})") == FILLED
 
@@ -310,10 +315,14 @@ def test_evicted_values_leave_the_files_and_an_idle_fleet_writes_nothing(start, 
     assert start(PEER_CACHE_BYTES="2MiB")[0]("len(sessions.get('4999'))") == 20_000
 
 
-@pytest.mark.parametrize("changes, reason", [
-    ({"PEER_ADVERTISE_ADDR": "127.0.0.2", "PEER_LISTEN": "127.0.0.2", "PEERS": "127.0.0.1"}, OTHER_HOSTS),
-    ({"PEER_JOURNAL": "false"}, NOT_SHARED),
-], ids=["another host", "no journal"])  # fmt: skip
+@pytest.mark.parametrize(
+    "changes, reason",
+    [
+        ({"PEER_ADVERTISE_ADDR": "127.0.0.2", "PEER_LISTEN": "127.0.0.2", "PEERS": "127.0.0.1"}, OTHER_HOSTS),
+        ({"PEER_JOURNAL": "false"}, NOT_SHARED),
+    ],
+    ids=["another host", "no journal"],
+)
 def test_the_journal_rests_beside_a_worker_that_does_not_share_it(start, shell, state, changes, reason):
     (worker,) = start()
     fill(worker)
@@ -353,13 +362,14 @@ def test_an_unwritable_directory_is_named_at_the_start_and_by_the_doctor(start, 
     assert f"PEER_STATE_DIR {folder} can't be written (Not a directory)" in said
 
 
-OBEY_PERMISSIONS = (        # also as root
+OBEY_PERMISSIONS = (  # also as root
     "import ctypes; getattr(ctypes.CDLL(None), 'capset', max)((ctypes.c_uint32 * 2)(0x20080522), bytes(24)); 0"
 )
 
 
-@pytest.mark.parametrize(("journal", "writer"), [("true", "running"), ("true", "worker"), ("true", "guest"),
-                                                 ("false", "worker")])  # fmt: skip
+@pytest.mark.parametrize(
+    ("journal", "writer"), [("true", "running"), ("true", "worker"), ("true", "guest"), ("false", "worker")]
+)
 def test_a_delete_while_the_directory_is_read_only_is_not_undone(command, state, journal, writer):
     def process(role):
         made = command(PEER_ROLE=role, PEER_JOURNAL=journal)
@@ -430,7 +440,7 @@ def test_a_command_that_only_reads_leaves_the_journal_on_a_bad_disk(start, comma
     guest(OBEY_PERMISSIONS)
     subprocess.run(["chmod", "u+w" if lacks == "room" else "a-w", *logs(state)], check=True)
     assert guest("sessions.get('8')") == 8
-    until(lambda: lacks != "room" or list(state.glob("*.journals/live/older/*")))      # it tries a compaction
+    until(lambda: lacks != "room" or list(state.glob("*.journals/live/older/*")))  # it tries a compaction
     guest.exit()
     assert start()[0](f"sessions.get_many({KEYS})") == FILLED
 
@@ -446,7 +456,7 @@ def test_a_slow_disk_delays_a_write_and_no_read(start, command, bad_disk):
     fill(worker)
     block_a_write(guest, bad_disk["SLOW_DISK"])
     assert guest("sessions.get('8'), sessions.get('7')") == (8, None)
-    time.sleep(2)       # the write's first request runs out
+    time.sleep(2)  # the write's first request runs out
     assert guest("sessions.get('8'), job.done()") == (8, False)
     bad_disk["SLOW_DISK"].unlink()
     assert guest("job.result()") == 10

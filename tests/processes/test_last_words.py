@@ -12,7 +12,7 @@ from rig import PATIENT_S, until
 from rig.hosts import Hosts, why_not
 from rig.workers import stop
 
-NOWHERE = "127.0.0.2"       # no worker listens there
+NOWHERE = "127.0.0.2"  # no worker listens there
 UNANSWERED = "No worker has answered"
 PATIENT = "import peerage.processes._state.stranded as stranded; stranded.PATIENCE_S = 3600"
 LOST = "No worker stays, and PEER_STATE_DIR is unset"
@@ -20,8 +20,9 @@ LOST = "No worker stays, and PEER_STATE_DIR is unset"
 
 def on_host(shell, hosts, host, role):
     address = hosts.address(host)
-    return shell(hosts.container(host), PEER_ROLE=role, PEERS=hosts.address(0), PEER_LISTEN=address,
-                 PEER_ADVERTISE_ADDR=address)
+    return shell(
+        hosts.container(host), PEER_ROLE=role, PEERS=hosts.address(0), PEER_LISTEN=address, PEER_ADVERTISE_ADDR=address
+    )
 
 
 @pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
@@ -91,10 +92,15 @@ def test_a_guest_does_not_wait_for_writes_that_a_worker_has_had(shell):
 OWN_TMP = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /tmp && exec "$@"', "-"]
 
 
-@pytest.mark.parametrize(("prefix", "settings"), [
-    ([], {}), ([], {"PEER_UNIX_SOCKETS": "false"}),
-    pytest.param(OWN_TMP, {}, marks=pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")),
-], ids=["plain", "without Unix sockets", "with its own /tmp"])
+@pytest.mark.parametrize(
+    ("prefix", "settings"),
+    [
+        ([], {}),
+        ([], {"PEER_UNIX_SOCKETS": "false"}),
+        pytest.param(OWN_TMP, {}, marks=pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")),
+    ],
+    ids=["plain", "without Unix sockets", "with its own /tmp"],
+)
 def test_a_command_waits_for_the_only_worker_while_that_stalls(shell, prefix, settings):
     web, command = shell(prefix, PEER_ROLE="worker", **settings), shell(**settings)
     web("cache.set('price', 1); 0")

@@ -53,14 +53,20 @@ def reload_slowly(server):
     return old, gate
 
 
-@pytest.mark.parametrize(("command", "journal"), [
-    (KINDS["gunicorn"].command, "true"), (KINDS["gunicorn"].command + " --threads 2", "false"),
-    pytest.param(KINDS["gunicorn -k gevent"].command, "true", marks=pytest.mark.gevent),
-    (KINDS["gunicorn -k uvicorn"].command, "true"),
-], ids=["sync", "gthread without a journal", "gevent", "uvicorn"])
+@pytest.mark.parametrize(
+    ("command", "journal"),
+    [
+        (KINDS["gunicorn"].command, "true"),
+        (KINDS["gunicorn"].command + " --threads 2", "false"),
+        pytest.param(KINDS["gunicorn -k gevent"].command, "true", marks=pytest.mark.gevent),
+        (KINDS["gunicorn -k uvicorn"].command, "true"),
+    ],
+    ids=["sync", "gthread without a journal", "gevent", "uvicorn"],
+)
 def test_a_worker_with_a_large_cache_waits_for_its_successor_and_keeps_its_heartbeat(command, journal):
-    with serving(f"{command} -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=SITE, PEER_JOURNAL=journal,
-                 **SETTINGS) as server:
+    with serving(
+        f"{command} -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=SITE, PEER_JOURNAL=journal, **SETTINGS
+    ) as server:
         server.fill(KEYS)
         old, gate = reload_slowly(server)
         await_heartbeats(old)
@@ -97,8 +103,9 @@ def when_ready(server):
 
 def test_a_worker_does_not_wait_for_other_children_of_its_master(tmp_path):
     (config := tmp_path / "helpers.py").write_text(HELPERS)
-    with serving(f"{KINDS['gunicorn'].command} -c {config} -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=SITE,
-                 **SETTINGS) as server:
+    with serving(
+        f"{KINDS['gunicorn'].command} -c {config} -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=SITE, **SETTINGS
+    ) as server:
         server.fill(KEYS)
         (old,), due = server.workers(), server.log.with_name("due")
         due.touch()
@@ -120,8 +127,9 @@ def post_fork(server, worker):
 def test_a_worker_of_gunicorn_is_waited_for_before_it_has_imported_any_release(tmp_path):
     (config := tmp_path / "slow_fork.py").write_text(SLOW_FORK)
     site = SITE + "successors.UNDECLARED_S = 0.5"
-    with serving(f"{KINDS['gunicorn'].command} -c {config} -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=site,
-                 **SETTINGS) as server:
+    with serving(
+        f"{KINDS['gunicorn'].command} -c {config} -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=site, **SETTINGS
+    ) as server:
         server.fill(KEYS)
         old, gate = reload_slowly(server)
         await_heartbeats(old)
@@ -140,8 +148,9 @@ def test_a_worker_of_any_server_says_so_while_it_boots(shell):
 
 def test_a_worker_stops_waiting_for_a_successor_that_fails_to_boot():
     site = SITE + "assert not os.path.exists('broken')"
-    with serving(KINDS["gunicorn"].command + " -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=site,
-                 **SETTINGS) as server:
+    with serving(
+        KINDS["gunicorn"].command + " -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=site, **SETTINGS
+    ) as server:
         server.fill(KEYS)
         _, gate = reload_slowly(server)
         gate.rename(broken := gate.with_name("broken"))
@@ -161,9 +170,17 @@ def crash_and_recover_slowly(server, gate):
 
 def test_a_worker_whose_request_waits_for_a_recovery_keeps_its_heartbeat(bad_disk, tmp_path):
     gate = tmp_path / "reads"
-    with ThreadPoolExecutor(1) as pool, serving(KINDS["gunicorn"].command + " -t 600", workers=1, AT_IMPORT=SITE,
-                                                LD_PRELOAD=bad_disk["LD_PRELOAD"], SLOW_READS=str(gate),
-                                                **SETTINGS) as server:
+    with (
+        ThreadPoolExecutor(1) as pool,
+        serving(
+            KINDS["gunicorn"].command + " -t 600",
+            workers=1,
+            AT_IMPORT=SITE,
+            LD_PRELOAD=bad_disk["LD_PRELOAD"],
+            SLOW_READS=str(gate),
+            **SETTINGS,
+        ) as server,
+    ):
         crash_and_recover_slowly(server, gate)
         request = pool.submit(server.check, KEYS)
         await_heartbeats(*server.workers())
@@ -176,8 +193,12 @@ def test_a_worker_whose_request_waits_for_a_recovery_keeps_its_heartbeat(bad_dis
 def test_uwsgi_ends_a_request_that_hangs_but_none_that_waits_for_a_recovery(bad_disk, tmp_path):
     gate, command = tmp_path / "reads", KINDS["uWSGI"].command.replace(":wsgi", ":hangs") + " --harakiri 2"
     site = "import time; hangs = lambda env, start: wsgi(env, start) if env['PATH_INFO'] != '/' else time.sleep(600)"
-    with ThreadPoolExecutor(1) as pool, serving(command, workers=1, AT_IMPORT=site, LD_PRELOAD=bad_disk["LD_PRELOAD"],
-                                                SLOW_READS=str(gate), **SETTINGS) as server:
+    with (
+        ThreadPoolExecutor(1) as pool,
+        serving(
+            command, workers=1, AT_IMPORT=site, LD_PRELOAD=bad_disk["LD_PRELOAD"], SLOW_READS=str(gate), **SETTINGS
+        ) as server,
+    ):
         crash_and_recover_slowly(server, gate)
         request = pool.submit(server.check, KEYS)
         time.sleep(5)

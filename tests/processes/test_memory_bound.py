@@ -10,8 +10,10 @@ def test_memory_of_evicted_entries_goes_back_to_the_system(shell):
     worker = shell(PEER_CACHE_BYTES="32MiB", ENABLE_PEERS="false")
     worker("from concurrent.futures import ThreadPoolExecutor; kept = []; cache.get('starts the node')")
     # What the application keeps lies between the values, so the heap can't shrink from its end.
-    worker("fill = lambda size: [(cache.set(f'{size}.{n}', os.urandom(size)), n % 100 or kept.append(os.urandom(600)))"
-           " and None for n in range(40_000_000 // size)]; None")
+    worker(
+        "fill = lambda size: [(cache.set(f'{size}.{n}', os.urandom(size)), n % 100 or kept.append(os.urandom(600)))"
+        " and None for n in range(40_000_000 // size)]; None"
+    )
     worker("threads = [ThreadPoolExecutor(1) for _ in range(3)]; None")
     before = worker(RESIDENT)
     for number, size in enumerate([8_000, 20_000, 60_000]):

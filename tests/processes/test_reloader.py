@@ -40,12 +40,15 @@ def made_by(environ, start_response):
 """
 
 
-@pytest.mark.parametrize(("options", "role", "is_new"), [("--reload", "guest", True), ("--reload", "worker", True),
-                                                         ("", "worker", False)])
+@pytest.mark.parametrize(
+    ("options", "role", "is_new"), [("--reload", "guest", True), ("--reload", "worker", True), ("", "worker", False)]
+)
 def test_another_process_keeps_only_the_set_values_over_a_reloaders_restart(options, role, is_new):
     command = KINDS["gunicorn"].command.replace(":wsgi", f":made_by {options}")
-    with (serving(command, workers=1, AT_IMPORT=SITE, PEER_TIMEOUT=str(PATIENT_S)) as server,
-          peerage.Peers.from_env(server.env, role=role) as other):
+    with (
+        serving(command, workers=1, AT_IMPORT=SITE, PEER_TIMEOUT=str(PATIENT_S)) as server,
+        peerage.Peers.from_env(server.env, role=role) as other,
+    ):
         server.fill(40)
         until(lambda: other.cache("pages").get("2") == 2 and not any(member.joining for member in other.members()))
         assert server.get("/made") == [True] * 3

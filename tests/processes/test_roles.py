@@ -47,8 +47,9 @@ def test_status_and_the_dashboard_show_roles(shell, peer_env):
     worker, guest = shell(PEER_ZONE="a"), shell(PEER_ZONE="b")
     roles = {worker("peers.start().address"): "worker", guest("me().address"): "guest"}
     until(lambda: worker("len({member.zone for member in peers.members()} - {0})") == 2)
-    status = subprocess.run([sys.executable, "-m", "peerage", "status", "--json"], env=peer_env(), capture_output=True,
-                            check=False)  # fmt: skip
+    status = subprocess.run(
+        [sys.executable, "-m", "peerage", "status", "--json"], env=peer_env(), capture_output=True, check=False
+    )
     assert {member["address"]: member["role"] for member in json.loads(status.stdout)["members"]} == roles
     shown = worker("from peerage.fleet import Fleet; Fleet(peers).snapshot()['members']")
     assert {member["address"]: member["role"] for member in shown} == roles

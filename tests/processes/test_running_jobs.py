@@ -70,10 +70,14 @@ def running(tmp_path, monkeypatch):
         yield start
 
 
-@pytest.mark.parametrize(("command", "settings", "expected"), [
-    (GUNICORN + HOOKS + "--max-requests 1 --timeout 6 --graceful-timeout 60 jobs:wsgi", {}, ["finished"]),
-    ("{python} -m uvicorn --port {port} --limit-max-requests 1 jobs:asgi", {"ASYNC": "1"}, ["finished", "closed"]),
-], ids=["gunicorn", "uvicorn"])  # fmt: skip
+@pytest.mark.parametrize(
+    ("command", "settings", "expected"),
+    [
+        (GUNICORN + HOOKS + "--max-requests 1 --timeout 6 --graceful-timeout 60 jobs:wsgi", {}, ["finished"]),
+        ("{python} -m uvicorn --port {port} --limit-max-requests 1 jobs:asgi", {"ASYNC": "1"}, ["finished", "closed"]),
+    ],
+    ids=["gunicorn", "uvicorn"],
+)
 def test_a_run_outlasts_the_recycling_of_its_worker(running, command, settings, expected):
     server, pid, notes = running(command, SECONDS="9", **settings)
     server.get("/")
@@ -85,17 +89,24 @@ GRANIAN = " --interface asgi --host 127.0.0.1 --port {port} jobs:asgi"
 SPAWNING = "{python} -c \"import multiprocessing as m; m.set_start_method('spawn'); import granian.__main__\""
 
 
-@pytest.mark.parametrize("command", [GUNICORN + HOOKS + "-k asgi jobs:asgi", SPAWNING + GRANIAN],
-                         ids=["gunicorn", "granian"])  # fmt: skip
+@pytest.mark.parametrize(
+    "command", [GUNICORN + HOOKS + "-k asgi jobs:asgi", SPAWNING + GRANIAN], ids=["gunicorn", "granian"]
+)
 def test_the_lifespan_ends_after_a_run(running, command):
     server, _, notes = running(command, SECONDS="3", ASYNC="1")
     server.stop()
     assert notes()[-2:] == ["finished", "closed"]
 
 
-@pytest.mark.parametrize(("words", "variable", "seconds"), [
-    ("--workers 2 --workers-kill-timeout 60 a:b", "", 60), ("a:b --workers-kill-timeout=2m", "9", 120),
-    ("a:b", "90", 90), ("--help --workers-kill-timeout soon", "", None)])  # fmt: skip
+@pytest.mark.parametrize(
+    ("words", "variable", "seconds"),
+    [
+        ("--workers 2 --workers-kill-timeout 60 a:b", "", 60),
+        ("a:b --workers-kill-timeout=2m", "9", 120),
+        ("a:b", "90", 90),
+        ("--help --workers-kill-timeout soon", "", None),
+    ],
+)
 def test_a_spawned_worker_reads_the_kill_timeout_of_granian(monkeypatch, words, variable, seconds):
     monkeypatch.setattr("sys.argv", ["granian", *words.split()])
     monkeypatch.setenv("GRANIAN_WORKERS_KILL_TIMEOUT", variable)
@@ -111,7 +122,7 @@ def test_a_run_that_outlasts_the_graceful_timeout_is_logged(running):
 
 def test_the_next_run_logs_that_the_last_one_was_killed(running):
     server, pid, notes = running(GUNICORN + HOOKS + "jobs:wsgi", SECONDS="600", AGAIN="1")
-    time.sleep(0.5)     # for the arbiter to hear that it runs
+    time.sleep(0.5)  # for the arbiter to hear that it runs
     os.kill(pid, signal.SIGKILL)
     until(notes, 60)
     assert server.log.read_text().count("job() was cut") == 1

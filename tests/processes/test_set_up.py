@@ -30,16 +30,19 @@ def run(*arguments, env):
     return subprocess.run([sys.executable, *arguments], env=env, capture_output=True, text=True, check=False)
 
 
-@pytest.mark.parametrize(("arguments", "env", "warning"), [
-    (["-c", SCRIPT + "cache.get('k'); cache.clear()"], SECRET, "PEER_SECRET is set, but ENABLE_PEERS is not"),
-    (["-c", SCRIPT + "cache.clear()"], SECRET | {"ENABLE_PEERS": "false"}, None),
-    (["-c", SCRIPT + "cache.invalidate_tag('t')"], {}, "a cache of its own"),
-    (["-c", SCRIPT + "cache.delete_pattern('*')"], {}, "a cache of its own"),
-    (["-c", SCRIPT + "cache.set('k', 1); cache.clear()"], {}, None),
-    (["-c", "import peerage; peerage.Peers().cache().clear()"], {}, None),
-    ([*MANAGE, DJANGO + "cache.set('k', 1)"], {}, "a cache of its own"),
-    ([*MANAGE, DJANGO + "cache.get('k')"], {}, None),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    ("arguments", "env", "warning"),
+    [
+        (["-c", SCRIPT + "cache.get('k'); cache.clear()"], SECRET, "PEER_SECRET is set, but ENABLE_PEERS is not"),
+        (["-c", SCRIPT + "cache.clear()"], SECRET | {"ENABLE_PEERS": "false"}, None),
+        (["-c", SCRIPT + "cache.invalidate_tag('t')"], {}, "a cache of its own"),
+        (["-c", SCRIPT + "cache.delete_pattern('*')"], {}, "a cache of its own"),
+        (["-c", SCRIPT + "cache.set('k', 1); cache.clear()"], {}, None),
+        (["-c", "import peerage; peerage.Peers().cache().clear()"], {}, None),
+        ([*MANAGE, DJANGO + "cache.set('k', 1)"], {}, "a cache of its own"),
+        ([*MANAGE, DJANGO + "cache.get('k')"], {}, None),
+    ],
+)
 def test_a_private_cache_is_named_once_if_it_is_a_mistake(arguments, env, warning):
     done = run(*arguments, env=clean_environment() | env)
     assert done.returncode == 0 and [warning in line for line in done.stderr.splitlines()] == [True] * bool(warning)
@@ -100,9 +103,11 @@ def test_a_pattern_needs_a_cache_that_exists(own, peer_env):
     caches = own.cache("empty"), own.cache("pages", version=2, vary=lambda: "de")
     caches[1].set("home", 1)
     for words, code, said in [
-        (["keys", "empty"], 0, ""), (["delete-pattern", "emtpy", "*"], 2, "there is empty\n"),
-        (["keys", "pages"], 2, "give --cache-version 2\n"), (["keys", "pages", "--cache-version", "2"], 0, "home\n"),
-    ]:  # fmt: skip
+        (["keys", "empty"], 0, ""),
+        (["delete-pattern", "emtpy", "*"], 2, "there is empty\n"),
+        (["keys", "pages"], 2, "give --cache-version 2\n"),
+        (["keys", "pages", "--cache-version", "2"], 0, "home\n"),
+    ]:
         done = run("-m", "peerage", *words, env=peer_env())
         assert done.returncode == code and (done.stdout + done.stderr).endswith(said)
 
@@ -110,8 +115,10 @@ def test_a_pattern_needs_a_cache_that_exists(own, peer_env):
 def test_no_command_prints_the_control_characters_of_a_key(own, peer_env):
     cache, key = own.cache("c"), "a\x1b[2J\x9b\u202e\nb"
     cache.set(key, 1)
-    printed = [run("-m", "peerage", *words, env=peer_env()).stdout
-               for words in (["keys", "c", "--json"], ["explain", f"c={key}"], ["delete", f"c={key}"])]
+    printed = [
+        run("-m", "peerage", *words, env=peer_env()).stdout
+        for words in (["keys", "c", "--json"], ["explain", f"c={key}"], ["delete", f"c={key}"])
+    ]
     assert json.loads(printed[0]) == {"keys": [key]} and all(r"\x1b[2J\x9b\u202e\nb" in text for text in printed[1:])
     assert all(text.replace("\n", "").isprintable() for text in printed)
 

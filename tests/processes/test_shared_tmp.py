@@ -55,9 +55,9 @@ def test_a_server_removes_only_the_journals_of_ended_masters(gunicorn, tmp_path,
         server.fill(KEYS)
         own = until(lambda: journals(tmp_path))
         until(lambda: len(server.workers()) == 2)
-        server.process.send_signal(signal.SIGSTOP)      # so it replaces no worker
+        server.process.send_signal(signal.SIGSTOP)  # so it replaces no worker
         if has_workers:
-            end_the_wait(tmp_path)      # so only their locks protect the journal
+            end_the_wait(tmp_path)  # so only their locks protect the journal
         else:
             kill(server.workers())
         with serving(gunicorn(namespaces)) as neighbour:

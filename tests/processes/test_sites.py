@@ -34,7 +34,7 @@ def test_the_second_application_serves_and_leaves_the_directory_alone(node):
     assert (blog("sessions.add('bob', 2), sessions.get('ann')"), blog(READY)) == ((True, None), True)
     assert "Another application uses PEER_STATE_DIR" in blog.log.read_text()
     assert shop.exit() == []
-    assert node("guest", second=True)(f"sessions.get('bob'), {STATE_DIR}") == (2, 0)    # it does as its workers do
+    assert node("guest", second=True)(f"sessions.get('bob'), {STATE_DIR}") == (2, 0)  # it does as its workers do
     assert node()(f"sessions.get('ann'), {STATE_DIR}") == (1, 1)
 
 

@@ -22,8 +22,9 @@ def begin(function, keys):
 """
 
 
-@pytest.mark.parametrize("earlier", ["price", "price.refresh", "lambda pk: cache.set(price.key(pk), 'old')"],
-                         ids=["miss", "refresh", "set"])
+@pytest.mark.parametrize(
+    "earlier", ["price", "price.refresh", "lambda pk: cache.set(price.key(pk), 'old')"], ids=["miss", "refresh", "set"]
+)
 def test_what_a_silent_owner_has_stored_does_not_outlive_a_refresh(shell, tmp_path, earlier):
     (tmp_path / "row").write_text("old")
     owner, writer = workers = [shell(PEER_ROLE="worker", PEER_TIMEOUT="0.5") for _ in range(2)]

@@ -39,13 +39,21 @@ def stuck(environ, start_response):
 
 def run_job(server, line):
     program = f"import peerage; sessions = peerage.cache('sessions', ttl='1h', copies=False); {line}"
-    subprocess.run([sys.executable, "-c", program], env=server.env | {"PEER_STATE_DIR": "of-the-job"},
-                   cwd=server.log.parent, check=True, timeout=60)  # fmt: skip
+    subprocess.run(
+        [sys.executable, "-c", program],
+        env=server.env | {"PEER_STATE_DIR": "of-the-job"},
+        cwd=server.log.parent,
+        check=True,
+        timeout=60,
+    )
 
 
 def await_two_workers(server):
-    run_job(server, "import time; sessions.get('1'); members = peerage.get_peers().members\n"
-                    "while sum(member.owns and not member.guest for member in members()) < 2: time.sleep(0.05)")
+    run_job(
+        server,
+        "import time; sessions.get('1'); members = peerage.get_peers().members\n"
+        "while sum(member.owns and not member.guest for member in members()) < 2: time.sleep(0.05)",
+    )
 
 
 @pytest.fixture
@@ -102,4 +110,4 @@ def test_only_a_heartbeat_that_an_idle_worker_would_have_sent_is_overdue(monkeyp
     assert [look(now) for now in (idle_s - 0.1, idle_s, overdue_s, overdue_s + 0.1)] == [False, False, False, True]
     state.st_ctime = state.now
     assert not look(state.now)
-    assert not look(1000)       # after a stall of the whole process
+    assert not look(1000)  # after a stall of the whole process

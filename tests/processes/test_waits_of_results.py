@@ -6,7 +6,7 @@ import threading
 
 from rig import until
 
-CALLERS = '''
+CALLERS = """
 import asyncio, threading, django, peerage
 from django.conf import settings
 settings.configure(ALLOWED_HOSTS=["*"], CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}})
@@ -61,7 +61,7 @@ def call_all():
 answers = {}
 def begin(name, function, *args):
     threading.Thread(target=lambda: answers.update({name: function(*args)}), daemon=True).start()
-'''
+"""
 
 
 def test_calls_run_for_themselves_during_a_long_recovery_while_reads_wait(shell, bad_disk, tmp_path):
@@ -90,13 +90,17 @@ def test_calls_run_for_themselves_during_a_long_recovery_while_reads_wait(shell,
 
 def test_an_invalidation_beside_frozen_workers_reaches_other_versions_later(shell, tmp_path):
     """Each function has a list of its versions, and only frozen workers have some of these lists."""
-    settings = {"PEER_STATE_DIR": tmp_path / "state", "PEER_ROLE": "worker", "PEER_LOAD_TIMEOUT": 3600,
-                "PEER_TIMEOUT": 0.5}
+    settings = {
+        "PEER_STATE_DIR": tmp_path / "state",
+        "PEER_ROLE": "worker",
+        "PEER_LOAD_TIMEOUT": 3600,
+        "PEER_TIMEOUT": 0.5,
+    }
     define = "prices = [cache.cached(name=f'price{{n}}', version={})(lambda id: 5) for n in range(40)]; 0"
     new, *others = workers = [shell(**settings) for _ in range(3)]
     for worker in workers:
         worker(define.format(None if worker is new else 1))
-        worker('peers.start()')
+        worker("peers.start()")
     for worker in workers:
         until(lambda worker=worker: worker("len(peers.members()) == 3 and peers.state == 'ready'"))
     others[0]("[price(1) for price in prices]")

@@ -191,8 +191,14 @@ def test_a_guest_misses_nothing_while_the_last_worker_leaves(command, start, rea
 @pytest.fixture
 def cli(peer_env, state):
     def run(*words, **changes):
-        return subprocess.run([sys.executable, "-m", "peerage", *words], env=peer_env(PEER_STATE_DIR=state, **changes),
-                              capture_output=True, text=True, timeout=60, check=False)  # fmt: skip
+        return subprocess.run(
+            [sys.executable, "-m", "peerage", *words],
+            env=peer_env(PEER_STATE_DIR=state, **changes),
+            capture_output=True,
+            text=True,
+            timeout=60,
+            check=False,
+        )
 
     return run
 

@@ -20,10 +20,17 @@ with peerage.lease("migrate").hold():
 """
 
 
-@pytest.mark.parametrize("name", [
-    pytest.param("gunicorn -k gevent", marks=pytest.mark.gevent), "uvicorn", "uWSGI", "uWSGI --gevent", "granian",
-    "hypercorn",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param("gunicorn -k gevent", marks=pytest.mark.gevent),
+        "uvicorn",
+        "uWSGI",
+        "uWSGI --gevent",
+        "granian",
+        "hypercorn",
+    ],
+)
 def test_a_reload_keeps_the_cache(name):
     with serving(KINDS[name].command, workers=2 if name == "uvicorn" else 1, **SETTINGS) as server:
         assert server.get("/role") == "worker"
@@ -43,10 +50,16 @@ def test_a_worker_that_is_replaced_after_each_request_keeps_the_cache_until_the_
         assert server.check(KEYS) == (KEYS * 0.9, 0)
 
 
-@pytest.mark.parametrize("name,more", [
-    ("gunicorn", ""), ("gunicorn", " --preload"), ("gunicorn -k gevent", ""), ("uvicorn", ""),
-    ("uWSGI --lazy-apps", ""),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "name,more",
+    [
+        ("gunicorn", ""),
+        ("gunicorn", " --preload"),
+        ("gunicorn -k gevent", ""),
+        ("uvicorn", ""),
+        ("uWSGI --lazy-apps", ""),
+    ],
+)
 def test_idle_workers_join_and_keep_what_a_command_sets(name, more):
     with serving(KINDS[name].command + more, **SETTINGS) as server:
         with peerage.Peers.from_env(server.env, role="guest") as command:
@@ -78,10 +91,15 @@ with peerage.lease("migrate").hold():
 """
 
 
-@pytest.mark.parametrize("name,more", [
-    ("gunicorn -k gevent", ""), ("gunicorn -k gevent", " --preload"), ("gunicorn --preload, hooks", " -k gevent"),
-    ("uWSGI --gevent", ""),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "name,more",
+    [
+        ("gunicorn -k gevent", ""),
+        ("gunicorn -k gevent", " --preload"),
+        ("gunicorn --preload, hooks", " -k gevent"),
+        ("uWSGI --gevent", ""),
+    ],
+)
 def test_an_application_may_patch_for_gevent_and_use_everything_at_import(name, more):
     with serving(KINDS[name].command + more, AT_IMPORT=PATCHED_IMPORT, **SETTINGS) as server:
         assert server.get("/role") == "worker"

@@ -15,8 +15,20 @@ pytestmark = pytest.mark.skipif(not hasattr(_native, "_FOR_DEVELOPMENT"), reason
 def compiled_after_an_edit(root, file):
     """Return the sources that make would compile. It only pretends that the file has changed."""
     plan = subprocess.check_output(
-        ["make", "-n", "-W", file, "-o", "FORCE", "BUILD=build/check", "place-extension",
-         "PYTHON_ABI=" + sysconfig.get_config_var("SOABI")], cwd=root / "native", text=True)
+        [
+            "make",
+            "-n",
+            "-W",
+            file,
+            "-o",
+            "FORCE",
+            "BUILD=build/check",
+            "place-extension",
+            "PYTHON_ABI=" + sysconfig.get_config_var("SOABI"),
+        ],
+        cwd=root / "native",
+        text=True,
+    )
     assert "link " in plan
     return set(re.findall(r" -c (\S+\.c) ", plan))
 

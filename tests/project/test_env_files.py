@@ -25,8 +25,15 @@ LINES="one
 EMPTY= # nothing
 NO=first
 NO=a=b: &c"""
-MEANT = {"LABEL": "shop", "DOLLARS": "k3$x9${HOME}$$#rest", "SINGLE": 'a "b" # \\n $c ',
-         "DOUBLE": 'it\'s "ü" \\ $ \\d\n', "LINES": "one\n\n# two", "EMPTY": "", "NO": "a=b: &c"}  # fmt: skip
+MEANT = {
+    "LABEL": "shop",
+    "DOLLARS": "k3$x9${HOME}$$#rest",
+    "SINGLE": 'a "b" # \\n $c ',
+    "DOUBLE": 'it\'s "ü" \\ $ \\d\n',
+    "LINES": "one\n\n# two",
+    "EMPTY": "",
+    "NO": "a=b: &c",
+}
 APPLICATION = """import json, os
 def app(environ, respond):
     respond("200 OK", [])
@@ -41,9 +48,17 @@ def test_the_cli_reads_a_file_however_it_was_saved(tmp_path, encoding, newline):
     assert cli.read_env_file(tmp_path / "env") == MEANT
 
 
-@pytest.mark.parametrize("line", [
-    b"hunter2", b'B="hunter2', b"B='hunter2'x", b"B=hunter2\xfc", b"B=\0", "B=“x”".encode(),
-])
+@pytest.mark.parametrize(
+    "line",
+    [
+        b"hunter2",
+        b'B="hunter2',
+        b"B='hunter2'x",
+        b"B=hunter2\xfc",
+        b"B=\0",
+        "B=“x”".encode(),
+    ],
+)
 def test_a_wrong_line_is_named_but_not_shown(tmp_path, capsys, line):
     (tmp_path / "env").write_bytes(b"A=1\r\n" + line + b'\nC="3"\n')
     assert cli.main(["doctor", "--env-file", str(tmp_path / "env")]) == 2
@@ -58,11 +73,22 @@ def test_the_process_engine_passes_the_same_values(root, tmp_path, base_port):
         (tmp_path / name).chmod(0o700)
     (tmp_path / "shown.py").write_text(APPLICATION)
     (tmp_path / "env").write_text(f"WORKER_CLASS=sync\nPYTHONPATH={tmp_path}\n{TYPED}", "utf-8-sig", newline="\r\n")
-    env = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "APPLICATION": "shown:app", "WEB_CONCURRENCY": "1",
-           "WEB_BIND": "127.0.0.1", "WEB_PORT": str(base_port), "PEER_ADVERTISE_ADDR": "127.0.0.1\n",
-           "REMOTE_PYTHON": sys.executable, "REMOTE_DIR": str(tmp_path), "PEER_REDIS_URL": "off"}  # fmt: skip
-    subprocess.run([root / "deploy/remote-deploy.sh", "--engine", "process", "--env-file", tmp_path / "env", "here"],
-                   env=env, check=True)  # fmt: skip
+    env = {
+        "PATH": f"{tmp_path}:{os.environ['PATH']}",
+        "APPLICATION": "shown:app",
+        "WEB_CONCURRENCY": "1",
+        "WEB_BIND": "127.0.0.1",
+        "WEB_PORT": str(base_port),
+        "PEER_ADVERTISE_ADDR": "127.0.0.1\n",
+        "REMOTE_PYTHON": sys.executable,
+        "REMOTE_DIR": str(tmp_path),
+        "PEER_REDIS_URL": "off",
+    }
+    subprocess.run(
+        [root / "deploy/remote-deploy.sh", "--engine", "process", "--env-file", tmp_path / "env", "here"],
+        env=env,
+        check=True,
+    )
     try:
         with urllib.request.urlopen(f"http://127.0.0.1:{base_port}") as answer:
             assert json.load(answer).items() >= (MEANT | {"PEER_REDIS_URL": "off"}).items()
@@ -84,5 +110,5 @@ def test_compose_passes_the_same_values(root, tmp_path):
     (tmp_path / "inlined.yaml").write_bytes(run(root / "deploy/inline-env.sh"))
     rendered = yaml.safe_load(run(*compose, "-p", "test", "-f", "inlined.yaml", "config"))
     found = rendered["services"]["web"]["environment"]
-    assert {name: found[name].replace("$$", "$") for name in MEANT} == MEANT        # `config` escapes them again
+    assert {name: found[name].replace("$$", "$") for name in MEANT} == MEANT  # `config` escapes them again
     assert found["PEER_PORT"] == "7946"

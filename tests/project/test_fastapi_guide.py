@@ -95,8 +95,11 @@ def project(request, tmp_path):
         source = source.replace(", rows=True", "")
     for name, text in ("app", source), ("conftest", CONFTEST), ("test_notes", TEST + TEST.replace("a_new", "another")):
         (tmp_path / f"{name}.py").write_text(text)
-    options = {"cwd": tmp_path, "env": clean_environment() | {
-        "DATABASE_URL": url, "SECRET_KEY": "test", "ENABLE_PEERS": "false", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}}
+    options = {
+        "cwd": tmp_path,
+        "env": clean_environment()
+        | {"DATABASE_URL": url, "SECRET_KEY": "test", "ENABLE_PEERS": "false", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
+    }
     output_of("-c", CREATE, **options)
     return options
 

@@ -16,7 +16,8 @@ def test_recording_a_row_changes_its_line_and_no_other(tmp_path):
     figures.record(Row("verbs_4_set", "us", 1234.56, {"django-redis": 7.891}, "django-redis"), "a toaster", file)
     after = tables.fill(before, figures.read(file))
     assert [line for line in after.splitlines() if line.startswith("|") and line not in before] == [
-        "| `set` | 1,235 µs | 7.89 µs | – | – | – |"]
+        "| `set` | 1,235 µs | 7.89 µs | – | – | – |"
+    ]
     assert "\nText\n" in after and "a toaster" in after
     assert figures.read(file) | {"verbs_4_set": None} == figures.read() | {"verbs_4_set": None}
 

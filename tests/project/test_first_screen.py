@@ -57,10 +57,17 @@ def env(tmp_path, ports):
     address = f"127.0.0.1:{ports.base + ports.count - 1}"
     (tmp_path / ".curlrc").write_text(f"connect-to = localhost:8000:{address}\n")
     return {
-        "HOME": str(tmp_path), "PATH": f"{programs}:/usr/bin:/bin", "CFLAGS": "-O0",
-        "PIP_CONFIG_FILE": os.devnull, "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(index), "PIP_COMPILE": "0",
+        "HOME": str(tmp_path),
+        "PATH": f"{programs}:/usr/bin:/bin",
+        "CFLAGS": "-O0",
+        "PIP_CONFIG_FILE": os.devnull,
+        "PIP_NO_INDEX": "1",
+        "PIP_FIND_LINKS": str(index),
+        "PIP_COMPILE": "0",
         "GUNICORN_CMD_ARGS": f"--bind {address}",
-        "PEER_LISTEN": "127.0.0.1", "PEER_PORT": str(ports.base), "PEER_TIMEOUT": str(PATIENT_S),
+        "PEER_LISTEN": "127.0.0.1",
+        "PEER_PORT": str(ports.base),
+        "PEER_TIMEOUT": str(PATIENT_S),
     }
 
 
@@ -87,8 +94,9 @@ def see_two_workers_share(folder, env):
         makers.update((by, maker) for maker, by in re.findall(r"report 7, made by (\d+), served by (\d+)", said))
         return len(makers) == 2
 
-    with subprocess.Popen(["bash", "-ec", f". venv/bin/activate\n{SERVE}"], cwd=folder, env=env,
-                          start_new_session=True) as server:
+    with subprocess.Popen(
+        ["bash", "-ec", f". venv/bin/activate\n{SERVE}"], cwd=folder, env=env, start_new_session=True
+    ) as server:
         try:
             until(share, 120, "two workers do not answer")
         finally:

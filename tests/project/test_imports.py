@@ -9,7 +9,7 @@ from rig import clean_environment
 
 import peerage
 
-MODULES_MAX = 80        # 14 of them are the servers' adapters, which a fork hook must not have to import
+MODULES_MAX = 80  # 14 of them are the servers' adapters, which a fork hook must not have to import
 
 PROGRAM = f"""
 import dataclasses, enum, functools, sys, peerage
@@ -55,11 +55,17 @@ FUNCTIONS = "bus, cache, owned, presence"
 @pytest.mark.quick
 @pytest.mark.skipif(sys.version_info < (3, 15), reason="no lazy imports")
 @pytest.mark.parametrize("server", ["", "import gunicorn; gunicorn.__name__"])
-@pytest.mark.parametrize("mode, imports", [
-    ("normal", f"lazy from peerage import {FUNCTIONS}"),
-    ("normal", f"lazy import peerage.bus, peerage.cache, peerage.owned.owned\nlazy from peerage import {FUNCTIONS}"),
-    ("all", f"from peerage import {FUNCTIONS}"),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "mode, imports",
+    [
+        ("normal", f"lazy from peerage import {FUNCTIONS}"),
+        (
+            "normal",
+            f"lazy import peerage.bus, peerage.cache, peerage.owned.owned\nlazy from peerage import {FUNCTIONS}",
+        ),
+        ("all", f"from peerage import {FUNCTIONS}"),
+    ],
+)
 def test_lazy_imports_give_the_functions(server, mode, imports):
     program = f"""{server}
 {imports}
@@ -70,8 +76,12 @@ import sys, types
 for name, module in list(sys.modules.items()):
     assert not name.startswith("peerage.") or types.LazyImportType not in map(type, vars(module).values()), name
 """
-    subprocess.run([sys.executable, "-c", program], env=clean_environment() | {"PYTHON_LAZY_IMPORTS": mode},
-                   check=True, timeout=120)  # fmt: skip
+    subprocess.run(
+        [sys.executable, "-c", program],
+        env=clean_environment() | {"PYTHON_LAZY_IMPORTS": mode},
+        check=True,
+        timeout=120,
+    )
 
 
 @pytest.mark.quick

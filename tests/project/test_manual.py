@@ -12,10 +12,13 @@ from peerage._compat.renamed import STATISTICS
 
 PACKAGE = ROOT / "python/peerage"
 FOR_USERS = [page for page in PAGES if page.parent != ROOT / "docs/dev"]
-SOURCES = [path for folder in (".github", "deploy", "native", "python", "scripts", "tests")
-           for path in (ROOT / folder).rglob("*")
-           if path.suffix in (".c", ".h", ".js", ".json", ".md", ".py", ".service", ".sh", ".yaml", ".yml")
-           and "build" not in path.relative_to(ROOT).parts]
+SOURCES = [
+    path
+    for folder in (".github", "deploy", "native", "python", "scripts", "tests")
+    for path in (ROOT / folder).rglob("*")
+    if path.suffix in (".c", ".h", ".js", ".json", ".md", ".py", ".service", ".sh", ".yaml", ".yml")
+    and "build" not in path.relative_to(ROOT).parts
+]
 ENGINE = [path for path in SOURCES if path.suffix == ".c" and path.is_relative_to(ROOT / "native/shell")]
 
 
@@ -48,8 +51,12 @@ def former_anchors(page):
 
 
 def test_links_lead_to_files_and_headings_that_exist():
-    assert not [f"{page.name}: {file.name}#{anchor}" for page in (*PAGES, ROOT / "CONTRIBUTING.md")
-                for file, anchor in links(page) if not file.exists() or anchor and anchor not in anchors(file)]
+    assert not [
+        f"{page.name}: {file.name}#{anchor}"
+        for page in (*PAGES, ROOT / "CONTRIBUTING.md")
+        for file, anchor in links(page)
+        if not file.exists() or anchor and anchor not in anchors(file)
+    ]
 
 
 def test_links_into_the_manual_of_the_last_release_still_lead_somewhere():
@@ -57,8 +64,12 @@ def test_links_into_the_manual_of_the_last_release_still_lead_somewhere():
     pages = {page: ROOT / page.relative_to(old) for page in (old / "README.md", *old.glob("docs/**/*.md"))}
     assert len(pages) > 50
     # The headings of the reference are signatures, which change with each new parameter.
-    assert not [f"{page.name}#{anchor}" for before, page in pages.items() if page.name != "REFERENCE.md"
-                for anchor in anchors(before) - anchors(page) - former_anchors(page)]
+    assert not [
+        f"{page.name}#{anchor}"
+        for before, page in pages.items()
+        if page.name != "REFERENCE.md"
+        for anchor in anchors(before) - anchors(page) - former_anchors(page)
+    ]
 
 
 def test_every_start_page_links_to_the_rules_for_safety():
@@ -88,20 +99,31 @@ def test_only_the_table_of_releases_names_commits():
 
 def test_each_guarantee_has_a_check():
     def failures(page):
-        return [line.split("|")[1].replace("](../", "](").replace("](dev/", "](")
-                for line in text_of(page).partition("\n## Windows")[0].splitlines() if line.startswith("| ")]
+        return [
+            line.split("|")[1].replace("](../", "](").replace("](dev/", "](")
+            for line in text_of(page).partition("\n## Windows")[0].splitlines()
+            if line.startswith("| ")
+        ]
 
     assert set(failures("GUARANTEES")) == set(failures("dev/CHECKS"))
 
 
-@pytest.mark.parametrize("files, pattern, folder", [
-    (PAGES, r"`((?:scripts|deploy|tests|native|docs|python)/[\w./-]+)`", "."),
-    (PAGES, r"`((?:core|shell|binding)/[\w./-]+)`", "native"),
-    (SOURCES, r"\bdocs/[\w/-]+\.(?:md|json)", "."),
-], ids=["in pages", "of the engine", "in code"])
+@pytest.mark.parametrize(
+    "files, pattern, folder",
+    [
+        (PAGES, r"`((?:scripts|deploy|tests|native|docs|python)/[\w./-]+)`", "."),
+        (PAGES, r"`((?:core|shell|binding)/[\w./-]+)`", "native"),
+        (SOURCES, r"\bdocs/[\w/-]+\.(?:md|json)", "."),
+    ],
+    ids=["in pages", "of the engine", "in code"],
+)
 def test_named_files_exist(files, pattern, folder):
-    assert not [f"{file.name}: {name}" for file in files for name in re.findall(pattern, file.read_text())
-                if "build/" not in name and not (ROOT / folder / name).exists()]
+    assert not [
+        f"{file.name}: {name}"
+        for file in files
+        for name in re.findall(pattern, file.read_text())
+        if "build/" not in name and not (ROOT / folder / name).exists()
+    ]
 
 
 def test_named_tests_exist():
@@ -113,7 +135,8 @@ def test_named_tests_exist():
 def test_the_maps_of_the_architecture_are_complete(heading, folder):
     section = text_of("dev/ARCHITECTURE").split(f"\n## {heading}\n")[1].split("\n## ")[0]
     assert {name for name in quoted(section) if name.endswith((".py", ".sh"))} == {
-        path.name for path in folder.iterdir() if path.suffix in (".py", ".sh") and not path.name.startswith("__")}
+        path.name for path in folder.iterdir() if path.suffix in (".py", ".sh") and not path.name.startswith("__")
+    }
 
 
 def test_the_reference_has_every_integration():
@@ -128,8 +151,9 @@ def test_exactly_the_statistics_that_exist_are_documented(peers):
 
 
 def test_exactly_the_settings_that_exist_are_documented():
-    assert first_column(text_of("SETTINGS").split("\n## Redis URLs")[0]) == \
-        {setting.variable for setting in settings.SETTINGS}
+    assert first_column(text_of("SETTINGS").split("\n## Redis URLs")[0]) == {
+        setting.variable for setting in settings.SETTINGS
+    }
 
 
 def test_exactly_the_extras_that_exist_are_documented():
@@ -165,8 +189,9 @@ def logged_warnings():
     for path in PACKAGE.rglob("*.py"):
         for call in ast.walk(ast.parse(path.read_text())):
             match call:
-                case ast.Call(ast.Attribute(ast.Name("log"), "warning" | "error" | "exception"),
-                              [ast.Constant(text), *_]):
+                case ast.Call(
+                    ast.Attribute(ast.Name("log"), "warning" | "error" | "exception"), [ast.Constant(text), *_]
+                ):
                     yield text
 
 

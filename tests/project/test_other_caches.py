@@ -76,8 +76,11 @@ def test_all_results_are_deleted_but_not_by_invalidate_without_arguments(decorat
 
 
 def test_an_argument_is_ignored(cache, flask_cache):
-    for decorate in (cachetools.cached({}, key=lambda pk, db: pk), flask_cache.memoize(args_to_ignore=["db"]),
-                     cache.cached(ignore=["db"])):
+    for decorate in (
+        cachetools.cached({}, key=lambda pk, db: pk),
+        flask_cache.memoize(args_to_ignore=["db"]),
+        cache.cached(ignore=["db"]),
+    ):
         function = decorate(counting())
         assert (function(7, db="a"), function(7, db="b"), function(8, db="a")) == (1, 1, 2)
 

@@ -26,16 +26,18 @@ VARYING = re.compile(r"(?<=worker )\d+|[\d.]+:\d+|\b[\d.]+ (?:ms|s|min|KiB)\b|\d
 
 
 class Step(NamedTuple):
-    instruction: str        # the paragraphs between the block before and this one
+    instruction: str  # the paragraphs between the block before and this one
     language: str
     source: str
-    promised: str           # the output that the page shows after the block
+    promised: str  # the output that the page shows after the block
 
 
 def steps():
     parts = BLOCK.split(TUTORIAL.read_text())
-    found = [Step(" ".join(text.split()), language, source, "")
-             for text, language, source in zip(parts[::3], parts[1::3], parts[2::3], strict=False)]
+    found = [
+        Step(" ".join(text.split()), language, source, "")
+        for text, language, source in zip(parts[::3], parts[1::3], parts[2::3], strict=False)
+    ]
     for step, following in zip(found, [*found[1:], None], strict=True):
         if step.language != "text":
             yield step._replace(promised=following.source) if following and following.language == "text" else step
@@ -59,7 +61,7 @@ class Terminal:
         self.bash.stdin.flush()
 
     def output(self):
-        return self.bash.log.read_text()[self.seen:]
+        return self.bash.log.read_text()[self.seen :]
 
     def finish(self):
         until(lambda: self.output().endswith(PROMPT), 120, self.output)
@@ -93,21 +95,28 @@ def terminals(tmp_path, spawn, ports, web_port):
     programs = tmp_path / "bin"
     programs.mkdir()
     path = f"{programs}:{Path(sys.executable).parent}:/usr/bin:/bin"
-    scripts = {"python3": f'[ "$1 $2" = "-m venv" ] && mkdir -p "$3/bin" && echo "PATH={path}" > "$3/bin/activate"',
-               "pip": 'echo "$@" > "$HOME/pip"'}
+    scripts = {
+        "python3": f'[ "$1 $2" = "-m venv" ] && mkdir -p "$3/bin" && echo "PATH={path}" > "$3/bin/activate"',
+        "pip": 'echo "$@" > "$HOME/pip"',
+    }
     for name, script in scripts.items():
         (programs / name).write_text(f"#!/bin/sh\n{script}\n")
         (programs / name).chmod(0o755)
     (tmp_path / "peerage").symlink_to(ROOT)
     (tmp_path / ".curlrc").write_text(f"connect-to = localhost:8000:127.0.0.1:{web_port}\nno-progress-meter\n")
-    env = {"HOME": str(tmp_path), "PATH": f"{programs}:/usr/bin:/bin",
-           "GUNICORN_CMD_ARGS": f"--bind 127.0.0.1:{web_port}",
-           "PEER_LISTEN": "127.0.0.1", "PEER_PORT": str(ports.base), "PEER_TIMEOUT": str(PATIENT_S)}
+    env = {
+        "HOME": str(tmp_path),
+        "PATH": f"{programs}:/usr/bin:/bin",
+        "GUNICORN_CMD_ARGS": f"--bind 127.0.0.1:{web_port}",
+        "PEER_LISTEN": "127.0.0.1",
+        "PEER_PORT": str(ports.base),
+        "PEER_TIMEOUT": str(PATIENT_S),
+    }
     return {number: Terminal(spawn, tmp_path, env) for number in "12"}
 
 
 def look_at_the_dashboard(open_page, web_port, instruction):
-    path, = re.findall(r"<http://localhost:8000(\S+)>", instruction)
+    (path,) = re.findall(r"<http://localhost:8000(\S+)>", instruction)
     with open_page() as page:
         page.goto(f"http://127.0.0.1:{web_port}{path}")
         page.get_by_text("has not repeated").first.wait_for()
@@ -156,7 +165,7 @@ def test_the_tutorial_prints_what_it_promises(terminals, tmp_path, web_port, ope
         if step.language == "sh":
             type_in(step, terminals, web_port)
             continue
-        if step.instruction:        # a diff without one continues the edits of the same file
+        if step.instruction:  # a diff without one continues the edits of the same file
             file = tmp_path / "shop" / re.findall(r"`(\w+\.py)`", step.instruction)[-1]
         if step.language == "python":
             file.write_text(step.source)

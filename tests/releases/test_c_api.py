@@ -40,13 +40,14 @@ def uses_of(header, with_values):
     yield "#include <peerage.h>"
     for result, name, parameters in re.findall(r"(?ms)^PEERAGE_API ([\w *]+?)(peerage_\w+)\((.*?)\);", text):
         declared = [] if parameters == "void" else re.split(r",(?![^(]*\))", parameters)
-        declared = [f"{parameter} unnamed{i}" if parameter.endswith("*") else parameter
-                    for i, parameter in enumerate(declared)]
+        declared = [
+            f"{parameter} unnamed{i}" if parameter.endswith("*") else parameter for i, parameter in enumerate(declared)
+        ]
         names = [re.search(r"(\w+)(\)\(.*|\[\w*\])?$", parameter)[1] for parameter in declared]
         call = f"{'' if result == 'void ' else 'return '}{name}({', '.join(names)});"
         yield f"{result}use_{name}({','.join(declared) or 'void'}) {{ {call} }}"
     for struct, body in re.findall(r"^(struct \w+) {(.*?)};", text, re.DOTALL | re.MULTILINE):
-        public = re.sub(r"unsigned \w+ : [^;]*;", "", body)       # bit fields are internal, and have no size
+        public = re.sub(r"unsigned \w+ : [^;]*;", "", body)  # bit fields are internal, and have no size
         for field in re.findall(r"(\w+)\)?(?:\[[^]]*\])?[,;]", public):
             yield f'_Static_assert(sizeof((({struct} *)0)->{field}), "");'
     enums = re.findall(r"^enum \w+ {(.*?)};", text, re.DOTALL | re.MULTILINE)
@@ -54,8 +55,10 @@ def uses_of(header, with_values):
         yield f'_Static_assert(sizeof({name}), "");'
     for body in enums if with_values else ():
         yield f"enum {{{body.replace('PEERAGE_', 'WAS_')}}};"
-        yield from (f'_Static_assert((int)WAS_{name} == PEERAGE_{name}, "{name}");'
-                    for name in re.findall(r"PEERAGE_(\w+)", body))
+        yield from (
+            f'_Static_assert((int)WAS_{name} == PEERAGE_{name}, "{name}");'
+            for name in re.findall(r"PEERAGE_(\w+)", body)
+        )
     yield "int main(void) { return (int)peerage_fork_count; }"
 
 
@@ -63,7 +66,7 @@ def uses_of(header, with_values):
 def test_every_function_field_and_constant_is_still_there(release, link, tmp_path):
     header = (source(release) / "native/include/peerage.h").read_text()
     program = "\n".join(uses_of(header, with_values=release != FIRST)) + "\n"
-    assert program.count("use_peerage_") == header.count("\nPEERAGE_API") - 1       # one is a variable
+    assert program.count("use_peerage_") == header.count("\nPEERAGE_API") - 1  # one is a variable
     (tmp_path / "uses.c").write_text(program)
     link(tmp_path / "uses.c")
 

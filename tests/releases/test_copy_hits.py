@@ -4,7 +4,7 @@ import pytest
 from rig import settled, started, until
 from rig.releases import PRESENT, V0_5, python
 
-pytestmark = pytest.mark.timeout(600)       # the first run builds the release
+pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
 PROGRAM = """
 import os, release_worker
@@ -31,13 +31,13 @@ def test_results_that_one_worker_reads_are_refreshed_early(peer_env, launch):
 @pytest.mark.parametrize("release", [PRESENT, V0_5])
 def test_a_full_owner_keeps_the_set_values_that_a_guest_reads_from_copies(release, peer_env, launch):
     env = peer_env(PEER_CACHE_BYTES="2MiB")
-    owner, = settled(started([launch({**env, "PEER_ROLE": "worker"}, python(release, PROGRAM))], "start"))
-    guest, = started([launch({**env, "PEER_ROLE": "guest"}, python(PRESENT, PROGRAM))], "start")
+    (owner,) = settled(started([launch({**env, "PEER_ROLE": "worker"}, python(release, PROGRAM))], "start"))
+    (guest,) = started([launch({**env, "PEER_ROLE": "guest"}, python(PRESENT, PROGRAM))], "start")
     hot = {f"hot{n}": n for n in range(20)}
     owner("call", "copies", "set_many", hot)
     until(lambda: guest("read", "copies", list(hot)) == hot)
     for batch in range(5):
-        for _ in range(2):      # another frame, such as a request for a lost copy, may pass for one report
+        for _ in range(2):  # another frame, such as a request for a lost copy, may pass for one report
             sent = guest("stats")["frames_out"]
             assert guest("read", "copies", list(hot)) == hot
             until(lambda sent=sent: guest("stats")["frames_out"] > sent)

@@ -8,10 +8,10 @@ from rig import PATIENT_S, settled, started
 from rig.releases import LAST, PRESENT, ROOT, V0_7, python, since
 from rig.windows import PROGRAM, key_of, until_in_window
 
-pytestmark = pytest.mark.timeout(600)       # the first run builds the release
+pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
 BOTH_WAYS = [*((release, PRESENT) for release in since(V0_7)), (PRESENT, LAST)]
-COUNT = 12      # so many keys have owners of both releases
+COUNT = 12  # so many keys have owners of both releases
 SHOP = f"""
 import os, sqlalchemy as sa
 from peer_worker import peers
@@ -80,7 +80,7 @@ def test_two_releases_share_dependent_results_and_the_ledger(first, second, shop
 
     leaving = start(first)
     leaving("ask", "first", "offer"), leaving("ask", "first", "stock")
-    leaving("invalidate")       # the next worker learns of this only from the ledger
+    leaving("invalidate")  # the next worker learns of this only from the ledger
     _, joining = settled([leaving, start(second)])
     offers = [["second"] * 2] * 2 + [["first"] * 2] * (COUNT - 2)
     assert joining("ask", "second", "offer") == leaving("ask", "again", "offer") == offers
@@ -98,8 +98,9 @@ def test_two_releases_share_dependent_results_and_the_ledger(first, second, shop
 @pytest.mark.skipif(sys.platform != "linux", reason="windows need Linux")
 @pytest.mark.parametrize("release", since(V0_7))
 def test_each_release_reads_the_windows_of_the_other(release, worker):
-    workers = settled(started([worker(python(each, PROGRAM), PEER_TIMEOUT=PATIENT_S)
-                               for each in (release, PRESENT) * 2]))
+    workers = settled(
+        started([worker(python(each, PROGRAM), PEER_TIMEOUT=PATIENT_S) for each in (release, PRESENT) * 2])
+    )
     olds, news = workers[::2], workers[1::2]
     for replicas, (reader, writer) in (olds, news), (news, olds):
         key = key_of(*replicas)

@@ -4,7 +4,7 @@ import pytest
 from rig import joined, settled, started
 from rig.releases import PRESENT, V0_2, python
 
-pytestmark = pytest.mark.timeout(600)       # the first run builds the release
+pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
 PROGRAM = """
 import release_worker

@@ -15,7 +15,7 @@ from rig import joined, started, until
 from rig.releases import LAST, PRESENT, V0_3, python
 from rig.workers import unix_path
 
-pytestmark = pytest.mark.timeout(600)       # the first run builds the release
+pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
 BATCH, RELAY, WRITE = 39, 41, 42
 CHALLENGE_BYTES = 40
@@ -48,7 +48,7 @@ class Forward(socketserver.BaseRequestHandler):
             while data := (source := select.select(list(sent), [], [])[0][0]).recv(65536):
                 sent[source] += data
                 (self.request if source is node else node).sendall(data)
-        with contextlib.suppress(OSError):      # the node closes a relay that no application takes
+        with contextlib.suppress(OSError):  # the node closes a relay that no application takes
             while data := self.request.recv(65536):
                 sent[self.request] += data
 
@@ -95,9 +95,18 @@ def read(connections, secret):
             yield head[4], fields + opened(key, next_nonce, head[-16:], value)
 
 
-@pytest.mark.parametrize("client, server, encryption", [
-    (V0_3, V0_3, "true"), (V0_3, PRESENT, "true"), (PRESENT, V0_3, "true"),
-    (LAST, PRESENT, "true"), (PRESENT, LAST, "true"), (PRESENT, PRESENT, "true"), (PRESENT, PRESENT, "prefer")])
+@pytest.mark.parametrize(
+    "client, server, encryption",
+    [
+        (V0_3, V0_3, "true"),
+        (V0_3, PRESENT, "true"),
+        (PRESENT, V0_3, "true"),
+        (LAST, PRESENT, "true"),
+        (PRESENT, LAST, "true"),
+        (PRESENT, PRESENT, "true"),
+        (PRESENT, PRESENT, "prefer"),
+    ],
+)
 def test_the_secret_opens_a_recording_only_if_one_end_is_older(client, server, encryption, peer_env, launch):
     env = peer_env(PEER_ENCRYPTION=encryption)
 
@@ -110,7 +119,7 @@ def test_the_secret_opens_a_recording_only_if_one_end_is_older(client, server, e
 
     (listener,) = joined([start(server, int(env["PEER_PORT"]) + 1)])
     with recorded(listener) as connections:
-        caller = start(client, int(env["PEER_PORT"]))       # the lower address opens the link of the bus
+        caller = start(client, int(env["PEER_PORT"]))  # the lower address opens the link of the bus
         joined([listener, caller])
         caller("call", "sessions", "set_many", {f"k{i}": TEXTS[0] for i in range(40)})
         until(lambda: caller("publish", TEXTS[1]) or TEXTS[1] in listener("messages"))

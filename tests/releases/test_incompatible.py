@@ -20,7 +20,8 @@ time.sleep(600)
 
 def ask(command, env):
     done = subprocess.run(
-        [sys.executable, "-m", "peerage", command, "--json"], env=env, capture_output=True, check=False)
+        [sys.executable, "-m", "peerage", command, "--json"], env=env, capture_output=True, check=False
+    )
     assert done.returncode == 1, done
     return json.loads(done.stdout)
 

@@ -23,15 +23,22 @@ def test_racing(): assert peerage.cache().get("key") is None
 
 
 def test_only_private_names_and_listed_differences_are_excused(tmp_path):
-    files = {"tests/test_old.py": OLD_TESTS, "docs/REFERENCE.md": "### `promised`",
-             "differences": "test_old.py::test_intended  # why\n*_different  # why\n*_racing  # at times, why"}
+    files = {
+        "tests/test_old.py": OLD_TESTS,
+        "docs/REFERENCE.md": "### `promised`",
+        "differences": "test_old.py::test_intended  # why\n*_different  # why\n*_racing  # at times, why",
+    }
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
     (tmp_path / "python").symlink_to(ROOT / "python")
     shutil.copy(ROOT / "scripts/lib/release_plugin.py", tmp_path)
     done = subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "-p", "release_plugin", "tests"], cwd=tmp_path, text=True, check=False,
+        [sys.executable, "-m", "pytest", "-q", "-p", "release_plugin", "tests"],
+        cwd=tmp_path,
+        text=True,
+        check=False,
         env=os.environ | {"PEERAGE_TEST_DIFFERENCES": "differences", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
-        capture_output=True)
+        capture_output=True,
+    )
     assert done.stdout.startswith(".ssFFxFX "), done.stdout + done.stderr

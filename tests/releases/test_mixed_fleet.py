@@ -13,7 +13,7 @@ from rig import Worker, joined, until
 from rig.hosts import Hosts, why_not
 from rig.seeds import one_seed
 
-pytestmark = pytest.mark.timeout(600)       # the first run builds the release
+pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
 CACHES = ("copies", "sessions")
 WORKERS = 3
@@ -43,7 +43,7 @@ class Traffic:
         # Hot keys change during each handoff; cold ones must outlive several.
         number = self.random.randrange(self.random.choice([10, 150]))
         key = f"n{number % 8}" if verb == "incr" else f"k{number}"
-        if self.writes % 2:     # an add that finds a value moves it, too, and that value is old
+        if self.writes % 2:  # an add that finds a value moves it, too, and that value is old
             verb, key = "add", f"once{self.random.randrange(40)}"
         history = self.history.setdefault((cache, key), [])
         history.append(f"{self.writes}: {verb} at {worker.name}")
@@ -68,7 +68,9 @@ class Traffic:
             wrong = [
                 f"{key} is {got}, not {expected[key]}, after {self.history[cache, key][-3:]}; "
                 f"read again: {[(worker.name, worker('read', cache, [key])[key]) for worker in self.serving]}"
-                for key, got in worker("read", cache, list(expected)).items() if got != expected[key]]
+                for key, got in worker("read", cache, list(expected)).items()
+                if got != expected[key]
+            ]
             assert not wrong, f"{cache} at {worker.name}, after {self.writes} writes:\n" + "\n".join(wrong)
 
 
@@ -93,8 +95,11 @@ def check_messages(serving, step):
 
     for sender, number in itertools.product(serving, range(3)):
         sender("publish", [step, sender.name, number])
-    until(lambda: all(numbers(*pair) == [0, 1, 2] for pair in itertools.product(serving, serving)), 30,
-          "messages did not arrive once and in order")
+    until(
+        lambda: all(numbers(*pair) == [0, 1, 2] for pair in itertools.product(serving, serving)),
+        30,
+        "messages did not arrive once and in order",
+    )
 
 
 def check_leases(serving, epochs):
@@ -117,8 +122,14 @@ def start(hosts, peer_env, tmp_path, request):
         number = next(numbers)
         host = f"127.0.0.{1 + number % hosts}"
         env = peer_env(
-            PEER_LISTEN=host, PEER_ADVERTISE_ADDR=host, PEER_ARBITER="host", **settings,
-            PEERS=",".join(f"127.0.0.{1 + i}" for i in range(hosts)), PEER_TIMEOUT=3, PEER_LOAD_TIMEOUT=10)
+            PEER_LISTEN=host,
+            PEER_ADVERTISE_ADDR=host,
+            PEER_ARBITER="host",
+            **settings,
+            PEERS=",".join(f"127.0.0.{1 + i}" for i in range(hosts)),
+            PEER_TIMEOUT=3,
+            PEER_LOAD_TIMEOUT=10,
+        )
         name = f"{number}-{release}"
         worker = Worker(env, tmp_path / f"{name}.log", python(release, "import release_worker; release_worker.main()"))
         request.addfinalizer(worker.end)
@@ -162,8 +173,10 @@ def roll(start, stages, check, workers=WORKERS, writes=50):
     return traffic
 
 
-@pytest.mark.parametrize(("earlier", "hosts"), [
-    *itertools.product([PROTOCOL_1, V0_2, LAST], [1, 2]), (V0_3, 2), (V0_4, 1), (V0_5, 2), (V0_6, 1), (V0_7, 2)])
+@pytest.mark.parametrize(
+    ("earlier", "hosts"),
+    [*itertools.product([PROTOCOL_1, V0_2, LAST], [1, 2]), (V0_3, 2), (V0_4, 1), (V0_5, 2), (V0_6, 1), (V0_7, 2)],
+)
 def test_a_rolling_upgrade_and_a_rollback_lose_nothing(earlier, hosts, start):
     """One host has a journal, and two encrypt. A roll is slow, so a release between others runs in only one of them."""
     epochs = []
@@ -189,8 +202,14 @@ def test_zones_are_rolled_back_and_forth_and_then_survive_the_loss_of_a_host(ear
             number = next(numbers)
             host = number % (2 * zones)
             address = machines.address(host)
-            env = peer_env(PEER_LISTEN=address, PEER_ADVERTISE_ADDR=address, PEERS=machines.peers,
-                           PEER_ZONE=f"node-{host % zones}", PEER_TIMEOUT=3, PEER_LOAD_TIMEOUT=10)
+            env = peer_env(
+                PEER_LISTEN=address,
+                PEER_ADVERTISE_ADDR=address,
+                PEERS=machines.peers,
+                PEER_ZONE=f"node-{host % zones}",
+                PEER_TIMEOUT=3,
+                PEER_LOAD_TIMEOUT=10,
+            )
             command = machines.container(host, *python(release, "import release_worker; release_worker.main()"))
             worker = Worker(env, tmp_path / f"{number}-{release}.log", command)
             stack.callback(worker.end)
@@ -213,17 +232,21 @@ def check_nothing_is_refused(serving, step):
         assert [name for name in ("mode", "tag", "replay", "fields") if stats[f"refused_{name}"]] == []
 
 
-@pytest.mark.parametrize("hosts", [2])      # so there is no journal, which could hide a loss
+@pytest.mark.parametrize("hosts", [2])  # so there is no journal, which could hide a loss
 @pytest.mark.parametrize("strict", [PRESENT, V0_3])
 def test_encryption_is_switched_on_and_off_through_prefer(strict, start):
-    stages = [(PRESENT if value == "prefer" else strict, {"PEER_ENCRYPTION": value})
-              for value in ("false", "prefer", "true", "prefer", "false")]
+    stages = [
+        (PRESENT if value == "prefer" else strict, {"PEER_ENCRYPTION": value})
+        for value in ("false", "prefer", "true", "prefer", "false")
+    ]
     roll(start, stages, check_nothing_is_refused, workers=2, writes=20)
 
 
 @pytest.mark.parametrize("hosts", [2])
 def test_an_encrypted_fleet_rotates_its_secret_and_loses_nothing(start, secret):
     new = secrets.token_hex(32)
-    stages = [(PRESENT, {"PEER_ENCRYPTION": "true", "PEER_SECRET": value})
-              for value in (secret, f"{secret},{new}", f"{new},{secret}", new)]
+    stages = [
+        (PRESENT, {"PEER_ENCRYPTION": "true", "PEER_SECRET": value})
+        for value in (secret, f"{secret},{new}", f"{new},{secret}", new)
+    ]
     roll(start, stages, check_nothing_is_refused, workers=2, writes=20)

@@ -29,12 +29,22 @@ def pages_of(release):
 
 def run_as_documented(test_file, constant, inputs, folder):
     """With the runner that the release's own tests had for its examples."""
-    (runner,) = [line.value.value for line in ast.parse(test_file.read_text()).body
-                 if isinstance(line, ast.Assign) and line.targets[0].id == constant]
+    (runner,) = [
+        line.value.value
+        for line in ast.parse(test_file.read_text()).body
+        if isinstance(line, ast.Assign) and line.targets[0].id == constant
+    ]
     assert len(inputs) >= 2
     for given in inputs:
-        done = subprocess.run([sys.executable, "-c", runner], input=given, text=True, capture_output=True, check=False,
-                              env=clean_environment() | VARIABLES, cwd=folder)
+        done = subprocess.run(
+            [sys.executable, "-c", runner],
+            input=given,
+            text=True,
+            capture_output=True,
+            check=False,
+            env=clean_environment() | VARIABLES,
+            cwd=folder,
+        )
         assert done.returncode == 0, done.stderr
 
 
@@ -46,13 +56,17 @@ def test_the_examples_of_the_first_release_run(tmp_path):
 @pytest.mark.parametrize("release", since(PROTOCOL_1))
 def test_the_examples_of_later_releases_run(release, tmp_path):
     """A page runs only for the first release that has its code."""
+
     def code(page):
         return [block for _, _, block in page]
 
-    known = [code(page) for earlier in since(PROTOCOL_1)[:-len(since(release))] for page in pages_of(earlier)]
+    known = [code(page) for earlier in since(PROTOCOL_1)[: -len(since(release))] for page in pages_of(earlier)]
     # The guide for FastAPI ends with the files of a test, which import the application.
-    pages = [json.dumps([block for block in page if "from app import" not in block[2]])
-             for page in pages_of(release) if code(page) not in known]
+    pages = [
+        json.dumps([block for block in page if "from app import" not in block[2]])
+        for page in pages_of(release)
+        if code(page) not in known
+    ]
     run_as_documented(source(release) / "tests/project/test_docs.py", "RUNNER", pages, tmp_path)
 
 
@@ -69,10 +83,15 @@ def test_old_variables_take_effect_and_new_ones_win(caplog):
     assert "did you mean" not in caplog.text
 
 
-@pytest.mark.parametrize("use", [
-    lambda peers: peers.tally("t"), lambda peers: peerage.Tally, lambda peers: peerage.Peers(heir=True),
-    lambda peers: peers.cache().get_or_load("k", int, raises=KeyError),
-])
+@pytest.mark.parametrize(
+    "use",
+    [
+        lambda peers: peers.tally("t"),
+        lambda peers: peerage.Tally,
+        lambda peers: peerage.Peers(heir=True),
+        lambda peers: peers.cache().get_or_load("k", int, raises=KeyError),
+    ],
+)
 def test_a_warning_points_at_the_application(use, peers):
     with pytest.warns(DeprecationWarning, match="is deprecated; ") as warned:
         use(peers)
@@ -80,7 +99,9 @@ def test_a_warning_points_at_the_application(use, peers):
 
 
 def test_todays_names_do_not_warn(run):
-    run(PRESENT, """
+    run(
+        PRESENT,
+        """
 import warnings; warnings.filterwarnings("error", "peerage")
 import pickle
 from peerage import *
@@ -89,4 +110,6 @@ function = cache(ttl=5).cached(lambda x: x)
 function(1), health.health(get_peers()), metrics.text(get_peers())
 for record in function.cache_info(), get_peers().explain(function, 1):
     assert pickle.loads(pickle.dumps(record)) == record
-""", clean_environment())
+""",
+        clean_environment(),
+    )

@@ -28,8 +28,10 @@ def wsgi(environ, start_response):
     start_response("200 OK", [])
     return [json.dumps([os.getpid(), [cache.get("first"), peerage.__version__, old]]).encode()]
 """
-PUBLIC = sorted({*re.findall(r"^## (peerage\.[\w.]+)", (ROOT / "docs/REFERENCE.md").read_text(), re.M)}
-                - {"peerage.testing", "peerage.integrations.gunicorn"})
+PUBLIC = sorted(
+    {*re.findall(r"^## (peerage\.[\w.]+)", (ROOT / "docs/REFERENCE.md").read_text(), re.M)}
+    - {"peerage.testing", "peerage.integrations.gunicorn"}
+)
 
 
 def install(release, folder):
@@ -95,10 +97,17 @@ except ImportError as error:
 DEFINED = "f = peerage.cache(**options).cached(name='f', ignore=['row'])(lambda row: 1)"
 
 
-@pytest.mark.parametrize(("options", "before", "after"), [
-    ({}, "", DEFINED), ({}, "", "peerage.cache(transactions=True)"), ({}, "", "peerage.invalidate_tables()"),
-    ({"transactions": True}, DEFINED, "f(1)"), ({}, DEFINED, "peerage.cache('other', transactions=True)"),
-    ({}, DEFINED, "import sqlalchemy.orm; f(object())")])
+@pytest.mark.parametrize(
+    ("options", "before", "after"),
+    [
+        ({}, "", DEFINED),
+        ({}, "", "peerage.cache(transactions=True)"),
+        ({}, "", "peerage.invalidate_tables()"),
+        ({"transactions": True}, DEFINED, "f(1)"),
+        ({}, DEFINED, "peerage.cache('other', transactions=True)"),
+        ({}, DEFINED, "import sqlalchemy.orm; f(object())"),
+    ],
+)
 def test_a_master_of_0_7_asks_for_a_restart_where_it_needs_the_code_for_databases(tmp_path, options, before, after):
     install(V0_7, tmp_path)
     program = f"""

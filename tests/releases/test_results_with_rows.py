@@ -5,7 +5,7 @@ from rig.releases import PRESENT, V0_6, since
 
 pytestmark = pytest.mark.timeout(600)
 
-SHOP = '''
+SHOP = """
 import inspect, logging, peerage, sqlalchemy as sa
 from sqlalchemy import orm
 
@@ -27,7 +27,7 @@ def main(name):
         db.execute(sa.insert(Product).values(id=1, name=name))
     with orm.Session(engine) as db:
         print(detached(db).name, (row := joined(db)).name, row in db, columns(db).name)
-'''
+"""
 
 
 @pytest.mark.parametrize("writer, reader", [*((release, PRESENT) for release in since(V0_6)), (PRESENT, V0_6)])
@@ -35,6 +35,10 @@ def test_stored_rows_are_hits(writer, reader, run, peer_env, redis, tmp_path):
     (tmp_path / "shop.py").write_text(SHOP)
     env = peer_env(PYTHONPATH=tmp_path, ENABLE_PEERS=None, REDIS_URL=redis.url, PEER_TIMEOUT=5)
     run(writer, "import shop; shop.main('writer')", env)
-    columns = "reader" if V0_6 in (writer, reader) else "writer"        # 0.6.0 can't share a row of columns
+    columns = "reader" if V0_6 in (writer, reader) else "writer"  # 0.6.0 can't share a row of columns
     assert run(reader, "import shop; shop.main('reader')", env).split() == [
-        "writer", "writer", str(reader != V0_6), columns]
+        "writer",
+        "writer",
+        str(reader != V0_6),
+        columns,
+    ]

@@ -6,7 +6,7 @@ from rig.releases import PRESENT, V0_6, python, since
 
 pytestmark = pytest.mark.timeout(600)
 
-SHOP = '''
+SHOP = """
 import dataclasses, datetime, decimal, logging, uuid
 import django, peerage, sqlalchemy as sa, sqlmodel
 from django.conf import settings
@@ -103,7 +103,7 @@ def invalidate(*rows):
     for function in FUNCTIONS:
         for row in rows:
             function.invalidate(row)
-'''
+"""
 WORKER = """
 import json, os, sys, shop, peerage
 print(json.dumps({"id": 0, "value": os.getpid()}), flush=True)
@@ -130,16 +130,21 @@ def test_stored_results_of_rows_are_hit_and_invalidated(release, place, run, pee
         where = {"ENABLE_PEERS": None, "REDIS_URL": request.getfixturevalue("redis").url, "PEER_TIMEOUT": 5}
     env = peer_env(PYTHONPATH=tmp_path, **where)
     assert run(release, "from shop import *; print(*answers('writer', *ROWS))", env).split() == ["writer"]
-    assert run(PRESENT, """
+    assert run(
+        PRESENT,
+        """
 from shop import *
 print(*answers("reader", *ROWS))
 invalidate(Product(pk=1), Shop(pk=1), Blog(id=1), Post(id=1), Basket([Product(pk=1), Post(id=1)]))
 print(*answers("reader", *ROWS))
-""", env).split() == ["writer", "reader"]
+""",
+        env,
+    ).split() == ["writer", "reader"]
 
 
 def test_invalidations_reach_the_keys_that_differ_from_those_of_0_6(worker, tmp_path):
     """Records have gained a version, and a prefetched row has lost its siblings."""
+
     def start(release):
         return worker(python(release, WORKER), PYTHONPATH=tmp_path)
 
@@ -166,8 +171,9 @@ def test_invalidations_reach_the_keys_that_differ_from_those_of_0_6(worker, tmp_
 
 def test_a_refresh_of_a_record_leaves_its_result_and_no_older_one(worker, tmp_path):
     """A row in a session and its copy have had one key, and are now two variants."""
-    refresher, _, old = workers = settled([worker(python(release, WORKER), PYTHONPATH=tmp_path)
-                                           for release in (PRESENT, PRESENT, V0_6)])
+    refresher, _, old = workers = settled(
+        [worker(python(release, WORKER), PYTHONPATH=tmp_path) for release in (PRESENT, PRESENT, V0_6)]
+    )
     for pk in 1, 2:
         row = f"get(ModelBlog, pk={pk})"
         copy = f"ModelBlog(**{row}.model_dump())"

@@ -1,6 +1,5 @@
 """Workers of an earlier release and of the present code share one Redis, during an upgrade and after a rollback."""
 
-
 import pytest
 from rig import started, until
 from rig.releases import PRESENT, PROTOCOL_1, V0_2, python, since
@@ -12,23 +11,30 @@ import peerage
 peers = peerage.Peers.from_env().start()
 cache = peers.cache("c", ttl=3600)
 """
-WRITES = APPLICATION + """
+WRITES = (
+    APPLICATION
+    + """
 cache.set("cleared", 1), cache.clear()
 cache.set_many({"kept": 1, "deleted": 1}), cache.delete("deleted"), cache.incr("count", 5, initial=0)
 for name in "ab":
     cache.set(f"tag {name}", 1, tags=[name]), cache.set(f"channel {name}", 1, channel=name)
 cache.invalidate_tag("a")
 """
-READS = APPLICATION + """
+)
+READS = (
+    APPLICATION
+    + """
 cache.invalidate_channel("a")
 keys = ["cleared", "kept", "deleted", "tag a", "tag b", "channel a", "channel b"]
 assert cache.get_many(keys) == {"kept": 1, "tag b": 1, "channel b": 1} and cache.incr("count") == 6
 assert peers.stats()["redis_epochs"] == 0
 """
+)
 
 
-@pytest.mark.parametrize(("writer", "reader"), [
-    pair for release in since(V0_2) for pair in ((release, PRESENT), (PRESENT, release))])
+@pytest.mark.parametrize(
+    ("writer", "reader"), [pair for release in since(V0_2) for pair in ((release, PRESENT), (PRESENT, release))]
+)
 def test_values_and_invalidations_count_in_the_other_release(run, peer_env, redis, writer, reader):
     env = peer_env(ENABLE_PEERS=None, REDIS_URL=redis.url)
     run(writer, WRITES, env)

@@ -6,7 +6,7 @@ import pytest
 from rig import settled, started, until
 from rig.releases import LAST, PRESENT, V0_8, python, since
 
-pytestmark = pytest.mark.timeout(600)       # the first run builds the release
+pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
 WORKER = """
 import os, peer_worker, sqlalchemy as sa
@@ -54,7 +54,7 @@ def test_two_releases_follow_rows_and_take_turns_at_polling(first, second, worke
     env = {"TEST_URL": postgres.url.replace(":", "+psycopg:", 1), "PEER_REDIS_URL": redis.url}
     [leaving] = started([worker(python(first, WORKER), **env)])
     leaving("ask", "first"), next_poll(leaving), next_poll(leaving), leaving("ask", "first")
-    leaving("write", 1)         # the next worker learns of this only from the ledger
+    leaving("write", 1)  # the next worker learns of this only from the ledger
     _, joining = settled([leaving, *started([worker(python(second, WORKER), **env)])])
     assert joining("ask", "second") == [[1, "second"], [0, "first"], [0, "first"]]
     joining("write", 2)
@@ -63,6 +63,6 @@ def test_two_releases_follow_rows_and_take_turns_at_polling(first, second, worke
 
     leaving("close")
     until(lambda: next_poll(joining)["is_poller"]), next_poll(joining)
-    assert joining("ask", "alone") == results       # without the stored snapshot, it would invalidate `rate`
+    assert joining("ask", "alone") == results  # without the stored snapshot, it would invalidate `rate`
     postgres.execute("UPDATE rate SET n = 5; SELECT pg_stat_force_next_flush()")
     until(lambda: joining("ask", "alone") == [*results[:2], [5, "alone"]], pause_s=0.2)

@@ -16,8 +16,10 @@ for cache in caches:
 """
 FILL = "cache.set_many({'kept': 1, 'changed': 1, 'deleted': 1, 'count': 1}); cache.set('tagged', 1, tags=['t'])"
 FILLED = {"kept": 1, "changed": 1, "deleted": 1, "tagged": 1, "count": 1}
-CHANGE = ("cache.set('changed', 2); cache.delete('deleted'); cache.invalidate_tag('t'); cache.add('added', 2); "
-          "cache.incr('count', initial=1)")
+CHANGE = (
+    "cache.set('changed', 2); cache.delete('deleted'); cache.invalidate_tag('t'); cache.add('added', 2); "
+    "cache.incr('count', initial=1)"
+)
 CHANGED = {"kept": 1, "changed": 2, "count": 2, "added": 2}
 
 
@@ -28,7 +30,8 @@ def process(run, peer_env, tmp_path):
     def process(release, writes="pass", role="worker", crashes=False, **changes):
         code = f"{APPLICATION}    {writes}\n{'os._exit(0)' if crashes else ''}"
         pages, sessions = ast.literal_eval(
-            run(release, code, peer_env(PEER_STATE_DIR=tmp_path / "state", PEER_ROLE=role, **changes)))
+            run(release, code, peer_env(PEER_STATE_DIR=tmp_path / "state", PEER_ROLE=role, **changes))
+        )
         assert pages == sessions
         return pages
 

@@ -22,17 +22,23 @@ VALUES = {"bytes": b"\\0\\xff", "empty": b"", "text": "žluť", "none": None, "n
 def posts(name, page=1):
     return [name, page, WHO]
 """
-FIRST_WRITES = FIRST_APPLICATION + """
+FIRST_WRITES = (
+    FIRST_APPLICATION
+    + """
 WHO = "writer"
 posts("a/b")
 cache.set_many(VALUES)
 pickled.set("third", fractions.Fraction(1, 3))
 """
-FIRST_READS = FIRST_APPLICATION + """
+)
+FIRST_READS = (
+    FIRST_APPLICATION
+    + """
 WHO = "reader"
 assert {key: cache.get(key, "missing") for key in VALUES} == VALUES
 assert posts("a/b") == ["a/b", 1, "writer"] and pickled.get("third") == fractions.Fraction(1, 3)
 """
+)
 COUNT = 9
 
 SECOND_APPLICATION = """
@@ -55,7 +61,9 @@ class User:
 def users(*arguments) -> list[User]:
     return [User(WHO, Colour.RED)]
 """
-SECOND_WRITES = SECOND_APPLICATION + """
+SECOND_WRITES = (
+    SECOND_APPLICATION
+    + """
 WHO = "writer"
 users(*VALUES["mixed"][3:])
 for cache in caches:
@@ -70,7 +78,10 @@ codes.first("form")
 with peers.lease("migrate").hold(done="42") as held:
     print(f"CODE, EPOCH = {codes.put({'user': 7})!r}, {held.epoch}")
 """
-SECOND_READS = SECOND_APPLICATION + """
+)
+SECOND_READS = (
+    SECOND_APPLICATION
+    + """
 WHO = "reader"
 assert users(*VALUES["mixed"][3:]) == [User("writer", Colour.RED)]
 for cache in caches:
@@ -83,6 +94,7 @@ with peers.lease("migrate").hold(done="42") as held:
 with peers.lease("migrate").hold(done="43") as held:
     assert held.epoch > EPOCH
 """
+)
 
 
 @pytest.fixture
@@ -91,8 +103,9 @@ def env(peer_env, redis):
 
 
 def command(env, *flags):
-    return subprocess.run([sys.executable, "-m", "peerage", "migrate", *flags], env=env, capture_output=True,
-                          text=True, check=False)
+    return subprocess.run(
+        [sys.executable, "-m", "peerage", "migrate", *flags], env=env, capture_output=True, text=True, check=False
+    )
 
 
 def migrate(env, *flags):
@@ -113,8 +126,11 @@ def test_values_counters_codes_and_leases_in_redis_open(release, run, env, redis
 @pytest.mark.parametrize("arbiter", ["host", "postgresql"])
 @pytest.mark.parametrize("release", since(V0_2))
 def test_the_state_directory_and_the_arbiters_data_open(release, arbiter, run, peer_env, servers, tmp_path):
-    env = peer_env(PEER_STATE_DIR=tmp_path / "state", PEER_LEASE_TTL=4,
-                   PEER_ARBITER=arbiter if arbiter == "host" else servers(arbiter).url)
+    env = peer_env(
+        PEER_STATE_DIR=tmp_path / "state",
+        PEER_LEASE_TTL=4,
+        PEER_ARBITER=arbiter if arbiter == "host" else servers(arbiter).url,
+    )
     run(PRESENT, run(release, SECOND_WRITES, env) + SECOND_READS, env)
 
 
@@ -146,23 +162,37 @@ def cleared(pk): return WHO
 @pytest.mark.parametrize("place", ["redis", "journal", "snapshot"])
 @pytest.mark.parametrize(("writer", "reader"), [*((release, PRESENT) for release in since(V0_4)), (PRESENT, LAST)])
 def test_results_keep_their_definitions_and_versions(writer, reader, place, run, peer_env, tmp_path, request):
-    env = request.getfixturevalue("env") if place == "redis" else peer_env(
-        PEER_STATE_DIR=tmp_path / "state", PEER_JOURNAL=place == "journal")
+    env = (
+        request.getfixturevalue("env")
+        if place == "redis"
+        else peer_env(PEER_STATE_DIR=tmp_path / "state", PEER_JOURNAL=place == "journal")
+    )
 
     def deploy(release, who, steps):
         (tmp_path / who).mkdir()
         (tmp_path / who / "shop.py").write_text(f"WHO = {who!r}" + RESULTS.replace("EDIT", who))
         return run(release, f"from shop import *\n{steps}", env | {"PYTHONPATH": str(tmp_path / who)})
 
-    deploy(writer, "writer", """
+    deploy(
+        writer,
+        "writer",
+        """
 user(1), user(2), edited(1), names([1]), cleared(1), cleared.invalidate_all()
 for function in [version(1), version(2)]:
     function(1), function(2)
-""")
-    assert deploy(reader, "reader", """
+""",
+    )
+    assert (
+        deploy(
+            reader,
+            "reader",
+            """
 cache.invalidate_tag("user:2"), version(3).invalidate(2)
 print(user(1).name, names([1])[1], version(1)(1), user(2).name, edited(1), cleared(1), version(1)(2), version(2)(2))
-""").split() == ["writer"] * 3 + ["reader"] * 5
+""",
+        ).split()
+        == ["writer"] * 3 + ["reader"] * 5
+    )
 
 
 FROZEN = """
@@ -177,18 +207,28 @@ cache, frozen = peerage.cache("c", ttl=3600), getattr(builtins, "frozendict", di
 def test_a_frozendict_of_0_5_opens(place, run, peer_env, tmp_path, request):
     """A Python before 3.15 can't make one, so the writer is handed the bytes. It reads a dict."""
     env = request.getfixturevalue("env") if place == "redis" else peer_env(PEER_STATE_DIR=tmp_path / "state")
-    run(V0_5, FROZEN + r"""
+    run(
+        V0_5,
+        FROZEN
+        + r"""
 packed = encode([], False)[0], b"\x0b\x81\x00\x07\x01a\x0b\x80\x00"
 if frozen is dict:
     sys.modules["peerage.cache"].encode = lambda *_: packed
 else:
     assert encode(frozen(a=frozen()), False) == packed
 cache.set("filters", None if frozen is dict else frozen(a=frozen()))
-""", env)
-    run(PRESENT, FROZEN + """
+""",
+        env,
+    )
+    run(
+        PRESENT,
+        FROZEN
+        + """
 found = cache.get("filters")
 assert found == {"a": {}} and type(found) is type(found["a"]) is frozen
-""", env)
+""",
+        env,
+    )
 
 
 def test_sealed_values_of_the_first_release_migrate_with_their_secret(run, env, redis):
@@ -234,22 +274,37 @@ VALUES = {"session": {"user": 7}, "ž/=:": fractions.Fraction(1, 3), "count": 5}
 
 @pytest.mark.parametrize("release", since(V0_2))
 def test_django_values_open_as_they_are(release, run, env):
-    run(release, DJANGO + """
+    run(
+        release,
+        DJANGO
+        + """
 cache.set("cleared", 1), cache.clear()
 for one in cache, other, plain:
     one.set_many(VALUES, 3600)
-""", env)
-    run(PRESENT, DJANGO + """
+""",
+        env,
+    )
+    run(
+        PRESENT,
+        DJANGO
+        + """
 for one in cache, other, plain:
     assert one.get_many([*VALUES, "cleared"]) == VALUES and 3000 < one.ttl("session") <= 3600 and one.incr("count") == 6
-""", env)
+""",
+        env,
+    )
 
 
 def test_django_caches_move_to_their_names_without_a_password(run, env, redis):
-    run(PROTOCOL_1, DJANGO + """
+    run(
+        PROTOCOL_1,
+        DJANGO
+        + """
 other.set_many(VALUES, 3600), plain.set_many(VALUES, 3600), cache.set("cleared", 1), cache.clear()
 cache.set_many(VALUES | {"newer": "old"}, 3600), cache.incr("count", 0)
-""", env)
+""",
+        env,
+    )
     run(PRESENT, DJANGO + "cache.set('newer', 'new')", env)
     before = redis.values()
     assert migrate(env, "--dry-run") == (0, {"migrated": 8, "current": 4})
@@ -257,18 +312,28 @@ cache.set_many(VALUES | {"newer": "old"}, 3600), cache.incr("count", 0)
     assert redis.values() == before
 
     assert migrate(env)[0] == 0 and "hunter2" not in repr(list(redis.values()))
-    run(PRESENT, DJANGO + """
+    run(
+        PRESENT,
+        DJANGO
+        + """
 for one in cache, other, plain:
     assert one.get_many(VALUES) == VALUES and 3000 < one.ttl("session") <= 3600 and one.incr("count") == 6
 assert (cache.get("cleared"), cache.get("newer"), cache.delete("session")) == (None, "new", True)
-""", env)
+""",
+        env,
+    )
     assert migrate(env) == (0, {"current": 9})
 
 
 def test_django_values_that_have_no_certain_new_name_stay(run, env, redis):
-    run(PROTOCOL_1, DJANGO + """
+    run(
+        PROTOCOL_1,
+        DJANGO
+        + """
 other.set("long" * 500, 1), cache.set("k", 1), PeerageCache("redis://me:former@host/1", {}).set("k", 2)
-""", env)
+""",
+        env,
+    )
     before = redis.values()
     assert migrate(env) == (1, {"hashed": 1, "ambiguous": 2}) and redis.values() == before
 
@@ -276,7 +341,9 @@ other.set("long" * 500, 1), cache.set("k", 1), PeerageCache("redis://me:former@h
 def test_migrate_names_what_it_lacks(env, redis):
     redis.kill()
     for changes, status, cause in [
-        ({"PEER_SECRET": ""}, 2, "PEER_SECRET"), ({"REDIS_URL": ""}, 2, "REDIS_URL"), ({}, 1, "Redis"),
+        ({"PEER_SECRET": ""}, 2, "PEER_SECRET"),
+        ({"REDIS_URL": ""}, 2, "REDIS_URL"),
+        ({}, 1, "Redis"),
         ({"REDIS_URL": f"redis+sentinel://127.0.0.1:{redis.port}/main"}, 2, "the primary's"),
     ]:
         done = command(env | changes)

@@ -16,9 +16,13 @@ pytestmark = [pytest.mark.timeout(600), pytest.mark.filterwarnings("ignore:peera
 
 # Forwards that no signature shows. first_release.py passes each of them.
 UNLISTED = {
-    "peerage:Cache.aget_or_load(raises)", "peerage:Cache.cached(raises)", "peerage:Cache.cached(template)",
+    "peerage:Cache.aget_or_load(raises)",
+    "peerage:Cache.cached(raises)",
+    "peerage:Cache.cached(template)",
     "peerage:Cache.get_or_load(raises)",
-    "peerage:Peers.tally(self)", "peerage:Peers.tally(name)", "peerage:Peers.tally(window)",
+    "peerage:Peers.tally(self)",
+    "peerage:Peers.tally(name)",
+    "peerage:Peers.tally(window)",
 }
 
 
@@ -42,11 +46,15 @@ def test_records_unpack_as_they_did(release):
     assert tuples and {path: list(surface.find(path, {})._fields) for path in tuples} == tuples
 
 
-@pytest.mark.parametrize("changed, found", [
-    (lambda self, key: None, "channel"),
-    (lambda self, key, *, channel: None, "channel"),
-    (lambda self, new=None, key=None, *, channel=None: None, "key"),
-], ids=["removed", "required", "moved"])
+@pytest.mark.parametrize(
+    "changed, found",
+    [
+        (lambda self, key: None, "channel"),
+        (lambda self, key, *, channel: None, "channel"),
+        (lambda self, new=None, key=None, *, channel=None: None, "key"),
+    ],
+    ids=["removed", "required", "moved"],
+)
 def test_the_check_finds_a_changed_argument(changed, found, monkeypatch):
     monkeypatch.setattr(peerage.Cache, "lookup", changed)
     assert f"peerage:Cache.lookup({found})" in surface.lacks(surface_of(PROTOCOL_1))
@@ -65,8 +73,12 @@ def test_every_setting_is_still_read(release):
 @pytest.mark.parametrize("release", RELEASES)
 def test_scripts_keep_their_flags_and_the_demo_its_routes(release):
     def offered(file):
-        return {"".join(found) for found in re.findall(
-            r'add_argument\(\s*"(--[\w-]+)|^ *(--[\w-]+)\)|Route\("([^"]+)', file.read_text(), re.MULTILINE)}
+        return {
+            "".join(found)
+            for found in re.findall(
+                r'add_argument\(\s*"(--[\w-]+)|^ *(--[\w-]+)\)|Route\("([^"]+)', file.read_text(), re.MULTILINE
+            )
+        }
 
     tree = source(release)
     for file in [*tree.glob("scripts/*.*"), *tree.glob("deploy/*.sh"), *tree.glob("python/**/app.py")]:

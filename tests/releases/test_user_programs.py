@@ -17,15 +17,22 @@ pytestmark = pytest.mark.timeout(600)
 
 PROGRAMS = Path(__file__).with_name("programs")
 CANDIDATE = os.environ.get("PEERAGE_TEST_CANDIDATE", PRESENT)
-DATABASES = {"postgresql": ("postgresql", "postgresql+psycopg://postgres@127.0.0.1:{}/postgres"),
-             "mariadb": ("mariadb with users", "mysql+pymysql://root@127.0.0.1:{}")}
+DATABASES = {
+    "postgresql": ("postgresql", "postgresql+psycopg://postgres@127.0.0.1:{}/postgres"),
+    "mariadb": ("mariadb with users", "mysql+pymysql://root@127.0.0.1:{}"),
+}
 # What 0.4.0 broke, which the runner must find. Later releases owe it no wrong answer.
 BROKEN_IN_0_4 = {
     "functions": {"a_quoted_annotation", "two_versions_are_refreshed"},
     "fleet": {"six_versions_side_by_side", "two_sites_inherit_one_state_directory"},
-    "django_site": {"an_import_skips_duplicates", "an_async_function_after_a_write", "further_entries_after_a_write",
-                    "negative_ttl_after_a_write", "a_refresh_fails_after_a_write",
-                    "a_refresh_after_a_write_leaves_other_functions_alone"},
+    "django_site": {
+        "an_import_skips_duplicates",
+        "an_async_function_after_a_write",
+        "further_entries_after_a_write",
+        "negative_ttl_after_a_write",
+        "a_refresh_fails_after_a_write",
+        "a_refresh_after_a_write_leaves_other_functions_alone",
+    },
 }
 
 
@@ -42,8 +49,11 @@ def answer_and_runs(line):
 
 def breaks(earlier, later):
     """Return the pairs of lines in which the later release has another answer, or more runs."""
-    return [(old, new) for old, new in itertools.zip_longest(earlier, later, fillvalue=(None, 0))
-            if new[0] != old[0] or new[1] > old[1]]
+    return [
+        (old, new)
+        for old, new in itertools.zip_longest(earlier, later, fillvalue=(None, 0))
+        if new[0] != old[0] or new[1] > old[1]
+    ]
 
 
 @pytest.fixture
@@ -64,9 +74,14 @@ def printed(peer_env, servers, tmp_path):
     return run
 
 
-@pytest.mark.parametrize("command", [
-    f"{path.stem} {argument}".strip() for path in sorted(PROGRAMS.glob("[!_]*.py"))
-    for argument in header(path.stem).get("arguments", [""])])
+@pytest.mark.parametrize(
+    "command",
+    [
+        f"{path.stem} {argument}".strip()
+        for path in sorted(PROGRAMS.glob("[!_]*.py"))
+        for argument in header(path.stem).get("arguments", [""])
+    ],
+)
 def test_a_program_behaves_as_on_its_release(command, printed):
     program, *arguments = command.split()
     version, *and_later = header(program)["release"]
@@ -77,7 +92,7 @@ def test_a_program_behaves_as_on_its_release(command, printed):
     assert first and not [answer for answer, _ in first if "the case has failed" in answer]
     assert breaks(first, present)[:5] == []
 
-    for release in releases[1:releases.index(CANDIDATE)] if and_later else ():
+    for release in releases[1 : releases.index(CANDIDATE)] if and_later else ():
         later = printed(release, program, *arguments)
         broken = {answer.split(":")[0] for (answer, _), _ in breaks(first, later)}
         assert broken == (BROKEN_IN_0_4.get(program, set()) if release == V0_4 else set()), release

@@ -9,8 +9,18 @@ from rig.releases import PRESENT, PROTOCOL_1, since, source
 
 def layout_of(release, folder):
     native, program = source(release) / "native", folder / release
-    subprocess.run(["cc", f"-I{native}", Path(__file__).with_name("wire_layout.c"), native / "core/protocol/frame.c",
-                    native / "core/protocol/message.c", "-o", program], check=True)
+    subprocess.run(
+        [
+            "cc",
+            f"-I{native}",
+            Path(__file__).with_name("wire_layout.c"),
+            native / "core/protocol/frame.c",
+            native / "core/protocol/message.c",
+            "-o",
+            program,
+        ],
+        check=True,
+    )
     return subprocess.check_output(program, text=True).split()
 
 

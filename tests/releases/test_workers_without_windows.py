@@ -8,14 +8,21 @@ from rig.cluster import stalled
 from rig.releases import PRESENT, V0_5, python
 from rig.windows import PROGRAM, assert_asks, key_of, until_in_window, windows_of
 
-pytestmark = [pytest.mark.timeout(600),     # the first run builds the release
-              pytest.mark.skipif(sys.platform != "linux", reason="windows need Linux")]
+pytestmark = [
+    pytest.mark.timeout(600),  # the first run builds the release
+    pytest.mark.skipif(sys.platform != "linux", reason="windows need Linux"),
+]
 
 
 def test_its_keys_are_asked_for_and_its_logouts_hold(worker):
-    owner, backup, reader, old = settled(started(
-        [worker(python(release, PROGRAM), PEER_TIMEOUT=timeout)        # the reader's requests are counted
-         for release, timeout in ((PRESENT, 0.5), (PRESENT, 0.5), (PRESENT, PATIENT_S), (V0_5, 0.5))]))
+    owner, backup, reader, old = settled(
+        started(
+            [
+                worker(python(release, PROGRAM), PEER_TIMEOUT=timeout)  # the reader's requests are counted
+                for release, timeout in ((PRESENT, 0.5), (PRESENT, 0.5), (PRESENT, PATIENT_S), (V0_5, 0.5))
+            ]
+        )
+    )
     for replicas in (old, backup), (owner, old):
         key = key_of(*replicas)
         reader("call", "sessions", "set", key, "in")

@@ -37,8 +37,18 @@ async def aget(app, headers=None, leaves=None, **scope):
     async def send(event):
         sent.append(event)
 
-    await app({"type": "http", "method": "GET", "path": "/", "query_string": b"",
-               "headers": iter(encoded(headers or {})), **scope}, receive, send)  # fmt: skip
+    await app(
+        {
+            "type": "http",
+            "method": "GET",
+            "path": "/",
+            "query_string": b"",
+            "headers": iter(encoded(headers or {})),
+            **scope,
+        },
+        receive,
+        send,
+    )
     start, *parts = sent
     return start["status"], list(start["headers"]), b"".join(part["body"] for part in parts)
 
@@ -50,6 +60,7 @@ def get(*args, **scope):
 @pytest.fixture
 def counting(cache):
     """counting(headers) -> an application whose body is the number of its run."""
+
     def make(headers=None, user=None):
         runs = iter(b"123456789")
 
@@ -155,13 +166,21 @@ def test_a_hit_has_one_age_and_no_header_of_another_connection(counting):
     assert body == b"1" and 100 <= age < 200 and not {b"connection", b"x-hop"} & dict(headers).keys()
 
 
-@pytest.mark.parametrize("headers,stored", [
-    ({"age": "599"}, (1, 0)), ({"age": "600"}, None), ({"age": "soon"}, (600, 0)), ({"age": "9" * 5000}, None),
-    ({"date": formatdate(time.time() - 700, usegmt=True)}, None), ({"date": "today"}, (600, 0)),
-    ({"cache-control": "max-age=5, max-age=60"}, (5, 0)), ({"cache-control": 'note="a, max-age=60, b"'}, None),
-    ({"cache-control": "max-age=5, stale-while-revalidate=9, proxy-revalidate"}, (5, 0)),
-    ({"content-security-policy": "script-src 'nonce-abc'"}, None),
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "headers,stored",
+    [
+        ({"age": "599"}, (1, 0)),
+        ({"age": "600"}, None),
+        ({"age": "soon"}, (600, 0)),
+        ({"age": "9" * 5000}, None),
+        ({"date": formatdate(time.time() - 700, usegmt=True)}, None),
+        ({"date": "today"}, (600, 0)),
+        ({"cache-control": "max-age=5, max-age=60"}, (5, 0)),
+        ({"cache-control": 'note="a, max-age=60, b"'}, None),
+        ({"cache-control": "max-age=5, stale-while-revalidate=9, proxy-revalidate"}, (5, 0)),
+        ({"content-security-policy": "script-src 'nonce-abc'"}, None),
+    ],
+)
 def test_the_lifetime_of_a_response(headers, stored):
     assert lifetime({"status": 200, "headers": encoded(PUBLIC | {"content-length": "1"} | headers)}) == stored
 
@@ -193,9 +212,17 @@ def test_a_429_of_an_older_release_is_replaced(counting, cache):
     assert get(counting())[::2] == (200, b"1")
 
 
-@pytest.mark.parametrize("own_etag, changed, status", [
-    ({}, {"x-total": "2"}, 304), ({"etag": '"1"'}, {"x-total": "2"}, 304), ({}, {"x-total": None}, 200),
-    ({}, {"link": "</next>"}, 200), ({}, {"content-type": "text/csv"}, 200), ({}, {"x-frame-options": "DENY"}, 200)])
+@pytest.mark.parametrize(
+    "own_etag, changed, status",
+    [
+        ({}, {"x-total": "2"}, 304),
+        ({"etag": '"1"'}, {"x-total": "2"}, 304),
+        ({}, {"x-total": None}, 200),
+        ({}, {"link": "</next>"}, 200),
+        ({}, {"content-type": "text/csv"}, 200),
+        ({}, {"x-frame-options": "DENY"}, 200),
+    ],
+)
 def test_a_client_gets_the_new_headers_of_an_unchanged_body(cache, own_etag, changed, status):
     headers = PUBLIC | {"x-total": "1", "content-type": "text/plain", "x-frame-options": "SAMEORIGIN"} | own_etag
 
@@ -209,7 +236,8 @@ def test_a_client_gets_the_new_headers_of_an_unchanged_body(cache, own_etag, cha
     for _ in "rendered", "hit":
         got, said, _ = get(app, has)
         assert got == status and {name: dict(said).get(name.encode()) for name in changed} == {
-            name: value and value.encode() for name, value in changed.items()}
+            name: value and value.encode() for name, value in changed.items()
+        }
 
 
 def test_a_date_is_answered_with_304(counting):

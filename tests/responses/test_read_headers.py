@@ -179,7 +179,7 @@ def test_what_outer_middleware_reads_during_a_compressed_response_does_not_count
 
     async def server(scope, receive, send):
         async def write(message):
-            assert (b"connection", b"close") not in scope["headers"]        # as uvicorn asks
+            assert (b"connection", b"close") not in scope["headers"]  # as uvicorn asks
             await send(message)
 
         await app(scope, receive, write)

@@ -51,8 +51,11 @@ def test_a_stale_response_is_served_and_stays_while_the_application_fails(cache,
     def both(site, case):
         return [ask(site, f"/{case}", **{"accept-language": language}).text for language in ("cs", "en")]
 
-    cases = {"status": raising(HTTPException(503)), "raises": raising(ConnectionError("no database")),
-             "body": broken_body}
+    cases = {
+        "status": raising(HTTPException(503)),
+        "raises": raising(ConnectionError("no database")),
+        "body": broken_body,
+    }
     site = ResponseCache(app, cache)
     old = {case: both(site, case) for case in [*cases, "gone"]}
     peerage.testing.advance("11m")

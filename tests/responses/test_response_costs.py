@@ -96,8 +96,11 @@ async def post(site, path, on_message):
         return events.pop() if events else await asyncio.Event().wait()
 
     events = [{"type": "http.request"}]
-    await site({"type": "http", "method": "POST", "path": path, "query_string": b"", "headers": [(b"host", b"shop")]},
-               receive, on_message)
+    await site(
+        {"type": "http", "method": "POST", "path": path, "query_string": b"", "headers": [(b"host", b"shop")]},
+        receive,
+        on_message,
+    )
 
 
 @pytest.mark.parametrize("path, status", [("/news", 200), ("/news", 204), ("/edit", 200)])
@@ -173,7 +176,7 @@ def test_each_response_is_sent_by_its_own_task_in_its_own_context(cache, has_pag
         control = [(b"cache-control", b"max-age=60")] if scope["method"] == "GET" else []
         await send({"type": "http.response.start", "status": 200, "headers": [(b"content-length", b"2"), *control]})
         await send({"type": "http.response.body", "body": b"ok"})
-        await asyncio.sleep(0.05 if visitor.get("") == "bob" else 0)        # a background task
+        await asyncio.sleep(0.05 if visitor.get("") == "bob" else 0)  # a background task
 
     async def visit(name):
         async def outer_middleware(message):
@@ -206,9 +209,16 @@ def test_a_write_is_answered_after_the_peer_layer_has_closed():
 # -- ignore_posts ------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("url, method, renders", [
-    ("/graphql", "POST", 1), ("/search/bread", "POST", 1), ("/graphql", "PUT", 2), ("/graphql/admin", "POST", 2),
-    ("/graphql?invalidates=1", "POST", 2)])
+@pytest.mark.parametrize(
+    "url, method, renders",
+    [
+        ("/graphql", "POST", 1),
+        ("/search/bread", "POST", 1),
+        ("/graphql", "PUT", 2),
+        ("/graphql/admin", "POST", 2),
+        ("/graphql?invalidates=1", "POST", 2),
+    ],
+)
 @pytest.mark.parametrize("root", ["", "/v2"])
 def test_an_ignored_post_deletes_only_what_it_invalidates(cache, url, method, renders, root):
     inner, site, runs = FastAPI(), FastAPI(), []
@@ -225,8 +235,10 @@ def test_an_ignored_post_deletes_only_what_it_invalidates(cache, url, method, re
     assert len(runs) == renders
 
 
-@pytest.mark.parametrize("given, error", [
-    ("/graphql", "several paths"), ([b"/graphql"], "ignore_posts: paths"), (["graphql"], 'begins with "/"')])
+@pytest.mark.parametrize(
+    "given, error",
+    [("/graphql", "several paths"), ([b"/graphql"], "ignore_posts: paths"), (["graphql"], 'begins with "/"')],
+)
 def test_a_wrong_path_is_a_clear_error(cache, given, error):
     with pytest.raises((TypeError, ValueError), match=error):
         ResponseCache(None, cache, ignore_posts=given)

@@ -43,7 +43,7 @@ def test_a_browser_gets_a_change_at_once_unless_the_route_allows_stale_responses
         assert page.evaluate(FETCH, "/fresh") == page.evaluate(FETCH, "/stale") == ["old", "1"]
         data["total"] = "2"
         cache.clear()
-        assert page.evaluate(FETCH, "/fresh") == ["old", "2"]       # by a 304
+        assert page.evaluate(FETCH, "/fresh") == ["old", "2"]  # by a 304
         data["text"] = "new"
         cache.clear()
         assert [page.evaluate(FETCH, path)[0] for path in ("/fresh", "/stale")] == ["new", "old"]

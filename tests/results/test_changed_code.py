@@ -151,7 +151,7 @@ def test_a_fleet_with_0_3_shares_results_and_invalidates_both_ways(site):
 
     new("each(f)")
     old("each(uncopied), sessions.set('ann', 1)")
-    site.stop(new)      # 0.3.0 carries the stamps, and hands them off again
+    site.stop(new)  # 0.3.0 carries the stamps, and hands them off again
     assert site.start(NEW)[0]("each(f)") == ["new"]
     assert site.start(NEW, PEER_RELEASE="7")[0]("each(uncopied), sessions.get('ann')") == [["new"], 1]
 
@@ -198,8 +198,11 @@ def test_djangos_results_follow_the_release_their_settings_and_a_pages_tags(site
 
 def test_the_command_line_clears_djangos_results_and_pages_with_their_cache(site):
     site.keep_state()
-    source = DJANGO.replace("**options}}", """**options},
-            "other": {"BACKEND": "peerage.integrations.django.PeerageCache", "LOCATION": "other"}}""")
+    source = DJANGO.replace(
+        "**options}}",
+        """**options},
+            "other": {"BACKEND": "peerage.integrations.django.PeerageCache", "LOCATION": "other"}}""",
+    )
     (worker,) = site.start(source + "import django.core.cache; django.core.cache.cache.set('motd', 1)")
     assert worker("show()") == ["first"] * 2
     site.write("second")

@@ -116,8 +116,10 @@ def test_the_source_is_read_at_decoration(load):
 
 
 def test_without_source_the_rest_counts(load):
-    first, edited, renamed = (digest(load(text, has_file=False))
-                              for text in (SOURCE, SOURCE.replace("body", "other"), SOURCE.replace("f(a,", "f(c,")))
+    first, edited, renamed = (
+        digest(load(text, has_file=False))
+        for text in (SOURCE, SOURCE.replace("body", "other"), SOURCE.replace("f(a,", "f(c,"))
+    )
     assert first == edited != renamed
 
 
@@ -127,10 +129,17 @@ def test_a_result_with_seven_tags_keeps_hitting_and_is_logged(load, caplog):
     assert caplog.text.count("no room for its definition") == 1
 
 
-@pytest.mark.parametrize("write", [
-    lambda c, key: c.set(key, "set"), lambda c, key: c.add(key, "set"), lambda c, key: c.set_many({key: "set"}),
-    lambda c, key: asyncio.run(c.aset(key, "set")), lambda c, key: c.get_or_load(key, lambda: "set"),
-    lambda c, key: c._peers.cache("another").set(key, "set")])
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda c, key: c.set(key, "set"),
+        lambda c, key: c.add(key, "set"),
+        lambda c, key: c.set_many({key: "set"}),
+        lambda c, key: asyncio.run(c.aset(key, "set")),
+        lambda c, key: c.get_or_load(key, lambda: "set"),
+        lambda c, key: c._peers.cache("another").set(key, "set"),
+    ],
+)
 def test_a_value_under_a_calls_key_takes_the_functions_stamp_and_tags(load, write):
     shop = load(SOURCE, "a release")
     write(shop.cache, shop.f.key(1))
@@ -182,10 +191,22 @@ class Status(str, enum.Enum):
 
 
 @pytest.mark.parametrize("use", ["__call__", "invalidate"])
-@pytest.mark.parametrize("hint, value, warns", [
-    (int, "7", True), ("int | None", "7", True), (uuid.UUID, "7", True), (str, 7, True), (str, Status.OPEN, True),
-    (int, True, True), (int, 7, False), ("int | None", None, False), (int | str, "7", False), (float, 7, False),
-    ("Undefined", 7, False)])
+@pytest.mark.parametrize(
+    "hint, value, warns",
+    [
+        (int, "7", True),
+        ("int | None", "7", True),
+        (uuid.UUID, "7", True),
+        (str, 7, True),
+        (str, Status.OPEN, True),
+        (int, True, True),
+        (int, 7, False),
+        ("int | None", None, False),
+        (int | str, "7", False),
+        (float, 7, False),
+        ("Undefined", 7, False),
+    ],
+)
 def test_an_id_of_another_type_is_logged_once(cache, caplog, use, hint, value, warns):
     @cache.cached
     def f(pk: hint, page):
@@ -228,6 +249,7 @@ def retried(function):
     @functools.wraps(function)
     def wrapper(*args, **kwargs):
         return function(*args, **kwargs)
+
     return wrapper
 
 

@@ -18,6 +18,7 @@ pytestmark = pytest.mark.quick
 @pytest.fixture
 def module(cache, tmp_path, monkeypatch):
     """module(name, source, **names) imports that text."""
+
     def module(name, source, **names):
         made, path = types.ModuleType(name), tmp_path / f"{name}.py"
         path.write_text(source)
@@ -32,9 +33,11 @@ def module(cache, tmp_path, monkeypatch):
 @pytest.mark.parametrize("hint", ["Optional['{}']", "\"list[Optional['{}']]\"", "list[\"Optional['{}']\"] | None"])
 @pytest.mark.parametrize("place", ["returned", "field", "parameter"])
 def test_a_quoted_annotation_keeps_its_meaning_elsewhere(module, request, hint, place):
-    name = f"Category{abs(hash(request.node.name))}"       # `typing` remembers each name
+    name = f"Category{abs(hash(request.node.name))}"  # `typing` remembers each name
     hints = {"returned": "Row", "field": "int", "parameter": "int", place: hint.format(name)}
-    shop = module("shop", f"""
+    shop = module(
+        "shop",
+        f"""
 @dataclasses.dataclass
 class Row:
     parent: {hints["field"]}
@@ -44,7 +47,8 @@ def find(pk: {hints["parameter"]}) -> {hints["returned"]}:
     return Row(None)
 
 class {name}: ...
-""")
+""",
+    )
     shop.find(1), shop.find.invalidate(1)
     blog = module("blog", f"class {name}: ...\ndef render(thing: Optional['{name}']): ...")
     assert typing.get_type_hints(blog.render)["thing"] == getattr(blog, name) | None
@@ -70,13 +74,19 @@ class Lazy:
 def test_a_lazy_annotation_is_read_at_the_first_call(module, hint):
     touched, package = [], types.ModuleType("package")
     package.__getattr__ = touched.append
-    shop = module("shop", f"""
+    shop = module(
+        "shop",
+        f"""
 @dataclasses.dataclass
 class Row:
     part: "Optional[package.Part]"
 
 def find(pk) -> {hint}: ...
-""", lazy=Lazy(touched), package=package, touch=functools.partial(touched.append, "call"))
+""",
+        lazy=Lazy(touched),
+        package=package,
+        touch=functools.partial(touched.append, "call"),
+    )
     touched.clear()
     find = shop.cache.cached(shop.find)
     assert not touched
@@ -101,7 +111,9 @@ def test_another_decorator_imports_no_lazy_module(module, tmp_path, monkeypatch)
     heavy = importlib.util.module_from_spec(spec)
     importlib.util.LazyLoader(spec.loader).exec_module(heavy)
     monkeypatch.setitem(sys.modules, "heavy", heavy)
-    shop = module("shop", """
+    shop = module(
+        "shop",
+        """
 def with_database(function):
     @functools.wraps(function)
     def wrapper(*args):
@@ -111,7 +123,9 @@ def with_database(function):
 @cache.cached
 @with_database
 def find(db, pk) -> "heavy.Row": ...
-""", heavy=heavy)
+""",
+        heavy=heavy,
+    )
     assert type(heavy) is not types.ModuleType and shop.find.definition.signature.parameter_names == ["pk"]
 
 

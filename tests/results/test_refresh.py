@@ -92,9 +92,10 @@ def test_it_does_not_outdate_a_later_refresh(everywhere):
 
 def test_further_entries_and_pieces_stay(nodes, label):
     runs, caches = itertools.count(), [node.cache(label) for node in nodes]
-    functions = [cache.cached(name="f", channel=label)(
-                     lambda: Loaded(bytes([next(runs)]) * 9_000_000, also={"more": 1}))
-                 for cache in caches]
+    functions = [
+        cache.cached(name="f", channel=label)(lambda: Loaded(bytes([next(runs)]) * 9_000_000, also={"more": 1}))
+        for cache in caches
+    ]
     assert [f()[0] for f in functions] == [0] * 3
     functions[0].refresh()
     assert [f()[0] for f in functions] == [cache.get("more", channel=label) for cache in caches] == [1] * 3

@@ -56,8 +56,12 @@ class Release(NamedTuple):
     parameters: str = "user, shop"
 
     def changed(self, chance):
-        new = Release(chance.randrange(9), chance.choice([None, 1, 2, 3, 4]), chance.choice(["", "a", "b"]),
-                      chance.choice(["user, shop", "shop, user"]))
+        new = Release(
+            chance.randrange(9),
+            chance.choice([None, 1, 2, 3, 4]),
+            chance.choice(["", "a", "b"]),
+            chance.choice(["user, shop", "shop, user"]),
+        )
         return Release(*map(chance.choice, zip(self, new, strict=True)))
 
     def answers(self, n, row):

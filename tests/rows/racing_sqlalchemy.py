@@ -15,7 +15,10 @@ from sqlalchemy.ext.asyncio import AsyncSession, async_object_session, create_as
 import peerage
 
 ADDRESS = f"postgres@127.0.0.1:{DATABASE_PORT}/postgres"
-engine, async_engine = sa.create_engine(f"postgresql+psycopg://{ADDRESS}"), create_async_engine(f"postgresql+asyncpg://{ADDRESS}")
+engine, async_engine = (
+    sa.create_engine(f"postgresql+psycopg://{ADDRESS}"),
+    create_async_engine(f"postgresql+asyncpg://{ADDRESS}"),
+)
 cache = peerage.cache(ttl="1h")
 
 
@@ -102,8 +105,10 @@ async def async_race(rest):
             if not pause_ms:
                 return {}
             await asyncio.to_thread(pause, pk, pause_ms)
-        return {kind: (await (async_by_id.lookup(pk, row) if kind == "ignored" else row.async_answer.lookup()))[:2]
-                for kind, row in rows.items()}
+        return {
+            kind: (await (async_by_id.lookup(pk, row) if kind == "ignored" else row.async_answer.lookup()))[:2]
+            for kind, row in rows.items()
+        }
 
 
 def settled():

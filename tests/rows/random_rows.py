@@ -17,7 +17,7 @@ from sqlalchemy import orm
 
 import peerage
 
-PARTS = {"_state", "_sa_instance_state", "_prefetched_objects_cache"}       # that hold no value of their own
+PARTS = {"_state", "_sa_instance_state", "_prefetched_objects_cache"}  # that hold no value of their own
 
 
 def text(draw):
@@ -26,8 +26,10 @@ def text(draw):
 
 def document(draw, depth=3):
     kinds = [lambda: draw.randrange(3), lambda: text(draw), lambda: None, lambda: draw.random() < 0.5, draw.random]
-    kinds += [lambda: [document(draw, depth - 1) for _ in range(draw.randrange(3))],
-              lambda: {text(draw): document(draw, depth - 1) for _ in range(draw.randrange(3))}] * depth
+    kinds += [
+        lambda: [document(draw, depth - 1) for _ in range(draw.randrange(3))],
+        lambda: {text(draw): document(draw, depth - 1) for _ in range(draw.randrange(3))},
+    ] * depth
     return draw.choice(kinds)()
 
 
@@ -40,8 +42,14 @@ def columns(draw, pk):
         "sold": sold,
         "code": uuid.UUID(int=draw.getrandbits(128)),
     }
-    return {"id": pk, "shop_id": 1, "name": text(draw), "price": draw.randrange(3), "details": {"a": document(draw)},
-            **{name: value for name, value in maybe.items() if draw.random() < 0.7}}
+    return {
+        "id": pk,
+        "shop_id": 1,
+        "name": text(draw),
+        "price": draw.randrange(3),
+        "details": {"a": document(draw)},
+        **{name: value for name, value in maybe.items() if draw.random() < 0.7},
+    }
 
 
 def of_django(draw):

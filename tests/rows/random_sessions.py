@@ -22,8 +22,8 @@ import peerage
 
 KINDS = "plain", "async", "scoped", "async-scoped", "sqlmodel"
 USERS, STEPS = (1, 2, 3), 40
-CAN_FOLLOW = not sa.__version__.startswith("1.")        # `transactions=True` needs SQLAlchemy 2
-query = orm.Session.query       # SQLModel's session warns of its own method
+CAN_FOLLOW = not sa.__version__.startswith("1.")  # `transactions=True` needs SQLAlchemy 2
+query = orm.Session.query  # SQLModel's session warns of its own method
 Base = orm.declarative_base()
 
 
@@ -42,7 +42,7 @@ class Note(Base):
     author = orm.relationship(User, back_populates="notes")
 
 
-if CAN_FOLLOW and importlib.util.find_spec("sqlmodel"):     # it needs SQLAlchemy 2
+if CAN_FOLLOW and importlib.util.find_spec("sqlmodel"):  # it needs SQLAlchemy 2
     import sqlmodel
 
     class Model(sqlmodel.SQLModel, registry=orm.registry()):
@@ -54,7 +54,8 @@ if CAN_FOLLOW and importlib.util.find_spec("sqlmodel"):     # it needs SQLAlchem
         balance: int
         flags: dict = sqlmodel.Field(sa_column=sa.Column(MutableDict.as_mutable(sa.JSON)))
         notes: list["Memo"] = sqlmodel.Relationship(
-            back_populates="author", sa_relationship_kwargs={"order_by": "Memo.id"})
+            back_populates="author", sa_relationship_kwargs={"order_by": "Memo.id"}
+        )
 
     class Memo(Model, table=True):
         __tablename__ = "random_note"
@@ -77,12 +78,14 @@ class Program:
         plain = sqlmodel.Session if kind == "sqlmodel" else orm.Session
         bind, session = (async_engine, sa_asyncio.AsyncSession) if self.is_async else (self.engine, plain)
         make = orm.sessionmaker(bind, class_=session, expire_on_commit=self.random.random() < 0.5)
-        self.scoped = {"scoped": lambda: orm.scoped_session(make),
-                       "async-scoped": lambda: sa_asyncio.async_scoped_session(make, lambda: 1)}.get(kind, bool)()
+        self.scoped = {
+            "scoped": lambda: orm.scoped_session(make),
+            "async-scoped": lambda: sa_asyncio.async_scoped_session(make, lambda: 1),
+        }.get(kind, bool)()
         self.open, self.db = self.scoped or make, None
         self.cache = peers and peers.cache(f"{kind}-{seed}", ttl="1h", transactions=self.follows)
         self.answers, self.changed, self.note_ids, self.calls, self.runs = [], set(), iter(range(100, 999)), 0, 0
-        self.held = []      # a session drops a row that nobody holds, at a time that depends on the garbage collector
+        self.held = []  # a session drops a row that nobody holds, at a time that depends on the garbage collector
         self.functions = {name: self.define(name) for name in ("get", "with_notes", "notes", "pair", "many")}
 
     # -- the functions -----------------------------------------------------------------------------------
@@ -214,8 +217,11 @@ class Program:
         await self.next_request(pk)
         with self.engine.begin() as other:
             table = User.__table__
-            other.execute(table.update().where(table.c.id == pk).values(
-                balance=table.c.balance + 50, flags={"locks": self.random.randrange(99), "edits": 0}))
+            other.execute(
+                table.update()
+                .where(table.c.id == pk)
+                .values(balance=table.c.balance + 50, flags={"locks": self.random.randrange(99), "edits": 0})
+            )
         if self.random.random() < 0.5:
             await self.call(self.random.choice(["get", "with_notes"]), pk)
             await self.lock(pk)
@@ -228,11 +234,23 @@ class Program:
         with self.engine.begin() as db:
             db.execute(Note.__table__.delete())
             db.execute(User.__table__.delete())
-            db.execute(User.__table__.insert(), [
-                {"id": pk, "balance": 100, "flags": {"locks": 0, "edits": 0}} for pk in USERS])
+            db.execute(
+                User.__table__.insert(), [{"id": pk, "balance": 100, "flags": {"locks": 0, "edits": 0}} for pk in USERS]
+            )
             db.execute(Note.__table__.insert(), [{"id": at, "user_id": at % 3 + 1} for at in range(6)])
-        steps = {self.read: 10, self.next_request: 8, self.select: 1, self.lock: 1, self.edit: 2, self.add: 1,
-                 self.follow: 2, self.flush: 1, self.commit: 2, self.roll_back: 1, self.write_elsewhere: 1}
+        steps = {
+            self.read: 10,
+            self.next_request: 8,
+            self.select: 1,
+            self.lock: 1,
+            self.edit: 2,
+            self.add: 1,
+            self.follow: 2,
+            self.flush: 1,
+            self.commit: 2,
+            self.roll_back: 1,
+            self.write_elsewhere: 1,
+        }
         await self.next_request(0)
         try:
             for step in self.random.choices(list(steps), steps.values(), k=STEPS):
@@ -248,8 +266,10 @@ class Program:
 
 async def compare(url, kind, seeds):
     """Raise AssertionError if a program differs with the cache. Return the numbers of calls, and of their hits."""
-    engines = (sa.create_engine(url.replace(":", "+psycopg2:", 1)),
-               sa_asyncio.create_async_engine(url.replace(":", "+asyncpg:", 1)))
+    engines = (
+        sa.create_engine(url.replace(":", "+psycopg2:", 1)),
+        sa_asyncio.create_async_engine(url.replace(":", "+asyncpg:", 1)),
+    )
     calls = runs = 0
     Base.metadata.create_all(engines[0])
     try:

@@ -20,6 +20,7 @@ MANUAL = Path(__file__).resolve().parents[2] / "docs/ROWS.md"
 @pytest.fixture
 def recipe(monkeypatch, tmp_path):
     """Return a function that runs the code below a heading as a module."""
+
     def run(heading):
         monkeypatch.setitem(sys.modules, "recipe", module := types.ModuleType("recipe"))
         source = re.search(rf"### {heading}\n.*?```python\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1]

@@ -96,7 +96,7 @@ def test_an_invalidation_reaches_all_versions_and_classes_of_a_row(read):
 
 def test_an_invalidation_leaves_other_rows_their_results(cache):
     read, rows = Reader(cache.cached), [new(), new()]
-    rows.append(Cover.objects.create(product=rows[0]))      # another table with the same primary key
+    rows.append(Cover.objects.create(product=rows[0]))  # another table with the same primary key
     for _ in range(2):
         assert [read(row, "row.pk") for row in rows] == [row.pk for row in rows]
         read.cached.invalidate(rows[0], "row.pk")
@@ -186,9 +186,17 @@ class Money:
         self.amount = amount
 
 
-@pytest.mark.parametrize("held", [
-    Money, lambda n: {"a": {str(n), "b"}}, lambda n: memoryview(bytes([n])), lambda n: functools.partial(max, n),
-    lambda n: functional.SimpleLazyObject(lambda: n), lambda n: models.IntegerChoices("Size", "S M")(n).label])
+@pytest.mark.parametrize(
+    "held",
+    [
+        Money,
+        lambda n: {"a": {str(n), "b"}},
+        lambda n: memoryview(bytes([n])),
+        lambda n: functools.partial(max, n),
+        lambda n: functional.SimpleLazyObject(lambda: n),
+        lambda n: models.IntegerChoices("Size", "S M")(n).label,
+    ],
+)
 def test_other_objects_in_a_row_count_by_what_they_hold(cache, held):
     read, rows = Reader(cache.cached), [Product(), Product(), Product()]
     for row, number in zip(rows, (1, 1, 2), strict=True):
@@ -288,11 +296,16 @@ def test_a_tag_names_attributes(cache, template, tag):
     assert read(get(pk=pk)) == 100 and read.runs == 2
 
 
-@pytest.mark.parametrize("options, argument, said", [
-    ({"tags": ["{row}"]}, Product, r"str\(\) of a Product.*\{row.pk\}"), ({"channel": "{row}"}, Product, r"\{row.pk\}"),
-    ({"tags": ["{row}"]}, lambda: [Product()], r"str\(\) of a Product"),
-    ({"tags": ["{row.shop}"]}, lambda: Declared(pk=1, shop=Shop()), r"\{row.shop.pk\}"),
-    ({"tags": ["{row.prize}"]}, Product, r"names \{row.prize\}, but .* has no attribute 'prize'")])
+@pytest.mark.parametrize(
+    "options, argument, said",
+    [
+        ({"tags": ["{row}"]}, Product, r"str\(\) of a Product.*\{row.pk\}"),
+        ({"channel": "{row}"}, Product, r"\{row.pk\}"),
+        ({"tags": ["{row}"]}, lambda: [Product()], r"str\(\) of a Product"),
+        ({"tags": ["{row.shop}"]}, lambda: Declared(pk=1, shop=Shop()), r"\{row.shop.pk\}"),
+        ({"tags": ["{row.prize}"]}, Product, r"names \{row.prize\}, but .* has no attribute 'prize'"),
+    ],
+)
 def test_a_template_that_could_miss_is_refused(cache, options, argument, said):
     with pytest.raises(TypeError, match=said):
         cache.cached(**options)(lambda row: 1)(argument())
@@ -314,8 +327,14 @@ def test_a_channel_names_only_the_primary_key(cache):
     with pytest.raises(ValueError, match="plain names of parameters$"):
         cache.cached("{row.pk}")(lambda row: 1)
     read, row = Reader(cache.cached(channel="product:{row.pk}")), new()
-    for number, invalidate in enumerate((lambda: read.cached.invalidate(Product(pk=row.pk)),
-                                         lambda: cache.invalidate_channel(f"product:{row.pk}"), list), 1):
+    for number, invalidate in enumerate(
+        (
+            lambda: read.cached.invalidate(Product(pk=row.pk)),
+            lambda: cache.invalidate_channel(f"product:{row.pk}"),
+            list,
+        ),
+        1,
+    ):
         assert [read(row), read(row), read.runs] == [100, 100, number]
         invalidate()
 

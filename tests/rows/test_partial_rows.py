@@ -31,9 +31,12 @@ def lines(db):
 
 @pytest.fixture(params=["sqlite", "postgresql"])
 def db(request, servers):
-    engine = sa.create_engine("sqlite://" if request.param == "sqlite" else
-                              f"postgresql+psycopg://postgres@127.0.0.1:{servers('postgresql').port}/postgres")
-    with orm.Session(engine) as session:        # it never commits
+    engine = sa.create_engine(
+        "sqlite://"
+        if request.param == "sqlite"
+        else f"postgresql+psycopg://postgres@127.0.0.1:{servers('postgresql').port}/postgres"
+    )
+    with orm.Session(engine) as session:  # it never commits
         yield session
     engine.dispose()
 

@@ -40,7 +40,7 @@ def test_a_loop_warms_in_one_request_and_reads_no_siblings(cache, monkeypatch, c
     @(cached(ttl="1h") if of_django else cache.cached)
     def gross(row):
         runs.append(row.pk)
-        row.seen = True     # so the siblings differ from one call to the next
+        row.seen = True  # so the siblings differ from one call to the next
         return row.price * row.shop.rate
 
     assert list(map(gross, products_of(shop))) == list(range(1, 61))
@@ -50,15 +50,18 @@ def test_a_loop_warms_in_one_request_and_reads_no_siblings(cache, monkeypatch, c
     assert (len(runs), len(read), caplog.messages) == (60, 2 * 60, [])
 
 
-@pytest.mark.parametrize("collection", [
-    "row.shop.product_set.all()",
-    "unpickled(row.shop).product_set.all()",
-    "copy.copy(vars(row.shop)[PREFETCHED])['product_set']",
-    "vars(row.shop)[PREFETCHED].get('product_set')",
-    "vars(row.shop)[PREFETCHED].copy()['product_set']",
-    "dict(vars(row.shop)[PREFETCHED])['product_set']",
-    "next(iter(vars(row.shop)[PREFETCHED].values()))",
-])
+@pytest.mark.parametrize(
+    "collection",
+    [
+        "row.shop.product_set.all()",
+        "unpickled(row.shop).product_set.all()",
+        "copy.copy(vars(row.shop)[PREFETCHED])['product_set']",
+        "vars(row.shop)[PREFETCHED].get('product_set')",
+        "vars(row.shop)[PREFETCHED].copy()['product_set']",
+        "dict(vars(row.shop)[PREFETCHED])['product_set']",
+        "next(iter(vars(row.shop)[PREFETCHED].values()))",
+    ],
+)
 def test_a_function_that_reads_the_siblings_is_keyed_by_them(cache, collection):
     shop = new_shop(3)
     function = cache.cached(lambda row: sum(sibling.price for sibling in eval(collection, {**globals(), "row": row})))
@@ -69,7 +72,10 @@ def test_a_function_that_reads_the_siblings_is_keyed_by_them(cache, collection):
 def test_only_some_runs_may_read_the_siblings(cache):
     shop, function = new_shop(3), cache.cached(lambda row: total(row) if row.price == 2 else 0)
     assert [list(map(function, products_of(shop, price__lte=most))) for most in (3, 2, 3)] == [
-        [0, 6, 0], [0, 3], [0, 6, 0]]
+        [0, 6, 0],
+        [0, 3],
+        [0, 6, 0],
+    ]
 
 
 def test_the_hit_of_an_inner_function_opens_them_for_the_outer_one(cache):
@@ -88,7 +94,7 @@ def test_a_key_that_was_written_before_another_run_opened_them_is_not_shared(cac
         return total(row)
 
     async def main(rows):
-        calls = list(map(function, rows))       # the keys are written here
+        calls = list(map(function, rows))  # the keys are written here
         return [await call for call in calls]
 
     assert asyncio.run(main([products_of(shop, price__lte=most)[0] for most in (3, 2, 1)])) == [6, 3, 1]

@@ -96,6 +96,7 @@ def db(engine):
 @pytest.fixture
 def warm(cache, engine):
     """Return a decorator for a function of `db`. Another session has called it, and `engine.queries` is empty."""
+
     def decorate(function, **options):
         cached = cache.cached(**{**JOINING, **options})(function)
         with Session(engine) as first:
@@ -145,10 +146,14 @@ class Page:
     products: list
 
 
-@pytest.mark.parametrize("wrap, unwrap", [
-    (lambda shop: Page(shop, shop.products), lambda page: (page.shop, page.products)),
-    (lambda shop: {shop: shop.products}, lambda found: found.popitem()),
-    (lambda shop: [shop.products, shop], reversed)])
+@pytest.mark.parametrize(
+    "wrap, unwrap",
+    [
+        (lambda shop: Page(shop, shop.products), lambda page: (page.shop, page.products)),
+        (lambda shop: {shop: shop.products}, lambda found: found.popitem()),
+        (lambda shop: [shop.products, shop], reversed),
+    ],
+)
 def test_own_rows_and_their_collections_are_found_anywhere_in_a_result(warm, engine, db, wrap, unwrap):
     load = warm(lambda db: wrap(shop_with_products(db)))
     own = shop_with_products(db)
@@ -162,10 +167,15 @@ def test_rows_behind_an_own_row_do_not_join(warm, db):
     assert load(db) == [own] and len(db.identity_map) == 2
 
 
-@pytest.mark.parametrize("spoil", [
-    lambda db, shop: db.expire(shop, ["products"]), lambda db, shop: db.commit(),
-    lambda db, shop: db.delete(shop.products[0]),
-    lambda db, shop: [db.delete(shop.products[0]), db.flush(), db.expunge(shop), db.begin_nested()]])
+@pytest.mark.parametrize(
+    "spoil",
+    [
+        lambda db, shop: db.expire(shop, ["products"]),
+        lambda db, shop: db.commit(),
+        lambda db, shop: db.delete(shop.products[0]),
+        lambda db, shop: [db.delete(shop.products[0]), db.flush(), db.expunge(shop), db.begin_nested()],
+    ],
+)
 def test_the_function_runs_if_the_sessions_row_lacks_something_or_is_deleted(warm, db, spoil):
     load = warm(shop_with_products)
     spoil(db, own := shop_with_products(db))
@@ -202,8 +212,11 @@ def test_a_session_is_named_by_a_path_a_row_or_a_scoped_session(cache, engine):
     by_path = cache.cached(ignore=["self"], pickle=True, session="self.db")(lambda self: self.db.get(Shop, 1))
     by_row = cache.cached(ignore=["row"], pickle=True, session="row")(lambda *, row: row.shop)
     by_scope = cache.cached(pickle=True, session=scoped)(lambda: scoped.get(Shop, 1))
-    for call in (lambda: by_path.lookup(types.SimpleNamespace(db=scoped)), by_scope.lookup,
-                 lambda: by_row.lookup(row=scoped.get(Product, 1))):
+    for call in (
+        lambda: by_path.lookup(types.SimpleNamespace(db=scoped)),
+        by_scope.lookup,
+        lambda: by_row.lookup(row=scoped.get(Product, 1)),
+    ):
         for tier in "load", "local":
             hit = call()
             assert hit.tier == tier and hit.value in scoped
@@ -277,7 +290,8 @@ def test_get_or_load(cache, engine):
         return await cache.aget_or_load("shop", lambda: 1 / 0, pickle=True, session=db)
 
     for call in [lambda db: cache.get_or_load("shop", lambda: db.get(Shop, 1), pickle=True, session=db)] * 2 + [
-            lambda db: asyncio.run(later(db))]:
+        lambda db: asyncio.run(later(db))
+    ]:
         with Session(engine) as db:
             assert call(db) is db.get(Shop, 1)
     assert len(engine.queries) == 1
@@ -311,13 +325,17 @@ def test_verify_and_refresh(warm, cache, engine, db):
     assert [(hit := load.lookup(db)).tier, hit.value.price] == ["local", 80]
 
 
-@pytest.mark.parametrize("options, error, said", [
-    ({"pickle": False}, ValueError, "session= needs pickle=True"),
-    ({"readonly": True}, ValueError, "pass readonly=False"),
-    ({"session": "bd"}, ValueError, "'bd', which is no parameter"),
-    ({"session": orm.sessionmaker()}, TypeError, "or a scoped session, not"),
-    ({"session": "db.inner"}, TypeError, "session= names db.inner, but"),
-    ({}, TypeError, "session= needs a session of SQLAlchemy, and got")])
+@pytest.mark.parametrize(
+    "options, error, said",
+    [
+        ({"pickle": False}, ValueError, "session= needs pickle=True"),
+        ({"readonly": True}, ValueError, "pass readonly=False"),
+        ({"session": "bd"}, ValueError, "'bd', which is no parameter"),
+        ({"session": orm.sessionmaker()}, TypeError, "or a scoped session, not"),
+        ({"session": "db.inner"}, TypeError, "session= names db.inner, but"),
+        ({}, TypeError, "session= needs a session of SQLAlchemy, and got"),
+    ],
+)
 def test_a_wrong_session_gets_one_clear_error(cache, options, error, said):
     with pytest.raises(error, match=said):
         cache.cached(**{**JOINING, **options})(lambda db: 1)("sqlite://")
@@ -334,13 +352,24 @@ def test_a_session_is_not_at_the_owner(cache):
 # -- the first query renews a joined row -----------------------------------------------------------------
 
 
-@pytest.mark.parametrize("before", [
-    lambda db: None, lambda db: db.get(Account, 1).notes, lambda db: db.refresh(db.get(Account, 1), ["owner"]),
-    lambda db: db.scalars(sa.select(Account).options(orm.load_only(Account.owner))).all()])
-@pytest.mark.parametrize("lock", [
-    lambda db: db.scalars(sa.select(Account).with_for_update()).one(),
-    lambda db: db.get(Account, 1, with_for_update=True), lambda db: db.query(Account).populate_existing().one()])
-@pytest.mark.filterwarnings("error", "ignore::pytest.PytestUnraisableExceptionWarning")     # other tests' garbage
+@pytest.mark.parametrize(
+    "before",
+    [
+        lambda db: None,
+        lambda db: db.get(Account, 1).notes,
+        lambda db: db.refresh(db.get(Account, 1), ["owner"]),
+        lambda db: db.scalars(sa.select(Account).options(orm.load_only(Account.owner))).all(),
+    ],
+)
+@pytest.mark.parametrize(
+    "lock",
+    [
+        lambda db: db.scalars(sa.select(Account).with_for_update()).one(),
+        lambda db: db.get(Account, 1, with_for_update=True),
+        lambda db: db.query(Account).populate_existing().one(),
+    ],
+)
+@pytest.mark.filterwarnings("error", "ignore::pytest.PytestUnraisableExceptionWarning")  # other tests' garbage
 def test_a_lock_sees_the_change_of_a_writer_who_has_not_invalidated(warm, engine, db, before, lock):
     load = warm(lambda db: db.get(Account, 1))
     write(engine, Account, balance=150, settings={"new": 1}, version=2)
@@ -426,9 +455,13 @@ def test_without_the_option_a_hit_stays_detached_and_the_log_says_so_once(warm, 
     assert ["Name the session with session=" in line for line in caplog.messages] == [True]
 
 
-@pytest.mark.parametrize("load", [
-    lambda db: db.expunge(row := db.get(Product, 1)) or setattr(row, "name", "hidden") or row,
-    lambda db: Product(name="hidden")])
+@pytest.mark.parametrize(
+    "load",
+    [
+        lambda db: db.expunge(row := db.get(Product, 1)) or setattr(row, "name", "hidden") or row,
+        lambda db: Product(name="hidden"),
+    ],
+)
 def test_a_row_outside_of_any_session_is_stored_as_it_is(warm, db, caplog, load):
     hit = warm(load, session=None).lookup(db)
     assert (hit.tier, hit.value.name, caplog.messages) == ("local", "hidden", [])
@@ -464,7 +497,7 @@ def test_a_list_and_a_route_need_no_ignore_for_their_session(cache, engine, db, 
         return {pk: db.get(Product, pk) for pk in ids}
 
     @cache.cached(pickle=True, session="db")
-    def route(pk, db=fastapi.Depends(list)):        # noqa: B008
+    def route(pk, db=fastapi.Depends(list)):  # noqa: B008
         return db.get(Product, pk)
 
     for _ in range(2):
@@ -489,13 +522,17 @@ def test_a_row_that_stands_for_its_session_stays_in_the_key(cache, db):
 
 
 @pytest.mark.parametrize("session", ["db", None])
-@pytest.mark.parametrize("spoil, said", [
-    (lambda db, row: db.commit(), "is expired"),
-    (lambda db, row: db.expire(row, ["price"]), "is expired"),
-    (lambda db, row: db.expire(row.shop), "a Shop that is expired"),
-    (lambda db, row: setattr(row, "price", 1), "not flushed"),
-    (lambda db, row: db.delete(row), "not flushed"),
-    (lambda db, row: row.shop.products.append(Product(id=9)), "not flushed")])
+@pytest.mark.parametrize(
+    "spoil, said",
+    [
+        (lambda db, row: db.commit(), "is expired"),
+        (lambda db, row: db.expire(row, ["price"]), "is expired"),
+        (lambda db, row: db.expire(row.shop), "a Shop that is expired"),
+        (lambda db, row: setattr(row, "price", 1), "not flushed"),
+        (lambda db, row: db.delete(row), "not flushed"),
+        (lambda db, row: row.shop.products.append(Product(id=9)), "not flushed"),
+    ],
+)
 def test_an_expired_or_unflushed_row_is_not_stored_and_the_next_one_is(cache, engine, caplog, session, spoil, said):
     spoils = [spoil]
 
@@ -544,9 +581,13 @@ def test_a_row_that_lacks_the_servers_default_is_not_stored(cache, engine):
     assert hit.tier == "local"
 
 
-@pytest.mark.parametrize("before, said", [
-    (lambda shop: shop.products, "whose 'products' was there before the call"),
-    (lambda shop: setattr(shop, "token", "secret"), "whose 'token' was there before the call")])
+@pytest.mark.parametrize(
+    "before, said",
+    [
+        (lambda shop: shop.products, "whose 'products' was there before the call"),
+        (lambda shop: setattr(shop, "token", "secret"), "whose 'token' was there before the call"),
+    ],
+)
 def test_what_the_caller_has_put_on_a_row_reaches_nobody_else(cache, engine, db, caplog, before, said):
     load = cache.cached(**JOINING)(lambda db: db.get(Shop, 1))
     before(own := db.get(Shop, 1))
@@ -593,16 +634,25 @@ def test_a_row_whose_model_has_other_columns_now_is_a_miss(cache, engine, monkey
         connection.exec_driver_sql("CREATE TABLE member AS SELECT 1 AS id, 2 AS old, 3 AS new")
     load, found = cache.cached(**{**JOINING, "session": session})(lambda db: [db.get(module.Member, 1)]), []
     for names in ["old"], ["old"], columns, columns:
-        module.Member = type("Member", (orm.declarative_base(),), {
-            "__module__": "deployed", "__tablename__": "member", "id": sa.Column(sa.Integer, primary_key=True),
-            **{name: sa.Column(sa.Integer) for name in names}})
+        module.Member = type(
+            "Member",
+            (orm.declarative_base(),),
+            {
+                "__module__": "deployed",
+                "__tablename__": "member",
+                "id": sa.Column(sa.Integer, primary_key=True),
+                **{name: sa.Column(sa.Integer) for name in names},
+            },
+        )
         with Session(engine) as db:
             found.append(load.lookup(db).tier)
     assert found == ["load", "local", "load", "local"]
 
 
-@pytest.mark.parametrize("load", [lambda db: db.get(Shop, 1), lambda db: db.get(Shop, 1).products,
-                                  lambda db: db.execute(sa.select(Shop)).all()])
+@pytest.mark.parametrize(
+    "load",
+    [lambda db: db.get(Shop, 1), lambda db: db.get(Shop, 1).products, lambda db: db.execute(sa.select(Shop)).all()],
+)
 def test_the_advice_for_a_row_names_both_options(cache, db, caplog, load):
     cache.cached(ignore=["db"])(load)(db)
     assert "pass pickle=True and name its session with session=" in caplog.text
@@ -616,8 +666,11 @@ TOTAL = sa.func.sum(Product.price).label("total")
 @pytest.mark.parametrize("through", [lambda db: db, Session.connection])
 def test_a_row_of_columns_is_a_plain_value(warm, db, through):
     query = sa.select(Shop.id, Product.id, Product.name, Product.details, TOTAL).join(Shop).group_by(Product.id)
-    load = warm(lambda db: [through(db).execute(query).all(), through(db).execute(query).mappings().all()],
-                pickle=False, session=None)
+    load = warm(
+        lambda db: [through(db).execute(query).all(), through(db).execute(query).mappings().all()],
+        pickle=False,
+        session=None,
+    )
     load(db)[0][0].details["edited"] = 1
     hit, (rows, mappings) = load.lookup(db), load.__wrapped__(db)
     assert hit.tier == "local" and hit.value == [rows, mappings]
@@ -638,6 +691,7 @@ def test_a_row_of_columns_may_be_part_of_another_result(cache, db):
 
 def test_columns_that_look_alike_run_uncached(warm, db, caplog):
     one, two = orm.aliased(Shop), orm.aliased(Shop)
-    load = warm(lambda db: db.execute(sa.select(one.rate, two.rate).join(two, sa.true())).one(),
-                pickle=False, session=None)
+    load = warm(
+        lambda db: db.execute(sa.select(one.rate, two.rate).join(two, sa.true())).one(), pickle=False, session=None
+    )
     assert load(db)._mapping[two.rate] == 1 and "give each a label" in caplog.text

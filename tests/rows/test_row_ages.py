@@ -189,14 +189,22 @@ def test_an_edit_between_the_query_and_its_row(in_django):
     assert [in_django(in_django.get()), in_django(in_django.get())] == [100, 80]
 
 
-@pytest.mark.parametrize("load", [
-    lambda pk: django_rows.Declared.objects.raw("SELECT * FROM rows_declared WHERE id = %s", [pk])[0],
-    lambda pk: next(django_rows.Declared.objects.filter(pk=pk).iterator()),
-    lambda pk: django_rows.Line.objects.select_related("declared").get(declared=pk).declared,
-    lambda pk: django_rows.Line.objects.select_related().get(declared=pk).declared,
-    lambda pk: django_rows.Line.objects.annotate(chosen=FilteredRelation("declared")).select_related("chosen").get(
-        declared=pk).chosen,
-    lambda pk: django_rows.Line.objects.prefetch_related("declared").get(declared=pk).declared])
+@pytest.mark.parametrize(
+    "load",
+    [
+        lambda pk: django_rows.Declared.objects.raw("SELECT * FROM rows_declared WHERE id = %s", [pk])[0],
+        lambda pk: next(django_rows.Declared.objects.filter(pk=pk).iterator()),
+        lambda pk: django_rows.Line.objects.select_related("declared").get(declared=pk).declared,
+        lambda pk: django_rows.Line.objects.select_related().get(declared=pk).declared,
+        lambda pk: (
+            django_rows.Line.objects.annotate(chosen=FilteredRelation("declared"))
+            .select_related("chosen")
+            .get(declared=pk)
+            .chosen
+        ),
+        lambda pk: django_rows.Line.objects.prefetch_related("declared").get(declared=pk).declared,
+    ],
+)
 def test_each_way_of_loading_a_row_dates_it(in_django, load):
     django_rows.Line.objects.create(declared_id=in_django.pk)
     old = load(in_django.pk)
@@ -269,7 +277,7 @@ def test_a_row_from_a_snapshot_is_as_old_as_its_transaction(in_django):
 
 def test_a_test_case_keeps_its_hits(in_django):
     class Test(django.test.TestCase):
-        def runTest(self):      # noqa: N802
+        def runTest(self):  # noqa: N802
             row = in_django.get()
             for row.price in 80, 90:
                 with self.captureOnCommitCallbacks(execute=True), transaction.atomic():
@@ -387,8 +395,10 @@ class Cart:
 
 
 @pytest.mark.parametrize("serve", [in_wsgi, in_asgi, in_flask, in_middleware, in_celery])
-@pytest.mark.parametrize("make, ignore", [
-    (Cart, []), (Cart, ["given"]), (lambda price: unpickled(django_rows.Declared(pk=1, price=price)), [])])
+@pytest.mark.parametrize(
+    "make, ignore",
+    [(Cart, []), (Cart, ["given"]), (lambda price: unpickled(django_rows.Declared(pk=1, price=price)), [])],
+)
 def test_other_arguments_are_as_old_as_the_request(cache, serve, make, ignore):
     price, found = cache.cached(tags=["price"], ignore=ignore)(lambda given: given.price), []
 

@@ -142,8 +142,11 @@ def test_rows_of_two_schemas_share_nothing(engines, session, read, tmp_path, mod
     def blog(tenant):
         options = {"schema_translate_map": {None: tenant}}
         if place in ("engine", "session"):
-            db = session(shared.execution_options(**options)) if place == "engine" else session(
-                shared, execution_options=options)
+            db = (
+                session(shared.execution_options(**options))
+                if place == "engine"
+                else session(shared, execution_options=options)
+            )
         else:
             (db := session(shared)).connection(execution_options=options)
         row = db.get(model, 2)
@@ -201,8 +204,10 @@ def test_a_filter_for_later_loads_counts_with_its_parameters(session, read, mode
 
 
 def test_lambdas_for_a_mixin_count_with_their_constants(session, read):
-    options = [orm.with_loader_criteria(HasState, lambda cls: cls.state == "draft", include_aliases=True),
-               orm.with_loader_criteria(HasState, lambda cls: cls.state == "public", include_aliases=True)]
+    options = [
+        orm.with_loader_criteria(HasState, lambda cls: cls.state == "draft", include_aliases=True),
+        orm.with_loader_criteria(HasState, lambda cls: cls.state == "public", include_aliases=True),
+    ]
     found = [read(session().get(Blog, 1, options=[option])) for option in options * 2]
     assert found == [(["draft"], True), (["public"], True), (["draft"], False), (["public"], False)]
 
@@ -216,7 +221,7 @@ def test_options_for_the_relationships_of_a_related_row_count(session, read):
     assert [site(), site(filtered), site(filtered)] == [(3, True), (2, True), (2, False)]
     if hasattr(orm, "noload"):
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("warnings.warn", lambda *_, **__: None)       # SQLAlchemy 2.1 deprecates it
+            patch.setattr("warnings.warn", lambda *_, **__: None)  # SQLAlchemy 2.1 deprecates it
             assert site(orm.noload(Blog.posts)) == (0, True)
 
 
@@ -250,7 +255,10 @@ def test_changes_of_a_dynamic_relationship_count(session, read, model):
         return POSTS[model](id=9, state=state)
 
     assert [states(model(id=5, rank=1, stream=[new(state)])) for state in "aba"] == [
-        (["a"], True), (["b"], True), (["a"], False)]
+        (["a"], True),
+        (["b"], True),
+        (["a"], False),
+    ]
     for state in "ab":
         row = (db := session()).get(model, 2)
         row.stream.append(new(state))
@@ -288,7 +296,7 @@ def test_a_primary_key_invalidates_all_versions_of_a_record_and_no_other_row(pee
     assert [number(wrap(row)) for row in rows * 2] == [1, 2, 3] * 2
     number.invalidate(wrap(model(id=1)))
     assert [number(wrap(row)) for row in rows] == [4, 5, 3]
-    asyncio.run(number.ainvalidate(wrap(rows[1])))      # an edit that is taken back finds no old result
+    asyncio.run(number.ainvalidate(wrap(rows[1])))  # an edit that is taken back finds no old result
     assert [number(wrap(row)) for row in rows] == [6, 7, 3]
 
 

@@ -42,13 +42,18 @@ def local(row):
 
 
 @pytest.mark.parametrize("model", [Product, Declared])
-@pytest.mark.parametrize("proxy", [
-    local, wrapt.ObjectProxy, weakref.proxy, Forwarding, lambda row: local(SimpleLazyObject(lambda: row))])
+@pytest.mark.parametrize(
+    "proxy", [local, wrapt.ObjectProxy, weakref.proxy, Forwarding, lambda row: local(SimpleLazyObject(lambda: row))]
+)
 def test_a_proxy_shares_the_results_and_tags_of_its_row(cache, proxy, model):
     price = cache.cached(tags=["row:{row.pk}"])(lambda row: row.price)
     rows = [model(id=pk, price=pk) for pk in (1, 2)]
     assert [price.lookup(given)[:2] for given in (*map(proxy, rows), *rows)] == [
-        (1, "load"), (2, "load"), (1, "local"), (2, "local")]
+        (1, "load"),
+        (2, "load"),
+        (1, "local"),
+        (2, "local"),
+    ]
     price.invalidate(proxy(rows[0]))
     cache.invalidate_tag("row:2")
     assert [price.lookup(proxy(row)).tier for row in rows] == ["load", "load"]
@@ -68,7 +73,10 @@ def test_a_run_that_loads_a_deferred_field_through_a_proxy_is_not_shared(cache):
 def test_an_anonymous_visitor_counts_by_its_class(cache):
     price = cache.cached(tags=["user:{user.pk}"])(lambda user: getattr(user, "price", None))
     assert [price.lookup(local(user))[:2] for user in (Anonymous(), None, Anonymous())] == [
-        (0, "load"), (None, "load"), (0, "local")]
+        (0, "load"),
+        (None, "load"),
+        (0, "local"),
+    ]
     cache.invalidate_tag("user:None")
     assert price.lookup(local(Anonymous())).tier == "load"
     (known := Anonymous()).price = 5
@@ -81,8 +89,10 @@ def with_own_price(row):
     return made
 
 
-@pytest.mark.parametrize("make", [
-    Discounted, with_own_price, lambda row: mock.Mock(spec=row), lambda _: local(object()), lambda _: local(iter([]))])
+@pytest.mark.parametrize(
+    "make",
+    [Discounted, with_own_price, lambda row: mock.Mock(spec=row), lambda _: local(object()), lambda _: local(iter([]))],
+)
 def test_an_object_that_may_differ_from_a_row_is_refused(cache, make):
     with pytest.raises(TypeError, match="can't be part of a key"):
         cache.cached(lambda row: 1)(make(Product(id=1, price=10)))
@@ -114,12 +124,18 @@ def log_in():
         visitor.reset(token)
 
 
-@pytest.mark.parametrize("decorate, call", [
-    (lambda cache: cache.cached(lambda user=current_user: user.price), lambda price: price()),
-    (lambda cache: cache.cached(lambda user=current_user: user.price), lambda price: price(current_user)),
-    (lambda cache: cache.cached(lambda *_, users=(current_user,): users[0].price), lambda price: price(1)),
-    (lambda cache: cache.cached_many(lambda ids, user=current_user: dict.fromkeys(ids, user.price)),
-     lambda price: price([1])[1])])
+@pytest.mark.parametrize(
+    "decorate, call",
+    [
+        (lambda cache: cache.cached(lambda user=current_user: user.price), lambda price: price()),
+        (lambda cache: cache.cached(lambda user=current_user: user.price), lambda price: price(current_user)),
+        (lambda cache: cache.cached(lambda *_, users=(current_user,): users[0].price), lambda price: price(1)),
+        (
+            lambda cache: cache.cached_many(lambda ids, user=current_user: dict.fromkeys(ids, user.price)),
+            lambda price: price([1])[1],
+        ),
+    ],
+)
 def test_a_default_that_is_a_proxy_is_read_at_each_call(cache, log_in, decorate, call):
     price = decorate(cache)
     for user in 2 * [Product(id=1, price=1), Product(id=2, price=2), Anonymous()]:
@@ -172,9 +188,16 @@ def test_a_default_that_fails_when_it_is_read_does_not_fail_the_call(cache):
     assert cache.cached(lambda pk, user=broken: pk)(7) == 7
 
 
-@pytest.mark.parametrize("default", [
-    pytest.param(current_user, id="unbound"), SimpleLazyObject(object), wrapt.ObjectProxy(local),
-    types.SimpleNamespace(), local])
+@pytest.mark.parametrize(
+    "default",
+    [
+        pytest.param(current_user, id="unbound"),
+        SimpleLazyObject(object),
+        wrapt.ObjectProxy(local),
+        types.SimpleNamespace(),
+        local,
+    ],
+)
 def test_a_default_that_can_not_differ_between_callers_keeps_its_hits(cache, default):
     function = cache.cached(lambda pk, other=default: pk)
     assert [function.lookup(1).tier for _ in range(2)] == ["load", "local"]
@@ -186,7 +209,8 @@ class Invoice:
 
 
 orm.registry().map_imperatively(
-    Invoice, sa.Table("invoice", sa.MetaData(), sa.Column("id", sa.Integer, primary_key=True)))
+    Invoice, sa.Table("invoice", sa.MetaData(), sa.Column("id", sa.Integer, primary_key=True))
+)
 
 
 @pytest.mark.parametrize("default", [object(), pytest.param(current_user, id="proxy")])

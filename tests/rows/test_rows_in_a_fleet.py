@@ -29,15 +29,17 @@ TABLES = f"""DROP TABLE IF EXISTS race_product, race_stock;
     CREATE TABLE race_stock AS SELECT id, 1 AS amount FROM race_product"""
 
 
-@pytest.mark.parametrize("application", [
-    "racing_django:wsgi", "racing_django:asgi", "racing_sqlalchemy:wsgi", "racing_sqlalchemy:asgi"])
+@pytest.mark.parametrize(
+    "application", ["racing_django:wsgi", "racing_django:asgi", "racing_sqlalchemy:wsgi", "racing_sqlalchemy:asgi"]
+)
 def test_after_the_last_edit_each_answer_is_right(application, peer_env, servers, spawn, ports, stack, tmp_path):
     database = servers("postgresql")
     db = stack.enter_context(psycopg.connect(database.url, autocommit=True))
     db.execute(TABLES)
     kind = "gthread --threads 6" if application.endswith("wsgi") else "uvicorn_worker.UvicornWorker"
-    env = peer_env(TEST_PORT=database.port, TEST_KINDS=KINDS, TEST_FOLDER=tmp_path,
-                   PYTHONPATH=releases.built(CANDIDATE) / "python")
+    env = peer_env(
+        TEST_PORT=database.port, TEST_KINDS=KINDS, TEST_FOLDER=tmp_path, PYTHONPATH=releases.built(CANDIDATE) / "python"
+    )
     site = spawn(
         f"gunicorn -w {WORKERS} --preload -k {kind} -b 127.0.0.1:{{port}} "
         f"-c python:peerage.integrations.gunicorn {application}",
@@ -59,7 +61,7 @@ def test_after_the_last_edit_each_answer_is_right(application, peer_env, servers
         if seed % 3:
             readers = [threads.submit(get, seed, draw.randrange(80), 0) for _ in range(READERS)]
             editors = [threads.submit(get, seed, draw.randrange(1, 20), price) for price in (2, 3)]
-        else:       # the edits come between each reader's query and its calls, however busy the machine is
+        else:  # the edits come between each reader's query and its calls, however busy the machine is
             readers = [threads.submit(get, seed, -1 - number, 0) for number in range(READERS)]
             until(lambda seed=seed: len(list(tmp_path.glob(f"loaded-{seed}-*"))) == READERS)
             editors = [threads.submit(get, seed, 0, price) for price in (2, 3)]
@@ -78,12 +80,12 @@ def test_after_the_last_edit_each_answer_is_right(application, peer_env, servers
         reloaded += [name for name, (_, tier) in second.items() if tier == "load"]
     assert wrong == []
 
-    edited, read = get(SEEDS.stop, 1, 4), get(SEEDS.stop, 0, 0)       # an editor that is alone stores its results
+    edited, read = get(SEEDS.stop, 1, 4), get(SEEDS.stop, 0, 0)  # an editor that is alone stores its results
     assert [value for value, _ in (*edited.values(), *read.values())] == [[4, 4]] * 2 * len(read)
     reloaded += [name for name, (_, tier) in read.items() if tier == "load"]
     # A worker's first ignored row has no age, so its result is withheld. A busy worker may get that row at any time.
     allowed = ["ignored"] * WORKERS
-    assert reloaded == allowed[:len(reloaded)]
+    assert reloaded == allowed[: len(reloaded)]
 
 
 @pytest.mark.usefixtures("django_tables")
@@ -107,7 +109,7 @@ def test_workers_and_guests_tell_their_own_invalidations_from_those_of_others(
         invalidate(caller, row)
         assert prices[caller](row) == price
         found = prices[0](Declared(pk=pk, price=0))
-        assert found in (price, 0)      # a hit, or a run
+        assert found in (price, 0)  # a hit, or a run
         return found == price
 
     for caller, invalidate in itertools.product((3, 1, 2), ways * 2):

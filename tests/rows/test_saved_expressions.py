@@ -19,7 +19,8 @@ class Generated(Row):
     stock = models.IntegerField(default=10)
     if hasattr(models, "GeneratedField"):
         doubled = models.GeneratedField(
-            expression=models.F("stock") * 2, output_field=models.IntegerField(), db_persist=True)
+            expression=models.F("stock") * 2, output_field=models.IntegerField(), db_persist=True
+        )
 
     def __cache_key__(self):
         return self.pk

@@ -160,9 +160,13 @@ def test_a_change_of_a_collection_that_is_not_loaded_is_not_shared(db, load, rea
     assert read(load(Shop, 1), "len(row.products)")[0] == 2
 
 
-@pytest.mark.parametrize("unload", [
-    lambda db: db.get(Product, 1, options=[orm.defer(Product.price)]),
-    lambda db: db.expire(row := db.get(Product, 1), ["price"]) or row])
+@pytest.mark.parametrize(
+    "unload",
+    [
+        lambda db: db.get(Product, 1, options=[orm.defer(Product.price)]),
+        lambda db: db.expire(row := db.get(Product, 1), ["price"]) or row,
+    ],
+)
 def test_a_run_that_loads_a_column_is_not_shared(db, read, unload):
     for price in 1, 2:
         db.execute(sa.update(Product).values(price=price))
@@ -230,7 +234,7 @@ def test_records_that_cannot_load_their_fields_on_an_event_loop(cache):
             for model in Product, Player, Hero:
                 for _ in range(2):
                     row = await db.get(model, 1)
-                    db.add(Shop())      # a query for the key would flush it, and fail
+                    db.add(Shop())  # a query for the key would flush it, and fail
                     assert [(await price.lookup(row)).tier for _ in range(2)] == ["load", "local"]
                     await db.commit()
                     await price.ainvalidate(row)

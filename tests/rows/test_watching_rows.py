@@ -38,9 +38,16 @@ def engine():
 
 def new_model(engine, **attributes):
     """Return a class that nobody has dated yet. Its table has the row 1."""
-    model = type("Order", (orm.declarative_base(),), {
-        "__tablename__": "orders", "id": sa.Column(sa.Integer, primary_key=True), "price": sa.Column(sa.Integer),
-        **attributes})
+    model = type(
+        "Order",
+        (orm.declarative_base(),),
+        {
+            "__tablename__": "orders",
+            "id": sa.Column(sa.Integer, primary_key=True),
+            "price": sa.Column(sa.Integer),
+            **attributes,
+        },
+    )
     model.metadata.create_all(engine)
     with engine.begin() as connection:
         connection.execute(sa.insert(model).values(id=1, price=100))
@@ -118,9 +125,13 @@ def test_a_warning_of_a_query_names_the_line_that_sent_it(cache, engine):
     assert caught.pop(sa.exc.SAWarning).filename == __file__
 
 
-@pytest.mark.parametrize("load", [
-    lambda: django_rows.Declared.objects.get(),
-    lambda: django_rows.Declared.objects.raw("SELECT * FROM rows_declared")[0]])
+@pytest.mark.parametrize(
+    "load",
+    [
+        lambda: django_rows.Declared.objects.get(),
+        lambda: django_rows.Declared.objects.raw("SELECT * FROM rows_declared")[0],
+    ],
+)
 def test_djangos_routers_are_asked_as_often_as_for_any_model(stack, load):
     case, asked = Case(DjangoRows(stack), "declared"), []
 
@@ -143,8 +154,15 @@ def test_djangos_routers_are_asked_as_often_as_for_any_model(stack, load):
 
 def test_flasks_environment_gets_nothing(cache):
     cache.cached(lambda row: 1)
-    in_flask(lambda: json.dumps({name: value for name, value in flask.request.environ.items()
-                                 if not name.startswith(("wsgi.", "werkzeug."))}))
+    in_flask(
+        lambda: json.dumps(
+            {
+                name: value
+                for name, value in flask.request.environ.items()
+                if not name.startswith(("wsgi.", "werkzeug."))
+            }
+        )
+    )
 
 
 # -- long-lived arguments --------------------------------------------------------------------------------
@@ -155,12 +173,15 @@ class Service:
     settings: object
 
 
-@pytest.mark.parametrize("arguments", [
-    lambda old, fresh: (Service(old), None), lambda old, fresh: (old, object()), lambda old, fresh: (fresh, [old])])
+@pytest.mark.parametrize(
+    "arguments",
+    [lambda old, fresh: (Service(old), None), lambda old, fresh: (old, object()), lambda old, fresh: (fresh, [old])],
+)
 def test_a_withheld_result_stays_with_its_old_row_and_the_log_says_so(rows, caplog, arguments):
     case, runs = Case(rows, "declared"), []
     price = rows.cache.cached(name="price", ignore=["one", "two"], tags=["price"])(
-        lambda one, two: runs.append(1) or len(runs))
+        lambda one, two: runs.append(1) or len(runs)
+    )
     old, found = case.get(), []
     other(case.edit)
     for _ in range(12):
@@ -275,8 +296,9 @@ def test_the_log_names_a_task_whose_results_are_withheld(cache, caplog):
 @pytest.mark.parametrize("make", [list, dict, Service, lambda table: list(map(Service, table))])
 def test_a_large_argument_is_searched_only_after_an_invalidation(cache, monkeypatch, make):
     looks, look, numbers = [], ignored_arguments._members_below, itertools.count()
-    monkeypatch.setattr(ignored_arguments, "_members_below",
-                        lambda level, *rest: looks.extend(level) or look(level, *rest))
+    monkeypatch.setattr(
+        ignored_arguments, "_members_below", lambda level, *rest: looks.extend(level) or look(level, *rest)
+    )
     name = cache.cached(ignore=["table"], tags=["names"])(lambda table, number: number)
     table = make([(number, [number]) for number in range(1000)])
     name(table, next(numbers))

@@ -15,8 +15,9 @@ from sqlalchemy import orm
 import peerage.testing
 
 FILE = sys.argv[1]
-settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": FILE}},
-                   INSTALLED_APPS=["__main__"])
+settings.configure(
+    DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": FILE}}, INSTALLED_APPS=["__main__"]
+)
 django.setup()
 
 from django.db import connection, models  # noqa: E402
@@ -31,7 +32,7 @@ class Node(models.Model):
 
     def __init__(self, *args, **kwargs):
         super().__init__(*args, **kwargs)
-        self.loaded_at = time.monotonic_ns()        # differs even between right results
+        self.loaded_at = time.monotonic_ns()  # differs even between right results
 
 
 class N(orm.declarative_base()):
@@ -61,7 +62,7 @@ def fetch(query):
 
 @peerage.cache("c").cached(pickle=True)
 def result(line):
-    return Page(eval(line))     # its number makes the pickles differ
+    return Page(eval(line))  # its number makes the pickles differ
 
 
 def verdict(line):

@@ -116,10 +116,18 @@ SQLALCHEMY_WRITES = """
     db(lambda s: s.add(T(person_id={p}, n={n})))"""
 # These wait for a transaction that moves cart {c}.
 WAITING_WRITES = {
-    "django": ["Cart({c}, {p}, S[{s}], {n}).save()", "carts.filter(pk={c}).update(n={n})", "Cart({c}, {p}).delete()",
-               "carts.filter(person={c}, line__n__gt=0).delete()"],     # the join moves the condition into a subquery
-    "sqlalchemy": ["run(sa.update(C).where(C.lines.any(id={c})).values(person_id={p}))",
-                   "run(sa.update(C).where(C.id == {c}).values(n={n}))", "run(sa.delete(C).where(C.id == {c}))"]}
+    "django": [
+        "Cart({c}, {p}, S[{s}], {n}).save()",
+        "carts.filter(pk={c}).update(n={n})",
+        "Cart({c}, {p}).delete()",
+        "carts.filter(person={c}, line__n__gt=0).delete()",
+    ],  # the join moves the condition into a subquery
+    "sqlalchemy": [
+        "run(sa.update(C).where(C.lines.any(id={c})).values(person_id={p}))",
+        "run(sa.update(C).where(C.id == {c}).values(n={n}))",
+        "run(sa.delete(C).where(C.id == {c}))",
+    ],
+}
 
 READS = {"django": DJANGO_READS, "sqlalchemy": SQLALCHEMY_READS}
 WRITES = {"django": DJANGO_WRITES, "sqlalchemy": SQLALCHEMY_WRITES}
@@ -153,9 +161,12 @@ class History:
         self.random, self.workers, self.connection = random.Random(seed), workers, connection
         self.log, self.numbers = [f"seed {seed}"], itertools.count(10)
         self.tenant = self.random.choice(("public", "public", "second"))
-        self.reads = [(self.fill(line), self.tenant, self.random.choice(DRIVERS[:1 if "--" in line else 3]))
-                      for library in READS for line in lines_of(READS[library])]
-        self.spared = 0     # the hits on a user's carts that have followed a write
+        self.reads = [
+            (self.fill(line), self.tenant, self.random.choice(DRIVERS[: 1 if "--" in line else 3]))
+            for library in READS
+            for line in lines_of(READS[library])
+        ]
+        self.spared = 0  # the hits on a user's carts that have followed a write
 
     def fill(self, line, **fixed):
         draw = self.random.randint
@@ -183,7 +194,7 @@ class History:
         return f"attempt({line!r}, {tenant!r}, {self.random.choice(DRIVERS)!r})"
 
     def writer(self):
-        return self.random.choices(self.workers, (4, 4, 2, 1, 3)[:len(self.workers)])[0]
+        return self.random.choices(self.workers, (4, 4, 2, 1, 3)[: len(self.workers)])[0]
 
     def write(self):
         self.do(self.writer(), self.draw_write(self.random.choice(list(WRITES))))

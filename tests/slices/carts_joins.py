@@ -105,9 +105,12 @@ class JoinHistory(History):
         super().fill_tables()
         for tenant in carts_schema.TENANTS:
             for row in range(1, 5):
-                self.connection.execute(self.fill(
-                    f"UPDATE {tenant}.line SET cart_id = {{c}}, person_id = {{p}} WHERE id = {row}; "
-                    f"UPDATE {tenant}.cart SET person_id = {{q}} WHERE id = {row}"))
+                self.connection.execute(
+                    self.fill(
+                        f"UPDATE {tenant}.line SET cart_id = {{c}}, person_id = {{p}} WHERE id = {row}; "
+                        f"UPDATE {tenant}.cart SET person_id = {{q}} WHERE id = {row}"
+                    )
+                )
         # With a bound of two rows, many lookups are incomplete.
         bound, pause = self.random.choice([(8192, 0), (8192, 0), (2, 0), (2, 0.2)])
         for worker in self.workers[:2]:
@@ -167,5 +170,14 @@ class JoinHistory(History):
         return [(f"{line}, {next(self.numbers)}", *where) for line, *where in self.random.sample(self.reads, count)]
 
     def steps(self):
-        return [self.edit] * 8 + [self.write, self.write, self.transaction, self.race, self.late_invalidations,
-                                  self.move_before_lookup, self.move_before_lookup, self.skipped_source, self.report]
+        return [self.edit] * 8 + [
+            self.write,
+            self.write,
+            self.transaction,
+            self.race,
+            self.late_invalidations,
+            self.move_before_lookup,
+            self.move_before_lookup,
+            self.skipped_source,
+            self.report,
+        ]

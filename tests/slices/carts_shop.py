@@ -27,12 +27,21 @@ from peerage.integrations.sqlalchemy import watch_tables
 logging.basicConfig(stream=sys.stderr, level="WARNING")
 PORT, OPTION = os.environ["TEST_PORT"], {} if "TEST_WHOLE" in os.environ else {"rows": True}
 settings.configure(
-    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres",
-                           "HOST": "127.0.0.1", "PORT": PORT,
-                           "DISABLE_SERVER_SIDE_CURSORS": "TEST_POOL" in os.environ}},
-    INSTALLED_APPS=["peerage.integrations.django"], ALLOWED_HOSTS=["*"],
+    DATABASES={
+        "default": {
+            "ENGINE": "django.db.backends.postgresql",
+            "NAME": "postgres",
+            "USER": "postgres",
+            "HOST": "127.0.0.1",
+            "PORT": PORT,
+            "DISABLE_SERVER_SIDE_CURSORS": "TEST_POOL" in os.environ,
+        }
+    },
+    INSTALLED_APPS=["peerage.integrations.django"],
+    ALLOWED_HOSTS=["*"],
     CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
-    **{"PEERAGE_WATCH_ROWS" if OPTION else "PEERAGE_WATCH_TABLES": True})
+    **{"PEERAGE_WATCH_ROWS" if OPTION else "PEERAGE_WATCH_TABLES": True},
+)
 django.setup()
 
 from django.db import connection, models, transaction  # noqa: E402
@@ -56,8 +65,13 @@ def _n():
 
 
 Person, Shop = _model("Person", n=_n()), _model("Shop", id=models.UUIDField(primary_key=True))
-Cart = _model("Cart", person=_to(Person), shop=_to(Shop), n=_n(),
-              buyers=models.ManyToManyField(Person, through="Line", related_name="bought"))
+Cart = _model(
+    "Cart",
+    person=_to(Person),
+    shop=_to(Shop),
+    n=_n(),
+    buyers=models.ManyToManyField(Person, through="Line", related_name="bought"),
+)
 Line = _model("Line", cart=_to(Cart), person=_to(Person), n=_n())
 Node, Note = _model("Node", parent=_to("self"), n=_n()), _model("Note", person=_to(Person), n=_n())
 carts, lines = Cart.objects, Line.objects
@@ -91,18 +105,32 @@ class Base(orm.DeclarativeBase):
 
 
 def _mapped(name, **columns):
-    return type(name, (Base,), {"__tablename__": name, "id": sa.Column(sa.Integer, primary_key=True),
-                                "n": sa.Column(sa.Integer, default=0), **columns})
+    return type(
+        name,
+        (Base,),
+        {
+            "__tablename__": name,
+            "id": sa.Column(sa.Integer, primary_key=True),
+            "n": sa.Column(sa.Integer, default=0),
+            **columns,
+        },
+    )
 
 
 P = _mapped("person")
 C = _mapped("cart", person_id=sa.Column(sa.ForeignKey("person.id"), server_default="2"), shop_id=sa.Column(sa.Uuid))
-L = _mapped("line", cart_id=sa.Column(sa.ForeignKey("cart.id")), person_id=sa.Column(sa.Integer),
-            cart=orm.relationship(C))
+L = _mapped(
+    "line", cart_id=sa.Column(sa.ForeignKey("cart.id")), person_id=sa.Column(sa.Integer), cart=orm.relationship(C)
+)
 N, T = _mapped("node", parent_id=sa.Column(sa.Integer)), _mapped("note", person_id=sa.Column(sa.Integer))
 C.lines = orm.relationship(L, viewonly=True)
-C.buyers = orm.relationship(P, L.__table__, secondaryjoin=orm.foreign(L.person_id) == P.id,
-                            primaryjoin=orm.foreign(L.cart_id) == C.id, viewonly=True)
+C.buyers = orm.relationship(
+    P,
+    L.__table__,
+    secondaryjoin=orm.foreign(L.person_id) == P.id,
+    primaryjoin=orm.foreign(L.cart_id) == C.id,
+    viewonly=True,
+)
 LINES = sa.select(L.id, L.cart_id, L.n)
 Other, CARTS = orm.aliased(C), sa.select(C.id, C.person_id, C.shop_id, C.n)
 S = [None, *map(uuid.UUID, SHOPS)]
@@ -112,8 +140,11 @@ URL = f"://postgres@127.0.0.1:{PORT}/postgres"
 engines = {
     "psycopg": sa.create_engine(f"postgresql+psycopg{URL}", connect_args={"prepare_threshold": None}),
     "psycopg2": sa.create_engine(f"postgresql+psycopg2{URL}"),
-    "asyncpg": create_async_engine(f"postgresql+asyncpg{URL}?prepared_statement_cache_size=0", connect_args={
-        "statement_cache_size": 0, "prepared_statement_name_func": lambda: f"_{uuid.uuid4().hex}"})}
+    "asyncpg": create_async_engine(
+        f"postgresql+asyncpg{URL}?prepared_statement_cache_size=0",
+        connect_args={"statement_cache_size": 0, "prepared_statement_name_func": lambda: f"_{uuid.uuid4().hex}"},
+    ),
+}
 for _engine in engines.values():
     watch_tables(_engine, **OPTION)
 engines["autocommit"] = engines["psycopg"].execution_options(isolation_level="AUTOCOMMIT")
@@ -124,7 +155,7 @@ class Now:
     """Holds what the present command works with."""
 
     tenant, driver = "public", "psycopg"
-    session = block = None      # of an open transaction
+    session = block = None  # of an open transaction
 
 
 def _engine_now():
@@ -175,6 +206,7 @@ def run_for_ids(statement, *ids):
 
 def delete_lines_late(*ids):
     """Delete lines through SQLAlchemy. After peerage's own query, and before the DELETE, wait for advisory lock 1."""
+
     def wait(cursor, *_):
         cursor.execute("SELECT pg_advisory_xact_lock_shared(1)")
 

@@ -34,6 +34,7 @@ def shop(peer_env, launch, postgres):
 @pytest.fixture
 def start(shop, direct):
     """start(the changes to the environment, for each worker) -> workers that see each other, on new tables."""
+
     def started(*changes):
         carts_schema.create(direct), carts_schema.migrate(direct), carts_schema.fill(direct)
         workers = [shop(**each) for each in changes or [{}]]

@@ -98,22 +98,34 @@ def test_each_cure_of_a_query_brings_hits(start, direct):
     check("use_orm", "sql('SELECT * FROM cart WHERE person_id = 1')", CART, OWN)
     check("narrow_writes", OWN, "sql('UPDATE cart SET n = 2 WHERE id = 2')", new_write=CART)
     check("add_key", "rows(Tag.objects.filter(pk=1))", TAG, migration="ALTER TABLE tag ADD PRIMARY KEY (id)")
-    check("add_key", "rows(carts.filter(pk=1), 'tag__n')", TAG,
-          migration="ALTER TABLE tag ADD FOREIGN KEY (cart_id) REFERENCES cart")
-    check("query_once", "[rows(carts.filter(pk=pk), 'person__n') for pk in range(3, 40)]", PERSON,
-          "rows(carts.filter(pk__in=range(3, 40)), 'person__n')")
+    check(
+        "add_key",
+        "rows(carts.filter(pk=1), 'tag__n')",
+        TAG,
+        migration="ALTER TABLE tag ADD FOREIGN KEY (cart_id) REFERENCES cart",
+    )
+    check(
+        "query_once",
+        "[rows(carts.filter(pk=pk), 'person__n') for pk in range(3, 40)]",
+        PERSON,
+        "rows(carts.filter(pk__in=range(3, 40)), 'person__n')",
+    )
     migrate("INSERT INTO cart (person_id) SELECT 3 FROM generate_series(1, 20000)")
     check("add_index", JOINED, LINE, migration="CREATE INDEX ON cart (person_id)")
-    check("query_apart", JOINED.replace("person=1", "person=3"), LINE,
-          "[len(c.line_set.all()) for c in carts.filter(person=3).order_by('pk').prefetch_related('line_set')[:2]]")
+    check(
+        "query_apart",
+        JOINED.replace("person=1", "person=3"),
+        LINE,
+        "[len(c.line_set.all()) for c in carts.filter(person=3).order_by('pk').prefetch_related('line_set')[:2]]",
+    )
     assert cured == CURES.keys()
 
 
 def test_a_cure_fits_the_writes_and_stands_once(start):
     worker, read = start(), "rows(carts.filter(pk=2)), rows(lines.filter(pk=2))"
-    raw = "sql(f'UPDATE {[\"cart\", \"line\"][next(numbers) % 2]} SET n = 2 WHERE id = 1')"
+    raw = 'sql(f\'UPDATE {["cart", "line"][next(numbers) % 2]} SET n = 2 WHERE id = 1\')'
     for write, count in (f"{CART} if next(numbers) % 2 else {LINE}", 0), (raw, 1):
-        for times in 5, 25:     # without a verdict, and with one
+        for times in 5, 25:  # without a verdict, and with one
             row = worker(f"tried({read!r}, {write!r}, {times})")
             assert (len(row["queries"]), "".join(report(row)).count(CURES["narrow_writes"])) == (2, count)
 
@@ -145,7 +157,7 @@ def test_a_table_that_is_no_longer_polled_keeps_its_hits(start):
         is_hit = worker(f"probe({OWN!r})")[1]
         return is_hit, {each["table"]: each["cure"] for each in worker("row_of('answer')")["queries"]}
 
-    is_hit, cures = after_polled_writes(["tag", "totals"])      # a view of cart
+    is_hit, cures = after_polled_writes(["tag", "totals"])  # a view of cart
     assert (is_hit, cures["cart"]) == (False, STOP_POLLING)
     assert after_polled_writes(["tag"])[0]
 
@@ -156,7 +168,9 @@ def test_each_query_is_named_by_its_line_with_its_share(start):
     worker(f"[({LINE} if n % 4 else {CART}, page(True)) for n in range(100)] and page(False)")
     row = worker("row_of('page')")
     assert [(each["place"], each["table"], each["share"]) for each in row["queries"]] == [
-        ("views.py:8", "line", pytest.approx(0.75, abs=0.03)), ("views.py:3", "cart", pytest.approx(0.25, abs=0.03))]
+        ("views.py:8", "line", pytest.approx(0.75, abs=0.03)),
+        ("views.py:3", "cart", pytest.approx(0.25, abs=0.03)),
+    ]
     assert row["slices"]["line"].startswith("all"), "only the last run has read a few rows"
     assert "It reads the whole table" in row["says"]
     assert "PEERAGE_WATCH_ROWS" not in json.dumps(row)

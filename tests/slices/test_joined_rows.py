@@ -31,8 +31,13 @@ def test_a_tied_table_is_followed_by_rows_and_any_other_counts_whole(worker):
         assert found == joins()
     reads = [DJANGO, SQLALCHEMY, "buyers_of({}, orm.joinedload)", "rows(Person.objects.filter(bought__person={}))"]
     for driver in DRIVERS:
-        check(worker, "lines.create(cart_id=1, person_id=3)", [each.format(1) for each in reads],
-              [each.format(2) for each in reads], driver=driver)
+        check(
+            worker,
+            "lines.create(cart_id=1, person_id=3)",
+            [each.format(1) for each in reads],
+            [each.format(2) for each in reads],
+            driver=driver,
+        )
 
     for table, read, words in [
         ("line", DJANGO.format(3), "rows by cart_id through cart.id"),
@@ -60,10 +65,13 @@ def test_the_narrowest_key_is_followed_and_a_lookup_reads_few_rows(worker, direc
 
     def extra_rows(read):
         """Return how many more carts the database reads for a miss than for the query alone."""
-        count = "eval(sql(\"SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables " \
-                "WHERE relid = 'cart'::regclass\")[0])[0]"
+        count = (
+            'eval(sql("SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables '
+            "WHERE relid = 'cart'::regclass\")[0])[0]"
+        )
         _, first, _, second, _, third, _ = worker(
-            f"begin('django'), {count}, {read}, {count}, answer({read!r}), {count}, end()")
+            f"begin('django'), {count}, {read}, {count}, answer({read!r}), {count}, end()"
+        )
         return (third - second) - (second - first)
 
     assert abs(extra_rows(DJANGO.format(1))) < 10
@@ -87,18 +95,21 @@ def test_lookups_are_few_and_unseen_and_may_fail(worker, direct, postgres):
 
     worker("""sql("SET log_statement = 'all'")""")
     assert count_lookups("rows(Person.objects.filter(pk=1), 'cart__line__person__n', 'cart__shop__cart__n')") == 1
-    assert count_lookups("rows(carts.filter(pk=1), 'line__n')") == 0        # the join is on the restricted key
+    assert count_lookups("rows(carts.filter(pk=1), 'line__n')") == 0  # the join is on the restricted key
     assert count_lookups(f"rows(lines), {DJANGO.format(1)}") == 0
     assert count_lookups(loop := f"[{DJANGO.format('n')} for n in range(50, 0, -1)]") == 32
     assert described(worker, loop)["line"].endswith("too many queries with joins")
     check(worker, "lines.create(cart_id=1)", [loop])
-    worker(f"""
+    worker(
+        f"""
 from django.test import TestCase
 with TestCase().assertNumQueries(1):
     answer({DJANGO.format(4)!r})
 seen = []
 sa.event.listen(engines["psycopg"], "before_cursor_execute", lambda *given: seen.append(given[2]))
-answer({SQLALCHEMY.format(4)!r})""", "exec")
+answer({SQLALCHEMY.format(4)!r})""",
+        "exec",
+    )
     assert worker("len(seen)") == 1
 
     # Under SERIALIZABLE, the lookup takes no predicate lock. This query takes none either, because it reads no row.
@@ -126,7 +137,7 @@ answer({SQLALCHEMY.format(4)!r})""", "exec")
             assert error.startswith(("OperationalError", "DBAPIError", "InterfaceError"))
         worker("connection.close(), answer.invalidate_all() and None")
         with stopped_lookup(call, "pg_cancel_backend") as found:
-            assert found == [1, 4]      # so the transaction has gone on
+            assert found == [1, 4]  # so the transaction has gone on
         assert described(worker, read, **where)["line"].endswith("the lookup of the joined keys has failed")
         assert hits(worker, [read], **where) == [True]
     assert "the lookup of its keys raised QueryCanceled" in worker.log.read_text()

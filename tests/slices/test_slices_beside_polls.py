@@ -26,7 +26,7 @@ def test_a_table_that_is_not_listed_keeps_the_results_of_other_users(shop, direc
     flush = "connection.connection.execute('SELECT pg_stat_force_next_flush()') and None"
     worker(f"carts.filter(person=1).update(n=7), {flush}")
     assert hits(worker) == [False, True, True, True]
-    worker(f"lines.filter(person=1).update(n=7), {flush}")       # our own write to a polled table ends all its results
+    worker(f"lines.filter(person=1).update(n=7), {flush}")  # our own write to a polled table ends all its results
     assert hits(worker) == [True, True, False, False]
     direct.execute("UPDATE line SET n = 8 WHERE person_id = 2")
     direct.execute("SELECT pg_stat_force_next_flush()")

@@ -59,7 +59,7 @@ def test_subqueries_generated_columns_and_writes_of_no_row_spare_other_results(s
         ("carts.filter(line__person=1).update(n=5)", ["own(1)"]),
         ("carts.filter(pk__in=carts.filter(person=1)).update(person=2)", ["own(1)", "own(2)"]),
         ("carts.create(person_id=1, n=Subquery(carts.filter(pk=4).values('n')))", ["own(1)"]),
-        ("Cart(5, 2, n=F('n') + 1).save()", ["own(1)", "own(2)"]),      # Django 6 gives it a RETURNING of its own
+        ("Cart(5, 2, n=F('n') + 1).save()", ["own(1)", "own(2)"]),  # Django 6 gives it a RETURNING of its own
         ("carts.filter(person__n=0, n=3).delete()", ["own(3)"]),
     ]:
         check(worker, write, [TOTAL, *ends], QUIET)
@@ -79,9 +79,13 @@ def test_subqueries_generated_columns_and_writes_of_no_row_spare_other_results(s
 
     # No cascade follows such a write either, and a worker that follows whole tables keeps its results too.
     warm(whole, ["own(1) + [0]"])
-    for write in ["carts.filter(n=-1).update(n=0)", "carts.filter(n=-1).delete()", "Node.objects.filter(pk=9).delete()",
-                  "carts.bulk_create([Cart(4, 4)], ignore_conflicts=True)",
-                  "run_for_ids(C.__table__.update().values(n=1), 98, 99)"]:
+    for write in [
+        "carts.filter(n=-1).update(n=0)",
+        "carts.filter(n=-1).delete()",
+        "Node.objects.filter(pk=9).delete()",
+        "carts.bulk_create([Cart(4, 4)], ignore_conflicts=True)",
+        "run_for_ids(C.__table__.update().values(n=1), 98, 99)",
+    ]:
         check(worker, write, [], [TOTAL, *QUIET, "lines.count()", "Node.objects.count()"])
     assert hits(whole, ["own(1) + [0]"]) == [True]
     check(worker, "begin('django'), carts.filter(pk=4).update(n=8), carts.filter(n=-1).delete(), end()", QUIET)
@@ -96,6 +100,7 @@ def test_a_write_reads_and_returns_few_rows_for_us(start):
     first, last = (f"rows(Visit.objects.filter(pk={each}))" for each in (1, 5000))
     update = "visit.update().values(n=V.n + 1).where({})".format
     for at, driver in enumerate(DRIVERS[:3]):
+
         def evaluate(line, driver=driver):
             return worker(f"within('public', {driver!r}, {line!r})")
 
@@ -109,15 +114,25 @@ def test_a_write_reads_and_returns_few_rows_for_us(start):
         ]:
             warm(worker, [first, last])
             assert (evaluate(write), hits(worker, [first, last])) == (read, [False, knows_ids]), (write, driver)
-        check(worker, f"count_read(visit.delete().where(BY_KEY), {4000 + at}, {4100 + at})",
-              [f"rows(Visit.objects.filter(pk={4000 + at}))"], [last], driver=driver)
+        check(
+            worker,
+            f"count_read(visit.delete().where(BY_KEY), {4000 + at}, {4100 + at})",
+            [f"rows(Visit.objects.filter(pk={4000 + at}))"],
+            [last],
+            driver=driver,
+        )
 
         for count in 0, 256, 257, 600:
             write, ids = update(f"V.person_id == 1, V.id <= {count}"), range(1, count + 1)
             warm(worker, [first, last])
             assert evaluate(f"outcome({write})") == [count, False, count, None, min(count, 257)]
             assert evaluate(f"outcome({write}.returning(V.id, sa.func.concat(V.page, ',').label('A b')))") == [
-                count, [[each, f"{each},"] for each in ids], count, ["id", "A b"], count]
+                count,
+                [[each, f"{each},"] for each in ids],
+                count,
+                ["id", "A b"],
+                count,
+            ]
             assert worker(f"Visit.objects.filter(person_id=1, pk__lte={count}).update(n=F('n') + 1)") == count
             assert hits(worker, [first, last]) == [count == 0, count <= 256]
         for where in "V.id == 1", "V.person_id == 1, V.id < 2":
@@ -129,7 +144,8 @@ def test_a_write_reads_and_returns_few_rows_for_us(start):
 def test_a_run_with_too_many_names_follows_its_largest_table_whole(start):
     maker, other = workers = start({}, {})
     for worker in workers:
-        worker("""
+        worker(
+            """
 def part(number):
     return answer(f"sum(sum(lines.filter(pk__in=range(at, at + 250)).values_list('n', flat=True)) "
                   f"for at in range({number * 2000}, {(number + 1) * 2000}, 250))")
@@ -147,7 +163,9 @@ def summaries(ids):
 def ask():
     runs.clear()
     return summary()[0], summaries(range(100))[99], len(runs)
-""", "exec")
+""",
+            "exec",
+        )
     until(lambda: maker("ask()") == other("ask()") == [10, 10, 0])
     other("carts.filter(pk=2).update(n=9)")
     assert maker("ask()") == [10, 10, 0]

@@ -11,7 +11,25 @@ from rig.web import Server, await_port, fetch, try_fetch
 from rig.workers import Failed, Worker, a_key_of, joined, settled, started
 
 __all__ = [
-    "DEADLINE_S", "PATIENT_S", "Failed", "Ports", "Process", "Server", "Worker", "a_key_of", "auntil", "await_port",
-    "changed", "clean_environment", "fetch", "joined", "new_fleet", "output_of", "run_python", "settled", "started",
-    "try_fetch", "until",
+    "DEADLINE_S",
+    "PATIENT_S",
+    "Failed",
+    "Ports",
+    "Process",
+    "Server",
+    "Worker",
+    "a_key_of",
+    "auntil",
+    "await_port",
+    "changed",
+    "clean_environment",
+    "fetch",
+    "joined",
+    "new_fleet",
+    "output_of",
+    "run_python",
+    "settled",
+    "started",
+    "try_fetch",
+    "until",
 ]

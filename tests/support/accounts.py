@@ -10,7 +10,7 @@ import tempfile
 
 class Accounts:
     def __init__(self, spawn):
-        self._spawn, self.folder = spawn, tempfile.mkdtemp(dir="/tmp")      # tmp_path is private, and too long
+        self._spawn, self.folder = spawn, tempfile.mkdtemp(dir="/tmp")  # tmp_path is private, and too long
         self.socket = f"{self.folder}/socket"
         first = random.SystemRandom().randrange(20_000, 60_000)
         self.differ = os.geteuid() == 0 and self._can_import(first)

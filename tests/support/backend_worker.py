@@ -57,7 +57,7 @@ async def listen():
     await layer.group_add("room", channel)
     await read(channel)
     made["server"] = socketio.AsyncServer(async_mode="asgi", client_manager=Manager(lost="lost"))
-    made["server"].manager.rooms["/"] = {}      # as with a client
+    made["server"].manager.rooms["/"] = {}  # as with a client
     made["server"].manager.initialize()
     return channel
 
@@ -74,8 +74,9 @@ async def send(backend, sizes, channel=None):
 
 
 async def send_at_once(sizes):
-    await asyncio.gather(*(
-        made["layer"].group_send("room", {"text": text_of(number, size)}) for number, size in enumerate(sizes)))
+    await asyncio.gather(
+        *(made["layer"].group_send("room", {"text": text_of(number, size)}) for number, size in enumerate(sizes))
+    )
 
 
 def emit(sizes):
@@ -95,6 +96,7 @@ async def block(path):
         time.sleep(0.01)
 
 
-COMMANDS = {command.__name__: command
-            for command in (listen, read, read_only, add, send, send_at_once, emit, peers_seen, block)}
+COMMANDS = {
+    command.__name__: command for command in (listen, read, read_only, add, send, send_at_once, emit, peers_seen, block)
+}
 COMMANDS["heard"] = heard.get

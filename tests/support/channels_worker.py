@@ -36,6 +36,7 @@ async def send(group, number):
 
 async def send_together(group, senders, each):
     """Let several senders send concurrently, and return how many still wait for a confirmation afterwards."""
+
     async def sender(first):
         for number in range(first, first + each):
             await send(group, number)

@@ -13,7 +13,7 @@ from rig.releases import PRESENT, python
 from rig.workers import stop
 
 PROGRAM = "import write_worker; write_worker.main()"
-MARKS = "\0marks"       # the owner of this channel tells the others of each `clear` and `invalidate_tag`
+MARKS = "\0marks"  # the owner of this channel tells the others of each `clear` and `invalidate_tag`
 
 
 class Cluster:
@@ -86,8 +86,11 @@ def fatal_sends(folder):
 def preloading(name, folder):
     """Build a C file of this package in the folder, and return the environment that preloads it."""
     library = folder / f"{name}.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name(f"{name}.c")], check=True,
-                   env={name: value for name, value in os.environ.items() if name != "LD_PRELOAD"})
+    subprocess.run(
+        ["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name(f"{name}.c")],
+        check=True,
+        env={name: value for name, value in os.environ.items() if name != "LD_PRELOAD"},
+    )
     return {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}".strip()}
 
 

@@ -18,8 +18,13 @@ from rig import Ports, Server, new_fleet, until
 def serving(module: str, port: int, path: str, *arguments: str, **env: str) -> Iterator[str]:
     """Run a process of the demo during the block. Yields its address when it answers."""
     own = {k: v for k, v in os.environ.items() if not k.startswith(("PEER_", "PEERS", "DEMO_"))}
-    with Server([module, "--port", port, "--with-parent", *arguments], port, own | {"ENABLE_PEERS": "false"} | env,
-                stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as server:
+    with Server(
+        [module, "--port", port, "--with-parent", *arguments],
+        port,
+        own | {"ENABLE_PEERS": "false"} | env,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.DEVNULL,
+    ) as server:
         server.await_page(path)
         yield server.url
         server.shut_down()
@@ -43,8 +48,12 @@ def fleet(count: int, upstream: str, **env: str) -> Iterator[list[str]]:
     """Workers that see each other."""
     with contextlib.closing(Ports()) as ports, contextlib.ExitStack() as stack:
         own = new_fleet(ports.base, PEER_TIMEOUT=2, DEMO_UPSTREAM=upstream, **env)
-        bases = [stack.enter_context(serving(
-            "peerage_demo", ports.base + 20 + i, "/readyz", "--log-level", "warning", **own)) for i in range(count)]
+        bases = [
+            stack.enter_context(
+                serving("peerage_demo", ports.base + 20 + i, "/readyz", "--log-level", "warning", **own)
+            )
+            for i in range(count)
+        ]
         until(lambda: all(ready(b)["settled"] and ready(b)["members"] == count for b in bases))
         yield bases
 

@@ -10,8 +10,18 @@ from django.core.wsgi import get_wsgi_application
 from django.http import JsonResponse
 from django.urls import path
 
-settings.configure(SECRET_KEY="x", ALLOWED_HOSTS=["*"], ROOT_URLCONF=__name__, CACHES={"default": {
-    "BACKEND": "peerage.integrations.django.PeerageCache", "KEY_PREFIX": "shop", "OPTIONS": {"CLIENT_CLASS": ""}}})
+settings.configure(
+    SECRET_KEY="x",
+    ALLOWED_HOSTS=["*"],
+    ROOT_URLCONF=__name__,
+    CACHES={
+        "default": {
+            "BACKEND": "peerage.integrations.django.PeerageCache",
+            "KEY_PREFIX": "shop",
+            "OPTIONS": {"CLIENT_CLASS": ""},
+        }
+    },
+)
 urlpatterns = [
     path("ping", lambda request: JsonResponse([0, None], safe=False)),
     path("get/<key>", lambda request, key: JsonResponse([0, cache.get(key)], safe=False)),

@@ -7,9 +7,9 @@ import textwrap
 from rig import clean_environment
 
 # A holder loses its lease if it stalls for 7/15 of the ttl.
-TTL = 3             # for a lease that may be lost
-STEADY_TTL = 8      # for one that must last, in a test that waits for a ttl
-LONG_TTL = 100      # for one that must last, in any other test
+TTL = 3  # for a lease that may be lost
+STEADY_TTL = 8  # for one that must last, in a test that waits for a ttl
+LONG_TTL = 100  # for one that must last, in any other test
 
 
 def run(program, arbiter, label, before="", ttl=LONG_TTL, **options):

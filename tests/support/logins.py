@@ -20,7 +20,7 @@ class Logins:
             writer, verb = self.random.choice(workers), self.random.choice(verbs)
             self._write(writer, verb, user)
             self._read(workers, user)
-            if verb == "load":      # a fault may lose a result, but no value that was set
+            if verb == "load":  # a fault may lose a result, but no value that was set
                 self._write(writer, "set", user)
         self.read_all(workers)
 

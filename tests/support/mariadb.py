@@ -9,7 +9,7 @@ from pathlib import Path
 from rig.processes import until
 
 PROGRAM = shutil.which("mariadbd", path=f"{os.environ['PATH']}:/usr/sbin")
-MYSQLD = os.environ.get("PEERAGE_TEST_MYSQLD")      # a server of MySQL 8 that takes MariaDB's place (scripts/mysql.sh)
+MYSQLD = os.environ.get("PEERAGE_TEST_MYSQLD")  # a server of MySQL 8 that takes MariaDB's place (scripts/mysql.sh)
 
 
 class MariaDB:
@@ -17,9 +17,15 @@ class MariaDB:
 
     def __init__(self, port, folder, has_users=False):
         self.port, self.log = port, Path(folder, "log")
-        options = ["--no-defaults", f"--user={getpass.getuser()}", f"--datadir={folder}/data",
-                   "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=16M", "--innodb-use-native-aio=0"]
-        options.append(f"--tmpdir={folder}")    # a server that starts deletes all temporary tables in that folder
+        options = [
+            "--no-defaults",
+            f"--user={getpass.getuser()}",
+            f"--datadir={folder}/data",
+            "--innodb-flush-log-at-trx-commit=0",
+            "--innodb-buffer-pool-size=16M",
+            "--innodb-use-native-aio=0",
+        ]
+        options.append(f"--tmpdir={folder}")  # a server that starts deletes all temporary tables in that folder
         Path(folder, "data").mkdir()
         if MYSQLD:
             subprocess.run([MYSQLD, *options, "--initialize-insecure"], check=True, capture_output=True)
@@ -27,14 +33,27 @@ class MariaDB:
         else:
             options += "--innodb-log-file-size=8M", "--skip-name-resolve"
             if has_users:
-                subprocess.run(["mariadb-install-db", *options, "--auth-root-authentication-method=normal",
-                                "--skip-test-db"], check=True, capture_output=True)
+                subprocess.run(
+                    ["mariadb-install-db", *options, "--auth-root-authentication-method=normal", "--skip-test-db"],
+                    check=True,
+                    capture_output=True,
+                )
             else:
                 options.append("--skip-grant-tables")
         self.process = subprocess.Popen(
-            [MYSQLD or PROGRAM, *options, f"--log-error={self.log}", "--bind-address=127.0.0.1", f"--port={port}",
-             "--socket=socket"],
-            cwd=folder, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            [
+                MYSQLD or PROGRAM,
+                *options,
+                f"--log-error={self.log}",
+                "--bind-address=127.0.0.1",
+                f"--port={port}",
+                "--socket=socket",
+            ],
+            cwd=folder,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
         try:
             until(self._has_made_database, what="MariaDB does not start")
         except BaseException:

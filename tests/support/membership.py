@@ -18,8 +18,9 @@ class Witness(Process):
     """
 
     def __init__(self, env: Mapping[str, str], python: Sequence[object] = (sys.executable,)) -> None:
-        super().__init__([*python, "-m", "membership_worker"], env, text=True, stdout=subprocess.PIPE,
-                         stderr=subprocess.DEVNULL)
+        super().__init__(
+            [*python, "-m", "membership_worker"], env, text=True, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
+        )
         self.address = self.state = ""
         self._seen: list[tuple[float, frozenset[str]]] = []
         threading.Thread(target=self._read, daemon=True).start()
@@ -39,6 +40,11 @@ class Witness(Process):
 
 def agree(workers: Sequence[Witness], seconds: float = DEADLINE_S) -> None:
     """Wait until every worker is ready, and lists all the others."""
-    until(lambda: all(len(w.members()) == len(workers) and w.state == "ready" for w in workers)
-          and len({w.members() for w in workers}) == 1,
-          seconds, lambda: f"no agreement: {[sorted(w.members()) for w in workers]}")
+    until(
+        lambda: (
+            all(len(w.members()) == len(workers) and w.state == "ready" for w in workers)
+            and len({w.members() for w in workers}) == 1
+        ),
+        seconds,
+        lambda: f"no agreement: {[sorted(w.members()) for w in workers]}",
+    )

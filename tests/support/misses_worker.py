@@ -26,15 +26,15 @@ CAUSES = ("new", "expired", "evicted", "invalidated", "not_shared", "not_stored"
 BRIEF_S = 0.002
 BIG = 100_000
 requests = RequestFactory()
-subjects = {}       # by name: a function of the cause, an id and a time, which asks once and may return a coroutine
-invalidators = {}   # by name: a function of the id
+subjects = {}  # by name: a function of the cause, an id and a time, which asks once and may return a coroutine
+invalidators = {}  # by name: a function of the id
 
 
 def result(cause, pk, now=0):
     if cause == "not_stored":
         raise LookupError(pk)
     if cause == "healthy":
-        time.sleep(0.01)        # or a hit would save nothing
+        time.sleep(0.01)  # or a hit would save nothing
     return threading.Lock() if cause == "not_shared" else bytes(BIG if cause == "evicted" else 100)
 
 
@@ -59,12 +59,15 @@ def add_functions(cause):
     many = cache.cached_many(name=f"list_{cause}", **options)(results)
     subjects[f"plain_{cause}"] = lambda cause, pk, now: plain(cause, now=now, pk=pk)
     subjects[f"list_{cause}"] = lambda cause, pk, now: many([pk, pk + 1], cause, now)
-    invalidators.update({
-        f"plain_{cause}": lambda pk: plain.invalidate(cause, pk),
-        f"async_{cause}": lambda pk: cache.invalidate_tag(f"{cause}:{pk}"),
-        f"stale_{cause}": lambda pk: stale.invalidate_all(),
-        f"owner_{cause}": lambda pk: at_owner.invalidate(cause, pk),
-        f"list_{cause}": lambda pk: many.invalidate([pk, pk + 1], cause)})
+    invalidators.update(
+        {
+            f"plain_{cause}": lambda pk: plain.invalidate(cause, pk),
+            f"async_{cause}": lambda pk: cache.invalidate_tag(f"{cause}:{pk}"),
+            f"stale_{cause}": lambda pk: stale.invalidate_all(),
+            f"owner_{cause}": lambda pk: at_owner.invalidate(cause, pk),
+            f"list_{cause}": lambda pk: many.invalidate([pk, pk + 1], cause),
+        }
+    )
 
 
 def add_useless_functions():
@@ -81,7 +84,8 @@ def add_useless_functions():
             return await call(inner, pk)
 
         caller = cache.cached(name=f"caller of {kind}", tags=[kind], ignore=["inner", "call"])(
-            acaller if kind == "async" else lambda pk, inner=inner, call=call: call(inner, pk))
+            acaller if kind == "async" else lambda pk, inner=inner, call=call: call(inner, pk)
+        )
         subjects[f"{kind}_absorbed"] = lambda cause, pk, now, caller=caller: repeated(caller, pk)
         subjects[f"{kind}_costly"] = lambda cause, pk, now, call=call, costly=costly: call(costly, pk, Slow())
         invalidators[f"{kind}_absorbed"] = lambda pk, kind=kind: cache.invalidate_tag(kind)
@@ -142,8 +146,13 @@ def add_responses(cause):
         await send({"type": "http.response.body", "body": body})
 
     async def get(path, query):
-        scope = {"type": "http", "method": "GET", "path": path, "query_string": query.encode(),
-                 "headers": [(b"host", b"shop")]}
+        scope = {
+            "type": "http",
+            "method": "GET",
+            "path": path,
+            "query_string": query.encode(),
+            "headers": [(b"host", b"shop")],
+        }
         await pages(scope, asyncio.Event().wait, lambda message: asyncio.sleep(0))
 
     async def ask(cause, pk, now):
@@ -160,10 +169,12 @@ for each in CAUSES:
 add_useless_functions()
 
 if os.environ.get("TEST_CODE") == "new":
+
     @cache.cached
     def deployed(pk):
         return pk + 1
 else:
+
     @cache.cached
     def deployed(pk):
         return pk
@@ -215,5 +226,6 @@ def snapshot():
 
 
 def main():
-    peer_worker.main({"ask": ask, "call": call, "usage": usage, "snapshot": snapshot,
-                      "time_runs_by_cpu": time_runs_by_cpu})
+    peer_worker.main(
+        {"ask": ask, "call": call, "usage": usage, "snapshot": snapshot, "time_runs_by_cpu": time_runs_by_cpu}
+    )

@@ -49,7 +49,7 @@ def running(spawn, plain_port, host="127.0.0.1"):
         (folder / "none").mkdir()
         (folder / "conf").write_text(CONFIG.format(folder=folder, host=host, plain=plain_port, port=plain_port + 1))
         for path in (folder, *folder.iterdir()):
-            path.chmod(0o755)       # started by root, it becomes another user
+            path.chmod(0o755)  # started by root, it becomes another user
         server = spawn([PROGRAM, "--nodaemon", "--passive", "--config", folder / "conf"])
         server.address, server.certificate = f"{host}:{plain_port + 1}", folder / "certificate.pem"
         until(lambda: "ready" in server.log.read_text())

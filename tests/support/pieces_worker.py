@@ -38,7 +38,13 @@ def result(version, size):
 
 
 def main():
-    peer_worker.main({
-        "write": write, "read": read, "read_until_told": read_until_told, "tell_to_stop": stop.set, "result": result,
-        "delete": delete,
-    })  # fmt: skip
+    peer_worker.main(
+        {
+            "write": write,
+            "read": read,
+            "read_until_told": read_until_told,
+            "tell_to_stop": stop.set,
+            "result": result,
+            "delete": delete,
+        }
+    )

@@ -14,11 +14,22 @@ import peerage
 from peerage.health import health
 
 settings.configure(
-    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "site",
-                           "HOST": "127.0.0.1", "PORT": os.environ["TEST_DATABASE_PORT"]}},
-    INSTALLED_APPS=["peerage.integrations.django"], ALLOWED_HOSTS=["*"], ROOT_URLCONF=__name__,
+    DATABASES={
+        "default": {
+            "ENGINE": "django.db.backends.postgresql",
+            "NAME": "postgres",
+            "USER": "site",
+            "HOST": "127.0.0.1",
+            "PORT": os.environ["TEST_DATABASE_PORT"],
+        }
+    },
+    INSTALLED_APPS=["peerage.integrations.django"],
+    ALLOWED_HOSTS=["*"],
+    ROOT_URLCONF=__name__,
     CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
-    PEERAGE_WATCH_TABLES=True, PEERAGE_WATCH_OTHER_WRITES=True)
+    PEERAGE_WATCH_TABLES=True,
+    PEERAGE_WATCH_OTHER_WRITES=True,
+)
 application = get_wsgi_application()
 
 from peerage.integrations.django import cached  # noqa: E402

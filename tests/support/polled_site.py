@@ -18,8 +18,11 @@ WRITERS = "psql", "busy", "idle", "pooled", "copied", "refreshed", "swapped", "p
 TABLES = *WRITERS, "steady"
 SCHEMA = [
     *(f"CREATE TABLE {table} AS SELECT 0 AS n" for table in TABLES if table not in ("refreshed", "parted")),
-    "CREATE TABLE behind AS SELECT 0 AS n", "CREATE MATERIALIZED VIEW refreshed AS SELECT n FROM behind",
-    "CREATE TABLE parted (n int) PARTITION BY LIST (n)", "CREATE TABLE part PARTITION OF parted DEFAULT"]
+    "CREATE TABLE behind AS SELECT 0 AS n",
+    "CREATE MATERIALIZED VIEW refreshed AS SELECT n FROM behind",
+    "CREATE TABLE parted (n int) PARTITION BY LIST (n)",
+    "CREATE TABLE part PARTITION OF parted DEFAULT",
+]
 
 
 class PolledSite:
@@ -34,13 +37,24 @@ class PolledSite:
         self.postgres.restart()
         self._once("ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO site", *SCHEMA)
         self._bouncer = stack.enter_context(contextlib.closing(PgBouncer(base + 30, base + 29, ["site", "other"])))
-        env = new_fleet(base, PEER_PORT_RANGE=16, PEER_TIMEOUT=PATIENT_S,
-                        TEST_DATABASE_PORT=self._bouncer.port if is_pooled else self.postgres.port)
+        env = new_fleet(
+            base,
+            PEER_PORT_RANGE=16,
+            PEER_TIMEOUT=PATIENT_S,
+            TEST_DATABASE_PORT=self._bouncer.port if is_pooled else self.postgres.port,
+        )
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        self.server = stack.enter_context(Server(
-            f"gunicorn -w {WORKERS} -b 127.0.0.1:{{port}} --no-control-socket polled_app:application", base + 31, env,
-            folder / "log", cwd=folder, start_new_session=True))
-        self.sessions = stack.enter_context(contextlib.ExitStack())     # those that writers have left open
+        self.server = stack.enter_context(
+            Server(
+                f"gunicorn -w {WORKERS} -b 127.0.0.1:{{port}} --no-control-socket polled_app:application",
+                base + 31,
+                env,
+                folder / "log",
+                cwd=folder,
+                start_new_session=True,
+            )
+        )
+        self.sessions = stack.enter_context(contextlib.ExitStack())  # those that writers have left open
 
     # -- the site --------------------------------------------------------------------------------------------
 
@@ -58,6 +72,7 @@ class PolledSite:
     def await_poller(self, since=0.0, gone=()):
         """Wait until the workers are complete without those in `gone`, and a poll has succeeded after `since`. Return
         the process id of the poller."""
+
         def poller():
             state = self._get("/state")
             [poll], pids = state["polls"], state["pids"]
@@ -69,6 +84,7 @@ class PolledSite:
 
     def await_hits(self):
         """Wait until the results have outlasted two polls, and return them."""
+
         def steady():
             before = self.results()
             for _ in range(2):
@@ -84,7 +100,7 @@ class PolledSite:
     def backends(self):
         """Return the process ids of the site's sessions in the server."""
         with psycopg.connect(self.postgres.url) as admin:
-            return [pid for pid, in admin.execute("SELECT pid FROM pg_stat_activity WHERE usename = 'site'")]
+            return [pid for (pid,) in admin.execute("SELECT pid FROM pg_stat_activity WHERE usename = 'site'")]
 
     # -- other programs --------------------------------------------------------------------------------------
 
@@ -106,13 +122,13 @@ class PolledSite:
         match writer:
             case "psql":
                 self._once(bump)
-            case "pooled":      # its session in the pool falls idle
+            case "pooled":  # its session in the pool falls idle
                 self._once(bump, port=self._bouncer.port)
             case "idle":
                 self._stay(bump)
             case "busy":
                 self._go_on(self._stay(bump), "SELECT 1", times=10_000)
-            case "restless":    # it stays in its next transaction for a while, and then leaves
+            case "restless":  # it stays in its next transaction for a while, and then leaves
                 self._go_on(self._stay(f"BEGIN; {bump}; COMMIT; BEGIN"), "SELECT pg_sleep(2)", times=1)
             case "copied":
                 with self._connect() as session, session.cursor().copy("COPY copied FROM STDIN") as copy:
@@ -120,8 +136,10 @@ class PolledSite:
             case "refreshed":
                 self._once("UPDATE behind SET n = n + 1", "REFRESH MATERIALIZED VIEW refreshed")
             case "swapped":
-                self._once("CREATE TABLE next AS SELECT n + 1 AS n FROM swapped; DROP TABLE swapped; "
-                           "ALTER TABLE next RENAME TO swapped")
+                self._once(
+                    "CREATE TABLE next AS SELECT n + 1 AS n FROM swapped; DROP TABLE swapped; "
+                    "ALTER TABLE next RENAME TO swapped"
+                )
             case "parted":
                 self._once("INSERT INTO part VALUES (1)")
             case "prepared":
@@ -135,7 +153,7 @@ class PolledSite:
 
     def _go_on(self, session, statement, times):
         def run():
-            with contextlib.suppress(psycopg.Error), contextlib.closing(session):       # the server may restart
+            with contextlib.suppress(psycopg.Error), contextlib.closing(session):  # the server may restart
                 for _ in range(times):
                     session.execute(statement)
                     if ended.wait(0.05):

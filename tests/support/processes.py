@@ -16,13 +16,17 @@ from typing import Any, TypeVar
 from rig.environment import clean_environment
 
 ROOT = Path(__file__).resolve().parents[2]
-DEADLINE_S = 60     # only a hang reaches it, however busy the machine is
+DEADLINE_S = 60  # only a hang reaches it, however busy the machine is
 
 T = TypeVar("T")
 
 
-def until(condition: Callable[[], T | None], seconds: float = DEADLINE_S,
-          what: str | Callable[[], str] = "it did not come true", pause_s: float = 0.05) -> T:
+def until(
+    condition: Callable[[], T | None],
+    seconds: float = DEADLINE_S,
+    what: str | Callable[[], str] = "it did not come true",
+    pause_s: float = 0.05,
+) -> T:
     """Wait until the condition is true. Returns its value."""
     end = time.monotonic() + seconds
     while not (found := condition()):
@@ -47,7 +51,7 @@ def descriptors_of(pid: int | str, name: str) -> list[Path]:
     """Return the paths of a process's descriptors of the files that have this in their names."""
     found = []
     for path in Path(f"/proc/{pid}/fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):        # the process has just closed it
+        with contextlib.suppress(FileNotFoundError):  # the process has just closed it
             if name in os.readlink(path):
                 found.append(path)
     return found
@@ -59,8 +63,14 @@ class Process(subprocess.Popen[Any]):
     It can import from `path`, tests/support and scripts. `options` go to Popen.
     """
 
-    def __init__(self, command: Iterable[object], env: Mapping[str, str] | None = None, log: Path | None = None,
-                 path: Path | str = "", **options: Any) -> None:
+    def __init__(
+        self,
+        command: Iterable[object],
+        env: Mapping[str, str] | None = None,
+        log: Path | None = None,
+        path: Path | str = "",
+        **options: Any,
+    ) -> None:
         env = with_import_path(os.environ if env is None else env, path)
         self.log, self._leads_group = log or Path(os.devnull), options.get("start_new_session")
         with self.log.open("ab") as output:
@@ -86,7 +96,7 @@ class Process(subprocess.Popen[Any]):
     def close(self) -> None:
         """Kill the process, as the end of a `with` block does. With `start_new_session`, its children die too."""
         if self._leads_group:
-            self._leads_group = False       # later, the number may be that of another group
+            self._leads_group = False  # later, the number may be that of another group
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self.pid, signal.SIGKILL)
         self.kill()
@@ -97,11 +107,18 @@ class Process(subprocess.Popen[Any]):
         super().__exit__(*exception)
 
 
-def run_python(*arguments: object, env: Mapping[str, str] | None = None, timeout: float = 2 * DEADLINE_S,
-               **options: Any) -> subprocess.CompletedProcess[str]:
+def run_python(
+    *arguments: object, env: Mapping[str, str] | None = None, timeout: float = 2 * DEADLINE_S, **options: Any
+) -> subprocess.CompletedProcess[str]:
     """Run Python to its end, by default without settings of peerage, and capture its output."""
-    return subprocess.run([sys.executable, *map(str, arguments)], env=env or clean_environment(), text=True,
-                          capture_output=True, timeout=timeout, **options)
+    return subprocess.run(
+        [sys.executable, *map(str, arguments)],
+        env=env or clean_environment(),
+        text=True,
+        capture_output=True,
+        timeout=timeout,
+        **options,
+    )
 
 
 def output_of(*arguments: object, **options: Any) -> str:

@@ -25,8 +25,14 @@ def application(folder):
     for name in "queue", "results", "control":
         Path(folder, name).mkdir(exist_ok=True)
     app = Celery(broker="filesystem://", backend=f"file://{folder}/results", set_as_current=False)
-    app.conf.update(broker_transport=f"{__name__}:WholeMessages", broker_connection_retry_on_startup=True,
-                    worker_enable_remote_control=False)
-    app.conf.broker_transport_options = {"data_folder_in": f"{folder}/queue", "control_folder": f"{folder}/control",
-                                         "polling_interval": 0.02}
+    app.conf.update(
+        broker_transport=f"{__name__}:WholeMessages",
+        broker_connection_retry_on_startup=True,
+        worker_enable_remote_control=False,
+    )
+    app.conf.broker_transport_options = {
+        "data_folder_in": f"{folder}/queue",
+        "control_folder": f"{folder}/control",
+        "polling_interval": 0.02,
+    }
     return app

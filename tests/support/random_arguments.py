@@ -44,9 +44,17 @@ class Renamed(enum.Enum):
 
 
 class Text(str): ...
+
+
 class Day(date): ...
+
+
 class Id(uuid.UUID): ...
+
+
 class Row(list): ...
+
+
 class OpenPair(Pair): ...
 
 
@@ -142,27 +150,54 @@ def made_here(a, b):
 
 ZONES = [None, timezone.utc, timezone(timedelta(hours=-3, seconds=1), "X"), ZoneInfo("Europe/Berlin")]
 LEAVES = [
-    lambda r: r.choice([None, True, False, 0, 2**63 - 1, 2**63, -2**63, -2**63 - 1, -0.0, 1e22, float("inf")]),
-    lambda r: r.randint(-200, 200), lambda r: struct.unpack("d", r.randbytes(8))[0],
+    lambda r: r.choice([None, True, False, 0, 2**63 - 1, 2**63, -(2**63), -(2**63) - 1, -0.0, 1e22, float("inf")]),
+    lambda r: r.randint(-200, 200),
+    lambda r: struct.unpack("d", r.randbytes(8))[0],
     lambda r: "".join(r.choices("ab!%/:=(), \0\x7fé€😀", k=r.randrange(5))),
-    lambda r: r.choice(["\ud800", "x" * r.randrange(940, 1030)]), lambda r: r.randbytes(r.choice([0, 3, 505])),
+    lambda r: r.choice(["\ud800", "x" * r.randrange(940, 1030)]),
+    lambda r: r.randbytes(r.choice([0, 3, 505])),
     lambda r: Decimal(r.randint(-999, 999)).scaleb(r.randint(-9, 9)),
     lambda r: uuid.UUID(int=r.getrandbits(r.choice([1, 64, 65, 128]))),
     lambda r: date.fromordinal(r.randint(1, date.max.toordinal())),
     lambda r: datetime(r.choice([7, 2025]), 10, 26, 2, 30, 0, r.randrange(2), r.choice(ZONES), fold=r.randrange(2)),
     lambda r: time(r.randrange(24), tzinfo=r.choice(ZONES)),
     lambda r: r.choice([*Colour.__members__.values(), *Level, *Word, Renamed.ONE, Open(r.randrange(3))]),
-    lambda r: r.choice([Access, Bits])(r.randrange(4)), lambda r: r.choice([Access(5), Bits(8), Bits(9)]),
+    lambda r: r.choice([Access, Bits])(r.randrange(4)),
+    lambda r: r.choice([Access(5), Bits(8), Bits(9)]),
     lambda r: r.choice([int, Record, Record.Inner, Colour, Model, Model[Any], date, Keyed, type(None)]),
     lambda r: r.choice([Text("a"), Day(2020, 1, 1), Id(int=1), pathlib.Path("a/b"), timedelta(r.random()), range(3)]),
 ]
-RECORDS = [Record, Record.Inner, Child, Late, Computed, Masked, Listed, Slotted, MoreSlots, SlotsAndDict, Box, Box[int],
-           Attrs, Pair, OpenPair, Keyed, Model, Model[Any], Loose, Private]
+RECORDS = [
+    Record,
+    Record.Inner,
+    Child,
+    Late,
+    Computed,
+    Masked,
+    Listed,
+    Slotted,
+    MoreSlots,
+    SlotsAndDict,
+    Box,
+    Box[int],
+    Attrs,
+    Pair,
+    OpenPair,
+    Keyed,
+    Model,
+    Model[Any],
+    Loose,
+    Private,
+]
 CHANGES = [
-    lambda record, value: setattr(record, "a", value), lambda record, value: setattr(record, "extra", value),
-    lambda record, value: setattr(record, "_private", value), lambda record, value: delattr(record, "a"),
-    lambda record, value: vars(record).update(other=vars(record).pop("b")), lambda record, value: record.twice,
-    lambda record, value: setattr(record, "unset", value), lambda record, value: record.append(value),
+    lambda record, value: setattr(record, "a", value),
+    lambda record, value: setattr(record, "extra", value),
+    lambda record, value: setattr(record, "_private", value),
+    lambda record, value: delattr(record, "a"),
+    lambda record, value: vars(record).update(other=vars(record).pop("b")),
+    lambda record, value: record.twice,
+    lambda record, value: setattr(record, "unset", value),
+    lambda record, value: record.append(value),
 ]
 
 

@@ -29,13 +29,40 @@ def filling(function):
         return function(*args, **dict(kwargs))
     return wrapper
 """
-PLAIN = ["int", "str", "None", "Any", "Colour", "UserId", "Json", "Literal['a', -1]", "Literal[Colour.RED]", "List",
-         "Page[int]", "collections.abc.Sequence[bytes]", "Annotated[int, object()]"]
-FORMS = ["Optional[{}]", "Union[{}, {}]", "list[{}]", "List[{}]", "dict[str, {}]", "tuple[{}, ...]", "list[{}] | None",
-         "Callable[[{}], {}]", "collections.abc.Callable[[{}], {}]", "Annotated[{}, 'a note']"]
+PLAIN = [
+    "int",
+    "str",
+    "None",
+    "Any",
+    "Colour",
+    "UserId",
+    "Json",
+    "Literal['a', -1]",
+    "Literal[Colour.RED]",
+    "List",
+    "Page[int]",
+    "collections.abc.Sequence[bytes]",
+    "Annotated[int, object()]",
+]
+FORMS = [
+    "Optional[{}]",
+    "Union[{}, {}]",
+    "list[{}]",
+    "List[{}]",
+    "dict[str, {}]",
+    "tuple[{}, ...]",
+    "list[{}] | None",
+    "Callable[[{}], {}]",
+    "collections.abc.Callable[[{}], {}]",
+    "Annotated[{}, 'a note']",
+]
 BROKEN = ["Missing", "Missing[int]", "missing.Class", "typing.Missing", "Final[int]", "1 / 0"]
-CLASSES = ["@dataclasses.dataclass\nclass {}:", "@attrs.define\nclass {}:", "class {}(NamedTuple):",
-           "class {}(TypedDict):"]
+CLASSES = [
+    "@dataclasses.dataclass\nclass {}:",
+    "@attrs.define\nclass {}:",
+    "class {}(NamedTuple):",
+    "class {}(TypedDict):",
+]
 PARAMETERS = ["a", "a, b=2", "a, /, b=None, *, c='c'", "a, *rest, **more", "a, b=object()", "a, db=None"]
 CLASS_COUNT = 8
 
@@ -64,8 +91,10 @@ def _function(r, name, defined):
     offered = "ttl=5", "version='v 1'", f"name='the {name}'", "tags=['t', 'a:{a}']", "channel='{a}'"
     options = [option for option in offered if r.random() < 0.3] + ["ignore=['db']"] * ("db" in parameters)
     hint = annotation(r, defined)
-    return (f"@caches[{r.randrange(3)}].cached({', '.join(options)})\n{r.choice(['', '', '@logged', '@filling'])}\n"
-            f"{r.choice(['', 'async '])}def {name}({parameters}) -> {r.choice([hint, repr(hint)])}: ...\n")
+    return (
+        f"@caches[{r.randrange(3)}].cached({', '.join(options)})\n{r.choice(['', '', '@logged', '@filling'])}\n"
+        f"{r.choice(['', 'async '])}def {name}({parameters}) -> {r.choice([hint, repr(hint)])}: ...\n"
+    )
 
 
 def module(seed, functions):

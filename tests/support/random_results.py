@@ -23,7 +23,7 @@ import attrs
 import pydantic
 
 Colour = enum.Enum("Colour", "RED GREEN")
-Access = enum.Flag("Access", "READ WRITE")      # no annotation names this one, nor the next
+Access = enum.Flag("Access", "READ WRITE")  # no annotation names this one, nor the next
 Point = collections.namedtuple("Point", "x y")
 
 
@@ -33,7 +33,11 @@ class Pair(NamedTuple):
 
 
 class OpenPair(Pair): ...
+
+
 class Text(str): ...
+
+
 class Row(list): ...
 
 
@@ -91,11 +95,33 @@ class Model(pydantic.BaseModel, extra="allow"):
 
 ANNOTATED = Colour | Pair | Record | Frozen | Slotted | Restored | Attrs | Model
 ATOMS = [
-    None, True, 7, 2**80, 1.5, "", "name", "Crème brûlée", b"raw", Decimal("1.50"), uuid.UUID(int=5), date(2026, 1, 2),
-    datetime(2026, 1, 2, tzinfo=timezone.utc), datetime(2026, 1, 2, tzinfo=ZoneInfo("Europe/Paris")), timedelta(3),
-    Colour.RED, Access.READ | Access.WRITE, Text("open"), SealedText("sealed"), NotedText("noted"), Fraction(1, 3),
-    pathlib.PurePosixPath("/a/b"), ipaddress.ip_address("10.0.0.1"), ipaddress.ip_network("10.0.0.0/8"), range(3),
-    time.gmtime(0)]
+    None,
+    True,
+    7,
+    2**80,
+    1.5,
+    "",
+    "name",
+    "Crème brûlée",
+    b"raw",
+    Decimal("1.50"),
+    uuid.UUID(int=5),
+    date(2026, 1, 2),
+    datetime(2026, 1, 2, tzinfo=timezone.utc),
+    datetime(2026, 1, 2, tzinfo=ZoneInfo("Europe/Paris")),
+    timedelta(3),
+    Colour.RED,
+    Access.READ | Access.WRITE,
+    Text("open"),
+    SealedText("sealed"),
+    NotedText("noted"),
+    Fraction(1, 3),
+    pathlib.PurePosixPath("/a/b"),
+    ipaddress.ip_address("10.0.0.1"),
+    ipaddress.ip_network("10.0.0.0/8"),
+    range(3),
+    time.gmtime(0),
+]
 
 
 def hashable(chance, depth):
@@ -110,11 +136,31 @@ def result(chance, depth=4):
         return hashable(chance, 2)
     a, b = result(chance, depth - 1), result(chance, depth - 1)
     key, other = hashable(chance, 2), hashable(chance, 2)
-    return chance.choice([
-        [], {}, [a, b], (a, b), {"a": a, "b": b}, {key: a, other: b}, {key, other}, Pair(a, b), OpenPair(a, b),
-        Point(a, b), Record(a, b), Frozen(a), Slotted(a, b), Restored(a), Attrs(a, b), Model(a=a, extra=b),
-        Row([a, b]), collections.OrderedDict(a=a, b=b), collections.defaultdict(list, a=a), collections.deque([a, b]),
-        SimpleNamespace(a=a, b=b)])
+    return chance.choice(
+        [
+            [],
+            {},
+            [a, b],
+            (a, b),
+            {"a": a, "b": b},
+            {key: a, other: b},
+            {key, other},
+            Pair(a, b),
+            OpenPair(a, b),
+            Point(a, b),
+            Record(a, b),
+            Frozen(a),
+            Slotted(a, b),
+            Restored(a),
+            Attrs(a, b),
+            Model(a=a, extra=b),
+            Row([a, b]),
+            collections.OrderedDict(a=a, b=b),
+            collections.defaultdict(list, a=a),
+            collections.deque([a, b]),
+            SimpleNamespace(a=a, b=b),
+        ]
+    )
 
 
 def result_of(seed: int) -> tuple[str, ANNOTATED]:
@@ -130,8 +176,13 @@ def attributes_of(value):
 
 
 def parts_of(value):
-    items = ([*value, *value.values()] if isinstance(value, dict)
-             else list(value) if isinstance(value, (list, tuple, set, frozenset, collections.deque)) else [])
+    items = (
+        [*value, *value.values()]
+        if isinstance(value, dict)
+        else list(value)
+        if isinstance(value, (list, tuple, set, frozenset, collections.deque))
+        else []
+    )
     return [*items, *attributes_of(value).values()]
 
 
@@ -146,7 +197,7 @@ def spoil(value):
     """Change every part that can be changed."""
     for part in parts_of(value):
         spoil(part)
-    if isinstance(value, dict):         # also the attributes of an object
+    if isinstance(value, dict):  # also the attributes of an object
         value.clear()
         value["spoilt"] = True
     elif isinstance(value, (list, collections.deque)):

@@ -16,17 +16,32 @@ class RedisCluster:
             on_error.callback(self.close)
             for first, last in SLOTS:
                 self._add()("CLUSTER", "ADDSLOTSRANGE", first, last)
-            until(lambda: all(b"cluster_state:ok" in node("CLUSTER", "INFO") and len(node("CLUSTER", "SLOTS")) == 3
-                              for node in self.nodes))  # fmt: skip
+            until(
+                lambda: all(
+                    b"cluster_state:ok" in node("CLUSTER", "INFO") and len(node("CLUSTER", "SLOTS")) == 3
+                    for node in self.nodes
+                )
+            )
             on_error.pop_all()
         self.url = self.nodes[0].url
 
     def _add(self):
         port = self._port + 2 * len(self.nodes)
         node = RedisServer(
-            port, self._folder, "--cluster-enabled", "yes", "--cluster-port", str(port + 1),
-            "--cluster-config-file", f"{port}.conf", "--dbfilename", f"{port}.rdb", "--repl-diskless-sync-delay", "0",
-            *self._arguments)  # fmt: skip
+            port,
+            self._folder,
+            "--cluster-enabled",
+            "yes",
+            "--cluster-port",
+            str(port + 1),
+            "--cluster-config-file",
+            f"{port}.conf",
+            "--dbfilename",
+            f"{port}.rdb",
+            "--repl-diskless-sync-delay",
+            "0",
+            *self._arguments,
+        )
         self.nodes.append(node)
         node("CLUSTER", "SET-CONFIG-EPOCH", len(self.nodes))
         for other in self.nodes[:-1]:
@@ -35,8 +50,12 @@ class RedisCluster:
 
     def add_replica(self, primary):
         replica, name = self._add(), primary("CLUSTER", "MYID")
-        until(lambda: all(node("CLUSTER", "MYID") in other("CLUSTER", "NODES")
-                          for node, other in itertools.permutations(self.nodes, 2)))  # fmt: skip
+        until(
+            lambda: all(
+                node("CLUSTER", "MYID") in other("CLUSTER", "NODES")
+                for node, other in itertools.permutations(self.nodes, 2)
+            )
+        )
         replica("CLUSTER", "REPLICATE", name)
         until(lambda: b"master_link_status:up" in replica("INFO"))
         return replica

@@ -1,6 +1,5 @@
 """A primary, its replica and a Sentinel that watches them."""
 
-
 from rig import Process, until
 from rig.redis_server import PROGRAM, RedisServer
 

@@ -14,15 +14,15 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "build" / "releases"
 
-FIRST = "12028b4"           # its wire format is another, so it joins no later release
+FIRST = "12028b4"  # its wire format is another, so it joins no later release
 PROTOCOL_1 = "f43e0bc"
-V0_2 = "588afd2"            # 0.2.0: protocol 2, snapshots and journals of version 1
-V0_3 = "4ef9f70c"           # 0.3.0: journals of version 2, values in pieces, Redis values guarded against eviction
-V0_4 = "d424e01b"           # 0.4.0: stamps of results, cards in the state directory, the key exchange
-V0_5 = "75810a49"           # 0.5.0: frozendicts, signposts of pages, folders of sites
-V0_6 = "f3ff4747"           # 0.6.0: keys of rows, windows
-V0_7 = "4515dbfb"           # 0.7.0: dependent results, the ledger, windows of version 2
-V0_8 = "d13e32fe"           # 0.8.0: names of slices, the values of the poller
+V0_2 = "588afd2"  # 0.2.0: protocol 2, snapshots and journals of version 1
+V0_3 = "4ef9f70c"  # 0.3.0: journals of version 2, values in pieces, Redis values guarded against eviction
+V0_4 = "d424e01b"  # 0.4.0: stamps of results, cards in the state directory, the key exchange
+V0_5 = "75810a49"  # 0.5.0: frozendicts, signposts of pages, folders of sites
+V0_6 = "f3ff4747"  # 0.6.0: keys of rows, windows
+V0_7 = "4515dbfb"  # 0.7.0: dependent results, the ledger, windows of version 2
+V0_8 = "d13e32fe"  # 0.8.0: names of slices, the values of the poller
 RELEASES = (FIRST, PROTOCOL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8)
 BY_VERSION = {f"0.{minor}.0": release for minor, release in enumerate(RELEASES[1:], 1)}
 LAST = RELEASES[-1]
@@ -31,7 +31,7 @@ PRESENT = "present"
 
 def since(release):
     """Return this release and all later ones, so that a test of a format covers each new release."""
-    return RELEASES[RELEASES.index(release):]
+    return RELEASES[RELEASES.index(release) :]
 
 
 @contextlib.contextmanager
@@ -51,7 +51,8 @@ def source(release):
     with _locked(release):
         if not tree.exists():
             archive = shutil.which("git") and subprocess.run(
-                ["git", "-C", ROOT, "archive", release], capture_output=True, check=False)
+                ["git", "-C", ROOT, "archive", release], capture_output=True, check=False
+            )
             if not archive or archive.returncode:
                 pytest.skip(f"{release} is built from git history, which this tree lacks (git fetch --unshallow)")
             partial = tree.with_suffix(".partial")
@@ -71,8 +72,13 @@ def built(release):
         if not done.exists():
             env = {name: value for name, value in os.environ.items() if not name.startswith("PEERAGE_")}
             made = subprocess.run(
-                [sys.executable, "setup.py", "-q", "build_ext", "--inplace"], cwd=tree, check=False,
-                env=env | {"CFLAGS": "-O0 -g0"}, capture_output=True, text=True)
+                [sys.executable, "setup.py", "-q", "build_ext", "--inplace"],
+                cwd=tree,
+                check=False,
+                env=env | {"CFLAGS": "-O0 -g0"},
+                capture_output=True,
+                text=True,
+            )
             assert made.returncode == 0, made.stderr[-4000:]
             done.touch()
     return tree
@@ -90,5 +96,5 @@ def python(release, code):
 if __name__ == "__main__":
     with ThreadPoolExecutor() as builders:
         for build in [builders.submit(built, release) for release in RELEASES]:
-            with contextlib.suppress(pytest.skip.Exception):        # its tests say why they are skipped
+            with contextlib.suppress(pytest.skip.Exception):  # its tests say why they are skipped
                 build.result()

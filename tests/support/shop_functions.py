@@ -17,18 +17,22 @@ KINDS = "plain", "list", "async"
 @pytest.fixture(params=SHOPS)
 def make_shop(request, tmp_path):
     def make(database, **options):
-        place = {"file": tmp_path / "shop"} if database == "sqlite" else {
-            "port": request.getfixturevalue("servers")(database).port, "database": database}
+        place = (
+            {"file": tmp_path / "shop"}
+            if database == "sqlite"
+            else {"port": request.getfixturevalue("servers")(database).port, "database": database}
+        )
         shop = SHOPS[request.param](**place, **options)
         request.addfinalizer(shop.dispose)
         shop.create()
         shop.price = shop.cached(name="price", ttl="1h", tags=["product:{pk}"])(lambda pk: shop.read(pk))
         shop.prices = shop.cached_many(name="prices", ttl="1h", tags=["product:{pks}"])(
-            lambda pks: {pk: shop.read(pk) for pk in pks})
+            lambda pks: {pk: shop.read(pk) for pk in pks}
+        )
         return shop
 
     peerage.testing.clean()
-    translation.deactivate()        # an earlier request may have left a language, which is part of the keys
+    translation.deactivate()  # an earlier request may have left a language, which is part of the keys
     return make
 
 
@@ -39,6 +43,7 @@ def shop(make_shop):
 
 def awaited(shop, **options):
     """An async function, as a plain one."""
+
     @shop.cached(name="awaited", ttl="1h", tags=["product:{pk}"], **options)
     async def price(pk):
         return await sync_to_async(shop.read)(pk)
@@ -58,6 +63,7 @@ def reader(shop, kind):
     if kind == "async":
         return awaited(shop)
     if kind == "list":
+
         def one(pk):
             return shop.prices([pk, 3])[pk]
 
@@ -73,6 +79,7 @@ def outdated(shop, kind, body):
         many = cache.cached_many(name="many")(lambda ids: {1: bodies[-1]()})
         function = lambda: many([1])[1]  # noqa: E731
     elif kind == "async":
+
         async def run():
             return await cache.aget_or_load("key", sync_to_async(bodies[-1]))
 

@@ -8,13 +8,19 @@ from concurrent.futures import ThreadPoolExecutor
 
 import peerage
 
-TABLES = ("DROP TABLE IF EXISTS product", "DROP TABLE IF EXISTS sale", "CREATE TABLE sale (id INTEGER PRIMARY KEY)",
-          "CREATE TABLE product (id INTEGER PRIMARY KEY, price INTEGER NOT NULL)",
-          "INSERT INTO product VALUES (1, 10), (2, 20), (3, 30)")
+TABLES = (
+    "DROP TABLE IF EXISTS product",
+    "DROP TABLE IF EXISTS sale",
+    "CREATE TABLE sale (id INTEGER PRIMARY KEY)",
+    "CREATE TABLE product (id INTEGER PRIMARY KEY, price INTEGER NOT NULL)",
+    "INSERT INTO product VALUES (1, 10), (2, 20), (3, 30)",
+)
 
 # Queries that fail only after their first rows. MariaDB has no error that rolls back without a second connection.
-FAILS_LATE = {"postgresql": "SELECT 1 / (5000 - n) FROM generate_series(1, 5000) AS n",
-              "mariadb": "SELECT (SELECT id FROM product AS b WHERE b.id <= a.id) FROM product AS a ORDER BY id"}
+FAILS_LATE = {
+    "postgresql": "SELECT 1 / (5000 - n) FROM generate_series(1, 5000) AS n",
+    "mariadb": "SELECT (SELECT id FROM product AS b WHERE b.id <= a.id) FROM product AS a ORDER BY id",
+}
 
 
 class Shop:
@@ -73,6 +79,7 @@ class Shop:
 
     def elsewhere(self, function, *args):
         """Call a function on another thread with its own connection, as another request would; return its result."""
+
         def call():
             with contextlib.closing(self):
                 return function(*args)
@@ -92,10 +99,19 @@ class DjangoShop(Shop):
             import pymysql
 
             pymysql.install_as_MySQLdb()
-        engine, name, user = {"sqlite": ("sqlite3", str(file), ""), "mariadb": ("mysql", "shop", "root"),
-                              "postgresql": ("postgresql", "postgres", "postgres")}[self.database]
-        settings = {"ENGINE": f"django.db.backends.{engine}", "NAME": name, "USER": user, "HOST": "127.0.0.1",
-                    "PORT": port, "OPTIONS": options}
+        engine, name, user = {
+            "sqlite": ("sqlite3", str(file), ""),
+            "mariadb": ("mysql", "shop", "root"),
+            "postgresql": ("postgresql", "postgres", "postgres"),
+        }[self.database]
+        settings = {
+            "ENGINE": f"django.db.backends.{engine}",
+            "NAME": name,
+            "USER": user,
+            "HOST": "127.0.0.1",
+            "PORT": port,
+            "OPTIONS": options,
+        }
         self.cache, self.connections, self.Error = ours, connections, DatabaseError
         connections.settings[self.alias] = connections.configure_settings({"default": settings})["default"]
 
@@ -163,15 +179,21 @@ class AlchemyShop(Shop):
         from sqlalchemy import orm
 
         self.text, self.Error = sa.text, sa.exc.SQLAlchemyError
-        url = {"sqlite": f"sqlite:///{file}", "mariadb": f"mysql+pymysql://root@127.0.0.1:{port}/shop",
-               "postgresql": f"postgresql+psycopg://postgres@127.0.0.1:{port}/postgres"}[self.database]
+        url = {
+            "sqlite": f"sqlite:///{file}",
+            "mariadb": f"mysql+pymysql://root@127.0.0.1:{port}/shop",
+            "postgresql": f"postgresql+psycopg://postgres@127.0.0.1:{port}/postgres",
+        }[self.database]
         self.engine = sa.create_engine(url, pool_size=30, connect_args=options)
-        if file:        # as SQLAlchemy's manual says: else the driver begins no transaction before a SAVEPOINT
+        if file:  # as SQLAlchemy's manual says: else the driver begins no transaction before a SAVEPOINT
             sa.event.listen(self.engine, "connect", lambda driver, _: setattr(driver, "isolation_level", None))
             sa.event.listen(self.engine, "begin", lambda connection: connection.exec_driver_sql("BEGIN"))
         self.session = orm.scoped_session(orm.sessionmaker(self.engine))
-        self.Product = type("Product", (orm.declarative_base(),), {
-            "__tablename__": "product", "id": sa.Column(sa.Integer, primary_key=True), "price": sa.Column(sa.Integer)})
+        self.Product = type(
+            "Product",
+            (orm.declarative_base(),),
+            {"__tablename__": "product", "id": sa.Column(sa.Integer, primary_key=True), "price": sa.Column(sa.Integer)},
+        )
         has_option = not peerage.__version__.startswith("0.4.")
         self.cache = peerage.cache("with transactions", **{"transactions": True} if has_option else {})
         self.clear = self.cache.clear
@@ -186,8 +208,10 @@ class AlchemyShop(Shop):
             return list(self.session.scalars(self.text(query), execution_options={"yield_per": 100}))
 
     def change_many(self, *changes):
-        self.session.execute(self.text("UPDATE product SET price = :price WHERE id = :pk"),
-                             [{"price": price, "pk": pk} for price, pk in changes])
+        self.session.execute(
+            self.text("UPDATE product SET price = :price WHERE id = :pk"),
+            [{"price": price, "pk": pk} for price, pk in changes],
+        )
 
     def driver(self):
         return self.session.connection().connection.driver_connection

@@ -22,31 +22,45 @@ def examples():
     cache = peers.cache("c", ttl=60)
     function = cache.cached("{x}", name="f")(lambda x: x)
     return {
-        "peers": peers, "cache": cache, "function": function, "hit": function.lookup(1),
-        "explained": peers.explain(function, 1), "cache_info": function.cache_info(), "report": cache.delete("k"),
-        "error": peerage.RemoteLoadError("text"), "loaded": peerage.Loaded(1),
+        "peers": peers,
+        "cache": cache,
+        "function": function,
+        "hit": function.lookup(1),
+        "explained": peers.explain(function, 1),
+        "cache_info": function.cache_info(),
+        "report": cache.delete("k"),
+        "error": peerage.RemoteLoadError("text"),
+        "loaded": peerage.Loaded(1),
     }
 
 
 def parameters(thing):
     """Return the name, the kind and the need for a value of each parameter, or None if there is no signature."""
     with contextlib.suppress(TypeError, ValueError):
-        return [(p.name, p.kind.name, p.default is p.empty and not p.kind.name.startswith("VAR"))
-                for p in inspect.signature(thing).parameters.values()]
+        return [
+            (p.name, p.kind.name, p.default is p.empty and not p.kind.name.startswith("VAR"))
+            for p in inspect.signature(thing).parameters.values()
+        ]
 
 
 def words():
     """Return the public names that are no Python objects: options, statistics, metrics, commands and their flags."""
     peers = peerage.Peers()
     commands = cli.parser()._subparsers._group_actions[0].choices
-    return sorted({
-        *(f"option {name}" for name in getattr(getattr(peerage, "Options", None), "__annotations__", ())),
-        *(f"statistic {name}" for name in peers.stats()),
-        *(f"health {name}" for name in health.health(peers)),
-        *(f"metric {line}" for line in re.findall(r"# TYPE (.*)", metrics.text(peers))),
-        *(f"command {name} {flag}" for name, command in commands.items() for action in command._actions
-          for flag in action.option_strings or [action.dest]),
-    })
+    return sorted(
+        {
+            *(f"option {name}" for name in getattr(getattr(peerage, "Options", None), "__annotations__", ())),
+            *(f"statistic {name}" for name in peers.stats()),
+            *(f"health {name}" for name in health.health(peers)),
+            *(f"metric {line}" for line in re.findall(r"# TYPE (.*)", metrics.text(peers))),
+            *(
+                f"command {name} {flag}"
+                for name, command in commands.items()
+                for action in command._actions
+                for flag in action.option_strings or [action.dest]
+            ),
+        }
+    )
 
 
 def public_things(documents):
@@ -58,15 +72,19 @@ def public_things(documents):
             for name, thing in vars(module).items():
                 is_own = issubclass(type(thing), (type, FunctionType)) and thing.__module__.startswith(found.name)
                 if is_own and re.search(
-                        rf"(### `|{found.name.rpartition('.')[2]}(\.| import [\w, ]*))\b{name}\b", documents):
+                    rf"(### `|{found.name.rpartition('.')[2]}(\.| import [\w, ]*))\b{name}\b", documents
+                ):
                     yield f"{found.name}:{name}", thing
 
 
 def describe(documents):
     names, tuples = {}, {}
     for path, thing in public_things(documents):
-        is_made_by_us = inspect.isclass(thing) and path.startswith("peerage:") and not (
-            issubclass(thing, Exception) or thing in (peerage.Peers, peerage.Loaded))
+        is_made_by_us = (
+            inspect.isclass(thing)
+            and path.startswith("peerage:")
+            and not (issubclass(thing, Exception) or thing in (peerage.Peers, peerage.Loaded))
+        )
         names[path] = None if is_made_by_us else parameters(thing)
         if inspect.isclass(thing):
             names |= {f"{path}.{name}": parameters(getattr(thing, name)) for name in vars(thing) if name[0] != "_"}
@@ -74,8 +92,12 @@ def describe(documents):
             tuples[path] = list(thing._fields)
     for label, thing in examples().items():
         names |= {f"example:{label}.{name}": None for name in dir(thing) if name[0] != "_"}
-    return {"names": names, "tuples": tuples, "words": words(),
-            "settings": [(setting.variable, setting.keyword) for setting in settings.SETTINGS]}
+    return {
+        "names": names,
+        "tuples": tuples,
+        "words": words(),
+        "settings": [(setting.variable, setting.keyword) for setting in settings.SETTINGS],
+    }
 
 
 def find(path, made):

@@ -1,6 +1,6 @@
 """One of two workers in which eight threads use everything at once, and check each answer.
 
-    thread_soak.py SECONDS FOLDER       the folder is the same for both
+thread_soak.py SECONDS FOLDER       the folder is the same for both
 """
 
 import asyncio
@@ -24,8 +24,8 @@ THREADS = 8
 SECONDS, FOLDER = float(sys.argv[1]), Path(sys.argv[2])
 cache, shared = peerage.cache("soak", ttl=3600), peerage.cache("soak", ttl=3600, readonly=True)
 rooms = peerage.bus("soak")
-truth = collections.Counter()       # by thread: the database behind `current`
-restless = {"list": [], "dict": {}}     # all threads change these while others pack them
+truth = collections.Counter()  # by thread: the database behind `current`
+restless = {"list": [], "dict": {}}  # all threads change these while others pack them
 wrong = []
 
 
@@ -141,7 +141,7 @@ class User:
             if len(got) == 5:
                 done.set()
 
-        def lose(reason):       # a busy machine may cause that, and it is no wrong answer
+        def lose(reason):  # a busy machine may cause that, and it is no wrong answer
             self.counts["lost"] += 1
             done.set()
 
@@ -154,14 +154,25 @@ class User:
 
     def hold_lease(self):
         with peerage.lease("soak").hold():
-            (FOLDER / "held").mkdir()       # fails if somebody else is here
+            (FOLDER / "held").mkdir()  # fails if somebody else is here
             (FOLDER / "held").rmdir()
 
     def collect(self):
         gc.collect()
 
-    STEPS = {hit: 400, write_shared: 80, write_own: 40, count: 80, invalidate: 40, ask_list: 80, ask_from_loop: 20,
-             pack_what_changes: 10, talk: 20, hold_lease: 1, collect: 1}
+    STEPS = {
+        hit: 400,
+        write_shared: 80,
+        write_own: 40,
+        count: 80,
+        invalidate: 40,
+        ask_list: 80,
+        ask_from_loop: 20,
+        pack_what_changes: 10,
+        talk: 20,
+        hold_lease: 1,
+        collect: 1,
+    }
 
     def run(self, until):
         steps = list(self.STEPS)
@@ -194,8 +205,16 @@ def main():
     for thread in threads:
         thread.join()
     meet("ended")
-    print(json.dumps({"wrong": wrong, "steps": sum((user.counts for user in users), collections.Counter()),
-                      "count": cache.get("count"), "has_gil": getattr(sys, "_is_gil_enabled", lambda: True)()}))
+    print(
+        json.dumps(
+            {
+                "wrong": wrong,
+                "steps": sum((user.counts for user in users), collections.Counter()),
+                "count": cache.get("count"),
+                "has_gil": getattr(sys, "_is_gil_enabled", lambda: True)(),
+            }
+        )
+    )
     meet("counted")
 
 

@@ -23,8 +23,15 @@ class HttpAnswer(NamedTuple):
         return self.body.decode()
 
 
-def fetch(port: int, path: str = "/", headers: Mapping[str, str] | None = None, body: bytes | None = None,
-          host: str = "127.0.0.1", attempts: int = 1, timeout: float = DEADLINE_S) -> HttpAnswer:
+def fetch(
+    port: int,
+    path: str = "/",
+    headers: Mapping[str, str] | None = None,
+    body: bytes | None = None,
+    host: str = "127.0.0.1",
+    attempts: int = 1,
+    timeout: float = DEADLINE_S,
+) -> HttpAnswer:
     """GET, or POST if there is a body. Each request has a connection of its own, so any worker may answer.
 
     When a worker ends, gunicorn resets connections that it has accepted but not read. A load balancer would ask
@@ -60,12 +67,19 @@ class Server(Process):
     `command` is what follows `python -m`, with {port} in it. The other arguments are those of Process.
     """
 
-    def __init__(self, command: str | Sequence[object], port: int, env: Mapping[str, str] | None = None,
-                 log: Path | None = None, **options: Any) -> None:
+    def __init__(
+        self,
+        command: str | Sequence[object],
+        port: int,
+        env: Mapping[str, str] | None = None,
+        log: Path | None = None,
+        **options: Any,
+    ) -> None:
         self.port, self.url = port, f"http://127.0.0.1:{port}"
         words = command.split() if isinstance(command, str) else map(str, command)
-        super().__init__([sys.executable, "-m", *(word.replace("{port}", str(port)) for word in words)], env, log,
-                         **options)
+        super().__init__(
+            [sys.executable, "-m", *(word.replace("{port}", str(port)) for word in words)], env, log, **options
+        )
 
     def get(self, path: str = "/", **options: Any) -> HttpAnswer:
         return fetch(self.port, path, **options)

@@ -68,8 +68,12 @@ def become_another_program():
 def refuse(name, verdict):
     """Install a seccomp filter that gives this system call one of VERDICTS, in all threads."""
     load_number, jump_if_equal, give_back = 0x20, 0x15, 0x06
-    steps = [(load_number, 0, 0, 0), (jump_if_equal, 0, 1, SYSTEM_CALLS[name]),
-             (give_back, 0, 0, VERDICTS[verdict]), (give_back, 0, 0, 0x7FFF0000)]
+    steps = [
+        (load_number, 0, 0, 0),
+        (jump_if_equal, 0, 1, SYSTEM_CALLS[name]),
+        (give_back, 0, 0, VERDICTS[verdict]),
+        (give_back, 0, 0, 0x7FFF0000),
+    ]
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
     program = struct.pack("HP", len(steps), ctypes.addressof(code))
     libc = ctypes.CDLL(None)
@@ -79,6 +83,17 @@ def refuse(name, verdict):
 
 
 def main():
-    commands = (write_worker.call, write_worker.load, read, aread, owners, child_has_windows, become_another_program,
-                refuse, set_large, length_of, causes)
+    commands = (
+        write_worker.call,
+        write_worker.load,
+        read,
+        aread,
+        owners,
+        child_has_windows,
+        become_another_program,
+        refuse,
+        set_large,
+        length_of,
+        causes,
+    )
     peer_worker.main({command.__name__: command for command in commands})

@@ -22,6 +22,7 @@ def key_of(owner, backup):
 
 def until_in_window(reader, key, value):
     """Read the key until it comes from a window. On a busy machine, a lease may end between two reads."""
+
     def is_window_hit():
         found, window_hits, requests = reader("read", "get", key)
         assert found == value

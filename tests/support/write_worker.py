@@ -85,6 +85,18 @@ def exposition():
 
 
 def main():
-    commands = (call, each, at_once, load, replicas, owner_of_key, choose_fatal_send, count_sends, die_during, health,
-                verdict, exposition)
+    commands = (
+        call,
+        each,
+        at_once,
+        load,
+        replicas,
+        owner_of_key,
+        choose_fatal_send,
+        count_sends,
+        die_during,
+        health,
+        verdict,
+        exposition,
+    )
     peer_worker.main({command.__name__: command for command in commands})

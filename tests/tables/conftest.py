@@ -27,13 +27,18 @@ class Place(NamedTuple):
 
     def variables(self, library):
         """Return the environment in which tables_shop.py uses this database."""
-        return {"TEST_LIBRARY": library, "TEST_DATABASE": self.kind, "TEST_WHERE": self.where,
-                "TEST_MYSQLD": MYSQLD or ""}
+        return {
+            "TEST_LIBRARY": library,
+            "TEST_DATABASE": self.kind,
+            "TEST_WHERE": self.where,
+            "TEST_MYSQLD": MYSQLD or "",
+        }
 
 
 @pytest.fixture
 def database(servers, tmp_path, stack):  # noqa: F811
     """database(kind) -> a Place with new tables. MariaDB has grants and routines only if it `has_users`."""
+
     def make(kind, has_users=False):
         server = "mariadb with users" if has_users and kind == "mariadb" else kind
         where = str(tmp_path / "shop.db" if kind == "sqlite" else servers(server).port)
@@ -47,6 +52,7 @@ def database(servers, tmp_path, stack):  # noqa: F811
 @pytest.fixture
 def shops(peer_env, launch):
     """shops(library, place, count, **changes to the environment) -> workers of tables_shop.py that see each other."""
+
     def start(library, place, count=1, **changes):
         env = peer_env(**{"PEER_ROLE": "worker", "PEER_LOAD_TIMEOUT": 3600, **place.variables(library), **changes})
         made = [launch(env, SHOP) for _ in range(count)]

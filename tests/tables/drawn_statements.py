@@ -6,16 +6,41 @@ from typing import NamedTuple
 SETTINGS = {
     "postgresql": ["SET standard_conforming_strings = on", "SET standard_conforming_strings = off"],
     "mariadb": ["SET sql_mode = ''", "SET sql_mode = 'NO_BACKSLASH_ESCAPES'", "SET sql_mode = 'ANSI_QUOTES'"],
-    "sqlite": ["PRAGMA foreign_keys = ON"]}
-PIECES = ["update other set n = 5", "DELETE FROM note", "insert into", "truncate", "execute", "create table", " ", ";",
-          "'", "'", '"', "`", "\\", "--", "-- ", "#", "/*", "*/", "$$", "$a$", "[", "]", "(", "\n"]
+    "sqlite": ["PRAGMA foreign_keys = ON"],
+}
+PIECES = [
+    "update other set n = 5",
+    "DELETE FROM note",
+    "insert into",
+    "truncate",
+    "execute",
+    "create table",
+    " ",
+    ";",
+    "'",
+    "'",
+    '"',
+    "`",
+    "\\",
+    "--",
+    "-- ",
+    "#",
+    "/*",
+    "*/",
+    "$$",
+    "$a$",
+    "[",
+    "]",
+    "(",
+    "\n",
+]
 
 
 class Drawn(NamedTuple):
     sql: str
     writes: set
-    is_plain: bool      # it can be read in only one way
-    calls: bool         # a block, routine or trigger makes its writes
+    is_plain: bool  # it can be read in only one way
+    calls: bool  # a block, routine or trigger makes its writes
     body: str
 
 
@@ -79,8 +104,14 @@ class Drawer:
         return [self.statement(place, f"d{self.seed}_{at}") for at in range(count)]
 
     def statement(self, place, name):
-        form = self.random.choice(["single"] * 3 + {"postgresql": ["script", "block", "routine"], "sqlite": ["trigger"],
-                                                    "mariadb": ["script", "script", "routine", "trigger"]}[self.kind])
+        form = self.random.choice(
+            ["single"] * 3
+            + {
+                "postgresql": ["script", "block", "routine"],
+                "sqlite": ["trigger"],
+                "mariadb": ["script", "script", "routine", "trigger"],
+            }[self.kind]
+        )
         parts = [self.part(form not in ("single", "script")) for _ in range(1 if form == "single" else 3)]
         sql = body = "; ".join(text for text, _ in parts)
         writes = set().union(*(tables for _, tables in parts))
@@ -91,8 +122,10 @@ class Drawer:
             place.execute(f"CREATE PROCEDURE {name}() {start}BEGIN {body}; END{end}")
             sql = f"CALL {name}()"
         elif form == "trigger":
-            place.execute(f"CREATE TABLE {name} (n integer)",
-                          f"CREATE TRIGGER {name} AFTER INSERT ON {name} FOR EACH ROW BEGIN {body}; END")
+            place.execute(
+                f"CREATE TABLE {name} (n integer)",
+                f"CREATE TRIGGER {name} AFTER INSERT ON {name} FOR EACH ROW BEGIN {body}; END",
+            )
             sql = f"INSERT INTO {name} VALUES (1)"
         is_plain = self.kind == "sqlite" or not ("\\'" in body or '\\"' in body or "/*!" in body)
         return Drawn(sql, writes, is_plain, form not in ("single", "script"), body)

@@ -25,10 +25,14 @@ INSERT INTO other VALUES (1, 0)""".split(";")
 LOG = "UPDATE audit SET n = n + 1 WHERE id IN (SELECT id FROM other)"
 
 FURTHER = {
-    "sqlite": [f"CREATE TRIGGER logs AFTER UPDATE ON source BEGIN {LOG}; END",
-               'CREATE TABLE "Order Lines" (n integer)'],
-    "mariadb": [f"CREATE TRIGGER logs AFTER UPDATE ON source FOR EACH ROW {LOG}",
-                "CREATE TABLE `Order Lines` (n integer)"],
+    "sqlite": [
+        f"CREATE TRIGGER logs AFTER UPDATE ON source BEGIN {LOG}; END",
+        'CREATE TABLE "Order Lines" (n integer)',
+    ],
+    "mariadb": [
+        f"CREATE TRIGGER logs AFTER UPDATE ON source FOR EACH ROW {LOG}",
+        "CREATE TABLE `Order Lines` (n integer)",
+    ],
     "postgresql": [
         "CREATE FUNCTION log() RETURNS trigger LANGUAGE plpgsql "
         f"AS $$BEGIN IF TG_OP = 'UPDATE' THEN {LOG}; END IF; RETURN NEW; END$$",
@@ -65,8 +69,14 @@ def connect(kind, where, user="root"):
     if kind == "mariadb":
         import pymysql
 
-        return pymysql.connect(host="127.0.0.1", port=int(where), user=user, database="shop", autocommit=True,
-                               client_flag=pymysql.constants.CLIENT.MULTI_STATEMENTS)
+        return pymysql.connect(
+            host="127.0.0.1",
+            port=int(where),
+            user=user,
+            database="shop",
+            autocommit=True,
+            client_flag=pymysql.constants.CLIENT.MULTI_STATEMENTS,
+        )
     import psycopg
 
     return psycopg.connect(host="127.0.0.1", port=where, user="postgres", autocommit=True)
@@ -82,6 +92,9 @@ def execute(connection, *statements):
 
 def create(kind, connection):
     """Replace all that the database has by the schema."""
-    emptying = {"postgresql": ["DROP SCHEMA public CASCADE", "CREATE SCHEMA public"],
-                "mariadb": ["DROP DATABASE shop", "CREATE DATABASE shop", "USE shop"], "sqlite": []}
+    emptying = {
+        "postgresql": ["DROP SCHEMA public CASCADE", "CREATE SCHEMA public"],
+        "mariadb": ["DROP DATABASE shop", "CREATE DATABASE shop", "USE shop"],
+        "sqlite": [],
+    }
     execute(connection, *emptying[kind], *TABLES, *FURTHER[kind])

@@ -130,9 +130,15 @@ def locks_beyond(line):
     before, beyond, locked, last = Connection.before, [], set(), ["", frozenset()]
 
     def compare():
-        new = {name for name, in schemas.execute(observer, """
+        new = {
+            name
+            for (name,) in schemas.execute(
+                observer,
+                """
             SELECT lower(relname) FROM pg_locks JOIN pg_class c ON c.oid = relation
-            WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'p', 'm')""")} - locked
+            WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'p', 'm')""",
+            )
+        } - locked
         locked.update(new)
         beyond.extend([last[0]] if "*" not in last[1] and not new <= last[1] else [])
 

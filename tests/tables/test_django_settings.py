@@ -34,22 +34,35 @@ def test_truth_values(caplog):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize(("setting", "variable", "said"), [
-    ("PEERAGE_WATCH_TABLE", "A", "ignores PEERAGE_WATCH_TABLE (did you mean PEERAGE_WATCH_TABLES?)"),
-    ("PEER_WATCH_ROWS", "A", "(did you mean PEERAGE_WATCH_ROWS?)"),
-    ("PEERAGE_SECRET", "A", "(did you mean PEER_SECRET in the environment?)"),
-    ("PEER_CACHE_BYTES", "A", "ignores PEER_CACHE_BYTES in Django's settings"),
-    ("A", "PEERAGE_WATCH_ROWS", "Set PEERAGE_WATCH_ROWS in Django's settings"),
-    ("PEERAGE_SKIP_TABLES", "PEERAGE_SKIP_TABLES", ""), ("PEER_REVIEW_DAYS", "PEERAGE_SERVICE_HOST", "")])
+@pytest.mark.parametrize(
+    ("setting", "variable", "said"),
+    [
+        ("PEERAGE_WATCH_TABLE", "A", "ignores PEERAGE_WATCH_TABLE (did you mean PEERAGE_WATCH_TABLES?)"),
+        ("PEER_WATCH_ROWS", "A", "(did you mean PEERAGE_WATCH_ROWS?)"),
+        ("PEERAGE_SECRET", "A", "(did you mean PEER_SECRET in the environment?)"),
+        ("PEER_CACHE_BYTES", "A", "ignores PEER_CACHE_BYTES in Django's settings"),
+        ("A", "PEERAGE_WATCH_ROWS", "Set PEERAGE_WATCH_ROWS in Django's settings"),
+        ("PEERAGE_SKIP_TABLES", "PEERAGE_SKIP_TABLES", ""),
+        ("PEER_REVIEW_DAYS", "PEERAGE_SERVICE_HOST", ""),
+    ],
+)
 def test_a_name_without_effect_is_logged_without_its_value(caplog, monkeypatch, setting, variable, said):
     monkeypatch.setenv(variable, "hunter2")
     warn_of_ignored(SimpleNamespace(**{setting: "hunter2"}), ())
     assert [said in line and "hunter2" not in line for line in caplog.messages] == [True] * bool(said)
 
 
-@pytest.mark.parametrize(("settings", "runs", "said"), [
-    ("PEERAGE_WATCH_ROWS='false', PEERAGE_WATCH_OTHER_WRITES='off', PEERAGE_SKIP_TABLE=[]", 1, "PEERAGE_SKIP_TABLES?"),
-    ("PEERAGE_WATCH_TABLES='false', PEERAGE_WATCH_OTHER_WRITES=True", 2, "PEERAGE_WATCH_TABLES is off")])
+@pytest.mark.parametrize(
+    ("settings", "runs", "said"),
+    [
+        (
+            "PEERAGE_WATCH_ROWS='false', PEERAGE_WATCH_OTHER_WRITES='off', PEERAGE_SKIP_TABLE=[]",
+            1,
+            "PEERAGE_SKIP_TABLES?",
+        ),
+        ("PEERAGE_WATCH_TABLES='false', PEERAGE_WATCH_OTHER_WRITES=True", 2, "PEERAGE_WATCH_TABLES is off"),
+    ],
+)
 def test_a_site_that_turns_watching_off_by_a_text_still_answers(settings, runs, said):
     done = run_python("-c", SITE.format(settings))
     assert done.stdout == f"{runs} False\n", done.stderr

@@ -35,11 +35,18 @@ def lines_of(shop):
 def test_its_first_write_is_logged_and_costs_no_hit(shop):
     """Watching it would end all hits beside its temporary tables and counters."""
     shop = shop("sqlalchemy", "sqlite", TEST_SKIP="note")
-    shop.define(OTHER + "other, statements = make_engine(), []\n"
-                "sa.event.listen(other, 'connect', lambda driver, _: driver.set_trace_callback(statements.append))")
-    harmless = ("CREATE TEMP TABLE report AS SELECT * FROM item", "INSERT INTO report SELECT * FROM item",
-                "DROP TABLE report", "UPDATE note SET n = 1", "SELECT * FROM item")
-    shop.do(f"through(other, *{harmless})")     # the catalog is not known yet
+    shop.define(
+        OTHER + "other, statements = make_engine(), []\n"
+        "sa.event.listen(other, 'connect', lambda driver, _: driver.set_trace_callback(statements.append))"
+    )
+    harmless = (
+        "CREATE TEMP TABLE report AS SELECT * FROM item",
+        "INSERT INTO report SELECT * FROM item",
+        "DROP TABLE report",
+        "UPDATE note SET n = 1",
+        "SELECT * FROM item",
+    )
+    shop.do(f"through(other, *{harmless})")  # the catalog is not known yet
     shop.cache()
     shop.do(f"through(make_engine(), *{harmless})")
     shop.do(f"through(sa.create_engine(URL, execution_options={{'peerage_unwatched': True}}), {BUMP!r})")

@@ -26,6 +26,7 @@ def write(place, *statements):
 
 def await_polls(workers, count=2):
     """Wait until so many further polls have succeeded, and return the worker that has made the last."""
+
     def poller(since):
         for worker in workers:
             if (polls := worker(POLLS)) and polls[0]["is_poller"] and (polls[0]["succeeded_at"] or 0) > since:
@@ -41,6 +42,7 @@ def await_polls(workers, count=2):
 @pytest.fixture
 def polling(database, shops):
     """polling(library, count, tables, **changes) -> a place, and workers that have cached ITEM and OTHER."""
+
     def start(library, count=2, tables=True, **changes):
         write(place := database("postgresql"))
         workers = shops(library, place, count, TEST_OTHER_WRITES=json.dumps(tables), **changes)
@@ -114,7 +116,7 @@ def test_a_silent_server_is_given_up_and_the_next_poll_catches_up(polling):
     finally:
         os.kill(pid, signal.SIGCONT)
     assert worker(OTHER) == [[[0]], 0] and "the server gave no answer" in worker.log.read_text()
-    until(lambda: pid not in [each for each, in place.execute(sessions)], what="the old connection stays open")
+    until(lambda: pid not in [each for (each,) in place.execute(sessions)], what="the old connection stays open")
 
 
 @pytest.fixture
@@ -123,8 +125,9 @@ def own_server(ports, stack):
 
 
 def start(launch, peer_env, port, count, library="sqlalchemy"):
-    env = peer_env(PEER_ROLE="worker", TEST_LIBRARY=library, TEST_DATABASE="postgresql", TEST_WHERE=port,
-                   TEST_OTHER_WRITES="true")
+    env = peer_env(
+        PEER_ROLE="worker", TEST_LIBRARY=library, TEST_DATABASE="postgresql", TEST_WHERE=port, TEST_OTHER_WRITES="true"
+    )
     workers = []
     for _ in range(count):
         workers.append(launch(env, [sys.executable, str(HERE / "tables_shop.py")]))
@@ -173,10 +176,13 @@ def test_without_peers_each_process_polls_even_with_one_redis_and_a_fork_polls_a
     place, workers = polling("sqlalchemy", ENABLE_PEERS="false", PEER_REDIS_URL=redis.url)
     write(place, BUMP)
     await_sum(workers, 1)
-    workers[0](f"if not (child := os.fork()):\n"
-               f"    engine.dispose(close=False), {ITEM}\n"
-               f"    while not {POLLS}[0]['succeeded_at']: time.sleep(0.1)\n"
-               "    os._exit(7)", "exec")
+    workers[0](
+        f"if not (child := os.fork()):\n"
+        f"    engine.dispose(close=False), {ITEM}\n"
+        f"    while not {POLLS}[0]['succeeded_at']: time.sleep(0.1)\n"
+        "    os._exit(7)",
+        "exec",
+    )
     assert workers[0]("os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])") == 7
     write(place, BUMP)
     await_sum(workers, 2)
@@ -186,10 +192,14 @@ def test_without_peers_each_process_polls_even_with_one_redis_and_a_fork_polls_a
 @pytest.mark.slow
 def test_with_redis_a_poll_reaches_the_results_of_a_worker_of_0_7(database, launch, peer_env, redis):
     write(place := database("postgresql"))
-    old = launch(peer_env(PEER_ROLE="worker", PEER_REDIS_URL=redis.url, **place.variables("django")),
-                 releases.python(releases.V0_7, "import tables_shop; tables_shop.peers.start(); tables_shop.serve()"))
-    new = launch(peer_env(PEER_ROLE="worker", PEER_REDIS_URL=redis.url, TEST_OTHER_WRITES="true",
-                          **place.variables("django")), [sys.executable, str(HERE / "tables_shop.py")])
+    old = launch(
+        peer_env(PEER_ROLE="worker", PEER_REDIS_URL=redis.url, **place.variables("django")),
+        releases.python(releases.V0_7, "import tables_shop; tables_shop.peers.start(); tables_shop.serve()"),
+    )
+    new = launch(
+        peer_env(PEER_ROLE="worker", PEER_REDIS_URL=redis.url, TEST_OTHER_WRITES="true", **place.variables("django")),
+        [sys.executable, str(HERE / "tables_shop.py")],
+    )
     new("peers.start() and None")
     until(lambda: old("is_settled(2)") and new("is_settled(2)"))
     await_polls([new])
@@ -202,8 +212,10 @@ def test_with_redis_a_poll_reaches_the_results_of_a_worker_of_0_7(database, laun
 @pytest.mark.gevent
 def test_a_worker_with_gevent_polls_and_ends_cleanly(database, launch, peer_env):
     write(place := database("postgresql"))
-    worker = launch(peer_env(PEER_ROLE="worker", TEST_OTHER_WRITES="true", **place.variables("django")),
-                    [sys.executable, "-m", "gevent.monkey", str(HERE / "tables_shop.py")])
+    worker = launch(
+        peer_env(PEER_ROLE="worker", TEST_OTHER_WRITES="true", **place.variables("django")),
+        [sys.executable, "-m", "gevent.monkey", str(HERE / "tables_shop.py")],
+    )
     worker(ITEM), await_polls([worker], 1), worker(ITEM)
     write(place, BUMP)
     await_sum([worker], 1)
@@ -211,9 +223,13 @@ def test_a_worker_with_gevent_polls_and_ends_cleanly(database, launch, peer_env)
     assert worker.process.wait(DEADLINE_S) == 0 and "Traceback" not in worker.log.read_text()
 
 
-@pytest.mark.parametrize("library, begin", [
-    ("django", "from django.test.utils import setup_test_environment; setup_test_environment()"),
-    ("sqlalchemy", "import peerage.testing; peerage.testing.clean()")])
+@pytest.mark.parametrize(
+    "library, begin",
+    [
+        ("django", "from django.test.utils import setup_test_environment; setup_test_environment()"),
+        ("sqlalchemy", "import peerage.testing; peerage.testing.clean()"),
+    ],
+)
 def test_nobody_polls_in_tests(polling, library, begin):
     place, [worker] = polling(library, 1, ENABLE_PEERS="false")
     worker(begin, "exec")
@@ -231,15 +247,36 @@ def test_a_program_without_the_option_loads_none_of_it(database, shops):
     assert not worker("[name for name in sys.modules if name.startswith('peerage') and 'poll' in name]")
 
 
-@pytest.mark.parametrize("library, kind, value, changes, said", [
-    ("django", "sqlite", True, {}, "PEERAGE_WATCH_OTHER_WRITES needs PostgreSQL 15 or newer, but DATABASES has only"),
-    ("django", "postgresql", "item", {}, "PEERAGE_WATCH_OTHER_WRITES takes True or a list of tables, not 'item'"),
-    ("django", "postgresql", True, {"TEST_UNWATCHED": 1}, "needs PEERAGE_WATCH_TABLES = True"),
-    ("sqlalchemy", "mariadb", True, {}, "other_writes needs PostgreSQL 15 or newer, but this engine is for mariadb"),
-    ("sqlalchemy", "postgresql", [1], {}, "a table in other_writes")])
+@pytest.mark.parametrize(
+    "library, kind, value, changes, said",
+    [
+        (
+            "django",
+            "sqlite",
+            True,
+            {},
+            "PEERAGE_WATCH_OTHER_WRITES needs PostgreSQL 15 or newer, but DATABASES has only",
+        ),
+        ("django", "postgresql", "item", {}, "PEERAGE_WATCH_OTHER_WRITES takes True or a list of tables, not 'item'"),
+        ("django", "postgresql", True, {"TEST_UNWATCHED": 1}, "needs PEERAGE_WATCH_TABLES = True"),
+        (
+            "sqlalchemy",
+            "mariadb",
+            True,
+            {},
+            "other_writes needs PostgreSQL 15 or newer, but this engine is for mariadb",
+        ),
+        ("sqlalchemy", "postgresql", [1], {}, "a table in other_writes"),
+    ],
+)
 def test_an_option_that_cannot_work_is_refused_at_the_start(peer_env, base_port, library, kind, value, changes, said):
-    env = peer_env(TEST_LIBRARY=library, TEST_DATABASE=kind, TEST_WHERE=base_port + 30,
-                   TEST_OTHER_WRITES=json.dumps(value), **changes)
+    env = peer_env(
+        TEST_LIBRARY=library,
+        TEST_DATABASE=kind,
+        TEST_WHERE=base_port + 30,
+        TEST_OTHER_WRITES=json.dumps(value),
+        **changes,
+    )
     assert said in run_python("-c", f"import with_{library}", env=env, cwd=HERE).stderr.splitlines()[-1]
 
 

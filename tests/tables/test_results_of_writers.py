@@ -33,9 +33,11 @@ def without_queries():
 """
 
 # The caches of with_sqlalchemy.py follow no transactions, unless this comes first.
-FOLLOWING = ("import with_sqlalchemy\n"
-             "cached = with_sqlalchemy._adapted(peerage.cache('following', transactions=True).cached)\n"
-             "query = cached(ttl='1h', tables=True, name='query')(lambda text: ran(sql(text)))")
+FOLLOWING = (
+    "import with_sqlalchemy\n"
+    "cached = with_sqlalchemy._adapted(peerage.cache('following', transactions=True).cached)\n"
+    "query = cached(ttl='1h', tables=True, name='query')(lambda text: ran(sql(text)))"
+)
 
 
 def runs_in_visits(shop, line, write=VISIT):
@@ -96,8 +98,11 @@ def check_lifetime(shop):
     assert shop.ask("price('expired')") == (7, 1)
 
 
-@pytest.mark.parametrize(("library", "setup"), [
-    ("django", ""), ("sqlalchemy", ""), ("async", FOLLOWING)], ids=["django", "sqlalchemy", "async and following"])
+@pytest.mark.parametrize(
+    ("library", "setup"),
+    [("django", ""), ("sqlalchemy", ""), ("async", FOLLOWING)],
+    ids=["django", "sqlalchemy", "async and following"],
+)
 def test_the_commit_shares_only_what_is_still_right(shop, library, setup):
     started = shop(library, "sqlite", TEST_SKIP="note")
     started.define(setup + FUNCTIONS + "invalidate_exchange = getattr(exchange, 'cached', exchange).invalidate\n")
@@ -110,18 +115,21 @@ def test_pages_outer_functions_and_those_without_tables_or_queries_are_shared_to
     shop = shop("django", "sqlite")
     shop.define(FUNCTIONS)
     assert runs_in_visits(shop, "without_tables()") == runs_in_visits(shop, "without_queries()") == [1, 0, 0]
-    assert runs_in_visits(shop, f"outer({SUM!r})") == [2, 1, 0]     # each commit shares one level
-    shop.define("@cache_page('1h', tables=True)\n"
-                f"def counting(request): return JsonResponse(ran(sql({SUM!r})), safe=False)")
+    assert runs_in_visits(shop, f"outer({SUM!r})") == [2, 1, 0]  # each commit shares one level
+    shop.define(
+        f"@cache_page('1h', tables=True)\ndef counting(request): return JsonResponse(ran(sql({SUM!r})), safe=False)"
+    )
     assert runs_in_visits(shop, "counting(RequestFactory().get('/')).status_code") == [1, 0, 0]
 
 
 def test_a_function_at_the_owner_keeps_no_result_with_its_callers_language(shop):
     shop = shop("django", "sqlite")
-    shop.define("from django.utils import translation\n"
-                "@cached(ttl='1h', tables=True, at_owner=True, localized=False, name='language')\n"
-                f"def language(): return [translation.get_language(), sql({SUM!r})]\n"
-                "translation.activate('de')")
+    shop.define(
+        "from django.utils import translation\n"
+        "@cached(ttl='1h', tables=True, at_owner=True, localized=False, name='language')\n"
+        f"def language(): return [translation.get_language(), sql({SUM!r})]\n"
+        "translation.activate('de')"
+    )
     with shop.transaction():
         shop.sql(VISIT)
         assert shop.do("language()")[0] == "de"
@@ -141,8 +149,8 @@ def test_another_worker_and_a_guest_share_at_their_commits_with_redis(database, 
     place = database("sqlite")
     writer, reader = shops("django", place, 2, PEER_REDIS_URL=redis.url)
     for number, actor in enumerate([writer, *shops("django", place, PEER_ROLE="guest", PEER_REDIS_URL=redis.url)]):
-        actor(READ)     # a guest joins
-        lines = [f"query({f'{AUDIT} WHERE id > -{number}{key}'!r})" for key in range(6)]       # with either owner
+        actor(READ)  # a guest joins
+        lines = [f"query({f'{AUDIT} WHERE id > -{number}{key}'!r})" for key in range(6)]  # with either owner
         outdated = [line.replace("audit", "other") for line in lines]
         actor(f"begin(), sql({VISIT!r}), {', '.join(lines + outdated)}, sql({VISIT!r}), commit()")
         until(lambda: all(reader(f"is_stored({line[6:-1]})") for line in lines))

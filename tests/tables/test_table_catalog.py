@@ -122,16 +122,26 @@ def test_a_query_reads_through_views(database, kind):
 
 def test_a_query_reads_through_routines_policies_and_partitions(database):
     catalog = catalog_of(database("postgresql"))
-    for source, expected in {"total()": "item", "atomic_total()": "item", "guarded": "guarded other",
-                             "totals": "totals", "whole": "whole low high", "low": "low whole"}.items():
+    for source, expected in {
+        "total()": "item",
+        "atomic_total()": "item",
+        "guarded": "guarded other",
+        "totals": "totals",
+        "whole": "whole low high",
+        "low": "low whole",
+    }.items():
         assert touched(catalog, f"SELECT * FROM {source}").reads == set(expected.split()), source
 
 
 def locks_of(place, sql):
     """Return the tables that PostgreSQL locks for a statement, and those of them that it locks for a write."""
-    rows = place.execute("BEGIN", sql, """
+    rows = place.execute(
+        "BEGIN",
+        sql,
+        """
         SELECT lower(relname), mode FROM pg_locks JOIN pg_class c ON c.oid = relation
-        WHERE pid = pg_backend_pid() AND relnamespace = 'public'::regnamespace AND relkind IN ('r', 'p', 'm')""")
+        WHERE pid = pg_backend_pid() AND relnamespace = 'public'::regnamespace AND relkind IN ('r', 'p', 'm')""",
+    )
     place.execute("ROLLBACK")
     return {name for name, _ in rows}, {name for name, mode in rows if mode not in ("AccessShareLock", "RowShareLock")}
 
@@ -172,8 +182,9 @@ def test_drawn_strings_comments_and_names_hide_no_write_that_postgresql_locks(da
             check_drawn(catalog, drawn, for_writing)
 
 
-@pytest.mark.parametrize(("kind", "setting"), [
-    (kind, each) for kind in ("mariadb", "sqlite") for each in SETTINGS[kind]])
+@pytest.mark.parametrize(
+    ("kind", "setting"), [(kind, each) for kind in ("mariadb", "sqlite") for each in SETTINGS[kind]]
+)
 def test_drawn_strings_comments_and_names_hide_no_row_that_changes(database, kind, setting):
     place = database(kind, has_users=True)
     place.execute(setting)
@@ -193,8 +204,9 @@ def test_reading_the_catalog_locks_no_table_and_its_failure_aborts_no_transactio
     driver = Driver("postgresql", place.connection, place.connection.cursor)
     place.execute("BEGIN")
     read_facts(driver, is_in_transaction=True)
-    assert not place.execute("SELECT relname FROM pg_locks JOIN pg_class c ON c.oid = relation "
-                             "WHERE relnamespace = 'public'::regnamespace")
+    assert not place.execute(
+        "SELECT relname FROM pg_locks JOIN pg_class c ON c.oid = relation WHERE relnamespace = 'public'::regnamespace"
+    )
     monkeypatch.setattr("peerage._databases.catalog.postgresql.KEYS", "SELECT 1 / 0")
     with pytest.raises(Exception, match="division by zero"):
         read_facts(driver, is_in_transaction=True)
@@ -238,9 +250,17 @@ def steps_of(function):
 
 def chain_of(count):
     """Return the facts of tables of which each cascades to the next, and has a view of the last view and a trigger."""
-    return [fact for at in range(count) for fact in (
-        ("table", f"t{at}", ""), ("on_delete", f"t{at}", f"t{at + 1}"), ("reference", f"t{at}", f"t{at + 1}"),
-        ("view", f"v{at}", f"SELECT * FROM t{at}, v{at + 1}"), ("trigger", f"t{at}", f"UPDATE t{at + 1} SET n = 1"))]
+    return [
+        fact
+        for at in range(count)
+        for fact in (
+            ("table", f"t{at}", ""),
+            ("on_delete", f"t{at}", f"t{at + 1}"),
+            ("reference", f"t{at}", f"t{at + 1}"),
+            ("view", f"v{at}", f"SELECT * FROM t{at}, v{at + 1}"),
+            ("trigger", f"t{at}", f"UPDATE t{at + 1} SET n = 1"),
+        )
+    ]
 
 
 @pytest.mark.quick

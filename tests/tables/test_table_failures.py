@@ -20,8 +20,9 @@ refresh.read_facts, before_reading = counted_facts, bool
 """
 
 
-@pytest.mark.parametrize(("library", "kind"), [
-    ("django", "mariadb"), ("sqlalchemy", "mariadb"), ("django", "postgresql")])
+@pytest.mark.parametrize(
+    ("library", "kind"), [("django", "mariadb"), ("sqlalchemy", "mariadb"), ("django", "postgresql")]
+)
 def test_a_reading_on_a_lost_connection_raises_the_drivers_error_and_delays_nothing(shop, library, kind):
     shop = shop(library, kind)
     for line in f"sql({BUMP!r})", READ:
@@ -37,7 +38,9 @@ def test_a_reading_on_a_lost_connection_raises_the_drivers_error_and_delays_noth
 
 def test_one_thread_reads_the_catalog_and_its_failure_delays_no_other_connection(shop):
     shop = shop("django", "postgresql")
-    shop.define(COUNT_READINGS + f"""
+    shop.define(
+        COUNT_READINGS
+        + f"""
 from concurrent.futures import ThreadPoolExecutor
 from peerage._databases.tables.connection import Connection
 refresh.READING_S, waiting, wait_for = 3600, set(), Connection.wait_for
@@ -46,7 +49,8 @@ def before_reading():
     while len(waiting) < 3 and len(readings) == 1:
         time.sleep(0.01)
 with ThreadPoolExecutor(4) as pool:
-    answers = list(pool.map(query, [{SUM!r} + " " * count for count in range(4)]))""")
+    answers = list(pool.map(query, [{SUM!r} + " " * count for count in range(4)]))"""
+    )
     assert shop.do("answers, len(readings)") == [[[[0]]] * 4, 1]
     assert shop.ask()[1] == 0
 
@@ -72,10 +76,12 @@ def test_a_command_that_has_only_read_hears_of_a_migration(database, shops):
 
 def test_a_write_counts_that_the_server_carries_out_after_the_clients_timeout(shop):
     shop = shop("sqlalchemy", "mariadb")
-    shop.define("from peerage._databases.tables import invalidation\nsent, send = [], invalidation.send\n"
-                "invalidation.send = lambda *args: sent.append(args) or send(*args)\n"
-                "watch_tables(hasty := sa.create_engine(URL, isolation_level='AUTOCOMMIT'))\n"
-                f"db = hasty.connect()\ndb.exec_driver_sql({SUM!r})")
+    shop.define(
+        "from peerage._databases.tables import invalidation\nsent, send = [], invalidation.send\n"
+        "invalidation.send = lambda *args: sent.append(args) or send(*args)\n"
+        "watch_tables(hasty := sa.create_engine(URL, isolation_level='AUTOCOMMIT'))\n"
+        f"db = hasty.connect()\ndb.exec_driver_sql({SUM!r})"
+    )
     assert "IntegrityError" in shop.do("raised('db.exec_driver_sql(\"INSERT INTO other VALUES (1, 1)\")')")
     shop.place.execute("BEGIN", "SELECT * FROM item FOR UPDATE")
     shop.define("db.connection.driver_connection._read_timeout = 0.3")
@@ -87,8 +93,9 @@ def test_a_write_counts_that_the_server_carries_out_after_the_clients_timeout(sh
     assert shop.do("sum('other' in writes.tables for _, writes in sent)") == 1
 
 
-@pytest.mark.parametrize(("library", "kind"), [
-    ("async", "postgresql"), ("sqlalchemy", "postgresql"), ("sqlalchemy", "mariadb")])
+@pytest.mark.parametrize(
+    ("library", "kind"), [("async", "postgresql"), ("sqlalchemy", "postgresql"), ("sqlalchemy", "mariadb")]
+)
 def test_a_prepared_transaction_invalidates_at_its_second_phase(shop, library, kind):
     shop, other = shop(library, kind), f"query({COUNT!r})"
     shop.cache(other)
@@ -123,10 +130,12 @@ def test_each_connection_says_whether_it_leads_to_a_replica(shop):
 
 def test_a_statement_that_is_no_str_is_followed(shop):
     shop = shop("sqlalchemy", "postgresql")
-    shop.define("from psycopg.sql import SQL, Identifier\nITEM = Identifier('item')\n"
-                "@cached(ttl='1h', tables=True)\n"
-                "def composed():\n    with engine.connect() as db:\n"
-                "        return ran(db.exec_driver_sql(SQL('SELECT sum(n) FROM {}').format(ITEM)).scalar())")
+    shop.define(
+        "from psycopg.sql import SQL, Identifier\nITEM = Identifier('item')\n"
+        "@cached(ttl='1h', tables=True)\n"
+        "def composed():\n    with engine.connect() as db:\n"
+        "        return ran(db.exec_driver_sql(SQL('SELECT sum(n) FROM {}').format(ITEM)).scalar())"
+    )
     for count, statement in enumerate([f"SQL({BUMP!r})", f"{BUMP!r}.encode()"], 1):
         shop.cache("composed()", f"query({COUNT!r})")
         shop.define(f"with engine.begin() as db: db.exec_driver_sql({statement})")
@@ -135,11 +144,13 @@ def test_a_statement_that_is_no_str_is_followed(shop):
 
 def test_watching_tables_does_not_change_a_record_that_holds_its_session(shop):
     shop = shop("sqlalchemy", "sqlite")
-    shop.define("import dataclasses\n@dataclasses.dataclass\nclass Store:\n    name: str\n"
-                "    def __post_init__(self): self.db = Session(engine)\n"
-                "    @cache.cached(ttl='1h')\n"
-                "    def ids(self): return ran(list(self.db.scalars(sa.select(Item.id))))\n"
-                "store = Store('north')")
+    shop.define(
+        "import dataclasses\n@dataclasses.dataclass\nclass Store:\n    name: str\n"
+        "    def __post_init__(self): self.db = Session(engine)\n"
+        "    @cache.cached(ttl='1h')\n"
+        "    def ids(self): return ran(list(self.db.scalars(sa.select(Item.id))))\n"
+        "store = Store('north')"
+    )
     calls = "store.ids(), store.db.scalars(sa.select(Shop.id)).all(), store.ids(), Store('north').ids()"
     assert shop.ask(calls)[1] == 1
 

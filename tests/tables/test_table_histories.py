@@ -28,18 +28,30 @@ OWN_QUERIES = {"postgresql": ["SELECT total()", "SELECT count(*) FROM whole", "S
 # {n} is a new number. The lines of a write run in one transaction, or else each by itself.
 WRITES = [["save({n})"], ["update_all({n})"], ["insert_many({n})"], ["delete_some({n})"]]
 STATEMENTS = [
-    ["UPDATE item SET n = {n} WHERE id = 1"], ["UPDATE source SET n = {n}"], ["UPDATE other SET n = {n}"],
-    ["INSERT INTO shop VALUES ({n}, 1)", "INSERT INTO item VALUES ({n}, 1, {n})",
-     "INSERT INTO note VALUES ({n}, 1, {n})"],
-    ["DELETE FROM shop WHERE id > 1"]]
+    ["UPDATE item SET n = {n} WHERE id = 1"],
+    ["UPDATE source SET n = {n}"],
+    ["UPDATE other SET n = {n}"],
+    [
+        "INSERT INTO shop VALUES ({n}, 1)",
+        "INSERT INTO item VALUES ({n}, 1, {n})",
+        "INSERT INTO note VALUES ({n}, 1, {n})",
+    ],
+    ["DELETE FROM shop WHERE id > 1"],
+]
 OWN_STATEMENTS = {
-    "postgresql": [["WITH x AS (UPDATE item SET n = {n} RETURNING n) SELECT count(*) FROM x"],
-                   ["SELECT bump()"], ["CALL bump_all()"],
-                   ["UPDATE outer_view SET n = {n}"], ["INSERT INTO whole VALUES ({n})"],
-                   ["INSERT INTO high VALUES ({n})"]],
+    "postgresql": [
+        ["WITH x AS (UPDATE item SET n = {n} RETURNING n) SELECT count(*) FROM x"],
+        ["SELECT bump()"],
+        ["CALL bump_all()"],
+        ["UPDATE outer_view SET n = {n}"],
+        ["INSERT INTO whole VALUES ({n})"],
+        ["INSERT INTO high VALUES ({n})"],
+    ],
     "mariadb": [["UPDATE outer_view SET n = {n}"], ["UPDATE other JOIN item USING (id) SET item.n = {n}"]],
-    "sqlite": [["WITH x AS (SELECT {n} AS n) UPDATE item SET n = (SELECT n FROM x)"],
-               ["UPDATE item SET n = {n} RETURNING n"]],
+    "sqlite": [
+        ["WITH x AS (SELECT {n} AS n) UPDATE item SET n = (SELECT n FROM x)"],
+        ["UPDATE item SET n = {n} RETURNING n"],
+    ],
 }
 
 # The site skips the table `tally`. A commit changes only its `visits`, so nobody else may ever see another `n`.
@@ -50,8 +62,11 @@ UNDONE = "UPDATE tally SET n = {n}"
 
 def reads_for(kind):
     texts = QUERIES + OWN_QUERIES.get(kind, [])
-    return [*(f"{how}({text!r})" for text in texts for how in ("query", "outer", "many")),
-            "listed()", "of_row(load_shop())"]
+    return [
+        *(f"{how}({text!r})" for text in texts for how in ("query", "outer", "many")),
+        "listed()",
+        "of_row(load_shop())",
+    ]
 
 
 def writes_for(kind, how="sql"):
@@ -79,7 +94,7 @@ class History:
     def check(self, worker, read):
         answer, runs = self.do(worker, f"counted({read!r})")
         self.hits += not runs
-        if worker not in self.snapshots:        # one with an old snapshot must only keep its results to itself
+        if worker not in self.snapshots:  # one with an old snapshot must only keep its results to itself
             assert answer == self.do(worker, f"uncached({read!r})"), "\n".join(self.lines)
 
     def idle(self):
@@ -166,11 +181,24 @@ class History:
 @pytest.fixture
 def celery_worker(spawn, peer_env, tmp_path):
     """celery_worker(variables) -> a function that has the worker evaluate a line."""
+
     def start(variables):
         app = application(tmp_path)
-        spawn([sys.executable, "-m", "celery", "-A", "tables_shop", "worker", "--pool=solo",
-               "--without-mingle", "--without-gossip"],
-              env=peer_env(TEST_QUEUE=tmp_path, **variables), cwd=Path(__file__).parent)
+        spawn(
+            [
+                sys.executable,
+                "-m",
+                "celery",
+                "-A",
+                "tables_shop",
+                "worker",
+                "--pool=solo",
+                "--without-mingle",
+                "--without-gossip",
+            ],
+            env=peer_env(TEST_QUEUE=tmp_path, **variables),
+            cwd=Path(__file__).parent,
+        )
         return lambda line: app.send_task("evaluate", [line]).get(DEADLINE_S, interval=0.01)
 
     return start
@@ -192,9 +220,14 @@ def test_no_answer_is_wrong_beside_a_worker_of_0_7(database, shops, launch, peer
     place.execute(*TALLY)
     workers = shops(library, place, 2, TEST_SKIP="tally")
     folder = str(Path(__file__).parent)
-    old = launch(peer_env(PEER_ROLE="worker", PEER_LOAD_TIMEOUT=3600, TEST_SKIP="tally", **place.variables(library)),
-                 releases.python(releases.V0_7, f"import runpy; sys.path.insert(0, {folder!r})\n"
-                                                f"runpy.run_path({folder!r} + '/tables_shop.py', run_name='__main__')"))
+    old = launch(
+        peer_env(PEER_ROLE="worker", PEER_LOAD_TIMEOUT=3600, TEST_SKIP="tally", **place.variables(library)),
+        releases.python(
+            releases.V0_7,
+            f"import runpy; sys.path.insert(0, {folder!r})\n"
+            f"runpy.run_path({folder!r} + '/tables_shop.py', run_name='__main__')",
+        ),
+    )
     old("peers.start() and None")
     until(lambda: all(worker("is_settled(3)") for worker in (*workers, old)))
     run_histories(kind, [*workers, old], [], tmp_path / "gate")
@@ -205,8 +238,10 @@ def test_no_call_after_a_commit_gets_an_older_answer(database, shops, celery_wor
     place = database(kind)
     place.execute(*TALLY)
     workers = shops(library, place, 3, TEST_SKIP="tally")
-    others = [celery_worker(place.variables(library) | {"TEST_SKIP": "tally"}),
-              *shops(library, place, PEER_ROLE="guest", TEST_SKIP="tally")]
+    others = [
+        celery_worker(place.variables(library) | {"TEST_SKIP": "tally"}),
+        *shops(library, place, PEER_ROLE="guest", TEST_SKIP="tally"),
+    ]
     run_histories(kind, workers, others, tmp_path / "gate")
     for worker in workers:
         assert "skipped" not in worker.log.read_text()

@@ -22,9 +22,14 @@ def test_a_function_needs_a_ttl(peers):
         cache.get_or_load("key", int)
 
 
-@pytest.mark.parametrize(("options", "said"), [
-    ({"tables": ["item"]}, "tables: True or False"), ({"skip_tables": "item"}, "pass several names for skip_tables"),
-    ({"skip_tables": [7]}, "a table in skip_tables has a name, a str, not int")])
+@pytest.mark.parametrize(
+    ("options", "said"),
+    [
+        ({"tables": ["item"]}, "tables: True or False"),
+        ({"skip_tables": "item"}, "pass several names for skip_tables"),
+        ({"skip_tables": [7]}, "a table in skip_tables has a name, a str, not int"),
+    ],
+)
 def test_an_option_of_the_wrong_type(cache, options, said):
     with pytest.raises(TypeError, match=said):
         cache.cached(**options)(lambda: 1)
@@ -40,8 +45,11 @@ def test_skip_tables_needs_tables(peers, cache):
 
 
 def test_acknowledge_names_known_warnings_and_needs_tables(cache):
-    for declare in functools.partial(cache.cached, ttl="1h"), functools.partial(cache_page, "1h"), functools.partial(
-            ResponseCache, print, cache):
+    for declare in (
+        functools.partial(cache.cached, ttl="1h"),
+        functools.partial(cache_page, "1h"),
+        functools.partial(ResponseCache, print, cache),
+    ):
         assert declare(tables=True, acknowledge=["clock", "cache"])
         with pytest.raises(ValueError, match="knows no warning 'time'"):
             declare(tables=True, acknowledge=["time"])(lambda: 1)

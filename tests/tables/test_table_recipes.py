@@ -93,8 +93,12 @@ def test_a_migration_by_alembic_reaches_the_workers_and_spares_the_arbiter(datab
     alembic("init", "migrations")
     url = f"postgresql+psycopg://postgres@127.0.0.1:{place.where}/postgres"
     edit(tmp_path / "alembic.ini", lambda text: re.sub(r"(?m)^sqlalchemy.url = .*", f"sqlalchemy.url = {url}", text))
-    edit(tmp_path / "migrations/env.py", lambda text: patched(text, block("FASTAPI.md", "include_name")).replace(
-        "target_metadata = None", "import sqlalchemy\ntarget_metadata = sqlalchemy.MetaData()"))
+    edit(
+        tmp_path / "migrations/env.py",
+        lambda text: patched(text, block("FASTAPI.md", "include_name")).replace(
+            "target_metadata = None", "import sqlalchemy\ntarget_metadata = sqlalchemy.MetaData()"
+        ),
+    )
     alembic("revision", "--autogenerate")
     [step] = (tmp_path / "migrations/versions").glob("*.py")
     assert "drop_table('item')" in step.read_text()
@@ -112,23 +116,28 @@ def test_a_test_in_a_rolled_back_transaction_sees_its_own_rows(database, tmp_pat
     (tmp_path / "conftest.py").write_text("from shop import app, database, engine\n" + "".join(fixtures))
     (tmp_path / "shop.py").write_text(SHOP)
     (tmp_path / "test_shop.py").write_text(TESTS)
-    env = clean_environment() | place.variables("sqlalchemy") | {
-        "PYTHONPATH": str(Path(__file__).parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    env = (
+        clean_environment()
+        | place.variables("sqlalchemy")
+        | {"PYTHONPATH": str(Path(__file__).parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    )
     assert "2 passed" in output_of("-m", "pytest", "-q", cwd=tmp_path, env=env)
     assert place.execute("SELECT count(*) FROM item") == [[2]]
 
 
 def test_an_offer_ends_on_time_without_a_further_run_or_a_warning(shop):
     shop = shop("django", "sqlite")
-    shop.define("class Offer(models.Model):\n"
-                "    name, end = models.TextField(), models.DateTimeField()\n"
-                "    class Meta: app_label = 'peerage'\n"
-                "with connection.schema_editor() as editor: editor.create_model(Offer)\n"
-                + block("UNFOLLOWED.md", "def active_offers") +
-                "from datetime import timedelta\n"
-                "start = timezone.now().replace(minute=10)\n"
-                "timezone.now = lambda: start\n"
-                "Offer.objects.create(name='tea', end=start + timedelta(minutes=1))")
+    shop.define(
+        "class Offer(models.Model):\n"
+        "    name, end = models.TextField(), models.DateTimeField()\n"
+        "    class Meta: app_label = 'peerage'\n"
+        "with connection.schema_editor() as editor: editor.create_model(Offer)\n"
+        + block("UNFOLLOWED.md", "def active_offers")
+        + "from datetime import timedelta\n"
+        "start = timezone.now().replace(minute=10)\n"
+        "timezone.now = lambda: start\n"
+        "Offer.objects.create(name='tea', end=start + timedelta(minutes=1))"
+    )
     assert [offer["name"] for offer in shop.do("active_offers()")] == ["tea"]
     shop.define("start += timedelta(minutes=2)")
     assert shop.do("active_offers(), offers.definition.usage.runs") == [[], 1]

@@ -19,11 +19,13 @@ def function(name, body, traits=""):
 def test_a_view_reads_what_its_strings_name(database):
     place = database("postgresql")
     words = "FROM ts_stat('SELECT to_tsvector(n::text) FROM \"Order Lines\" -- größe')"
-    place.execute(f"CREATE VIEW words AS SELECT word {words}",
-                  f"CREATE FUNCTION counted() RETURNS bigint BEGIN ATOMIC SELECT count(*) {words}; END",
-                  "CREATE VIEW called AS SELECT query_to_xml('SELECT total()', true, true, ''), NULL::text",
-                  "CREATE VIEW tagged AS SELECT * FROM audit WHERE n::text <> 'other'",
-                  "CREATE POLICY own ON note USING (n::text = current_setting('app.shop'))")
+    place.execute(
+        f"CREATE VIEW words AS SELECT word {words}",
+        f"CREATE FUNCTION counted() RETURNS bigint BEGIN ATOMIC SELECT count(*) {words}; END",
+        "CREATE VIEW called AS SELECT query_to_xml('SELECT total()', true, true, ''), NULL::text",
+        "CREATE VIEW tagged AS SELECT * FROM audit WHERE n::text <> 'other'",
+        "CREATE POLICY own ON note USING (n::text = current_setting('app.shop'))",
+    )
     catalog = catalog_of(place)
     for source, table in {"words": "order lines", "counted()": "order lines", "called": "item", "note": "note"}.items():
         assert touched(catalog, f"SELECT * FROM {source}").reads == {table}, source
@@ -32,9 +34,12 @@ def test_a_view_reads_what_its_strings_name(database):
 
 def test_strings_count_as_code_if_a_routine_may_run_them(database):
     place = database("postgresql")
-    place.execute("CREATE EXTENSION dblink", function("run(a text)", "EXECUTE a"),
-                  function("remote()", "PERFORM dblink_exec('', 'UPDATE audit SET n = 1')"),
-                  function("migrate()", "PERFORM run('CREATE TABLE late ()')"))
+    place.execute(
+        "CREATE EXTENSION dblink",
+        function("run(a text)", "EXECUTE a"),
+        function("remote()", "PERFORM dblink_exec('', 'UPDATE audit SET n = 1')"),
+        function("migrate()", "PERFORM run('CREATE TABLE late ()')"),
+    )
     catalog = catalog_of(place)
     assert touched(catalog, "SELECT remote()").writes == {"audit"}
     assert touched(catalog, "SELECT migrate()").redefines
@@ -42,14 +47,17 @@ def test_strings_count_as_code_if_a_routine_may_run_them(database):
 
 def test_a_statement_that_writes_all_tables_has_a_cause_unless_it_is_a_migration(database):
     place = database("postgresql")
-    place.execute("CREATE FUNCTION split() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN EXECUTE 'x'; END$$",
-                  "CREATE TRIGGER splits AFTER INSERT ON note EXECUTE FUNCTION split()")
+    place.execute(
+        "CREATE FUNCTION split() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN EXECUTE 'x'; END$$",
+        "CREATE TRIGGER splits AFTER INSERT ON note EXECUTE FUNCTION split()",
+    )
     catalog = catalog_of(place)
     for sql, cause in {
-            "SELECT bump_any('secret')": "the routine bump_any builds statements of its own",
-            "INSERT INTO note VALUES (7)":
-                "a trigger of note calls the routine split, which builds statements of its own",
-            "SELECT 1; TRUNCATE audit": "a statement has a TRUNCATE", "SELECT 1; DROP TABLE audit": ""}.items():
+        "SELECT bump_any('secret')": "the routine bump_any builds statements of its own",
+        "INSERT INTO note VALUES (7)": "a trigger of note calls the routine split, which builds statements of its own",
+        "SELECT 1; TRUNCATE audit": "a statement has a TRUNCATE",
+        "SELECT 1; DROP TABLE audit": "",
+    }.items():
         found = touched(catalog, sql)
         assert (found.writes, found.cause) == ({ALL}, cause)
 
@@ -57,10 +65,13 @@ def test_a_statement_that_writes_all_tables_has_a_cause_unless_it_is_a_migration
 def test_in_a_query_one_overload_of_an_extension_speaks_for_the_others(database):
     place = database("postgresql")
     members = ["area(a integer)", "area(a text)", "rebuild()", "mixed(a integer)"]
-    place.execute("CREATE EXTENSION tablefunc", function("rebuild()", "EXECUTE 'x'"),
-                  *(function(f"{name}(a integer)", "NULL", "IMMUTABLE") for name in ("area", "mixed")),
-                  *(function(f"{name}(a text)", "PERFORM rebuild()") for name in ("area", "mixed")),
-                  *(f"ALTER EXTENSION tablefunc ADD FUNCTION {member}" for member in members))
+    place.execute(
+        "CREATE EXTENSION tablefunc",
+        function("rebuild()", "EXECUTE 'x'"),
+        *(function(f"{name}(a integer)", "NULL", "IMMUTABLE") for name in ("area", "mixed")),
+        *(function(f"{name}(a text)", "PERFORM rebuild()") for name in ("area", "mixed")),
+        *(f"ALTER EXTENSION tablefunc ADD FUNCTION {member}" for member in members),
+    )
     catalog = catalog_of(place)
     for sql in "SELECT area(n) FROM item", "WITH a AS (SELECT area(1)) TABLE a":
         assert not touched(catalog, sql).writes, sql
@@ -72,13 +83,18 @@ def test_in_a_query_one_overload_of_an_extension_speaks_for_the_others(database)
 def catalog_for(database):
     """catalog_for(*grants) -> the catalog that a new user of MariaDB with these grants sees."""
     place = database("mariadb", has_users=True)
-    place.execute("CREATE FUNCTION gross(a int) RETURNS int NO SQL RETURN a * 2",
-                  "CREATE FUNCTION total() RETURNS int READS SQL DATA RETURN (SELECT sum(n) FROM other)",
-                  "CREATE FUNCTION bump() RETURNS int BEGIN UPDATE other SET n = 1; RETURN 1; END")
+    place.execute(
+        "CREATE FUNCTION gross(a int) RETURNS int NO SQL RETURN a * 2",
+        "CREATE FUNCTION total() RETURNS int READS SQL DATA RETURN (SELECT sum(n) FROM other)",
+        "CREATE FUNCTION bump() RETURNS int BEGIN UPDATE other SET n = 1; RETURN 1; END",
+    )
 
     def read(*grants):
-        place.execute("DROP USER IF EXISTS app@'127.0.0.1'", "CREATE USER app@'127.0.0.1'",
-                      *(f"GRANT {grant} TO app@'127.0.0.1'" for grant in grants))
+        place.execute(
+            "DROP USER IF EXISTS app@'127.0.0.1'",
+            "CREATE USER app@'127.0.0.1'",
+            *(f"GRANT {grant} TO app@'127.0.0.1'" for grant in grants),
+        )
         with contextlib.closing(schemas.connect("mariadb", place.where, "app")) as connection:
             return catalog_of(place._replace(connection=connection))
 
@@ -125,8 +141,11 @@ def total():
 
 def test_a_hidden_view_follows_the_writes_of_another_user_and_the_log_names_each_cause_once(database, shops):
     place = database("mariadb", has_users=True)
-    place.execute("DROP USER IF EXISTS app@'127.0.0.1'", "CREATE USER app@'127.0.0.1'",
-                  "GRANT SELECT, UPDATE ON shop.outer_view TO app@'127.0.0.1'")
+    place.execute(
+        "DROP USER IF EXISTS app@'127.0.0.1'",
+        "CREATE USER app@'127.0.0.1'",
+        "GRANT SELECT, UPDATE ON shop.outer_view TO app@'127.0.0.1'",
+    )
     shop = Shop(*shops("sqlalchemy", place, ENABLE_PEERS="false"), place, "sqlalchemy")
     shop.define(AS_APP)
     shop.cache("total()")
@@ -142,9 +161,17 @@ def test_a_hidden_view_follows_the_writes_of_another_user_and_the_log_names_each
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize(("grants", "lacks"), [
-    (["USAGE ON *.*", "SELECT ON `a`.*"], False), (["ALL PRIVILEGES ON `a`.*"], False), (["INSERT ON *.*"], True),
-    (["TRIGGER ON *.*", "DELETE ON `a`.`b`"], False), (["TRIGGER ON `a`.*", "UPDATE (`n`) ON `a`.`b`"], False),
-    (["TRIGGER ON `a`.`b`", "INSERT ON `a`.*"], True), (["ALL PRIVILEGES ON `a`.*", "INSERT ON `c`.*"], True)])
+@pytest.mark.parametrize(
+    ("grants", "lacks"),
+    [
+        (["USAGE ON *.*", "SELECT ON `a`.*"], False),
+        (["ALL PRIVILEGES ON `a`.*"], False),
+        (["INSERT ON *.*"], True),
+        (["TRIGGER ON *.*", "DELETE ON `a`.`b`"], False),
+        (["TRIGGER ON `a`.*", "UPDATE (`n`) ON `a`.`b`"], False),
+        (["TRIGGER ON `a`.`b`", "INSERT ON `a`.*"], True),
+        (["ALL PRIVILEGES ON `a`.*", "INSERT ON `c`.*"], True),
+    ],
+)
 def test_triggers_may_be_hidden_where_the_user_writes_without_the_privilege(grants, lacks):
     assert lacks_trigger_privilege([f"GRANT {grant} TO `app`@`%`" for grant in grants]) == lacks

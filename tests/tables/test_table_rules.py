@@ -1,12 +1,11 @@
 """The rules of docs/TABLES.md, one by one, in a single process for each library."""
 
-
 import pytest
 from rig import until
 from rig.mariadb import MYSQLD
 from rig.table_rules import AUDIT, BUMP, COUNT, READ, SUM
 
-BLOCK = "DO 1" if MYSQLD else "BEGIN NOT ATOMIC DO 1; END"      # MySQL has no such blocks
+BLOCK = "DO 1" if MYSQLD else "BEGIN NOT ATOMIC DO 1; END"  # MySQL has no such blocks
 
 
 def check_transactions(shop):
@@ -47,7 +46,7 @@ def check_old_data(shop):
         shop.cache(f"query({AUDIT!r})")
     assert shop.ask() == ([[before + 1]], 1)
 
-    shop.do("of_row(load_shop())")      # from now on, such rows have an age
+    shop.do("of_row(load_shop())")  # from now on, such rows have an age
     shop.define("row = load_shop()")
     shop.cache("of_row(row)")
     shop.sql(BUMP)
@@ -85,7 +84,7 @@ def check_skipping(shop):
     shop.sql(BUMP)
     assert shop.ask(both)[1] == 1
     shop.cache(f"query({'SELECT count(*) FROM note'!r})")
-    shop.sql("DELETE FROM note")        # the site skips it
+    shop.sql("DELETE FROM note")  # the site skips it
     assert shop.ask(f"query({'SELECT count(*) FROM note'!r})") == ([[1]], 0)
 
 
@@ -129,12 +128,23 @@ def check_failures(shop):
     assert shop.ask() == ([[before + 1]], 1)
 
 
-@pytest.mark.parametrize(("library", "kind"), [
-    ("django", "sqlite"), ("django", "mariadb"), ("sqlalchemy", "postgresql"), ("async", "postgresql")])
+@pytest.mark.parametrize(
+    ("library", "kind"),
+    [("django", "sqlite"), ("django", "mariadb"), ("sqlalchemy", "postgresql"), ("async", "postgresql")],
+)
 def test_the_rules(shop, library, kind):
     started = shop(library, kind, TEST_SKIP="no*")
-    for check in (check_transactions, check_statements_of_its_own, check_old_data, check_rows_in_the_key,
-                  check_moved_rows, check_skipping, check_unseen_writes, check_migrations, check_failures):
+    for check in (
+        check_transactions,
+        check_statements_of_its_own,
+        check_old_data,
+        check_rows_in_the_key,
+        check_moved_rows,
+        check_skipping,
+        check_unseen_writes,
+        check_migrations,
+        check_failures,
+    ):
         check(started)
 
 
@@ -149,7 +159,7 @@ def test_a_caller_that_waits_for_a_run_on_old_rows_does_not_get_its_result(shop,
     shop.do(f"gates.append({str(gate)!r})")
     shop.define(f"old = pool.submit(query, {SUM!r})")
     until(gate.exists)
-    if library == "sqlalchemy":     # the next caller gets a session of its own
+    if library == "sqlalchemy":  # the next caller gets a session of its own
         shop.define("old_session = sessions.pop()")
     shop.define(f"new = ThreadPoolExecutor(1).submit(query, {SUM!r})")
     until(lambda: shop.do("peers.stats()['loads_joined']"))
@@ -170,20 +180,37 @@ def test_a_table_that_a_query_has_made_is_followed(shop):
 def test_a_write_with_rows_in_sqlite_is_invalidated_after_its_commit(shop, library):
     """SQLite commits only when the last row is fetched. Any reader must see the write at the invalidation."""
     shop = shop(library, "sqlite")
-    shop.define("import schemas\nfrom peerage._databases.tables import invalidation as site\n"
-                "seen, other = [], schemas.connect(KIND, WHERE)\n"
-                f"site.send = lambda *args, **kwargs: seen.append(schemas.execute(other, {SUM!r}))")
+    shop.define(
+        "import schemas\nfrom peerage._databases.tables import invalidation as site\n"
+        "seen, other = [], schemas.connect(KIND, WHERE)\n"
+        f"site.send = lambda *args, **kwargs: seen.append(schemas.execute(other, {SUM!r}))"
+    )
     assert shop.sql("UPDATE item SET n = 5 RETURNING n", how="autocommit") == [[5], [5]]
     assert shop.do("seen") == [[[10]]]
 
 
-@pytest.mark.parametrize(("kind", "scripts"), [
-    ("sqlite", [["sql('BEGIN')", "sql(BUMP)", "driver().commit()"]]),
-    ("postgresql", [["with driver().transaction(): sql(BUMP)"],
-                    ["sql('BEGIN')", "sql('CREATE TEMP TABLE once (n integer UNIQUE INITIALLY DEFERRED)')",
-                     "sql('INSERT INTO once VALUES (1), (1)')", "raised('sql(\"END\")')"]]),
-    ("mariadb", [[f"sql({BLOCK!r})"], ["sql('BEGIN')", "sql('COMMIT /* done */')"],
-                 ["sql('BEGIN')", "driver().commit()"]])])
+@pytest.mark.parametrize(
+    ("kind", "scripts"),
+    [
+        ("sqlite", [["sql('BEGIN')", "sql(BUMP)", "driver().commit()"]]),
+        (
+            "postgresql",
+            [
+                ["with driver().transaction(): sql(BUMP)"],
+                [
+                    "sql('BEGIN')",
+                    "sql('CREATE TEMP TABLE once (n integer UNIQUE INITIALLY DEFERRED)')",
+                    "sql('INSERT INTO once VALUES (1), (1)')",
+                    "raised('sql(\"END\")')",
+                ],
+            ],
+        ),
+        (
+            "mariadb",
+            [[f"sql({BLOCK!r})"], ["sql('BEGIN')", "sql('COMMIT /* done */')"], ["sql('BEGIN')", "driver().commit()"]],
+        ),
+    ],
+)
 def test_a_write_in_autocommit_is_invalidated_however_the_last_transaction_has_ended(shop, kind, scripts):
     shop = shop("django", kind)
     for script in scripts:
@@ -206,9 +233,14 @@ def test_a_commit_by_the_driver_counts_at_the_next_statement(shop):
 
 def test_each_statement_that_begins_a_transaction_in_mariadb_is_followed(shop):
     shop = shop("django", "mariadb")
-    for count, (begin, *end) in enumerate([
-            ("/* mine */ BEGIN", "COMMIT"), ("XA START 'x'", "XA END 'x'", "XA COMMIT 'x' ONE PHASE"),
-            ("SET autocommit = 0", "COMMIT"), ("SET autocommit = 0", "SET autocommit = 1")]):
+    for count, (begin, *end) in enumerate(
+        [
+            ("/* mine */ BEGIN", "COMMIT"),
+            ("XA START 'x'", "XA END 'x'", "XA COMMIT 'x' ONE PHASE"),
+            ("SET autocommit = 0", "COMMIT"),
+            ("SET autocommit = 0", "SET autocommit = 1"),
+        ]
+    ):
         shop.sql(begin, BUMP)
         assert shop.do(f"in_thread(query, {SUM!r})") == [[count]], begin
         shop.sql(*end)
@@ -242,8 +274,9 @@ def test_in_a_test_case_of_django_a_write_counts_at_once_and_so_does_the_rollbac
 
 def test_the_objects_of_a_session_add_all_that_it_has_read(shop):
     shop = shop("sqlalchemy", "postgresql")
-    shop.define("@cached(ttl='1h', tables=True)\n"
-                "def amounts(): return ran([item.n for item in sessions[0].get(Shop, 1).items])")
+    shop.define(
+        "@cached(ttl='1h', tables=True)\ndef amounts(): return ran([item.n for item in sessions[0].get(Shop, 1).items])"
+    )
     with shop.transaction():
         shop.define("held = load_shop()")
         shop.cache("amounts()", f"query({COUNT!r})")
@@ -259,9 +292,11 @@ def test_the_objects_of_a_session_add_all_that_it_has_read(shop):
 
 def test_the_rows_of_a_hit_join_their_session_and_follow_their_table(shop):
     shop = shop("sqlalchemy", "sqlite")
-    shop.define("@cache.cached(ttl='1h', tables=True, pickle=True, ignore=['db'], session='db')\n"
-                "def first(db): return ran(db.get(Item, 1))\n"
-                "def amount():\n    with Session(engine) as db:\n        return [(row := first(db)).n, row in db]")
+    shop.define(
+        "@cache.cached(ttl='1h', tables=True, pickle=True, ignore=['db'], session='db')\n"
+        "def first(db): return ran(db.get(Item, 1))\n"
+        "def amount():\n    with Session(engine) as db:\n        return [(row := first(db)).n, row in db]"
+    )
     shop.cache("amount()")
     shop.sql(BUMP)
     assert shop.ask("amount()") == ([1, True], 1)
@@ -269,11 +304,13 @@ def test_the_rows_of_a_hit_join_their_session_and_follow_their_table(shop):
 
 def test_a_function_runs_uncached_if_its_database_can_not_be_followed(shop):
     shop = shop("sqlalchemy", "mariadb")
-    shop.define("@cached(ttl='1h', tables=True)\n"
-                "def through(name):\n    with globals()[name].connect() as db:\n"
-                f"        return ran(db.scalar(sa.text({COUNT!r})))\n"
-                "unwatched, replica, closed, foreign = (make_engine() for _ in range(4))\n"
-                "watch_tables(replica), watch_tables(closed), watch_tables(foreign, peers=peerage.Peers())")
+    shop.define(
+        "@cached(ttl='1h', tables=True)\n"
+        "def through(name):\n    with globals()[name].connect() as db:\n"
+        f"        return ran(db.scalar(sa.text({COUNT!r})))\n"
+        "unwatched, replica, closed, foreign = (make_engine() for _ in range(4))\n"
+        "watch_tables(replica), watch_tables(closed), watch_tables(foreign, peers=peerage.Peers())"
+    )
     shop.place.execute("SET GLOBAL read_only = 1")
     try:
         assert shop.ask("through('replica'), through('replica')") == ([1, 1], 2)
@@ -283,8 +320,9 @@ def test_a_function_runs_uncached_if_its_database_can_not_be_followed(shop):
     for name in "unwatched", "foreign":
         assert shop.ask(f"through({name!r}), through({name!r})") == ([1, 1], 2)
     shop.cache()
-    shop.define("from peerage._databases.catalog import mysql\n"
-                "mysql.QUERIES = ['SELECT * FROM information_schema.absent']")
+    shop.define(
+        "from peerage._databases.catalog import mysql\nmysql.QUERIES = ['SELECT * FROM information_schema.absent']"
+    )
     assert shop.ask("through('closed'), through('closed')") == ([1, 1], 2)
     assert f"The catalog of a {'mysql' if MYSQLD else 'mariadb'} database can't be read" in shop.log
     shop.define("with closed.begin() as db: db.execute(sa.text('UPDATE other SET n = 1'))")
@@ -296,8 +334,10 @@ def test_an_unwatched_trigger_counts_once_the_catalog_is_read_again(shop):
     shop.cache(f"query({AUDIT!r})")
     shop.place.execute("CREATE TRIGGER late AFTER UPDATE ON other BEGIN UPDATE audit SET n = 7; END")
     shop.sql("UPDATE other SET n = 1")
-    shop.define("from peerage._databases.tables.invalidation import sites\n"
-                "for each in sites[peers._node].databases: each.reading.until = 0")
+    shop.define(
+        "from peerage._databases.tables.invalidation import sites\n"
+        "for each in sites[peers._node].databases: each.reading.until = 0"
+    )
     shop.sql(COUNT)
     until(lambda: shop.do(f"query({AUDIT!r})") == [[7]])
 
@@ -308,14 +348,17 @@ def test_a_table_that_was_queried_before_its_unwatched_migration_counts_once_the
     shop.place.execute("CREATE TABLE late (n integer)")
     assert shop.do(late) == [[0]]
     shop.sql("INSERT INTO late VALUES (1)")
-    shop.define("from peerage._databases.tables.invalidation import sites\n"
-                "for each in sites[peers._node].databases: each.reading.until = 0")
+    shop.define(
+        "from peerage._databases.tables.invalidation import sites\n"
+        "for each in sites[peers._node].databases: each.reading.until = 0"
+    )
     shop.sql(COUNT)
     until(lambda: shop.do(late) == [[1]])
 
 
-@pytest.mark.parametrize(("library", "line"), [
-    ("django", "PEERAGE_WATCH_TABLES = True"), ("sqlalchemy", "watch_tables(engine)")])
+@pytest.mark.parametrize(
+    ("library", "line"), [("django", "PEERAGE_WATCH_TABLES = True"), ("sqlalchemy", "watch_tables(engine)")]
+)
 def test_without_watching_the_option_is_an_error_and_no_code_for_tables_is_loaded(shop, library, line):
     shop = shop(library, "sqlite", TEST_UNWATCHED=1)
     with shop.transaction():
@@ -332,8 +375,10 @@ def test_explain_lists_the_tables_and_names_the_one_that_causes_the_misses(shop)
     place = f"peers.explain(outer.key({joined!r}))"
     assert shop.do(f"{place}.tables, {place}.uses") == [["item", "shop"], ["tables_shop.query"]]
     assert "It has read the tables item, shop." in shop.do(f"{place}.would")
-    shop.define("from peerage import _usage_text\nfrom peerage._diagnosis import inquiry\n"
-                "def report(name): return '\\n'.join(_usage_text.report(*inquiry.ask_fleet(peers._node, name)))")
+    shop.define(
+        "from peerage import _usage_text\nfrom peerage._diagnosis import inquiry\n"
+        "def report(name): return '\\n'.join(_usage_text.report(*inquiry.ask_fleet(peers._node, name)))"
+    )
     assert "tables          item, shop" in (report := shop.do("report('tables_shop.query')"))
     assert "most often to `item`" in report
     assert "  item: all, because rows can be followed only on PostgreSQL" in report
@@ -346,8 +391,10 @@ def test_no_query_of_ours_comes_before_a_script_that_sets_the_isolation_level(sh
     """Such a script must not count as a change of the schema either, or the catalog would stay unknown."""
     shop = shop("django", "postgresql")
     shop.sql(COUNT, "CREATE TABLE late (n integer)")
-    shop.define("from peerage._databases.tables import invalidation\nsent = []\n"
-                "invalidation.send = lambda *args, **kwargs: sent.append(args)")
+    shop.define(
+        "from peerage._databases.tables import invalidation\nsent = []\n"
+        "invalidation.send = lambda *args, **kwargs: sent.append(args)"
+    )
     with shop.transaction():
         shop.sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; SELECT 1")
     assert shop.do("len(sent)") == 0

@@ -26,8 +26,14 @@ def two_hosts(database, peer_env, launch, tmp_path, stack):
 
     def start(host, **settings):
         address = cluster.hosts.address(host)
-        env = peer_env(**place.variables("sqlalchemy"), PEER_ROLE="worker", PEERS=cluster.hosts.peers,
-                       PEER_LISTEN=address, PEER_ADVERTISE_ADDR=address, **settings)
+        env = peer_env(
+            **place.variables("sqlalchemy"),
+            PEER_ROLE="worker",
+            PEERS=cluster.hosts.peers,
+            PEER_LISTEN=address,
+            PEER_ADVERTISE_ADDR=address,
+            **settings,
+        )
         worker = launch(env, cluster.hosts.command(host, sys.executable, str(SHOP)))
         worker("peers.start() and None")
         return worker
@@ -77,8 +83,9 @@ def test_a_wrong_split_ttl_says_what_is_allowed(given):
 
 def test_a_commit_does_not_wait_to_learn_whether_frozen_replicas_had_a_value(database, shops, tmp_path):
     """A delete that waited would give up after this short PEER_LOAD_TIMEOUT, and that is counted."""
-    workers = shops("sqlalchemy", database("sqlite"), 3, PEER_STATE_DIR=tmp_path / "state", PEER_TIMEOUT=0.25,
-                    PEER_LOAD_TIMEOUT=1)
+    workers = shops(
+        "sqlalchemy", database("sqlite"), 3, PEER_STATE_DIR=tmp_path / "state", PEER_TIMEOUT=0.25, PEER_LOAD_TIMEOUT=1
+    )
     replicas = workers[0]("[each.address for each in peers.explain(peerage.keys.Key(b'peerage.tables')).workers[:2]]")
     [writer] = [worker for worker in workers if worker("peers.address") not in replicas]
     cache(*workers)

@@ -4,29 +4,49 @@ import pytest
 from rig.table_rules import COUNT
 
 HARMLESS = [
-    "DROP TABLE IF EXISTS due", "CREATE TEMPORARY TABLE due AS SELECT n FROM item", "CREATE INDEX by_n ON due (n)",
-    "INSERT INTO due SELECT n FROM item", "ALTER TABLE due ADD m integer", "SELECT count(*) FROM due", "DROP TABLE due",
-    "CREATE INDEX item_by_n ON item (n)"]
+    "DROP TABLE IF EXISTS due",
+    "CREATE TEMPORARY TABLE due AS SELECT n FROM item",
+    "CREATE INDEX by_n ON due (n)",
+    "INSERT INTO due SELECT n FROM item",
+    "ALTER TABLE due ADD m integer",
+    "SELECT count(*) FROM due",
+    "DROP TABLE due",
+    "CREATE INDEX item_by_n ON item (n)",
+]
 FURTHER = {
     "postgresql": [
-        "REINDEX TABLE item", "CLUSTER item USING item_pkey", "COMMENT ON TABLE item IS 'drop table'",
-        "CREATE TEMP TABLE brief ON COMMIT DROP AS SELECT n AS type FROM item", "SELECT n INTO TEMP copied FROM item",
-        "CREATE TEMP TABLE emptied (LIKE item) ON COMMIT DELETE ROWS", "TRUNCATE copied, emptied",
-        'DROP TABLE IF EXISTS "My Rows"; CREATE TEMP TABLE "My Rows" (n int)', "SELECT gather()",
-        "CREATE TEMP VIEW passing AS SELECT * FROM item", "DROP VIEW passing"],
-    "mariadb": ["FLUSH TABLES", "CREATE TEMPORARY TABLE copied LIKE item", "TRUNCATE TABLE copied",
-                "DROP TEMPORARY TABLE copied"],
+        "REINDEX TABLE item",
+        "CLUSTER item USING item_pkey",
+        "COMMENT ON TABLE item IS 'drop table'",
+        "CREATE TEMP TABLE brief ON COMMIT DROP AS SELECT n AS type FROM item",
+        "SELECT n INTO TEMP copied FROM item",
+        "CREATE TEMP TABLE emptied (LIKE item) ON COMMIT DELETE ROWS",
+        "TRUNCATE copied, emptied",
+        'DROP TABLE IF EXISTS "My Rows"; CREATE TEMP TABLE "My Rows" (n int)',
+        "SELECT gather()",
+        "CREATE TEMP VIEW passing AS SELECT * FROM item",
+        "DROP VIEW passing",
+    ],
+    "mariadb": [
+        "FLUSH TABLES",
+        "CREATE TEMPORARY TABLE copied LIKE item",
+        "TRUNCATE TABLE copied",
+        "DROP TEMPORARY TABLE copied",
+    ],
     "sqlite": ["REINDEX", "CREATE TEMP VIEW passing AS SELECT * FROM item", "DROP VIEW passing"],
 }
 
 
-@pytest.mark.parametrize(("library", "kind"), [
-    ("django", "postgresql"), ("django", "mariadb"), ("sqlalchemy", "sqlite")])
+@pytest.mark.parametrize(
+    ("library", "kind"), [("django", "postgresql"), ("django", "mariadb"), ("sqlalchemy", "sqlite")]
+)
 def test_temporary_tables_and_upkeep_end_only_the_results_that_they_change(shop, library, kind):
     shop = shop(library, kind)
     if kind == "postgresql":
-        shop.place.execute("CREATE FUNCTION gather() RETURNS int LANGUAGE plpgsql AS $$BEGIN "
-                           "CREATE TEMP TABLE step AS SELECT n FROM item; DROP TABLE step; RETURN 1; END$$")
+        shop.place.execute(
+            "CREATE FUNCTION gather() RETURNS int LANGUAGE plpgsql AS $$BEGIN "
+            "CREATE TEMP TABLE step AS SELECT n FROM item; DROP TABLE step; RETURN 1; END$$"
+        )
     shop.cache()
     for statement in *HARMLESS, *FURTHER[kind]:
         with shop.transaction():

@@ -24,14 +24,19 @@ def test_lists_of_skipped_and_polled_tables(shop, stack):
     shop = shop("django", "postgresql", TEST_SKIP="public.audit erp.* notes outer_view")
     shop.place.execute(*ERP)
     stack.callback(shop.place.execute, "DROP SCHEMA erp CASCADE")
-    shop.define("@cached(ttl='1h', tables=True, skip_tables=['inner_view'])\n"
-                "def viewing(): return ran(sql('SELECT n FROM inner_view'))")
+    shop.define(
+        "@cached(ttl='1h', tables=True, skip_tables=['inner_view'])\n"
+        "def viewing(): return ran(sql('SELECT n FROM inner_view'))"
+    )
     lines = f"query({AUDIT!r})", "query('SELECT n FROM erp.stock')", "viewing()", READ
     shop.cache(*lines)
     shop.sql("DELETE FROM audit", "DELETE FROM erp.stock", BUMP)
     assert [shop.ask(line)[1] for line in lines] == [0, 0, 0, 1]
-    for warning in ("notes (did you mean note?)", "erp.* does not skip item",
-                    "outer_view is a view, so its tables are not skipped"):
+    for warning in (
+        "notes (did you mean note?)",
+        "erp.* does not skip item",
+        "outer_view is a view, so its tables are not skipped",
+    ):
         assert shop.log.count(warning) == 1
 
     catalog = catalog_of(shop.place)
@@ -43,10 +48,17 @@ def test_lists_of_skipped_and_polled_tables(shop, stack):
 @pytest.mark.parametrize("kind", ["postgresql", "sqlite"])
 def test_a_skipped_view_leaves_direct_queries_of_its_tables_followed(shop, kind):
     shop = shop("django", kind)
-    shop.define("@cached(ttl='1h', tables=True, skip_tables=['inner_view'])\n"
-                "def counts(*sources): return ran([sql(f'SELECT count(*) FROM {each}') for each in sources])")
-    runs = {"counts('inner_view')": 0, "counts('outer_view')": 0, "counts('item')": 1,
-            "counts('inner_view', 'item')": 1, "counts('inner_view, item')": 1}
+    shop.define(
+        "@cached(ttl='1h', tables=True, skip_tables=['inner_view'])\n"
+        "def counts(*sources): return ran([sql(f'SELECT count(*) FROM {each}') for each in sources])"
+    )
+    runs = {
+        "counts('inner_view')": 0,
+        "counts('outer_view')": 0,
+        "counts('item')": 1,
+        "counts('inner_view', 'item')": 1,
+        "counts('inner_view, item')": 1,
+    }
     shop.cache(*runs)
     shop.sql(BUMP)
     assert {line: shop.ask(line)[1] for line in runs} == runs
@@ -79,7 +91,7 @@ def test_an_unknown_name_invalidates_all_tables(database, shops, peer_env):
 def test_the_lookup_of_a_known_name_waits_for_no_frozen_worker(database, shops):
     reader, frozen, asker = shops("sqlalchemy", database("sqlite"), 3, PEER_TIMEOUT=60)
     reader(READ)
-    frozen.ask("__import__('ctypes').PyDLL(None).sleep(100)")       # it holds the GIL, and so stays a member
+    frozen.ask("__import__('ctypes').PyDLL(None).sleep(100)")  # it holds the GIL, and so stays a member
     try:
         assert asker.ask("'item' in peerage._tables.named.find(peers._node, ['outer_view']).tables").result(50)
     finally:

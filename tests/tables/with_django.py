@@ -18,11 +18,14 @@ DATABASE = {
     "mariadb": {"ENGINE": "django.db.backends.mysql", "NAME": "shop", "USER": "root"},
 }[KIND] | {"HOST": "127.0.0.1", "PORT": "" if KIND == "sqlite" else WHERE}
 settings.configure(
-    DATABASES={"default": DATABASE}, INSTALLED_APPS=["peerage.integrations.django"], ALLOWED_HOSTS=["*"],
+    DATABASES={"default": DATABASE},
+    INSTALLED_APPS=["peerage.integrations.django"],
+    ALLOWED_HOSTS=["*"],
     CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
     PEERAGE_WATCH_TABLES="TEST_UNWATCHED" not in os.environ,
     PEERAGE_WATCH_OTHER_WRITES=json.loads(os.environ.get("TEST_OTHER_WRITES", "false")),
-    PEERAGE_SKIP_TABLES=os.environ.get("TEST_SKIP", "").split())
+    PEERAGE_SKIP_TABLES=os.environ.get("TEST_SKIP", "").split(),
+)
 django.setup()
 
 from django.db import connection, models, transaction  # noqa: E402

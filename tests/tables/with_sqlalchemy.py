@@ -35,8 +35,11 @@ def make_engine():
 
 engine, cache = make_engine(), peerage.cache()
 if "TEST_UNWATCHED" not in os.environ:
-    watch_tables(engine, skip_tables=os.environ.get("TEST_SKIP", "").split(),
-                 other_writes=json.loads(os.environ.get("TEST_OTHER_WRITES", "false")))
+    watch_tables(
+        engine,
+        skip_tables=os.environ.get("TEST_SKIP", "").split(),
+        other_writes=json.loads(os.environ.get("TEST_OTHER_WRITES", "false")),
+    )
 invalidate_tag = cache.invalidate_tag
 sessions, savepoints = [], []
 
@@ -121,7 +124,7 @@ def begin(*, is_snapshot=False):
         return
     is_raised = is_snapshot and KIND == "postgresql"
     sessions.append(Session(engine.execution_options(isolation_level="REPEATABLE READ") if is_raised else engine))
-    if KIND == "sqlite":        # its driver would begin only at a write
+    if KIND == "sqlite":  # its driver would begin only at a write
         sql("BEGIN")
 
 
@@ -185,8 +188,15 @@ async def _get(text):
     async def send(message):
         sent.append(message.get("body", b""))
 
-    scope = {"type": "http", "method": "GET", "scheme": "http", "path": "/", "raw_path": b"/",
-             "headers": [(b"host", b"shop")], "query_string": text.replace(" ", "+").encode()}
+    scope = {
+        "type": "http",
+        "method": "GET",
+        "scheme": "http",
+        "path": "/",
+        "raw_path": b"/",
+        "headers": [(b"host", b"shop")],
+        "query_string": text.replace(" ", "+").encode(),
+    }
     await responses(scope, asyncio.Event().wait, send)
     return json.loads(b"".join(sent))
 

@@ -55,7 +55,9 @@ CACHES = {
     "get and set": {"BACKEND": f"{__name__}.WithVerbs"},
 }
 SETTINGS = {
-    "SECRET_KEY": "test", "ROOT_URLCONF": __name__, "ALLOWED_HOSTS": ["*"],
+    "SECRET_KEY": "test",
+    "ROOT_URLCONF": __name__,
+    "ALLOWED_HOSTS": ["*"],
     "CACHES": {"default": {"BACKEND": BACKEND, **CACHES[WAY]}},
     "SESSION_ENGINE": "django.contrib.sessions.backends.cache",
     "MIDDLEWARE": [f"{__name__}.choose_tenant", "django.contrib.sessions.middleware.SessionMiddleware"],
@@ -64,12 +66,21 @@ if WAY == "django-tenants":
     SETTINGS["MIDDLEWARE"][0] = f"{__name__}.by_django_tenants"
     SETTINGS |= {
         "INSTALLED_APPS": (APPS := ["django_tenants", "customers", "django.contrib.contenttypes"]),
-        "SHARED_APPS": APPS, "TENANT_APPS": APPS[2:], "DEFAULT_AUTO_FIELD": "django.db.models.AutoField",
-        "TENANT_MODEL": "customers.Customer", "TENANT_DOMAIN_MODEL": "customers.Domain",
+        "SHARED_APPS": APPS,
+        "TENANT_APPS": APPS[2:],
+        "DEFAULT_AUTO_FIELD": "django.db.models.AutoField",
+        "TENANT_MODEL": "customers.Customer",
+        "TENANT_DOMAIN_MODEL": "customers.Domain",
         "DATABASE_ROUTERS": ["django_tenants.routers.TenantSyncRouter"],
-        "DATABASES": {"default": {
-            "ENGINE": "django_tenants.postgresql_backend", "HOST": "127.0.0.1", "USER": "postgres",
-            "PORT": os.environ["TEST_PORT"], "NAME": os.environ["TEST_DATABASE"]}},
+        "DATABASES": {
+            "default": {
+                "ENGINE": "django_tenants.postgresql_backend",
+                "HOST": "127.0.0.1",
+                "USER": "postgres",
+                "PORT": os.environ["TEST_PORT"],
+                "NAME": os.environ["TEST_DATABASE"],
+            }
+        },
     }
 settings.configure(**SETTINGS)
 django.setup()
@@ -155,9 +166,17 @@ def answer(value):
 def find(request, name):
     """Return the function that a name such as `cache.aget` stands for, and its arguments."""
     first, *attributes = name.split(".")
-    found = {"session": request.session, "cache": cache, "varying": varying, "function": function,
-             "afunction": afunction, "many": many, "amany": amany, "avarying": avarying,
-             "invalidate_tag": invalidate_tag}[first]
+    found = {
+        "session": request.session,
+        "cache": cache,
+        "varying": varying,
+        "function": function,
+        "afunction": afunction,
+        "many": many,
+        "amany": amany,
+        "avarying": avarying,
+        "invalidate_tag": invalidate_tag,
+    }[first]
     for attribute in attributes:
         found = getattr(found, attribute)
     asked = aquery if iscoroutinefunction(found) else query
@@ -190,6 +209,11 @@ def create_tenants():
         Domain.objects.create(domain=name, tenant=Customer.objects.create(schema_name=name))
 
 
-urlpatterns = [path("call/<name>", call), path("acall/<name>", acall), path("page", page), path("apage", apage),
-               path("members", lambda request: answer(members()))]
+urlpatterns = [
+    path("call/<name>", call),
+    path("acall/<name>", acall),
+    path("page", page),
+    path("apage", apage),
+    path("members", lambda request: answer(members())),
+]
 wsgi, asgi = get_wsgi_application(), get_asgi_application()

@@ -20,7 +20,10 @@ def test_the_settings_for_django_tenants_are_those_that_are_tested():
 
 
 def test_a_router_s_tenants_have_their_own_values_and_results(tmp_path):
-    assert output_of("-c", recipe("A database router") + """
+    assert output_of(
+        "-c",
+        recipe("A database router")
+        + """
 import asyncio, django
 from django.conf import settings
 settings.configure(CACHES=CACHES, DATABASE_ROUTERS=DATABASE_ROUTERS, DATABASES={
@@ -51,12 +54,17 @@ for current.tenant in "north", "south":
 for current.tenant in "north", "south", "north":
     print(company(), asyncio.run(acompany()), asyncio.run(cache.aget("name")))
 print(company.cache_info().load, acompany.cache_info().load)
-""", cwd=tmp_path).split() == ["north"] * 3 + ["south"] * 3 + ["north"] * 3 + ["2", "2"]
+""",
+        cwd=tmp_path,
+    ).split() == ["north"] * 3 + ["south"] * 3 + ["north"] * 3 + ["2", "2"]
 
 
 def test_fastapi_s_tenants_have_their_own_results_also_at_the_owner(tmp_path):
-    assert output_of("-c", recipe("FastAPI with a session for each tenant") + recipe("Runs at the owner").replace(
-        "at_owner=True", "at_owner=True, name='offers'") + """
+    assert output_of(
+        "-c",
+        recipe("FastAPI with a session for each tenant")
+        + recipe("Runs at the owner").replace("at_owner=True", "at_owner=True, name='offers'")
+        + """
 from fastapi.testclient import TestClient
 for name, engine in ENGINES.items():
     with engine.begin() as connection:
@@ -66,7 +74,9 @@ for name in "north", "south", "north":
         print(offers().split()[-1])
     print(TestClient(app).get("/company", headers={"X-Tenant": name}).json())
 print(company.cache_info().load, offers.cache_info().load)
-""", cwd=tmp_path).split() == ["north"] * 2 + ["south"] * 2 + ["north"] * 2 + ["2", "2"]
+""",
+        cwd=tmp_path,
+    ).split() == ["north"] * 2 + ["south"] * 2 + ["north"] * 2 + ["2", "2"]
 
 
 OWNED = """
@@ -108,7 +118,8 @@ asyncio.run(main())
 
 @pytest.mark.slow
 def test_another_worker_runs_a_function_for_the_caller_s_tenant(spawn, peer_env):
-    _, caller = (spawn([sys.executable, "-c", OWNED, role], env=peer_env(PEER_ROLE="worker"))
-                 for role in ("waits", "calls"))
+    _, caller = (
+        spawn([sys.executable, "-c", OWNED, role], env=peer_env(PEER_ROLE="worker")) for role in ("waits", "calls")
+    )
     until(lambda: caller.poll() is not None)
     assert "runs: 4" in caller.log.read_text()

@@ -47,12 +47,14 @@ def schema_context(name):
 
 
 def keyed_by(tenant, **others):
-    return override_settings(CACHES={
-        "default": {"BACKEND": BACKEND, "KEY_FUNCTION": lambda key, *_: f"{tenant()}:{key}"}, **others})
+    return override_settings(
+        CACHES={"default": {"BACKEND": BACKEND, "KEY_FUNCTION": lambda key, *_: f"{tenant()}:{key}"}, **others}
+    )
 
 
 def in_request(view, tenant=None):
     """Run an async view as Django's ASGI handler does, after a sync middleware has set the tenant."""
+
     async def handle():
         async with ThreadSensitiveContext():
             if tenant:
@@ -66,11 +68,11 @@ def in_request(view, tenant=None):
 def clean(monkeypatch):
     peerage.testing.clean()
     warn_once.cache_clear()
-    monkeypatch.delattr(connection, "schema_name", raising=False)      # an earlier test may have left one
-    monkeypatch.setattr(request_thread, "STEPS", 600)      # a thread that waits for the CPU is not busy
+    monkeypatch.delattr(connection, "schema_name", raising=False)  # an earlier test may have left one
+    monkeypatch.setattr(request_thread, "STEPS", 600)  # a thread that waits for the CPU is not busy
     yield
     with contextlib.suppress(AttributeError):
-        del connection.schema_name      # later tests of pages would take it for their tenant
+        del connection.schema_name  # later tests of pages would take it for their tenant
 
 
 @pytest.fixture
@@ -238,7 +240,7 @@ def test_a_task_on_a_background_loop_has_the_local_of_the_view_that_made_it(monk
 
 
 def test_tenants_that_ended_threads_have_left_under_their_ids_do_not_count():
-    left_over, mine = ["south", "north", "north"], threading.local()       # as in a dict by `threading.get_ident`
+    left_over, mine = ["south", "north", "north"], threading.local()  # as in a dict by `threading.get_ident`
 
     def tenant():
         if not hasattr(mine, "tenant"):
@@ -264,8 +266,10 @@ def test_a_site_can_declare_that_its_keys_need_no_thread():
         variable.set("north")
         return await stored_for(), await orders(), threads == {threading.current_thread()}
 
-    with keyed_by(lambda: threads.add(threading.current_thread()) or variable.get()), override_settings(
-            PEERAGE_KEYS_NEED_THREAD=False):
+    with (
+        keyed_by(lambda: threads.add(threading.current_thread()) or variable.get()),
+        override_settings(PEERAGE_KEYS_NEED_THREAD=False),
+    ):
         assert in_request(view) == ("north", 1, True)
 
 
@@ -275,22 +279,42 @@ def importing_key(key, *_):
     return f"{imported.vendor}:{key}"
 
 
-@pytest.mark.parametrize("function", [
-    lambda key, *_: f"{schema()}:{key}", lambda key, *_: f"{local.title}:{key}", importing_key,
-    lambda key, *_, tenant=schema: f"{tenant()}:{key}", lambda key, _, tenant=schema: f"{tenant()}:{key}",
-    lambda key, *_: "".join(schema() for _ in key), lambda key, *_: f"{variable.get().schema_name}:{key}",
-    lambda key, *_: getattr(variable.get(), key), lambda key, *_: __import__(key), lambda key, *_: Sealing(key),
-    (lambda tenant: lambda key, *_: f"{tenant()}:{key}")(schema), vars(local).get, local.__getattribute__,
-    lambda key, *_: globals()[key], lambda key, *_: vars(variable.get())[key],
-    lambda key, _, tenant=local: tenant.title])
+@pytest.mark.parametrize(
+    "function",
+    [
+        lambda key, *_: f"{schema()}:{key}",
+        lambda key, *_: f"{local.title}:{key}",
+        importing_key,
+        lambda key, *_, tenant=schema: f"{tenant()}:{key}",
+        lambda key, _, tenant=schema: f"{tenant()}:{key}",
+        lambda key, *_: "".join(schema() for _ in key),
+        lambda key, *_: f"{variable.get().schema_name}:{key}",
+        lambda key, *_: getattr(variable.get(), key),
+        lambda key, *_: __import__(key),
+        lambda key, *_: Sealing(key),
+        (lambda tenant: lambda key, *_: f"{tenant()}:{key}")(schema),
+        vars(local).get,
+        local.__getattribute__,
+        lambda key, *_: globals()[key],
+        lambda key, *_: vars(variable.get())[key],
+        lambda key, _, tenant=local: tenant.title,
+    ],
+)
 def test_a_function_that_may_reach_a_thread_s_tenant_needs_the_thread(function):
     assert not is_thread_free(function)
 
 
-@pytest.mark.parametrize("function", [
-    lambda key, *_: key, lambda key, prefix, version=None: ":".join(map(str, (prefix, version, key.lower()))),
-    lambda key, *_: hashlib.sha256(key.encode()).hexdigest(), lambda key, *_: f"{variable.get()}:{key}", variable.get,
-    lambda key, _, version=1: f"{BACKEND}:{version}:{key}" if len(key) < 200 else repr(hash(key))])
+@pytest.mark.parametrize(
+    "function",
+    [
+        lambda key, *_: key,
+        lambda key, prefix, version=None: ":".join(map(str, (prefix, version, key.lower()))),
+        lambda key, *_: hashlib.sha256(key.encode()).hexdigest(),
+        lambda key, *_: f"{variable.get()}:{key}",
+        variable.get,
+        lambda key, _, version=1: f"{BACKEND}:{version}:{key}" if len(key) < 200 else repr(hash(key)),
+    ],
+)
 def test_a_function_of_its_arguments_and_context_variables_needs_no_thread(function):
     assert is_thread_free(function)
 
@@ -309,8 +333,13 @@ def test_each_async_verb_of_a_cache_with_vary_finds_what_its_twin_has_stored(pee
         await cache.aset_many({"c": 3})
         await cache.aincr("c")
         await cache.aget_or_set("d", 5)
-        return (await cache.aget("sync"), (await cache.alookup("sync")).value, await cache.aget_many(["sync"]),
-                await cache.atouch("sync"), sorted(await cache.akeys()))
+        return (
+            await cache.aget("sync"),
+            (await cache.alookup("sync")).value,
+            await cache.aget_many(["sync"]),
+            await cache.atouch("sync"),
+            sorted(await cache.akeys()),
+        )
 
     with schema_context("north"):
         cache.set("sync", 0)
@@ -489,15 +518,24 @@ def number_of(name):
 
 
 @pytest.mark.parametrize("alias", ["default", "pages"])
-@pytest.mark.parametrize("entry", [
-    {"BACKEND": BACKEND, "KEY_FUNCTION": lambda key, *_: f"{schema()}:{key}"},
-    {"BACKEND": "django.core.cache.backends.locmem.LocMemCache", "KEY_FUNCTION": lambda key, *_: f"{schema()}:{key}"},
-    *({"BACKEND": f"{__name__}.{name}"} for name in ("WithMakeKey", "WithOwnFunction", "WithCachedLookup"))])
+@pytest.mark.parametrize(
+    "entry",
+    [
+        {"BACKEND": BACKEND, "KEY_FUNCTION": lambda key, *_: f"{schema()}:{key}"},
+        {
+            "BACKEND": "django.core.cache.backends.locmem.LocMemCache",
+            "KEY_FUNCTION": lambda key, *_: f"{schema()}:{key}",
+        },
+        *({"BACKEND": f"{__name__}.{name}"} for name in ("WithMakeKey", "WithOwnFunction", "WithCachedLookup")),
+    ],
+)
 def test_what_separates_tenants_in_either_cache_separates_results_and_pages(alias, entry):
     orders = cached(ttl="1h", name="orders")(schema)
     page = cache_page("1h", vary=())(lambda request: HttpResponse(schema()))
-    with override_settings(CACHES={"default": {"BACKEND": BACKEND}, "pages": {"BACKEND": BACKEND}, alias: entry},
-                           CACHE_MIDDLEWARE_ALIAS="pages"):
+    with override_settings(
+        CACHES={"default": {"BACKEND": BACKEND}, "pages": {"BACKEND": BACKEND}, alias: entry},
+        CACHE_MIDDLEWARE_ALIAS="pages",
+    ):
         for name in "north", "south", "north":
             with schema_context(name):
                 assert (orders(), page(RequestFactory().get("/")).content.decode()) == (name, name)
@@ -519,7 +557,8 @@ def test_patterns_follow_a_subclass_s_make_key():
 def test_django_s_decorators_take_vary(localized):
     orders = cached(ttl="1h", vary=schema, localized=localized, name=f"orders{localized}")(schema)
     prices = cached_many(vary=[schema], localized=localized, name=f"prices{localized}")(
-        lambda ids: dict.fromkeys(ids, schema()))
+        lambda ids: dict.fromkeys(ids, schema())
+    )
     for name in "north", "south", "north":
         with schema_context(name):
             assert (orders(), prices([1])) == (name, {1: name})
@@ -623,8 +662,9 @@ def test_tasks_that_share_a_connection_keep_their_tenants_through_a_subclass():
         await django_cache.aget("k")
         return [await asyncio.gather(read("north"), read("south")) for _ in range(2)]
 
-    with override_settings(CACHES={
-            "default": {"BACKEND": f"{__name__}.Passing", "KEY_FUNCTION": lambda key, *_: f"{schema()}:{key}"}}):
+    with override_settings(
+        CACHES={"default": {"BACKEND": f"{__name__}.Passing", "KEY_FUNCTION": lambda key, *_: f"{schema()}:{key}"}}
+    ):
         for name in "north", "south":
             with schema_context(name):
                 django_cache.set("k", name)
@@ -642,7 +682,7 @@ def test_incr_of_a_subclass_counts_what_its_get_finds(monkeypatch):
 def test_a_tenant_that_get_and_set_add_separates_results_and_the_log_names_the_probe(monkeypatch, caplog):
     orders = cached(ttl="1h", name="prefixed")(lambda: local.prefix)
     with override_settings(CACHES={"default": {"BACKEND": f"{__name__}.PrefixingBoth"}}):
-        for prefix in "", "north:", "south:", "north:":     # the public tenant's keys stay as they are
+        for prefix in "", "north:", "south:", "north:":  # the public tenant's keys stay as they are
             monkeypatch.setattr(local, "prefix", prefix, raising=False)
             assert orders() == prefix
     assert orders.cache_info().load == 3 and caplog.text.count("PrefixingBoth.get() with the key 'peerage'") == 1

@@ -15,18 +15,29 @@ SERVERS = {"wsgi": "gthread", "asgi": "uvicorn_worker.UvicornWorker"}
 SAME = {"k": 10}
 # Each verb of Django's cache with its arguments, its result, and north's values afterwards. South has 20 under "k".
 VERBS = {
-    "get": (["k"], 10, SAME), "has_key": (["k"], True, SAME), "get_many": ([["k", "new"]], SAME, SAME),
-    "set": (["k", 11], ..., {"k": 11}), "set_many": ([{"k": 11, "new": 1}], [], {"k": 11, "new": 1}),
-    "add": (["new", 1], True, {"k": 10, "new": 1}), "get_or_set": (["new", 1], 1, {"k": 10, "new": 1}),
-    "incr": (["k"], 11, {"k": 11}), "decr": (["k", 0.5], 9.5, {"k": 9.5}), "touch": (["k", 0], True, {}),
-    "delete": (["k"], True, {}), "delete_many": ([["k"]], ..., {}), "incr_version": (["k"], 2, {}),
+    "get": (["k"], 10, SAME),
+    "has_key": (["k"], True, SAME),
+    "get_many": ([["k", "new"]], SAME, SAME),
+    "set": (["k", 11], ..., {"k": 11}),
+    "set_many": ([{"k": 11, "new": 1}], [], {"k": 11, "new": 1}),
+    "add": (["new", 1], True, {"k": 10, "new": 1}),
+    "get_or_set": (["new", 1], 1, {"k": 10, "new": 1}),
+    "incr": (["k"], 11, {"k": 11}),
+    "decr": (["k", 0.5], 9.5, {"k": 9.5}),
+    "touch": (["k", 0], True, {}),
+    "delete": (["k"], True, {}),
+    "delete_many": ([["k"]], ..., {}),
+    "incr_version": (["k"], 2, {}),
 }
 # Each way to a result with its arguments, and the call that deletes it.
 RESULTS = {
-    "function": ([7], "function.invalidate", [7]), "afunction": ([7], "afunction.ainvalidate", [7]),
-    "many": ([[7]], "many.invalidate", [[7]]), "amany": ([[7]], "amany.ainvalidate", [[7]]),
+    "function": ([7], "function.invalidate", [7]),
+    "afunction": ([7], "afunction.ainvalidate", [7]),
+    "many": ([[7]], "many.invalidate", [[7]]),
+    "amany": ([[7]], "amany.ainvalidate", [[7]]),
     "avarying": ([7], "avarying.ainvalidate", [7]),
-    "page": (None, "invalidate_tag", ["page"]), "apage": (None, "invalidate_tag", ["page"]),
+    "page": (None, "invalidate_tag", ["page"]),
+    "apage": (None, "invalidate_tag", ["page"]),
     "cache.get_or_set": (["loaded", "<query>"], "cache.adelete", ["loaded"]),
     "cache.aget_or_set": (["aloaded", "<query>"], "cache.delete", ["aloaded"]),
     "varying.get_or_load": (["loaded", "<query>"], "varying.adelete", ["loaded"]),
@@ -96,17 +107,37 @@ def wrong_sessions(north, south):
 @pytest.fixture
 def wrong_cells(request, serve, peer_env):
     """wrong_cells(way, kind of server, release) -> the ways into the cache that leak, or lose a delete."""
+
     def run(way, kind, release=releases.PRESENT):
         env = {"TEST_WAY": way}
         if way == "django-tenants":
             postgres, name = request.getfixturevalue("servers")("postgresql"), f"tenants_{secrets.token_hex(4)}"
             postgres.execute(f"CREATE DATABASE {name}")
             env |= {"TEST_PORT": postgres.port, "TEST_DATABASE": name}
-            output_of("-c", "import tenants_site; tenants_site.create_tenants()", cwd=HERE,
-                      env=peer_env(**env, PYTHONPATH=HERE.parent / "support"))
+            output_of(
+                "-c",
+                "import tenants_site; tenants_site.create_tenants()",
+                cwd=HERE,
+                env=peer_env(**env, PYTHONPATH=HERE.parent / "support"),
+            )
         path = [] if release == releases.PRESENT else ["--pythonpath", releases.built(release) / "python"]
-        server = serve(["gunicorn", "-b", "127.0.0.1:{port}", "-w", 2, "-k", SERVERS[kind], "--preload", "-t", 120,
-                        *path, f"tenants_site:{kind}"], **env)
+        server = serve(
+            [
+                "gunicorn",
+                "-b",
+                "127.0.0.1:{port}",
+                "-w",
+                2,
+                "-k",
+                SERVERS[kind],
+                "--preload",
+                "-t",
+                120,
+                *path,
+                f"tenants_site:{kind}",
+            ],
+            **env,
+        )
         north, south = Tenant(server, "north"), Tenant(server, "south")
 
         def have_joined():
@@ -129,4 +160,5 @@ def test_no_way_into_the_cache_leaks_or_loses_a_delete(wrong_cells, way, kind):
 
 def test_the_same_checks_find_the_leaks_of_0_6(wrong_cells):
     assert {"cache.aget", "cache.adelete", "afunction", "apage", "session.__setitem__ and aflush"} <= set(
-        wrong_cells("django-tenants", "asgi", releases.V0_6))
+        wrong_cells("django-tenants", "asgi", releases.V0_6)
+    )

@@ -74,7 +74,7 @@ def total():
 def query(outcome):
     if outcome == "fails late":
         return shop.stream(FAILS_LATE[shop.database])
-    if outcome == "conflicts" and shop.database == "mariadb":       # it rolls back if the snapshot is outdated
+    if outcome == "conflicts" and shop.database == "mariadb":  # it rolls back if the snapshot is outdated
         shop.sql("SET innodb_snapshot_isolation = ON")
         try:
             return shop.stream("SELECT price FROM product LOCK IN SHARE MODE")

@@ -11,9 +11,11 @@ from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 import peerage
 import peerage.testing
 
-URLS = {"asyncpg": "postgresql+asyncpg://postgres@127.0.0.1:{}/postgres",
-        "psycopg": "postgresql+psycopg://postgres@127.0.0.1:{}/postgres",
-        "aiomysql": "mysql+aiomysql://root@127.0.0.1:{}/shop"}
+URLS = {
+    "asyncpg": "postgresql+asyncpg://postgres@127.0.0.1:{}/postgres",
+    "psycopg": "postgresql+psycopg://postgres@127.0.0.1:{}/postgres",
+    "aiomysql": "mysql+aiomysql://root@127.0.0.1:{}/shop",
+}
 CHANGE = sa.text("UPDATE product SET price = 11 WHERE id = 1")
 
 
@@ -28,11 +30,13 @@ class Shop:
             async with AsyncSession(self.engine) as db, db.begin():
                 return await function(db)
 
-        return await asyncio.to_thread(lambda loop: asyncio.run_coroutine_threadsafe(request(), loop).result(),
-                                       asyncio.get_running_loop())
+        return await asyncio.to_thread(
+            lambda loop: asyncio.run_coroutine_threadsafe(request(), loop).result(), asyncio.get_running_loop()
+        )
 
     async def outdated(self, body):
         """A function with a stale result, which now runs `body`."""
+
         async def run(body):
             return await body()
 
@@ -49,6 +53,7 @@ async def read(db):
 @pytest.fixture(params=URLS)
 def run(request, servers):
     """run(test) calls `await test(shop, db)`."""
+
     async def main(test):
         shop = Shop(request.param, servers("mariadb" if request.param == "aiomysql" else "postgresql").port)
         try:

@@ -26,7 +26,7 @@ from peerage.integrations.sqlalchemy import Transactions
 def shop(tmp_path):
     peerage.testing.clean()
     shop = AlchemyShop(file=tmp_path / "shop")
-    shop.engine.raw_connection().driver_connection.execute("PRAGMA journal_mode = WAL")     # readers block no writer
+    shop.engine.raw_connection().driver_connection.execute("PRAGMA journal_mode = WAL")  # readers block no writer
     shop.create()
     shop.price = shop.cached(name="price", ignore=["db"])(lambda db, pk: db.get(shop.Product, pk).price)
     shop.others = lambda pk: shop.elsewhere(lambda: shop.price(shop.session(), pk))
@@ -139,6 +139,7 @@ def test_deletes_and_get_or_load_follow_transactions_too(shop):
     cache = shop.cache
     deletes = lambda: cache.delete("k"), lambda: cache.delete_many(["k"]), lambda: cache.delete_pattern("k*")
     for price, delete in enumerate(deletes, 11):
+
         def load():
             return cache.get_or_load("k", lambda: shop.read(1))
 
@@ -186,6 +187,7 @@ def plain_route(app, shop, scope, middle):
 
 def mixed_route(app, shop, scope, middle):
     """The write and the invalidation are in different threads, and the session begins in neither."""
+
     def database():
         with Session(shop.engine) as db:
             yield db
@@ -272,13 +274,15 @@ def test_declarations_of_a_cache_must_agree(peers, first):
 
 
 def run(code):
-    return subprocess.run([sys.executable, "-c", code], env=clean_environment(), capture_output=True, text=True,
-                          timeout=120, check=False)
+    return subprocess.run(
+        [sys.executable, "-c", code], env=clean_environment(), capture_output=True, text=True, timeout=120, check=False
+    )
 
 
 def test_the_option_needs_one_of_the_libraries():
-    done = run("import sys, peerage; sys.modules.update(django=None, sqlalchemy=None)\n"
-               "peerage.cache(transactions=True)")
+    done = run(
+        "import sys, peerage; sys.modules.update(django=None, sqlalchemy=None)\npeerage.cache(transactions=True)"
+    )
     assert "ImportError: transactions=True follows" in done.stderr
 
 

@@ -27,8 +27,11 @@ QUERY = sa.text("SELECT price FROM product WHERE id = 1")
 @pytest.fixture
 def make_shop(request, tmp_path):
     def make(database="sqlite"):
-        place = {"file": tmp_path / "shop"} if database == "sqlite" else {
-            "port": request.getfixturevalue("servers")(database).port, "database": database}
+        place = (
+            {"file": tmp_path / "shop"}
+            if database == "sqlite"
+            else {"port": request.getfixturevalue("servers")(database).port, "database": database}
+        )
         shop = AlchemyShop(**place)
         request.addfinalizer(shop.dispose)
         if database == "sqlite":
@@ -101,6 +104,7 @@ def test_another_session_gets_no_unflushed_change(shop):
 def test_the_rules_hold_for_statements_that_a_pool_s_thread_sends(make_shop, database, opened, writes_in_pool):
     shop = make_shop(database)
     with opened(shop.engine) as db, ThreadPoolExecutor(1) as pool:
+
         def scalar(db, query):
             return pool.submit(db.scalar, query).result()
 
@@ -119,7 +123,8 @@ def test_the_rules_hold_for_statements_that_a_pool_s_thread_sends(make_shop, dat
 def test_a_second_bind_keeps_its_hits(shop):
     second = {"bind": shop.engine}
     price = shop.cached(name="second", ignore=["db"])(
-        lambda db: shop.runs.append(1) or db.scalar(QUERY, bind_arguments=second))
+        lambda db: shop.runs.append(1) or db.scalar(QUERY, bind_arguments=second)
+    )
     with Session(sa.create_engine("sqlite://")) as db, db.begin():
         db.execute(sa.text("SELECT 1"))
         db.execute(CHANGE, bind_arguments=second)
@@ -165,7 +170,8 @@ def test_a_loop_that_adds_rows_looks_at_few_of_them(shop, monkeypatch):
 def test_an_undone_change_beside_many_rows_reaches_nobody(shop, others, way):
     with Session(shop.engine, autoflush=False) as db:
         inner = shop.cached(name="inner")(
-            lambda: (db.query(shop.Product).filter_by(id=1).one() if way == "query" else db.get(shop.Product, 1)).price)
+            lambda: (db.query(shop.Product).filter_by(id=1).one() if way == "query" else db.get(shop.Product, 1)).price
+        )
         price = shop.cached(name="outer")(lambda: inner()) if way == "nested" else inner
         db.add_all(rows := [shop.Product(id=pk, price=0) for pk in range(4, 30)])
         if others == "changed":
@@ -274,6 +280,7 @@ def test_an_isolation_level_that_sqlalchemy_does_not_know_counts(make_shop, data
             shop.price(db)
             db.exec_driver_sql(raising)
     else:
+
         @sa.event.listens_for(engine, "connect")
         def raise_level(driver, _):
             setattr(driver, "isolation_level", 3) if how == "attribute" else (driver.execute(raising), driver.commit())
@@ -321,13 +328,18 @@ peerage.cache("followed", transactions=True)
 """
 
 
-@pytest.mark.parametrize("module, other, version, named", [
-    ("django.db", "sqlalchemy", "4.0.10", "Django 4.0.10 is older than 4.1"),
-    ("sqlalchemy.engine", "django", "1.4.54", "SQLAlchemy 1.4.54 is older than 2.0")])
+@pytest.mark.parametrize(
+    "module, other, version, named",
+    [
+        ("django.db", "sqlalchemy", "4.0.10", "Django 4.0.10 is older than 4.1"),
+        ("sqlalchemy.engine", "django", "1.4.54", "SQLAlchemy 1.4.54 is older than 2.0"),
+    ],
+)
 def test_an_old_library_is_not_watched(module, other, version, named):
     code = OLD_LIBRARY.format(module=module, other=other, version=version)
-    done = subprocess.run([sys.executable, "-c", code], env=clean_environment(), capture_output=True, text=True,
-                          timeout=120, check=False)
+    done = subprocess.run(
+        [sys.executable, "-c", code], env=clean_environment(), capture_output=True, text=True, timeout=120, check=False
+    )
     lines = done.stderr.splitlines()
     assert done.stdout == "1 2\n", done.stderr
     assert [line for line in lines if "not watched" in line and named in line] == lines[:1]

@@ -73,7 +73,7 @@ def test_stale_hides_no_error_after_which_mariadb_has_rolled_back(make_shop, dat
     def body():
         with contextlib.suppress(shop.Error):
             lose_to_a_later_commit(shop, getattr(shop, way))
-        if then != "raises":        # that begins a new transaction
+        if then != "raises":  # that begins a new transaction
             with shop.transaction(commits=False) if then == "uses a savepoint" else contextlib.nullcontext():
                 shop.read(1)
         raise LookupError
@@ -328,8 +328,9 @@ def test_writers_wait_for_a_commit_until_their_time_is_over(make_shop, database,
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize("broken", ["note_statement", "note_error", "note_failed_statement", "read_status", "commit",
-                                    "roll_back"])
+@pytest.mark.parametrize(
+    "broken", ["note_statement", "note_error", "note_failed_statement", "read_status", "commit", "roll_back"]
+)
 def test_an_error_in_a_listener_skips_its_event(shop, broken, monkeypatch, caplog):
     kind = type(f"{shop.alias}Error", (RuntimeError,), {})
 

@@ -143,8 +143,14 @@ def test_a_held_result_ends_when_another_request_invalidates_it(shop):
 def test_further_entries_are_held_with_their_result(shop, commits):
     @shop.cached(name="sibling", channel="all")
     def sibling(pk):
-        return peerage.Loaded(shop.read(1), also={sibling.key(other): shop.sql("SELECT price FROM product WHERE id = 1")
-                                                  for other in (1, 2, 3) if other != pk})
+        return peerage.Loaded(
+            shop.read(1),
+            also={
+                sibling.key(other): shop.sql("SELECT price FROM product WHERE id = 1")
+                for other in (1, 2, 3)
+                if other != pk
+            },
+        )
 
     with shop.transaction(commits):
         shop.change(1, 11)
@@ -217,9 +223,14 @@ FAILING = "SELECT missing FROM product"
 
 @pytest.mark.parametrize("database", ["postgresql"])
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("write", [
-    "INSERT INTO sale VALUES (1)", "/* note */ insert into sale values (1)",
-    "WITH new AS (INSERT INTO sale VALUES (1) RETURNING id) SELECT id FROM new"])
+@pytest.mark.parametrize(
+    "write",
+    [
+        "INSERT INTO sale VALUES (1)",
+        "/* note */ insert into sale values (1)",
+        "WITH new AS (INSERT INTO sale VALUES (1) RETURNING id) SELECT id FROM new",
+    ],
+)
 def test_stale_hides_no_error_that_loses_a_write(make_shop, database, kind, write):
     shop = make_shop(database)
     function = outdated(shop, kind, lambda: shop.sql(FAILING))
@@ -228,10 +239,16 @@ def test_stale_hides_no_error_that_loses_a_write(make_shop, database, kind, writ
         function()
 
 
-@pytest.mark.parametrize("database, before, has_savepoint", [
-    ("sqlite", "INSERT INTO sale VALUES (1)", False), ("postgresql", "INSERT INTO sale VALUES (1)", True),
-    ("postgresql", "WITH one AS (SELECT 1) SELECT * FROM one", False), ("postgresql", "/* note */ SELECT 1", False),
-    ("postgresql", "WITH one AS (SELECT id FROM product FOR UPDATE) SELECT * FROM one", False)])
+@pytest.mark.parametrize(
+    "database, before, has_savepoint",
+    [
+        ("sqlite", "INSERT INTO sale VALUES (1)", False),
+        ("postgresql", "INSERT INTO sale VALUES (1)", True),
+        ("postgresql", "WITH one AS (SELECT 1) SELECT * FROM one", False),
+        ("postgresql", "/* note */ SELECT 1", False),
+        ("postgresql", "WITH one AS (SELECT id FROM product FOR UPDATE) SELECT * FROM one", False),
+    ],
+)
 def test_stale_still_hides_errors_that_lose_nothing(make_shop, database, before, has_savepoint):
     shop = make_shop(database)
 
@@ -309,7 +326,8 @@ def test_the_isolation_level_may_come_from_the_server(make_shop, database):
 @pytest.mark.parametrize("isolation, is_before", [("READ COMMITTED", False), ("REPEATABLE READ", True)])
 def test_a_transaction_that_sees_the_new_row_stores_it(make_shop, database, isolation, is_before):
     shop = make_shop(database)
-    for price in range(20):     # also within the same millisecond
+    for price in range(20):  # also within the same millisecond
+
         def edit():
             shop.change(1, price)
             shop.price.invalidate(1)

@@ -10,7 +10,7 @@ import pytest
 from rig import until
 
 KINDS = "price", "nested", "page", "many", "awaited"
-ROUNDS = 3      # so that each worker owns some of the keys
+ROUNDS = 3  # so that each worker owns some of the keys
 keys = itertools.count()
 
 
@@ -18,9 +18,17 @@ keys = itertools.count()
 def pair(request, peer_env, servers, launch, tmp_path):
     """Two processes on one database. With "redis", the peer layer is off."""
     engine, sharing = request.param.split()
-    database = {"ENGINE": "django.db.backends.sqlite3", "NAME": str(tmp_path / "db")} if engine == "sqlite" else {
-        "ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres", "HOST": "127.0.0.1",
-        "PORT": servers(engine).port}
+    database = (
+        {"ENGINE": "django.db.backends.sqlite3", "NAME": str(tmp_path / "db")}
+        if engine == "sqlite"
+        else {
+            "ENGINE": "django.db.backends.postgresql",
+            "NAME": "postgres",
+            "USER": "postgres",
+            "HOST": "127.0.0.1",
+            "PORT": servers(engine).port,
+        }
+    )
     env = peer_env(TEST_DATABASE=json.dumps(database), PEER_LOAD_TIMEOUT=3600)
     if sharing == "redis":
         env |= {"ENABLE_PEERS": "false", "REDIS_URL": servers("redis").url}
@@ -44,7 +52,7 @@ def runs(pair, key):
 def check_rollback(writer, other, kind):
     during, after = next(keys), next(keys)
     assert writer(f"begin(0), {kind}({during}), {kind}({after})")[1:] == [0, 0]
-    assert other(f"{kind}({during})") == 1      # and it did not wait for the transaction
+    assert other(f"{kind}({during})") == 1  # and it did not wait for the transaction
     writer("rollback()")
     assert [worker(f"{kind}({after})") for worker in (other, writer)] == [1, 1]
 

@@ -27,8 +27,14 @@ INVALIDATIONS = "tag", "tag", "call", "call", "refresh", "all", "clear"
 @pytest.fixture
 def start(peer_env, servers, launch):
     def start(library, database="postgresql", **settings):
-        env = peer_env(TEST_LIBRARY=library, TEST_DATABASE=database, TEST_PORT=servers(database).port,
-                       PEER_LOAD_TIMEOUT=3600, PEER_ROLE="worker", **settings)
+        env = peer_env(
+            TEST_LIBRARY=library,
+            TEST_DATABASE=database,
+            TEST_PORT=servers(database).port,
+            PEER_LOAD_TIMEOUT=3600,
+            PEER_ROLE="worker",
+            **settings,
+        )
         code = f"import runpy; runpy.run_path({str(Path(__file__).with_name('shop_worker.py'))!r}, run_name='shop')"
         command = releases.python(os.environ.get("PEERAGE_TEST_CANDIDATE", releases.PRESENT), code)
         made = [launch(env, command) for _ in range(3)]
@@ -44,9 +50,9 @@ class Request:
 
     def __init__(self, worker, number):
         self.do = lambda line: worker(line, request=number)
-        self.blocks = []        # the writes of its transaction, and of each savepoint: (product, price)
+        self.blocks = []  # the writes of its transaction, and of each savepoint: (product, price)
         self.locked = set()
-        self.unannounced = None     # the product of a write whose invalidation is yet to come
+        self.unannounced = None  # the product of a write whose invalidation is yet to come
 
     def written(self):
         return dict(itertools.chain(*self.blocks))
@@ -85,11 +91,11 @@ class History:
     def attempt(self, step, request):
         try:
             step(request)
-        except Failed as failure:       # the application sees it, and rolls back
+        except Failed as failure:  # the application sees it, and rolls back
             self.check(failure.said["error"] == "database", str(failure))
             request.unannounced = None
             while request.blocks:
-                with contextlib.suppress(Failed):       # MariaDB may have rolled back, with the savepoint
+                with contextlib.suppress(Failed):  # MariaDB may have rolled back, with the savepoint
                     self.end(request, commits=False)
                 if self.database == "postgresql":
                     break
@@ -154,8 +160,10 @@ class History:
         elif not request.blocks:
             self.check(price == self.committed[pk][-1], "that is not the committed price")
         else:
-            self.check(price in self.committed[pk] or (pk, price) in itertools.chain(*request.blocks),
-                       "that price was never committed")
+            self.check(
+                price in self.committed[pk] or (pk, price) in itertools.chain(*request.blocks),
+                "that price was never committed",
+            )
 
     def refresh(self, request):
         self.do(request, f"price.refresh({self.random.choice(PRODUCTS)})")
@@ -166,7 +174,7 @@ class History:
     def banner(self, request):
         query = self.random.choice(QUERIES)
         if query == "conflicts" and any(other.locked for other in self.requests if other is not request):
-            query = "succeeds"      # it would wait for their locks
+            query = "succeeds"  # it would wait for their locks
         if query == "conflicts" and request.blocks:
             request.locked.update(PRODUCTS)
         self.do(request, f"banner({query!r}, {self.random.random() < 0.3})")
@@ -179,8 +187,10 @@ class History:
             while request.blocks:
                 self.attempt(self.invalidate if request.unannounced else self.end, request)
         sales = self.workers[0]("shop.stream('SELECT id FROM sale ORDER BY id')")
-        self.check(sales == sorted(price for prices in self.committed.values() for price in prices[1:]),
-                   f"the database has these of the confirmed writes: {sales}")
+        self.check(
+            sales == sorted(price for prices in self.committed.values() for price in prices[1:]),
+            f"the database has these of the confirmed writes: {sales}",
+        )
         expected = [self.committed[pk][-1] for pk in PRODUCTS]
         for worker in self.workers:
             found = worker(f"[list(map(shop.read, PRODUCTS)), *([ask(k, pk) for pk in PRODUCTS] for k in {KINDS})]")
@@ -213,8 +223,11 @@ class Crowd:
     def send(self, count, line):
         """`line` is filled with the request's number, the kind of function and the folder."""
         for number in range(len(self.asked), len(self.asked) + count):
-            self.asked.append(self.workers[number % 3].ask(
-                line.format(number, repr(self.kind), repr(str(self.folder))), request=number))
+            self.asked.append(
+                self.workers[number % 3].ask(
+                    line.format(number, repr(self.kind), repr(str(self.folder))), request=number
+                )
+            )
 
     def until_all_wait(self, noted):
         until(lambda: self.count("calls") + self.count("readers") == noted)
@@ -237,7 +250,7 @@ def check_commits(crowd):
     crowd.send(50, "writing_request({0}, {1}, {2}, True)")
     crowd.until_all_wait(50)
     crowd.allow("go-1")
-    until(lambda: any(future.done() for future in crowd.asked))       # the first has committed, while the second runs
+    until(lambda: any(future.done() for future in crowd.asked))  # the first has committed, while the second runs
     assert crowd.end() <= 2
 
 
@@ -252,8 +265,11 @@ def check_rollbacks(crowd):
 def check_readers(crowd):
     """Behind two writers that roll back, one of them runs the function for all."""
     for number in 1, 2:
-        crowd.asked.append(crowd.workers[0].ask(
-            f"writing_request({number}, {crowd.kind!r}, {str(crowd.folder)!r}, False)", request=number - 1))
+        crowd.asked.append(
+            crowd.workers[0].ask(
+                f"writing_request({number}, {crowd.kind!r}, {str(crowd.folder)!r}, False)", request=number - 1
+            )
+        )
         until(lambda: crowd.count("runs") and crowd.joined() >= crowd.before + number - 1)
     crowd.send(20, "reading_request({1}, {2})")
     crowd.until_all_wait(22)
@@ -274,8 +290,9 @@ def check_old_snapshots(crowd):
 @pytest.mark.parametrize("library", SHOPS)
 def test_writers_run_a_function_twice_and_then_side_by_side(start, library, tmp_path):
     workers = start(library)
-    for check, kind in itertools.product([check_commits, check_rollbacks, check_readers, check_old_snapshots],
-                                         ["plain", "list"]):
+    for check, kind in itertools.product(
+        [check_commits, check_rollbacks, check_readers, check_old_snapshots], ["plain", "list"]
+    ):
         check(Crowd(workers, tmp_path / check.__name__, kind))
 
 

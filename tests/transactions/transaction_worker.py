@@ -10,8 +10,11 @@ from django.conf import settings
 
 DATABASE = json.loads(os.environ["TEST_DATABASE"])
 settings.configure(
-    ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], DATABASES={"default": DATABASE | {"ATOMIC_REQUESTS": True}},
-    CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}})
+    ROOT_URLCONF=__name__,
+    ALLOWED_HOSTS=["*"],
+    DATABASES={"default": DATABASE | {"ATOMIC_REQUESTS": True}},
+    CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
+)
 django.setup()
 
 from asgiref.sync import async_to_sync, sync_to_async  # noqa: E402

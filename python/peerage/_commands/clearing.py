@@ -18,7 +18,7 @@ from ..node import Node
 from ..typed_keys import Unknown
 from .patterns import is_of_django
 
-NAMES_MAX = 100     # an error message lists at most this many known names
+NAMES_MAX = 100  # an error message lists at most this many known names
 DJANGO_RESULTS = Names("django.results").prefix
 
 # Matches the start of a stored key: the cache, and the function if the key belongs to a result.
@@ -36,8 +36,11 @@ class Meanings(NamedTuple):
 def add_arguments(command: argparse.ArgumentParser) -> None:
     """Add the arguments of `peerage clear` to its parser."""
     command.add_argument("name", metavar="NAME", help="a function, such as shop.price, or a cache")
-    command.add_argument("--all", action="store_true",
-                         help="required for a cache, because its sessions and other set values are deleted too")
+    command.add_argument(
+        "--all",
+        action="store_true",
+        help="required for a cache, because its sessions and other set values are deleted too",
+    )
 
 
 def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]:
@@ -81,8 +84,13 @@ def _add_stored(node: Node, name: str, meant: Meanings) -> None:
     the function.
     """
     request = pages.ListRequest(b"", None, owned_only=False)
-    starts = {start.groups() for source in pages.members(node) for page in pages.read(node, source, request)
-              for start in map(_START.match, page) if start}
+    starts = {
+        start.groups()
+        for source in pages.members(node)
+        for page in pages.read(node, source, request)
+        for start in map(_START.match, page)
+        if start
+    }
     for cache, function in starts:
         cache_name, function_name = _name_of(cache), _name_of(function or b"").removesuffix(MANY_END)
         meant.names.update(filter(None, (cache_name, function_name)))

@@ -17,7 +17,7 @@ from .._listing.glob import escape
 from ..key_values import escaped
 
 DJANGO = b"(django."
-TAGGED, ID_BYTES = b"\2", 16        # docs/dev/PROTOCOL.md, "In Redis"
+TAGGED, ID_BYTES = b"\2", 16  # docs/dev/PROTOCOL.md, "In Redis"
 
 # This Lua script moves one value to its new name, unless a read would find it outdated
 # (native/shell/redis/redis_scripts.h). ARGV holds the old value, the new value, its mark id, and the old cache's tag.
@@ -80,8 +80,15 @@ class DjangoNames:
             key = self._renamed[cache] + rest
             new = self._values + key
             names = [name, new, self._name("gone") + b":" + key, *map(self._name, ("marks", "epoch", "written"))]
-            self._client.eval(MOVE, len(names), *names, stored, tags + _native.seal(self._secret, new, clear),
-                              tags[2 : 2 + ID_BYTES], f"{_native.channel_hash(self._label, cache):016x}")  # fmt: skip
+            self._client.eval(
+                MOVE,
+                len(names),
+                *names,
+                stored,
+                tags + _native.seal(self._secret, new, clear),
+                tags[2 : 2 + ID_BYTES],
+                f"{_native.channel_hash(self._label, cache):016x}",
+            )
         return "migrated"
 
 

@@ -25,7 +25,7 @@ from . import stored, usage_report
 from .output import print_json, say
 
 T = TypeVar("T")
-CACHELIB = "cachelib"       # the cache of Flask-Caching, whose keys are stored behind a prefix
+CACHELIB = "cachelib"  # the cache of Flask-Caching, whose keys are stored behind a prefix
 
 
 class _OfPlainKeys(bytes):
@@ -35,17 +35,24 @@ class _OfPlainKeys(bytes):
 def add_arguments(command: argparse.ArgumentParser, *, needs_pattern: bool) -> None:
     """Add the arguments of `peerage keys` or `peerage delete-pattern` to its parser."""
     command.add_argument("cache", metavar="CACHE", help="the name of the cache, as `peerage top` shows it")
-    command.add_argument("pattern", metavar="PATTERN", type=os.fsencode, nargs=None if needs_pattern else "?",
-                         default="*", help="such as 'user:*'")  # fmt: skip
+    command.add_argument(
+        "pattern",
+        metavar="PATTERN",
+        type=os.fsencode,
+        nargs=None if needs_pattern else "?",
+        default="*",
+        help="such as 'user:*'",
+    )
     command.add_argument("--cache-version", metavar="VERSION", help="the version, if the cache has one")
     command.add_argument("--channel", help="the channel, if the cache's methods were given one")
 
 
 def _caches(peers: Peers, options: argparse.Namespace, varies: bool) -> list[Cache]:
     """Return the named cache twice, with and without copies, so that an operator need not know which kind it is."""
-    vary = (lambda: None) if varies else ()     # any function will do, because the search covers all variants
-    return [peers.cache(options.cache, version=options.cache_version, vary=vary, copies=copies)
-            for copies in (True, False)]
+    vary = (lambda: None) if varies else ()  # any function will do, because the search covers all variants
+    return [
+        peers.cache(options.cache, version=options.cache_version, vary=vary, copies=copies) for copies in (True, False)
+    ]
 
 
 def _search(cache: Cache, pattern: str | bytes, channel: str | None) -> KeySearch:
@@ -75,8 +82,11 @@ def _resolve(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], li
     if version not in found.versions and not has("*"):
         if found.is_complete:
             raise Unknown(found.why_not(options.cache))
-        print(f"peerage: nothing is stored in a cache {checks.shown(options.cache)}, and the workers can't be asked "
-              "whether there is one", file=sys.stderr)
+        print(
+            f"peerage: nothing is stored in a cache {checks.shown(options.cache)}, and the workers can't be asked "
+            "whether there is one",
+            file=sys.stderr,
+        )
     if _has_prefixes(peers, options.cache, found):
         return caches, [_OfPlainKeys(options.pattern), _behind_prefixes(typed).encode(errors="surrogateescape")]
     if not is_of_django(options.cache) or has(options.pattern):
@@ -174,7 +184,7 @@ def _print_keys(keys: Iterable[str], *, as_json: bool) -> bool:
         print_json({"keys": (listed := sorted(set(keys)))})
         return bool(listed)
     has_keys = False
-    with contextlib.suppress(BrokenPipeError):      # the reader may stop early, as `head` does
+    with contextlib.suppress(BrokenPipeError):  # the reader may stop early, as `head` does
         for key in keys:
             has_keys = True
             say(key)

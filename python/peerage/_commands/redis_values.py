@@ -65,7 +65,8 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
         read = None
     if read is None or read.service:
         raise _native.SettingError(
-            "REDIS_URL is malformed or names a Sentinel service; migrate takes the primary's own URL, such as redis://...")
+            "REDIS_URL is malformed or names a Sentinel service; migrate takes the primary's own URL, such as redis://..."
+        )
     read.options.update(decode_responses=False, socket_timeout=30)
     pool = redis.ConnectionPool(**read.options)
     client: Any = redis.Redis.from_pool(pool)
@@ -73,7 +74,7 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
         with client:
             django = DjangoNames(client, start, label, secret)
             for name in client.scan_iter(re.sub(r"[][*?\\]", r"\\\g<0>", prefix) + "*", 1000):
-                (stored,) = client.mget(name)       # unlike GET, MGET returns None for a key that holds no string
+                (stored,) = client.mget(name)  # unlike GET, MGET returns None for a key that holds no string
                 if stored is None:
                     continue
                 if moved := django.move(name, stored, dry_run):
@@ -84,7 +85,8 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
                     counts[outcome] += 1
     except redis.RedisError as error:
         raise _native.UnreachableError(
-            f"Redis failed after {counts.total()} values, so run migrate again when it works: {error}") from None
+            f"Redis failed after {counts.total()} values, so run migrate again when it works: {error}"
+        ) from None
     return {outcome: counts[outcome] for outcome in OUTCOMES}
 
 
@@ -102,7 +104,7 @@ def _convert(secret: str, name: bytes, stored: bytes, trust_unsealed: bool) -> t
     if opened is None and not trust_unsealed:
         return "unsealed", None
     value_type, value = clear[1], clear[HEAD_BYTES:]
-    if value_type == ERROR:     # a cached exception is left as it is, so its function runs again
+    if value_type == ERROR:  # a cached exception is left as it is, so its function runs again
         return "current", None
     try:
         if value_type == JSON:

@@ -13,7 +13,7 @@ from ..node import Node
 from ..usage import shown
 from .output import print_table, say
 
-NO_NAME = "-"       # a worker that knows the question answers it for this name with an empty list
+NO_NAME = "-"  # a worker that knows the question answers it for this name with an empty list
 
 
 class UsageReport(NamedTuple):
@@ -25,16 +25,21 @@ class UsageReport(NamedTuple):
 
     def show(self) -> None:
         """Print the full report on each function or view of this name, and a table for the cache of this name."""
-        detailed = [row for row in self.rows
-                    if is_named(row["name"], self.name) or self.name == row["function"] or len(self.rows) == 1]
+        detailed = [
+            row
+            for row in self.rows
+            if is_named(row["name"], self.name) or self.name == row["function"] or len(self.rows) == 1
+        ]
         of_cache = [row for row in self.rows if row["cache"] == self.name and len(self.rows) > 1]
         for at, row in enumerate(detailed):
             _say_paragraph(_usage_text.report(row), is_first=not at)
         if of_cache:
             _show_cache(self.name, of_cache, is_first=not detailed)
         if self.silent:
-            note = (f"No figures came from {', '.join(self.silent)}. "
-                    "A worker sends none while it is busy, or if it runs 0.5.0 or earlier.")
+            note = (
+                f"No figures came from {', '.join(self.silent)}. "
+                "A worker sends none while it is busy, or if it runs 0.5.0 or earlier."
+            )
             _say_paragraph([note], is_first=not self.rows)
         elif not self.rows:
             say(f"{self.name} has no entries, and has not been used since the workers started.")
@@ -74,7 +79,10 @@ def point_to_results(node: Node, cache: str, *, has_listed_keys: bool) -> None:
     """
     report = ask(node, cache)
     if any(row["cache"] == report.name and row["name"] for row in report.rows):
-        say(f"peerage: the cache {checks.shown(cache)} holds results of functions or views. "
-            f"To see their hits and memory, run: peerage explain {shlex.quote(report.name)}", sys.stderr)
+        say(
+            f"peerage: the cache {checks.shown(cache)} holds results of functions or views. "
+            f"To see their hits and memory, run: peerage explain {shlex.quote(report.name)}",
+            sys.stderr,
+        )
     elif report.silent and not has_listed_keys:
         say("peerage: no key matches. Results of functions are not listed; peerage top shows the functions", sys.stderr)

@@ -32,7 +32,7 @@ def early_at_owner(cached: Callable[..., Any]) -> Callable[[Any], Any]:
         warn("early= without at_owner=True", "add at_owner=True")
         try:
             return cached(at_owner=True)(function)
-        except ValueError:      # the function can't run at the owner, and 12028b4 did not refresh such a function
+        except ValueError:  # the function can't run at the owner, and 12028b4 did not refresh such a function
             return cached(early=0)(function)
 
     return decorate

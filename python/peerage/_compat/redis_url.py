@@ -21,7 +21,7 @@ def former_reading(url: str, redis: Any) -> Reading | None:
     """Return the URL as releases up to 0.3.0 read it, or None if they refused it."""
     try:
         read = _read(re.sub("^valkey", "redis", url), redis)
-        redis.ConnectionPool(**read.options).make_connection()      # connects to nothing
+        redis.ConnectionPool(**read.options).make_connection()  # connects to nothing
     except (ValueError, TypeError, AttributeError, redis.RedisError):
         return None
     return read

@@ -20,7 +20,7 @@ STATISTICS: dict[str, str | None] = {
     "spins": "busy_polls",
     "spins_in_vain": "busy_polls_empty",
     "strangers": "replaced_peers",
-    "verified_for_loops": None,     # always 0: event loops verify their values themselves
+    "verified_for_loops": None,  # always 0: event loops verify their values themselves
 } | {
     f"tally_{end}": f"counter_{end}"
     for end in ("keys", "misplaced", "pages_lost", "pages_malformed", "pages_sent", "pages_taken", "refused", "rounds")

@@ -38,8 +38,12 @@ def read(path: str) -> dict[str, str]:
             raise EnvFileError(path, text[:at], "is not NAME=value; correct it, or begin it with #")
         value = _value(text, name.end())
         if value is None:
-            raise EnvFileError(path, text[:at], "has an unclosed or typographic quote, or text after the closing one; "
-                                                "put the whole value between straight quotes")
+            raise EnvFileError(
+                path,
+                text[:at],
+                "has an unclosed or typographic quote, or text after the closing one; "
+                "put the whole value between straight quotes",
+            )
         variables[name[1]], at = value
     return variables
 
@@ -54,7 +58,7 @@ def _decode(path: str) -> str:
         raise EnvFileError(path, before, f"is not {encoding}; save the file as UTF-8") from None
     if control := _CONTROL.search(text):
         raise EnvFileError(path, text[: control.start()], "has a control character; remove it")
-    return re.sub(r"(?m)^\ufeff", "", text)     # concatenated files have several byte order marks
+    return re.sub(r"(?m)^\ufeff", "", text)  # concatenated files have several byte order marks
 
 
 def _value(text: str, at: int) -> tuple[str, int] | None:

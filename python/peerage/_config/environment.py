@@ -28,8 +28,11 @@ def variables(env: Mapping[str, Any] | None) -> dict[str, settings.Hidden]:
     """Return the variables that are set, with their values hidden from tracebacks. An empty one counts as unset."""
     env = os.environ if env is None else env
     checks.mapping("env: variables and their values", env)
-    found = {name: settings.Hidden(value if name in PATHS else as_utf8(value))
-             for name, value in env.items() if _is_set(name, value)}
+    found = {
+        name: settings.Hidden(value if name in PATHS else as_utf8(value))
+        for name, value in env.items()
+        if _is_set(name, value)
+    }
     return renamed.translate(found, renamed.VARIABLES)
 
 
@@ -49,7 +52,8 @@ def _is_set(name: str, value: Any) -> bool:
         return value is not None
     # Kubernetes describes a service named "peer" in PEER_PORT, PEER_SERVICE_HOST and so on.
     is_service_link = re.search(r"_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)", name) or (
-        name.endswith("_PORT") and value.startswith(("tcp://", "udp://", "sctp://")))
+        name.endswith("_PORT") and value.startswith(("tcp://", "udp://", "sctp://"))
+    )
     return bool(value.strip()) and not is_service_link
 
 
@@ -149,5 +153,5 @@ def _is_ours(name: str, given: Mapping[str, Any], is_redis_ours: bool) -> bool:
 def checked(env: Mapping[str, Any] | None = None, warn: Callable[[str], None] = warn_once) -> dict[str, Any]:
     """Return the settings of the environment, checked and converted to their types."""
     found = variables(env)
-    del env     # a traceback may show local variables
+    del env  # a traceback may show local variables
     return settings.check(select(found, {}, warn))

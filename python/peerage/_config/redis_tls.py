@@ -14,7 +14,10 @@ import redis
 
 class TlsConnection(redis.SSLConnection):
     def __init__(
-        self, ssl_check_hostname: bool = True, ssl_min_version: int | None = None, ssl_ciphers: str | None = None,
+        self,
+        ssl_check_hostname: bool = True,
+        ssl_min_version: int | None = None,
+        ssl_ciphers: str | None = None,
         **options: Any,
     ) -> None:
         super().__init__(**options)
@@ -22,11 +25,11 @@ class TlsConnection(redis.SSLConnection):
         self.ssl_min_version, self.ssl_ciphers = ssl_min_version, ssl_ciphers
 
     def _connect(self) -> Any:
-        if self.ssl_validate_ocsp or self.ssl_validate_ocsp_stapled:        # only redis-py can check OCSP
+        if self.ssl_validate_ocsp or self.ssl_validate_ocsp_stapled:  # only redis-py can check OCSP
             return cast(Any, super())._connect()
         context = self._make_context()
         plain: socket.socket = cast(Any, redis.Connection)._connect(self)
-        with plain:     # the TLS socket takes over the descriptor
+        with plain:  # the TLS socket takes over the descriptor
             return context.wrap_socket(plain, server_hostname=self.host)
 
     def _make_context(self) -> ssl.SSLContext:

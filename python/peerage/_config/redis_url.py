@@ -13,7 +13,7 @@ from .._compat.redis_url import former_reading
 Address = tuple[str, int]
 # Matches a URL with an unescaped / or ? in its password, a piece of which would be taken for the address.
 _UNESCAPED_PASSWORD = re.compile(r"[^/]*//[^/?]*(/[^?]*|[^?]*\?[^=]*)@")
-_INTERMEDIATES = "ssl_include_verify_flags=VERIFY_X509_PARTIAL_CHAIN"       # the engine trusts intermediates too
+_INTERMEDIATES = "ssl_include_verify_flags=VERIFY_X509_PARTIAL_CHAIN"  # the engine trusts intermediates too
 
 
 class RedisUrl:
@@ -25,7 +25,7 @@ class RedisUrl:
     servers: list[Address]
 
     def __init__(self, url: str, redis: Any) -> None:
-        url = re.sub(r"[\t\r\n]", "", url)      # as redis-py does: a password from a file often ends with a line break
+        url = re.sub(r"[\t\r\n]", "", url)  # as redis-py does: a password from a file often ends with a line break
         former = former_reading(url, redis)
         try:
             self._read(url, redis)
@@ -36,7 +36,7 @@ class RedisUrl:
             self.is_one_word = False
             if self.options.get("connection_class") is redis.SSLConnection:
                 self.options["connection_class"] = _tls_connection(redis)
-        if former is not None:      # keep the database of earlier releases, which has the leases and codes
+        if former is not None:  # keep the database of earlier releases, which has the leases and codes
             self.options["db"] = former.options.get("db", 0)
 
     def _read(self, url: str, redis: Any) -> None:
@@ -46,7 +46,7 @@ class RedisUrl:
         self.servers = [(host.decode(), port) for host, port in parts["servers"]]
         self.service = os.fsdecode(parts["service"])
         self.sentinel_login = _login(*parts["sentinel_login"])
-        self.is_one_word = bool(parts["is_one_word"])       # true for redis://word@host
+        self.is_one_word = bool(parts["is_one_word"])  # true for redis://word@host
         own = {"db": parts["db"], **_login(*parts["login"])}
         if parts["path"]:
             own |= {"connection_class": redis.UnixDomainSocketConnection, "path": os.fsdecode(parts["path"])}
@@ -85,6 +85,6 @@ def _driver_options(url: str, own: dict[str, Any], redis: Any) -> dict[str, Any]
     for text in *url.partition("?")[2].partition("#")[0].split("&"), _INTERMEDIATES:
         with contextlib.suppress(ValueError, TypeError, AttributeError, redis.RedisError):
             more = redis.connection.parse_url(f"redis://?{text}") | usable
-            redis.ConnectionPool(**more | own).make_connection()        # connects to nothing
+            redis.ConnectionPool(**more | own).make_connection()  # connects to nothing
             usable = more
     return usable

@@ -20,10 +20,10 @@ from typing import Any, NamedTuple, Protocol
 from .._interruptions import expected, ignoring, is_interruption
 
 LIBPQ_IDLE, LIBPQ_ACTIVE, LIBPQ_FAILED, LIBPQ_BROKEN = 0, 1, 3, 4
-PG_TERMINATED = "57P"       # PostgreSQL's error codes with this prefix say that the server has ended the session
+PG_TERMINATED = "57P"  # PostgreSQL's error codes with this prefix say that the server has ended the session
 # If a statement finds its connection lost within this time, the connection was closed before the statement was sent.
 CLOSED_BEFORE_S = 0.1
-MYSQL_LOST = 2006, 2013, 2055       # the error codes with which MySQL's drivers report a lost connection
+MYSQL_LOST = 2006, 2013, 2055  # the error codes with which MySQL's drivers report a lost connection
 MARIADB_PROBE = "SELECT @@in_transaction"
 # MySQL has no variable that shows an open transaction, and some of its drivers hide the status flag. So this probe
 # assigns a setting its own value, which MySQL refuses inside a transaction.
@@ -31,8 +31,11 @@ MYSQL_PROBE = "SET SESSION session_track_gtids = @@SESSION.session_track_gtids"
 ER_UNKNOWN_SYSTEM_VARIABLE, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1193, 1766
 
 _MYSQL_REPLICA = "SELECT CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF')"
-REPLICA_PROBES = {"postgresql": "SELECT pg_catalog.pg_is_in_recovery()", "mysql": _MYSQL_REPLICA,
-                  "mariadb": _MYSQL_REPLICA}
+REPLICA_PROBES = {
+    "postgresql": "SELECT pg_catalog.pg_is_in_recovery()",
+    "mysql": _MYSQL_REPLICA,
+    "mariadb": _MYSQL_REPLICA,
+}
 
 
 class LostConnection(BaseException):
@@ -50,8 +53,8 @@ class Fate(enum.Enum):
     """Says what has become of a transaction's writes."""
 
     INTACT = enum.auto()
-    ABORTED = enum.auto()       # the transaction has failed, and only a rollback to a savepoint can save its writes
-    UNDONE = enum.auto()        # the writes are gone, and further statements begin a new transaction
+    ABORTED = enum.auto()  # the transaction has failed, and only a rollback to a savepoint can save its writes
+    UNDONE = enum.auto()  # the writes are gone, and further statements begin a new transaction
     UNKNOWN = enum.auto()
 
 
@@ -94,9 +97,9 @@ class Fetched:
 
 
 class Driver(NamedTuple):
-    database: str       # the database system as Django and SQLAlchemy name it, such as "postgresql"
+    database: str  # the database system as Django and SQLAlchemy name it, such as "postgresql"
     connection: Any
-    cursor: Callable[[], Cursor]    # returns a cursor with ordinary, blocking methods, even for an async driver
+    cursor: Callable[[], Cursor]  # returns a cursor with ordinary, blocking methods, even for an async driver
     # SQLAlchemy's own test of whether an error means that the connection is lost.
     is_disconnect: Callable[[Exception], bool] | None = None
 
@@ -140,7 +143,7 @@ class Driver(NamedTuple):
             if self.database == "sqlite":
                 return bool(self.connection.in_transaction)
             if self.database == "postgresql" and not hasattr(self.connection, "info"):
-                return bool(self.connection.is_in_transaction())        # only asyncpg lacks `info`
+                return bool(self.connection.is_in_transaction())  # only asyncpg lacks `info`
             return bool(self.connection.info.transaction_status != LIBPQ_IDLE)
         return None
 
@@ -159,7 +162,7 @@ class Driver(NamedTuple):
         Call it in the thread that ran the failed statement, before the next statement."""
         if self.database in ("mysql", "mariadb"):
             return self._probe()
-        if self.database == "oracle":       # Oracle rolls back only the failed statement
+        if self.database == "oracle":  # Oracle rolls back only the failed statement
             return Fate.INTACT
         fate = self.reported_fate()
         return Fate.ABORTED if fate is Fate.UNKNOWN and self.database == "postgresql" else fate

@@ -30,7 +30,7 @@ DJANGO, SQLALCHEMY = DATABASE_LIBRARIES.values()
 ALL = frozenset({DJANGO, SQLALCHEMY})
 
 Session = TypeVar("Session")
-Record = TypeVar("Record", covariant=True)      # the library's subclass of `tables.connection.Connection`
+Record = TypeVar("Record", covariant=True)  # the library's subclass of `tables.connection.Connection`
 
 
 class TransactionAdapter(Protocol):
@@ -88,7 +88,7 @@ class Library(Generic[Record]):
         self.transactions: TransactionAdapter | None = None
         self.ages: AgeAdapter | None = None
         self.tables: TableAdapter[Record] | None = None
-        self.obstacle = ""      # why the library can't be watched, for messages
+        self.obstacle = ""  # why the library can't be watched, for messages
         # After a patch has failed, this object stands in for all transactions of the library, and turns the cache off.
         self.worst_case: Transaction | None = None
 
@@ -105,8 +105,10 @@ class Library(Generic[Record]):
         version = str(getattr(sys.modules.get(self.name), "__version__", ""))
         if () < tuple(map(int, re.findall(r"\d+", version)[:2])) < self._oldest:
             self.obstacle = f"{self._title} {version} is older than {self._oldest[0]}.{self._oldest[1]}"
-            warn_once(f"Transactions are not watched, because {self.obstacle}. So `stale` may hide an error that has "
-                      "undone a write, and uncommitted rows may be cached")
+            warn_once(
+                f"Transactions are not watched, because {self.obstacle}. So `stale` may hide an error that has "
+                "undone a write, and uncommitted rows may be cached"
+            )
         else:
             with install(f"{self.name}.transactions", fall_back=self.turn_cache_off):
                 self.transactions = self.load("transactions")
@@ -118,7 +120,9 @@ class Library(Generic[Record]):
 
 
 BY_NAME: dict[str, Library[Any]] = {
-    DJANGO: Library(DJANGO, "Django", (4, 1)), SQLALCHEMY: Library(SQLALCHEMY, "SQLAlchemy", (2, 0))}
+    DJANGO: Library(DJANGO, "Django", (4, 1)),
+    SQLALCHEMY: Library(SQLALCHEMY, "SQLAlchemy", (2, 0)),
+}
 
 _unwatched = dict(DATABASE_LIBRARIES)
 
@@ -145,5 +149,7 @@ def require() -> None:
         sqlalchemy.load("transactions").watch_get()
     elif sqlalchemy.worst_case is None and (django.obstacle or importlib.util.find_spec("django") is None):
         found = ", and ".join(filter(None, (django.obstacle, sqlalchemy.obstacle))) or "neither is installed"
-        raise ImportError(f"transactions=True follows the transactions of SQLAlchemy 2 or Django, but {found}. The "
-                          "extras `sqlalchemy` and `django` of peerage install supported versions")
+        raise ImportError(
+            f"transactions=True follows the transactions of SQLAlchemy 2 or Django, but {found}. The "
+            "extras `sqlalchemy` and `django` of peerage install supported versions"
+        )

@@ -19,9 +19,14 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
-def calling(*, before: Callable[..., object] | None = None, only_if: Callable[[], object] = lambda: True,
-            after: Callable[..., object] | None = None) -> Callable[[Callable[P, T]], Callable[P, T]]:
+def calling(
+    *,
+    before: Callable[..., object] | None = None,
+    only_if: Callable[[], object] = lambda: True,
+    after: Callable[..., object] | None = None,
+) -> Callable[[Callable[P, T]], Callable[P, T]]:
     """Return a decorator that calls listeners around a method, with its arguments. `only_if` can skip `before`."""
+
     def decorate(method: Callable[P, T]) -> Callable[P, T]:
         @functools.wraps(method)
         def watched(*args: P.args, **kwargs: P.kwargs) -> T:
@@ -39,6 +44,7 @@ def calling(*, before: Callable[..., object] | None = None, only_if: Callable[[]
 
 def listener_of(patch: str) -> Callable[[Callable[P, None]], Callable[P, None]]:
     """Return a decorator that catches a listener's LIBRARY_HAS_CHANGED errors, and marks the named patch as failed."""
+
     def decorate(listener: Callable[P, None]) -> Callable[P, None]:
         @functools.wraps(listener)
         def call(*args: P.args, **kwargs: P.kwargs) -> None:
@@ -62,6 +68,7 @@ def note_unfollowed_rows(patch: str, error: Exception) -> None:
 
 def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:
     """Wrap a listener, so that its expected errors are logged and not raised. The listener still gets later events."""
+
     @functools.wraps(listener)
     def call(*args: P.args, **kwargs: P.kwargs) -> T | None:
         try:

@@ -24,7 +24,7 @@ from .._interruptions import ignoring
 from .._native import Error, Node
 from ..keys import Key
 
-NOTES_MAX = 10_000      # a caller that has more notes than this forgets its oldest ones
+NOTES_MAX = 10_000  # a caller that has more notes than this forgets its oldest ones
 ALL = sys.maxsize
 
 # `begin` returns this for `end`: the node, the keys or tags that are being invalidated, and their versions before the
@@ -65,7 +65,7 @@ def begin(node: Node, changes: Sequence[Change]) -> Pending | None:
 def _begin_at(node: Node, places: list[Place]) -> Pending | None:
     try:
         return (node, places, node.last_invalidations(places)) if 0 < len(places) <= NOTES_MAX else None
-    except Error:       # the node has closed, and the invalidation that follows will report that
+    except Error:  # the node has closed, and the invalidation that follows will report that
         return None
 
 
@@ -106,8 +106,13 @@ def repeating(invalidations: Iterable[tuple[Node, Sequence[Change]]]) -> Iterato
             after = node.last_invalidations(places)
             if found and after[-1] - before[-1] <= len(places):
                 numbers = _numbers_of(found[0], places, before)
-                found[0].extend([(name, after[at], before[at], numbers[name, before[at]])
-                                 for at, (name, _) in enumerate(places) if (name, before[at]) in numbers])
+                found[0].extend(
+                    [
+                        (name, after[at], before[at], numbers[name, before[at]])
+                        for at, (name, _) in enumerate(places)
+                        if (name, before[at]) in numbers
+                    ]
+                )
 
 
 def _numbers_of(notes: Notes, places: list[Place], versions: tuple[int, ...]) -> dict[tuple[bytes, int], int]:

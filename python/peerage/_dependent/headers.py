@@ -22,7 +22,7 @@ class Header(NamedTuple):
     """
 
     names: bytes = b""
-    ttl_ms: int | None = None       # the shortest ttl that is left of any result that the run has used
+    ttl_ms: int | None = None  # the shortest ttl that is left of any result that the run has used
 
     def limit(self, ttl_ms: int) -> int:
         """Return a result's ttl, shortened so that it outlives no result that it has used."""

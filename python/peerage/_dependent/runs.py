@@ -15,7 +15,7 @@ from ..terms import FOREVER_MS, PASS_MS, Loaded, Terms, to_ttl_ms
 from . import threads
 from .headers import NO_HEADER, Header, HeldHeader
 
-HEADERS_BYTES_MAX = 16 << 20        # of one run. Each id of a list gets all that the run has used
+HEADERS_BYTES_MAX = 16 << 20  # of one run. Each id of a list gets all that the run has used
 
 REASONS = {
     UNHEARD: "it uses a result of a cache with copies=False or of other Peers, whose invalidations it can't follow",
@@ -38,12 +38,12 @@ class Run(Collector):
         self.terms: Terms
         # With `tables=True`, the tables that the run has read (`Reads` in _databases/tables/run_reads.py).
         self.tables: Any = None
-        self.is_private = False                 # it has used data that only its caller may see
+        self.is_private = False  # it has used data that only its caller may see
         # When the oldest data that the run may have used was read (_databases/moments.py).
         self.oldest_moment: int | None = None
-        self.refusal = ""                       # why no run of this call can be stored
-        self.has_unfollowed_reads = False       # it has read a table that its result does not follow
-        self.lock_state: object = None          # see `note_own_result`
+        self.refusal = ""  # why no run of this call can be stored
+        self.has_unfollowed_reads = False  # it has read a table that its result does not follow
+        self.lock_state: object = None  # see `note_own_result`
 
     @property
     def follows_all_reads(self) -> bool:
@@ -129,11 +129,11 @@ class Uses:
     def __init__(self, node: Node, terms: Terms, outer: Run | None) -> None:
         self._node, self._terms, self._outer = node, terms, outer
         self.header = NO_HEADER
-        self.held = HeldHeader()        # the header of the current run, if a transaction holds its result back
+        self.held = HeldHeader()  # the header of the current run, if a transaction holds its result back
         self._is_sealed = False
 
     def __enter__(self) -> None:
-        if self._is_sealed:     # one call of `cached_many` may run its function several times
+        if self._is_sealed:  # one call of `cached_many` may run its function several times
             self.header, self.held = NO_HEADER, HeldHeader()
         self.run, self._is_sealed = Run(self._node), False
         self.run.terms = self._terms
@@ -147,13 +147,20 @@ class Uses:
         if not self._terms.dependent and self.run.names():
             self._terms.usage.report(
                 f"{self._terms.function_name} uses cached results, but lacks dependent=True. So their invalidation "
-                "reaches neither it nor the dependent function that calls it")
+                "reaches neither it nor the dependent function that calls it"
+            )
         self.run.close()
         self.run.tables = None
         restore(self._token)
 
-    def seal(self, made: Collection[list[Item]], place: Place, *, is_withheld: bool,
-             keep: Callable[[Run, Header], bool] | None = None) -> bool:
+    def seal(
+        self,
+        made: Collection[list[Item]],
+        place: Place,
+        *,
+        is_withheld: bool,
+        keep: Callable[[Run, Header], bool] | None = None,
+    ) -> bool:
         """Put the header in front of each value in `made`, in place. Return False if others must not get them now.
 
         `place` is the place of any one of the run's calls. `is_withheld` says that a result is kept from others
@@ -167,7 +174,7 @@ class Uses:
             return True
         if run.tables is not None:
             run.tables.finish(sum(map(len, made)))
-        items = [item for each in made for item in each if item.value_type >= 0]        # a negative type is an error
+        items = [item for each in made for item in each if item.value_type >= 0]  # a negative type is an error
         run.fit(max(room := _room_for_header(items), 0))
         if run.oldest_moment is not None and run.invalidated_since(run.oldest_moment):
             run.withhold()

@@ -16,7 +16,7 @@ from . import threads
 from .runs import Run, current
 
 T = TypeVar("T")
-Suspects = set[tuple[str, bytes]]       # the name of a function, and the key or id of a call
+Suspects = set[tuple[str, bytes]]  # the name of a function, and the key or id of a call
 
 _watching: dict[Run, Suspects] = {}
 
@@ -37,7 +37,8 @@ async def run_again(node: Node, terms: Terms, function: Callable[[], Awaitable[T
     if suspects and (unseen := suspects & (await _watch(node, terms, function))[1]):
         raise AssertionError(
             f"{terms.function_name} has dependent=True, but can't see its calls of {min(unseen)[0]}, because an older "
-            "thread makes them. Submit that work to a ThreadPoolExecutor, or run it in contextvars.copy_context()")
+            "thread makes them. Submit that work to a ThreadPoolExecutor, or run it in contextvars.copy_context()"
+        )
     return result
 
 

@@ -24,4 +24,5 @@ def samples(peers: Peers) -> list[Sample]:
     gauges = GAUGES | {"tally_keys"}
     return [
         Sample(name, f"peerage_{name}", "gauge" if name in gauges else "counter", float(value))
-        for name, value in sorted(numbers.items())]
+        for name, value in sorted(numbers.items())
+    ]

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from .rows import CAUSE_TEXTS, Costs, WorkerRow
 
-REQUESTS_MIN = 200      # before that, most caches are still filling
-MARGIN = 1.1            # a smaller excess of the added time over the saved time is within the error of the estimate
+REQUESTS_MIN = 200  # before that, most caches are still filling
+MARGIN = 1.1  # a smaller excess of the added time over the saved time is within the error of the estimate
 
 
 class Balance(NamedTuple):
@@ -23,8 +23,11 @@ class Balance(NamedTuple):
         if not total["runs"]:
             return cls(0.0, 0.0, 0.0)
         costs, hits = Costs.of(total), total["hits"]
-        return cls(hits * costs.run, hits * costs.key + max(hits - total["fetched"], 0) * costs.copy
-                   + total["fetch_seconds"], total["computed"] * costs.miss)
+        return cls(
+            hits * costs.run,
+            hits * costs.key + max(hits - total["fetched"], 0) * costs.copy + total["fetch_seconds"],
+            total["computed"] * costs.miss,
+        )
 
     @property
     def net(self) -> float:
@@ -47,8 +50,10 @@ def describe_loss(total: WorkerRow) -> str:
     cause = max(total["misses"], key=total["misses"].__getitem__)
     because = f", most often because {CAUSE_TEXTS[cause]}" if total["misses"][cause] else ""
     needed = min(max(costs.miss / (costs.miss + max(costs.run - hit, 1e-9)), 0.01), 0.99)
-    return (f"{lost}: {1 - hits / total['requests']:.0%} of them miss{because}, and a miss adds {brief(costs.miss)} to "
-            f"a run of {brief(costs.run)}. Raise its hit rate above {needed:.0%}, or stop caching it.")
+    return (
+        f"{lost}: {1 - hits / total['requests']:.0%} of them miss{because}, and a miss adds {brief(costs.miss)} to "
+        f"a run of {brief(costs.run)}. Raise its hit rate above {needed:.0%}, or stop caching it."
+    )
 
 
 def describe_costly_hit(total: WorkerRow) -> str:
@@ -57,11 +62,11 @@ def describe_costly_hit(total: WorkerRow) -> str:
     _, part, cure = max(
         (costs.key, "its key", "pass smaller arguments, such as an id"),
         (costs.copy, "copying the result", "pass `readonly=True` if no caller changes the result"),
-        (total["fetch_seconds"] / (hits or 1), "fetching the result from another process", "cache a larger step"))
+        (total["fetch_seconds"] / (hits or 1), "fetching the result from another process", "cache a larger step"),
+    )
     hit = Balance.of(total).added_to_hits / hits if hits else costs.request
     run = f"only {brief(costs.run)}" if costs.run else "is too short to measure"
-    return (f"a hit takes {brief(hit)}, most of it for {part}, and a run {run}. "
-            f"Remove the decorator, or {cure}.")
+    return f"a hit takes {brief(hit)}, most of it for {part}, and a run {run}. Remove the decorator, or {cure}."
 
 
 def brief(seconds: float) -> str:

@@ -10,7 +10,7 @@ from .. import _native, greenlets
 from . import verdicts
 from .rows import Row, WorkerRow, subject_of
 
-NAME_BYTES_MAX = 1000       # a question has room for no more, and no name is so long
+NAME_BYTES_MAX = 1000  # a question has room for no more, and no name is so long
 
 
 class AnsweringNode(Protocol):

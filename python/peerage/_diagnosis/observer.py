@@ -19,9 +19,9 @@ from .samples import SAMPLE_EVERY, SAMPLES, Samples
 from .timings import Timings
 from .unhit import Detector
 
-CALLERS_KEPT = 64       # the latest sampled runs, whose callers are remembered
-FIRST_TIMED = 64        # hits after the decoration. Only the latest timings are kept, so those of a cold start drop out
-TIMED = 8               # hits, at each sampled run and in each step of the figures
+CALLERS_KEPT = 64  # the latest sampled runs, whose callers are remembered
+FIRST_TIMED = 64  # hits after the decoration. Only the latest timings are kept, so those of a cold start drop out
+TIMED = 8  # hits, at each sampled run and in each step of the figures
 TIMINGS_MIN = 8
 
 
@@ -31,7 +31,7 @@ class Observer:
     def __init__(self, detector: Detector, usage: Usage, timings: Timings, parameters: Sequence[str]) -> None:
         self._detector, self._usage, self._timings, self._samples = detector, usage, timings, Samples(parameters)
         self._runs, self._sample_at = 0, 1
-        self._callers: deque[tuple[weakref.ref[Usage], ...]] = deque(maxlen=CALLERS_KEPT)       # the nearest first
+        self._callers: deque[tuple[weakref.ref[Usage], ...]] = deque(maxlen=CALLERS_KEPT)  # the nearest first
         usage.observer = self
         timings.time_hits(FIRST_TIMED)
 
@@ -102,7 +102,7 @@ class Observer:
         for reference in callers:
             caller = reference()
             if caller is not None and caller.is_dependent:
-                return None     # it runs again when this function's result is invalidated, and then needs the others
+                return None  # it runs again when this function's result is invalidated, and then needs the others
             if caller is not None and caller is not self._usage and caller.totals().hits > caller.runs:
                 return caller
         return None

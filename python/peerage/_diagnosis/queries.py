@@ -31,9 +31,13 @@ def blame(total: WorkerRow) -> list[BlamedQuery]:
             taken = left if group is groups[-1] else min(left, group_runs)
             shares |= {site: taken * runs[site] / group_runs / misses for site in group}
             left -= taken
-    return [BlamedQuery(place=site.place, table=site.table, reads=site.reads, share=share,
-                        cure=table_advice.cure_for(site, total))
-            for site, share in Counter(shares).most_common(SHOWN_MAX) if share >= SHARE_MIN]
+    return [
+        BlamedQuery(
+            place=site.place, table=site.table, reads=site.reads, share=share, cure=table_advice.cure_for(site, total)
+        )
+        for site, share in Counter(shares).most_common(SHOWN_MAX)
+        if share >= SHARE_MIN
+    ]
 
 
 def usual_reads(total: WorkerRow, blamed: list[BlamedQuery]) -> dict[str, str]:

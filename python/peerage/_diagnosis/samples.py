@@ -7,11 +7,11 @@ from collections.abc import Sequence
 
 from .rows import Sampled
 
-SAMPLES = 192           # the runs whose arguments are remembered
-SAMPLES_MIN = 12        # with fewer, any argument may seem new
-SAMPLE_EVERY = 32       # runs, after the first SAMPLES. So a miss pays little, and the samples span a longer time
-OBJECT_STARTS = (b"o", b"R=", b"(", b"l(", b"m(", b"S(")    # how an object, a row or a collection begins in a key
-MARK_EVERY = 4          # samples, between two readings of the hits
+SAMPLES = 192  # the runs whose arguments are remembered
+SAMPLES_MIN = 12  # with fewer, any argument may seem new
+SAMPLE_EVERY = 32  # runs, after the first SAMPLES. So a miss pays little, and the samples span a longer time
+OBJECT_STARTS = (b"o", b"R=", b"(", b"l(", b"m(", b"S(")  # how an object, a row or a collection begins in a key
+MARK_EVERY = 4  # samples, between two readings of the hits
 
 
 class Samples:
@@ -21,10 +21,10 @@ class Samples:
 
     def __init__(self, parameters: Sequence[str]) -> None:
         self._parameters, self._taken = parameters, 0
-        self._hashes = array("q")       # of each argument of each sample, the oldest first
-        self._objects: set[str] = set()         # the parameters that have had an object or a collection,
-        self._plain: set[str] = set()           # and those that have had another value
-        self._marks = array("q")        # the function's hits and runs so far, at every MARK_EVERY samples
+        self._hashes = array("q")  # of each argument of each sample, the oldest first
+        self._objects: set[str] = set()  # the parameters that have had an object or a collection,
+        self._plain: set[str] = set()  # and those that have had another value
+        self._marks = array("q")  # the function's hits and runs so far, at every MARK_EVERY samples
 
     @property
     def wants_hits(self) -> bool:
@@ -43,12 +43,12 @@ class Samples:
         if 0 < width <= len(parts):
             if self._taken <= SAMPLES_MIN or self._objects:
                 self._note_kinds(parts)
-            self._hashes.extend([*map(hash, parts[:width])])        # in one step, because threads may meet
+            self._hashes.extend([*map(hash, parts[:width])])  # in one step, because threads may meet
             del self._hashes[: -SAMPLES * width]
 
     def _note_kinds(self, parts: list[bytes]) -> None:
         """Note for each parameter whether its part of a key is an object, a row or a collection."""
-        first = parts[0].rpartition(b":")[2]        # without the names of the cache and the function
+        first = parts[0].rpartition(b":")[2]  # without the names of the cache and the function
         for name, part in zip(self._parameters, [first, *parts[1:]], strict=False):
             (self._objects if part.startswith(OBJECT_STARTS) else self._plain).add(name)
 
@@ -68,9 +68,11 @@ class Samples:
         columns = {name: hashes[at::width] for at, name in enumerate(self._parameters)}
         third, middle = count // 3, len(marks) // 4 * 2
         return Sampled(
-            runs=count, parameters=width,
+            runs=count,
+            parameters=width,
             changing=[name for name, values in columns.items() if set(values[:third]).isdisjoint(values[-third:])],
             unique=[name for name, values in columns.items() if len(set(values)) == count],
             objects=sorted(self._objects),
             earlier=[marks[middle] - marks[0], marks[middle + 1] - marks[1]],
-            later=[hits - marks[middle], runs - marks[middle + 1]])
+            later=[hits - marks[middle], runs - marks[middle + 1]],
+        )

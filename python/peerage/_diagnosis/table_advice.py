@@ -12,12 +12,14 @@ from .rows import TABLE_SOURCE, WHOLE, BlamedQuery, QuerySite, WorkerRow
 # changes.
 SOLE_KEY_NEW_MAX = 2
 
-OF_ALL_TABLES = ("follow an invalidation of all tables. The log names its cause, unless that is a change of the "
-                 "schema or a call of `invalidate_tables()`.")
+OF_ALL_TABLES = (
+    "follow an invalidation of all tables. The log names its cause, unless that is a change of the "
+    "schema or a call of `invalidate_tables()`."
+)
 
 CURES = {
     "follow_rows": "If each result needs only a few of its rows, follow rows on PostgreSQL, with PEERAGE_WATCH_ROWS or "
-                   "watch_tables(rows=True).",
+    "watch_tables(rows=True).",
     "restrict": "Filter it, or the table that it is joined to, by = or IN on a primary or foreign key.",
     "use_orm": "Query the table itself through the ORM, without raw SQL, and filter it by a primary or foreign key.",
     "add_key": "Filter or join by an integer or UUID column, and make that a primary or foreign key in the database.",
@@ -25,24 +27,31 @@ CURES = {
     "query_apart": "Load its rows by a query of their own, as `prefetch_related` and `selectinload` do.",
     "query_once": "Replace the loop of queries by one query with IN.",
     "narrow_writes": "Some writes invalidate all rows of the table, as raw SQL, upserts, cascades and large writes do. "
-                     "Replace them by writes through the ORM that name a key.",
+    "Replace them by writes through the ORM that name a key.",
 }
-STOP_POLLING = ("That table is polled, so each of your own writes invalidates it twice, and as a whole even if rows "
-                "are followed. If no other program writes it, leave it out of the list in "
-                "`PEERAGE_WATCH_OTHER_WRITES` or `other_writes=`.")
-MOVE_COLUMN = ("If the writes change only a column that the result does not need, such as a counter, move that to a "
-               "table of its own.")
+STOP_POLLING = (
+    "That table is polled, so each of your own writes invalidates it twice, and as a whole even if rows "
+    "are followed. If no other program writes it, leave it out of the list in "
+    "`PEERAGE_WATCH_OTHER_WRITES` or `other_writes=`."
+)
+MOVE_COLUMN = (
+    "If the writes change only a column that the result does not need, such as a counter, move that to a "
+    "table of its own."
+)
 
 
 def of_own_writes(total: WorkerRow, cause: str) -> str | None:
     """Return the advice for a function whose runs outdate their own results, or None if that is not the cause."""
-    counts = {name.removeprefix(OWN_WRITE): count for name, count in total["reasons"].items()
-              if name.startswith(OWN_WRITE)}
+    counts = {
+        name.removeprefix(OWN_WRITE): count for name, count in total["reasons"].items() if name.startswith(OWN_WRITE)
+    }
     table = max(counts, key=counts.__getitem__, default=None)
     if table is None or 2 * counts[table] < total["misses"][cause]:
         return None
-    return (f"write to the table `{table}` themselves, which ends their own result. Move that write to the caller. If "
-            "the result does not depend on that table, name it in `skip_tables=`.")
+    return (
+        f"write to the table `{table}` themselves, which ends their own result. Move that write to the caller. If "
+        "the result does not depend on that table, name it in `skip_tables=`."
+    )
 
 
 def cure_for(site: QuerySite, total: WorkerRow) -> str:
@@ -83,5 +92,7 @@ def _what_is_read(query: BlamedQuery) -> str:
 
 def _of_not_following(total: WorkerRow, table: str) -> str:
     where = "" if table in total["tables"] else " of the cached function that reads it"
-    return (f"To stop following the table, name it in `skip_tables=`{where}, and invalidate those results by a tag, or "
-            "use a short `ttl` in place of `tables=True`.")
+    return (
+        f"To stop following the table, name it in `skip_tables=`{where}, and invalidate those results by a tag, or "
+        "use a short `ttl` in place of `tables=True`."
+    )

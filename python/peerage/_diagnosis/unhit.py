@@ -23,11 +23,13 @@ from . import inquiry
 from .rows import Subject, subject_of
 
 STREAK = 16
-VARIANTS_MAX = 20       # of one record or row. A few are normal, because each edit makes one
+VARIANTS_MAX = 20  # of one record or row. A few are normal, because each edit makes one
 UNHIT_RUNS = 1024
-PLACES_MAX = 1024       # the streaks that are counted at the same time, of each kind
-WITHOUT_VERDICT = ("If an argument differs for each call but does not change the result, name it in ignore=. "
-                   "Otherwise check vary= and ttl=")
+PLACES_MAX = 1024  # the streaks that are counted at the same time, of each kind
+WITHOUT_VERDICT = (
+    "If an argument differs for each call but does not change the result, name it in ignore=. "
+    "Otherwise check vary= and ttl="
+)
 
 
 class Detector:
@@ -64,23 +66,25 @@ class Detector:
         """Count a newly decorated function that has keys of its own, and report a streak of such copies."""
         name = usage.label
         earlier, self._copies[name] = self._copies.get(name), usage
-        if earlier is None:     # it is collected already
+        if earlier is None:  # it is collected already
             return
         if not earlier.runs or earlier.totals().hits:
             self.note_hit(name)
         elif self.keeps_missing(name):
-            usage.report(f"{name}() is decorated again and again, and each copy has results of its own. Decorate it "
-                         "once, and pass the variables around it as arguments")
+            usage.report(
+                f"{name}() is decorated again and again, and each copy has results of its own. Decorate it "
+                "once, and pass the variables around it as arguments"
+            )
 
     def check_runs(self, usage: Usage, runs: int) -> None:
         """Ask the fleet about a function without a hit, once it has UNHIT_RUNS if all workers run it as often."""
         if usage.is_reported or usage.totals().hits or usage in self._hit_elsewhere:
             return
-        with ignoring(Error, RuntimeError):      # the node has closed, or no thread can be started
+        with ignoring(Error, RuntimeError):  # the node has closed, or no thread can be started
             workers = len(self._node.native.members())
             if workers <= 1 and runs >= UNHIT_RUNS:
                 self._report_verdict(usage, runs)
-            elif runs * workers >= UNHIT_RUNS:      # the caller must not wait for the others' answers
+            elif runs * workers >= UNHIT_RUNS:  # the caller must not wait for the others' answers
                 greenlets.start_thread("verdict", functools.partial(self._report_verdict, usage, runs))
 
     def _report_verdict(self, usage: Usage, runs: int) -> None:

@@ -52,7 +52,7 @@ class Readings:
         self._positional = [p.name for p in self._parameters if p.kind in POSITIONAL]
         # This is the name of the class that defines the function, if the function is a method.
         self._class = function.__qualname__.rpartition(".")[0] if self._positional[:1] in (["self"], ["cls"]) else ""
-        self._first_class: type | None = None       # of the first ignored object that has run the method
+        self._first_class: type | None = None  # of the first ignored object that has run the method
         self._warned: set[tuple[str, str]] = set()
         # The list of ids of `cached_many`: it is annotated as a list, but gets one id here.
         self.list_parameter = ""
@@ -68,7 +68,7 @@ class Readings:
         else:
             self.check_object(args, kwargs)
         meant += [completed for call in meant if (completed := self.with_ignored(*call))]
-        if len(meant) > 1:      # if no call fits the signature, the last one is kept to raise the error
+        if len(meant) > 1:  # if no call fits the signature, the last one is kept to raise the error
             meant = [call for call in meant if self._signature.accepts(*call)] or meant[-1:]
         if self._signature.session:
             meant += [other for call in meant for other in self._with_other_sessions(*call)]
@@ -97,9 +97,14 @@ class Readings:
     def check_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         """Warn if the arguments of a method lack its object. None may be passed for an ignored object."""
         if self._lacks_object(args, kwargs) and not (self.ignores_object and (not args or args[0] is None)):
-            self._warn(self._positional[0], "object", (
-                f"got no {self._class} for {self._positional[0]!r}, so another call may be meant. If a decorator "
-                "stands above `cached`, put it below, or pass the object to invalidate, refresh, key and lookup"))
+            self._warn(
+                self._positional[0],
+                "object",
+                (
+                    f"got no {self._class} for {self._positional[0]!r}, so another call may be meant. If a decorator "
+                    "stands above `cached`, put it below, or pass the object to invalidate, refresh, key and lookup"
+                ),
+            )
 
     def check_class(self, args: tuple[Any, ...]) -> None:
         """Warn if a method that ignores its object runs for a second class, since both share its results."""
@@ -109,10 +114,15 @@ class Readings:
         self._first_class = first = self._first_class or cls
         if cls is not first:
             name = self._positional[0]
-            self._warn(name, "classes", (
-                f"ignores {name}, so {first.__qualname__} and {cls.__qualname__} share its results. If theirs differ, "
-                f"don't ignore {name}" + (", and give the class a __cache_key__ that returns a constant"
-                                          if name == "self" else "")))
+            self._warn(
+                name,
+                "classes",
+                (
+                    f"ignores {name}, so {first.__qualname__} and {cls.__qualname__} share its results. If theirs differ, "
+                    f"don't ignore {name}"
+                    + (", and give the class a __cache_key__ that returns a constant" if name == "self" else "")
+                ),
+            )
 
     def check_response(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         """Warn if the key ignores the `Response` argument that a framework passes to a route."""
@@ -136,8 +146,11 @@ class Readings:
         """Return the call with a stand-in for each missing session or ignored argument, or None if it lacks none."""
         omitted, ignored = self._omitted(args, kwargs), self._signature.ignored
         lacking: dict[str, Any] = {p.name: None for p in omitted if p.default is p.empty and p.name in ignored}
-        lacking |= {p.name: ANY_SESSION for p in omitted
-                    if p.name == self._signature.session and (p.default is p.empty or is_marker(p.default))}
+        lacking |= {
+            p.name: ANY_SESSION
+            for p in omitted
+            if p.name == self._signature.session and (p.default is p.empty or is_marker(p.default))
+        }
         return self._with(args, kwargs, lacking) if lacking else None
 
     def _with_other_sessions(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Arguments]:
@@ -197,7 +210,7 @@ class Readings:
         for at, p in enumerate(self._parameters):
             if p.annotation is p.empty or p.name in self._signature.ignored:
                 continue
-            with ignoring(Exception):        # the annotation may have a name that only type checkers know
+            with ignoring(Exception):  # the annotation may have a name that only type checkers know
                 hint = evaluate(p.annotation, names, {} if "UUID" in names else {"UUID": UUID})
                 if p.name == self.list_parameter:
                     hint = typing.get_args(hint)[0]
@@ -223,7 +236,7 @@ def _declared_default(default: Any) -> Any:
     """Return the default inside a FieldInfo of Pydantic if it can be part of a key, and else `Parameter.empty`."""
     fields = sys.modules.get("pydantic.fields")
     if fields is not None and isinstance(default, fields.FieldInfo):
-        with ignoring(Exception):        # a factory may need a request
+        with ignoring(Exception):  # a factory may need a request
             value = default.default if default.default_factory is None else default.default_factory()
             key_values.text(value)
             return value

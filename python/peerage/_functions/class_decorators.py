@@ -18,7 +18,7 @@ from .._keys.markers import may_read
 from .._warnings import warn_once
 from .members import METHODS_OF_A_CALL, BoundFunction
 
-_ASKING_FOR_CALLER = "isfunction", "getmembers", "getmembers_static", "_getmembers"     # functions of `inspect`
+_ASKING_FOR_CALLER = "isfunction", "getmembers", "getmembers_static", "_getmembers"  # functions of `inspect`
 
 
 class ClassDecoration:
@@ -26,8 +26,8 @@ class ClassDecoration:
 
     def __init__(self, definition: Any) -> None:
         self._definition, self._class = definition, str((definition.class_body or {}).get("__qualname__"))
-        self._name = ""     # its name in the class, once it may have been wrapped
-        self._first_types: set[str] = set()     # the classes of the first arguments of its calls
+        self._name = ""  # its name in the class, once it may have been wrapped
+        self._first_types: set[str] = set()  # the classes of the first arguments of its calls
         self._takes_second_object = False
 
     def warn_of_skip(self, asker: FrameType | None) -> None:
@@ -39,16 +39,18 @@ class ClassDecoration:
             asker = asker.f_back
         module = str(asker.f_globals.get("__name__"))
         if (package := module.partition(".")[0]) != "peerage" and package not in sys.stdlib_module_names:
-            warn_once(f"{method}() is a cached method, so {module}.{asker.f_code.co_name}, which looks for functions, "
-                      "may skip it. If that code adds a check, begin the method's name with an underscore, and call it "
-                      "from a plain method")
+            warn_once(
+                f"{method}() is a cached method, so {module}.{asker.f_code.co_name}, which looks for functions, "
+                "may skip it. If that code adds a check, begin the method's name with an underscore, and call it "
+                "from a plain method"
+            )
 
     def expect_wrapper(self, name: str) -> None:
         """Prepare `invalidate` and the like for being copied, because the member has passed for a function."""
         if not self._name:
             self._name, definition = name, self._definition
             for operation in set(METHODS_OF_A_CALL).intersection(definition.methods):
-                if vars(definition.cached).get(operation) == getattr(definition, operation):    # or it is mocked
+                if vars(definition.cached).get(operation) == getattr(definition, operation):  # or it is mocked
                     setattr(definition.cached, operation, self._tolerant(operation))
 
     def note_call(self, args: tuple[Any, ...]) -> None:
@@ -70,6 +72,7 @@ class ClassDecoration:
 
     def _tolerant(self, operation: str) -> Callable[..., Any]:
         """Return a version of `invalidate` or the like that notices if its object is missing, or is there twice."""
+
         def call(*args: Any, **kwargs: Any) -> Any:
             if self._may_repeat_object(args, kwargs):
                 if args[1] is args[0] or not self._fits(args, kwargs):
@@ -81,13 +84,15 @@ class ClassDecoration:
             is_certain = not self._fits(args, kwargs, is_whole=True)
             if is_certain and not self._needs_object(operation):
                 return original(None, *args, **kwargs)
-            problem = (f"{self._definition.origin[1]}.{operation}() has got no object, because a class decorator has "
-                       "wrapped the method, as a check of permissions must. Call it on the class, and pass the object "
-                       "first")
+            problem = (
+                f"{self._definition.origin[1]}.{operation}() has got no object, because a class decorator has "
+                "wrapped the method, as a check of permissions must. Call it on the class, and pass the object "
+                "first"
+            )
             if operation.endswith("invalidate"):
                 warn_once(f"{problem}. This call deletes the results of all objects")
                 return getattr(self._definition, f"{operation}_all")()
-            if operation == "refresh" and not is_certain:       # it may miss the result that was meant
+            if operation == "refresh" and not is_certain:  # it may miss the result that was meant
                 warn_once(f"{problem}. This call takes its first argument for the object, and deletes all results")
                 return self._refresh_alone(args, kwargs)
             warn_once(problem)
@@ -103,6 +108,7 @@ class ClassDecoration:
 
     def _refresh_alone(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Delete all results of the function, and then refresh one."""
+
         async def arefresh() -> Any:
             await definition.ainvalidate_all()
             return await definition.refresh(*args, **kwargs)
@@ -123,8 +129,12 @@ class ClassDecoration:
         """Return whether the application may have passed an object, or None for it, after the one that was bound."""
         if self._takes_second_object and self._fits(args, kwargs):
             return False
-        return (len(args) > 1 and (args[1] is None or self._is_object(args[1]))
-                and self._fits(args[1:], kwargs, is_whole=True) and self._bind(type(args[0]).__mro__))
+        return (
+            len(args) > 1
+            and (args[1] is None or self._is_object(args[1]))
+            and self._fits(args[1:], kwargs, is_whole=True)
+            and self._bind(type(args[0]).__mro__)
+        )
 
     def _may_lack_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
         if (args and self._may_come_first(args[0])) or not self._fits((None, *args), kwargs):
@@ -132,7 +142,7 @@ class ClassDecoration:
         cls: object = sys.modules.get(self._definition.class_body.get("__module__"))
         for name in self._class.split("."):
             cls = getattr(cls, name, None)
-        return not isinstance(cls, type) or self._bind(_with_subclasses(cls))    # a local class can't be looked up
+        return not isinstance(cls, type) or self._bind(_with_subclasses(cls))  # a local class can't be looked up
 
     def _may_come_first(self, value: object) -> bool:
         """Return whether the first parameter takes such a value, to judge by its class, annotation or past calls."""
@@ -154,7 +164,7 @@ class ClassDecoration:
 class _Binding:
     """Stands in a class for the wrapper of a cached function, and binds it as the cached function would be bound."""
 
-    __class__ = property(lambda self: FunctionType)     # type: ignore[assignment, unused-ignore]
+    __class__ = property(lambda self: FunctionType)  # type: ignore[assignment, unused-ignore]
 
     def __init__(self, wrapper: FunctionType) -> None:
         functools.update_wrapper(self, wrapper)

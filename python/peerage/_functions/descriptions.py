@@ -56,8 +56,8 @@ class _Description(NamedTuple):
     """Holds the text of an annotation or a class, without the fields of the classes that it names."""
 
     text: str
-    named: tuple[Any, ...] = ()     # the classes and aliases that the text names
-    is_complete: bool = True        # false if a name in the annotation is undefined
+    named: tuple[Any, ...] = ()  # the classes and aliases that the text names
+    is_complete: bool = True  # false if a name in the annotation is undefined
 
 
 # Remembers each class or alias and its description, by its id, because many functions return the same classes.
@@ -94,9 +94,11 @@ def _describe_class(hint: Any, is_early: bool) -> _Description:
     except expected(Exception):  # the value of an alias is any expression
         return _Description("", is_complete=False)
     fields = ",".join(label + part.text for label, part in inside.items())
-    made = _Description(f"{_plain_name(hint)}({fields})" if inside else "",
-                 tuple(named for part in inside.values() for named in part.named),
-                 all(part.is_complete for part in inside.values()))
+    made = _Description(
+        f"{_plain_name(hint)}({fields})" if inside else "",
+        tuple(named for part in inside.values() for named in part.named),
+        all(part.is_complete for part in inside.values()),
+    )
     if made.is_complete and inside:
         if len(_complete) >= CLASSES_MAX:
             _complete.clear()
@@ -109,7 +111,7 @@ def _inside(hint: Any) -> list[tuple[str, Any, dict[str, Any]]]:
     if isinstance(hint, type):
         fields = fields_of(hint) or {}
         return [(f"{name}:", field, _names_at(_declaring(hint, name))) for name, field in fields.items()]
-    for attribute in "__value__", "__supertype__":      # an alias has the first, and a NewType the second
+    for attribute in "__value__", "__supertype__":  # an alias has the first, and a NewType the second
         with contextlib.suppress(AttributeError):
             return [("", getattr(hint, attribute), _names_at(hint))]
     return []
@@ -133,7 +135,7 @@ def _read(hint: Any, names: dict[str, Any], is_early: bool) -> _Description:
 def _name(hint: Any, named: list[Any]) -> str:
     """Return the text of a type hint, and append the classes in it to `named`."""
     origin, arguments = typing.get_origin(hint), typing.get_args(hint)
-    if origin in UNIONS or origin is typing.Literal:        # sorted, as `typing` may reuse one in another order
+    if origin in UNIONS or origin is typing.Literal:  # sorted, as `typing` may reuse one in another order
         return "|".join(sorted(_name(argument, named) for argument in arguments))
     if origin is not None:
         return f"{_name(origin, named)}[{','.join(_name(argument, named) for argument in arguments)}]"

@@ -19,8 +19,15 @@ from typing import Any
 
 from .._native import CachedFunction
 
-OF_FUNCTION = {"__annotations__", "__builtins__", "__closure__", "__code__", "__defaults__", "__globals__",
-               "__kwdefaults__"}
+OF_FUNCTION = {
+    "__annotations__",
+    "__builtins__",
+    "__closure__",
+    "__code__",
+    "__defaults__",
+    "__globals__",
+    "__kwdefaults__",
+}
 # The `__class__` of a method in its class. Pydantic takes a member for a field, unless its class has this module.
 CachedMethod = type("CachedMethod", (), {"__module__": "functools"})
 
@@ -48,7 +55,8 @@ def _rebuilds(asker: FrameType) -> bool:
     """Return whether this frame belongs to a pickler's hook, or to a module that implements `create_autospec`."""
     autospec = asker.f_globals.get("create_autospec")
     return asker.f_code.co_name == "reducer_override" or (
-        type(autospec) is FunctionType and autospec.__globals__ is asker.f_globals)
+        type(autospec) is FunctionType and autospec.__globals__ is asker.f_globals
+    )
 
 
 def running_class_body() -> Mapping[str, object] | None:
@@ -96,7 +104,7 @@ def attribute_of_function(cached: Any, name: str) -> Any:
         return getattr(function, name)
     if name == "__annotations__":
         return getattr(function, name, {})
-    if name == "__globals__":       # where the names in its annotations are
+    if name == "__globals__":  # where the names in its annotations are
         return getattr(sys.modules.get(function.__module__), "__dict__", {})
     return getattr(_any_async_call if definition.is_async else _any_call, name)
 
@@ -110,5 +118,5 @@ async def _any_async_call(*args: Any, **kwargs: Any) -> None:
 
 
 # The binding's `__class__` reads `_apparent_class`. A subclass would lose the fast call before Python 3.12.
-CachedFunction._apparent_class = passing_for(FunctionType)      # type: ignore[attr-defined]
-CachedFunction.__getattr__ = attribute_of_function      # type: ignore[attr-defined]
+CachedFunction._apparent_class = passing_for(FunctionType)  # type: ignore[attr-defined]
+CachedFunction.__getattr__ = attribute_of_function  # type: ignore[attr-defined]

@@ -9,13 +9,16 @@ from ..node import Node
 WITHOUT_FUNCTION_MARKS = b"0.0.", b"0.1.", b"0.2.", b"0.3."
 WITHOUT_ROW_TAGS = *WITHOUT_FUNCTION_MARKS, b"0.4.", b"0.5.", b"0.6."
 
-_with_row_tags: set[int] = set()        # the ids of the members that are known to give rows their tag
+_with_row_tags: set[int] = set()  # the ids of the members that are known to give rows their tag
 
 
 def name_those_without_function_marks(node: Node, report: Report) -> Report:
     """Add the workers of releases before 0.4 to the report's `unreached`. They confirm such a mark, but ignore it."""
-    older = tuple(address for address, release in _releases(node).items()
-                  if release.startswith(WITHOUT_FUNCTION_MARKS) and address in report.acknowledged)
+    older = tuple(
+        address
+        for address, release in _releases(node).items()
+        if release.startswith(WITHOUT_FUNCTION_MARKS) and address in report.acknowledged
+    )
     return Report.merged([report, Report((), older)])
 
 
@@ -28,8 +31,11 @@ def any_lacks_row_tags(node: Node) -> bool:
     if all(member.node_id in _with_row_tags for member in members):
         return False
     releases = _releases(node)
-    current = {member.node_id for member in members
-               if (release := releases.get(member.address)) and not release.startswith(WITHOUT_ROW_TAGS)}
+    current = {
+        member.node_id
+        for member in members
+        if (release := releases.get(member.address)) and not release.startswith(WITHOUT_ROW_TAGS)
+    }
     _with_row_tags.clear()
     _with_row_tags.update(current)
     return len(current) < len(members)

@@ -54,14 +54,14 @@ class Replay:
         token = own_invalidations.mine.set(None)
         try:
             own_invalidations.end(begun)
-            with contextlib.suppress(Error):        # the caller has its result
+            with contextlib.suppress(Error):  # the caller has its result
                 await single.load(self._caller, self._second_work(), LOADS | FRESH)
         finally:
             restore(token)
 
     def _second_work(self) -> Work:
         first, result = self._work, self._result
-        if isinstance(result, Loaded):      # its further entries are stored, and may have been deleted since
+        if isinstance(result, Loaded):  # its further entries are stored, and may have been deleted since
             result = copy.copy(result)
             result.also = None
         function = functools.update_wrapper(lambda: result, first.function, updated=())

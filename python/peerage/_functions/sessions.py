@@ -44,15 +44,20 @@ class SessionOption:
             raise ValueError(f"{self._called}: the caller's session is not at the owner; leave at_owner= out")
         if not isinstance(named, str):
             if not ages.is_session(named):
-                raise TypeError(f"{self._called}: session= takes the name of a parameter, such as 'db' or 'self.db', "
-                                f"or a scoped session, not {checks.kind(named)}")
+                raise TypeError(
+                    f"{self._called}: session= takes the name of a parameter, such as 'db' or 'self.db', "
+                    f"or a scoped session, not {checks.kind(named)}"
+                )
             return
         self._name, *self._path = named.split(".")
-        found = {each.name: each for each in signature.parameters
-                 if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)}
+        found = {
+            each.name: each for each in signature.parameters if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)
+        }
         if self._name not in found:
-            raise ValueError(f"{self._called}: session= names {checks.shown(self._name)}, which is no parameter"
-                             f"{advice(self._name, found, 'its parameters')}")
+            raise ValueError(
+                f"{self._called}: session= names {checks.shown(self._name)}, which is no parameter"
+                f"{advice(self._name, found, 'its parameters')}"
+            )
         self._parameter = found[self._name]
         self._at = signature.parameter_names.index(self._name) if self._parameter.kind in POSITIONAL else None
 
@@ -90,7 +95,7 @@ class Visit:
             raise TypeError(f"{called}: session= needs a session of SQLAlchemy, and got {checks.kind(given)}")
         self.session: Any = None if given is None else ages.behind(given, opens=True)
         self._origin, self._since = Origin(self.session), moments()
-        self._has_run = False       # the function has returned for this caller
+        self._has_run = False  # the function has returned for this caller
 
     def join(self, value: Any) -> tuple[Any] | None:
         """Put the rows of a cached value into the session, and return `(value,)`. None: the function must run."""
@@ -127,6 +132,7 @@ class Visit:
 
     def watched(self, function: Callable[..., Any], *, is_async: bool) -> Callable[..., Any]:
         """Return a wrapper that notes each run, and hides the session from the cached calls within."""
+
         def run(*args: Any, **kwargs: Any) -> Any:
             self._origin.begin_run()
             with _storing_from(None):

@@ -24,7 +24,13 @@ class Stamp:
     """
 
     def __init__(
-        self, node: Node, prefix: bytes, function: Callable[..., Any], declared: list[Any] | None, *, is_private: bool,
+        self,
+        node: Node,
+        prefix: bytes,
+        function: Callable[..., Any],
+        declared: list[Any] | None,
+        *,
+        is_private: bool,
         terms: Terms,
     ) -> None:
         self._node, self._start, self._function, self._declared = node, prefix + b":", function, declared
@@ -57,7 +63,7 @@ class Stamp:
             if returned is None:
                 return
             description = [*self._declared, returned]
-        if self._terms.dependent:       # so that owners drop the results from before the option
+        if self._terms.dependent:  # so that owners drop the results from before the option
             description = ["dependent", description]
         if self._terms.tables:
             description = ["tables", list(self._terms.skip_tables), description]
@@ -70,8 +76,11 @@ class Stamp:
         """
         if self._node.is_guest and not self._has_warned and self._node.native.met_other_definition(self._start):
             self._has_warned = True
-            log.warning("%s() has another definition here than in the workers, so they share no results. Give this "
-                        "process their code and their PEER_RELEASE", label)
+            log.warning(
+                "%s() has another definition here than in the workers, so they share no results. Give this "
+                "process their code and their PEER_RELEASE",
+                label,
+            )
 
 
 def _code(function: Callable[..., Any]) -> object:

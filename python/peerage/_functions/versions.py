@@ -35,11 +35,11 @@ from ..processes._state.custody import Custody
 from ..terms import FOREVER_MS, Terms
 
 PLACES_MAX = 4
-LIST_AGAIN_S = 600.0        # the list is a cached value, and may be lost
+LIST_AGAIN_S = 600.0  # the list is a cached value, and may be lost
 RETRY_S = 5.0
 # The most attempts to change the list; each failure means that another worker has changed it.
 TRIES = 8
-REDIS_MS = 86_400_000       # Redis keeps no value for longer
+REDIS_MS = 86_400_000  # Redis keeps no value for longer
 
 LISTS = "peerage.versions"  # the name of the cache that holds the lists of versions
 
@@ -64,11 +64,11 @@ class Versions:
         self._node, self.prefix, self.is_private = node, prefix, is_private
         self._plain = without_versions(prefix)
         self._key = bytes(_NAMES.key(self._plain))
-        self._places: list[list[bytes]] = []        # the list as last read, used while it is unavailable
-        self._due, self._node_life = 0.0, -1        # a restarted node may join another fleet
+        self._places: list[list[bytes]] = []  # the list as last read, used while it is unavailable
+        self._due, self._node_life = 0.0, -1  # a restarted node may join another fleet
         self._is_new = True
-        self._is_late = False       # results may have been stored while this version was not listed
-        self._catching_up_life = -1     # the value of `node.life` when the running `_catch_up` began, or -1
+        self._is_late = False  # results may have been stored while this version was not listed
+        self._catching_up_life = -1  # the value of `node.life` when the running `_catch_up` began, or -1
 
     @property
     def _is_shared(self) -> bool:
@@ -77,8 +77,11 @@ class Versions:
     @property
     def is_due(self) -> bool:
         """Return whether `enlist` must be called before the next load."""
-        return self.prefix != self._plain and self._is_shared and (
-            self._node_life != self._node.life or time.monotonic() >= self._due)
+        return (
+            self.prefix != self._plain
+            and self._is_shared
+            and (self._node_life != self._node.life or time.monotonic() >= self._due)
+        )
 
     def enlist(self) -> None:
         """Add this version to the fleet's list, and block until that is done.
@@ -88,7 +91,7 @@ class Versions:
         is_listed = False
         with contextlib.suppress(Error):
             for _ in range(TRIES):
-                if not self.is_due:     # another caller was faster
+                if not self.is_due:  # another caller was faster
                     return
                 if is_listed := self._try_to_enlist():
                     self._is_new = False
@@ -140,9 +143,10 @@ class Versions:
         if self._catching_up_life != self._node.life:
             self._catching_up_life = self._node.life
             try:
-                greenlets.start_apart(threading.Thread(
-                    target=self._catch_up, args=(known,), name="peerage-versions", daemon=False))
-            except expected(RuntimeError):        # the interpreter is shutting down
+                greenlets.start_apart(
+                    threading.Thread(target=self._catch_up, args=(known,), name="peerage-versions", daemon=False)
+                )
+            except expected(RuntimeError):  # the interpreter is shutting down
                 self._catch_up(known)
         return known
 

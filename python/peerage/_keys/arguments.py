@@ -46,7 +46,7 @@ def state_of(value: Any, cls: Any) -> Any:
         is_named = isinstance(value, enum.Flag) or cls.__members__.get(value.name) is value
         has_namesakes = is_made(cls) and isinstance(value.value, DATA)
         return value.name if is_named and not has_namesakes else (value.name, value.value)
-    if hasattr(cls, "model_fields"):        # a Pydantic model
+    if hasattr(cls, "model_fields"):  # a Pydantic model
         return _of_model(value)
     if cls.__module__.partition(".")[0] in DESCRIBED_BY_STR:
         return str(value)
@@ -83,8 +83,11 @@ def _fields_of(value: Any, names: Iterable[str]) -> dict[str, Any]:
 
 
 def _record(value: Any, state: Any, fields: dict[str, Any], has_private: bool) -> Any:
-    beside = {name: held for name, held in attributes_of(value).items()
-              if name not in fields and not name.startswith(BOOKKEEPING)}
+    beside = {
+        name: held
+        for name, held in attributes_of(value).items()
+        if name not in fields and not name.startswith(BOOKKEEPING)
+    }
     return Record(state, beside) if beside or has_private else state
 
 
@@ -103,8 +106,11 @@ def _of_container(value: Any) -> Any:
         return value.default_factory, _contents(value, dict)
     if base is None or attributes:
         # Release f43e0bc did not see the fields of a class written in C, so it accepted such arguments.
-        is_in_c = base in (str, int, float, dict, OrderedDict) and not getattr(value, "__dict__", None) and not any(
-            getattr(ancestor, "__slots__", None) for ancestor in cls.__mro__)
+        is_in_c = (
+            base in (str, int, float, dict, OrderedDict)
+            and not getattr(value, "__dict__", None)
+            and not any(getattr(ancestor, "__slots__", None) for ancestor in cls.__mro__)
+        )
         raise (UncachedError if is_in_c else TypeError)(why_keyless(cls))
     return _contents(value, base)
 
@@ -123,6 +129,6 @@ def _contents(value: Any, base: type) -> Any:
     held = CONTENTS[base](value)
     if base is OrderedDict:
         return list(held.items())
-    if base in (*DICTS, list, tuple) and (shown := base(value)) != held:      # the subclass overrides iteration
+    if base in (*DICTS, list, tuple) and (shown := base(value)) != held:  # the subclass overrides iteration
         return held, shown
     return held

@@ -32,7 +32,7 @@ def _group(text: str, start: int) -> tuple[str, int]:
 
     If the group never closes, return only its brace.
     """
-    groups: list[tuple[str, list[list[str]]]] = []      # each open group has its bracket, and the tokens of each member
+    groups: list[tuple[str, list[list[str]]]] = []  # each open group has its bracket, and the tokens of each member
     for found in _TOKEN.finditer(text, start):
         token = found[0]
         if token in ("{", "[", "("):

@@ -36,7 +36,7 @@ class ProxyDefault:
 
     def __init__(self, called: str, name: str, value: Any, *, runs_here: bool) -> None:
         self._called, self._name, self.value, self.proxies = called, name, value, _proxies_in(value)
-        self._runs_here = runs_here     # another process would not know what an identity stands for
+        self._runs_here = runs_here  # another process would not know what an identity stands for
         self._first: _Seen | None = None
 
     def may_differ(self) -> bool:
@@ -51,9 +51,9 @@ class ProxyDefault:
         `fixed` is the text for a default that is the same for all callers. Without `is_certain`, a decorator may pass
         something else in the default's place.
         """
-        with ignoring(Exception):        # the function may never read the proxy, so the call must not fail
+        with ignoring(Exception):  # the function may never read the proxy, so the call must not fail
             if all(proxy.__class__ is type(proxy) or inspect.isroutine(proxy) for proxy in self.proxies):
-                return fixed        # each is unbound, or wraps a function
+                return fixed  # each is unbound, or wraps a function
             try:
                 found = write(self.value)
             except TypeError:
@@ -64,7 +64,8 @@ class ProxyDefault:
                     return found
         raise UncachedError(
             f"the default of {self._name!r} is a proxy, and what it stands for has no key here. Pass an id instead. "
-            f"If the result does not depend on it, leave it out by ignore=({self._name!r},)")
+            f"If the result does not depend on it, leave it out by ignore=({self._name!r},)"
+        )
 
     def _identity(self) -> bytes:
         """Return a text for the objects behind the proxies as they are now, or b"" unless they are the first ones."""
@@ -79,7 +80,8 @@ class ProxyDefault:
             warn_once(
                 f"{self._called}() has results of its own in each process, and each invalidation deletes them all, "
                 f"because the default of {self._name!r} is a proxy of an object without a key. If all such objects "
-                f"give the same result, leave it out by ignore=({self._name!r},)")
+                f"give the same result, leave it out by ignore=({self._name!r},)"
+            )
         return seen.text
 
 

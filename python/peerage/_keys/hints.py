@@ -31,6 +31,7 @@ def evaluate(hint: Any, names: dict[str, Any], local: dict[str, Any], *, is_pass
     Errors of the quoted code pass through. With `is_passive`, raise LazyError rather than call a function, import a
     lazy module or touch a lazy object.
     """
+
     def stand_in() -> None: ...
 
     reader = _Reader(names, local, is_passive)
@@ -56,7 +57,7 @@ class _Reader:
         """
         if self._is_passive:
             _check_plain(hint)
-        if type(hint) is ForwardRef and sys.version_info < (3, 14):     # from 3.14 on, a ForwardRef caches nothing
+        if type(hint) is ForwardRef and sys.version_info < (3, 14):  # from 3.14 on, a ForwardRef caches nothing
             may_be_final = getattr(hint, "__forward_is_class__", False) or not hint.__forward_is_argument__
             return _reference(hint.__forward_arg__, hint.__forward_module__ or module, may_be_final)
         if is_text and issubclass(type(hint), str):

@@ -15,23 +15,23 @@ from .._values.modules import package_of
 from .._values.plain import BOOKKEEPING, base_of, slots_of
 from .arguments import DESCRIBED_BY_STR, field_names
 
-OTHER, DECLARED, ENUM, FLAG, RECORD = range(5)      # as in native/binding/key_value.h
+OTHER, DECLARED, ENUM, FLAG, RECORD = range(5)  # as in native/binding/key_value.h
 
 
 class Layout(NamedTuple):
     form: int = OTHER
-    members: tuple[tuple[str, Any], ...] = ()       # the names and members, if the class is an enum
-    fields: tuple[tuple[str, bool], ...] = ()       # each field's name, and whether it is kept in `__dict__`
-    empty: tuple[str, ...] = ()                     # attributes that must hold nothing
-    dict_size: int = -1                             # the expected size of `__dict__`, or -1 if there is none
+    members: tuple[tuple[str, Any], ...] = ()  # the names and members, if the class is an enum
+    fields: tuple[tuple[str, bool], ...] = ()  # each field's name, and whether it is kept in `__dict__`
+    empty: tuple[str, ...] = ()  # attributes that must hold nothing
+    dict_size: int = -1  # the expected size of `__dict__`, or -1 if there is none
 
 
-SLOTS = MemberDescriptorType, type(vars(Layout)["form"])        # the second is the type of a named tuple's field
+SLOTS = MemberDescriptorType, type(vars(Layout)["form"])  # the second is the type of a named tuple's field
 
 
 def layout_of(cls: Any) -> Layout:
     if hasattr(cls, "__cache_key__"):
-        return Layout(OTHER if issubclass(cls, (str, bytes)) else DECLARED)     # a text may be too long for C
+        return Layout(OTHER if issubclass(cls, (str, bytes)) else DECLARED)  # a text may be too long for C
     if _declared(cls, "__getattribute__") is not _declared(base_of(cls) or object, "__getattribute__"):
         return Layout()
     if issubclass(cls, enum.Enum):

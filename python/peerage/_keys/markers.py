@@ -40,13 +40,18 @@ def _only_forwards(wrapper: FunctionType, inner: object) -> bool:
     """Return whether a wrapper does nothing with its arguments but call `inner(*args, **kwargs)`."""
     code, calls = wrapper.__code__, 0
     for variable, cell in zip(code.co_freevars, wrapper.__closure__ or (), strict=True):
-        with contextlib.suppress(ValueError):       # the variable is not assigned yet
+        with contextlib.suppress(ValueError):  # the variable is not assigned yet
             if cell.cell_contents is inner:
                 calls += sum(use.opname not in ATTRIBUTE_READS for use in uses_of(code, variable) or ())
     named, rest, keywords = inspect.getargs(code)
     for parameter in filter(None, (*named, rest, keywords)):
         uses = uses_of(code, parameter)
-        if uses is None or len(uses) > calls or any(
-                use.opname != "DICT_MERGE" if parameter == keywords else use.opname in ATTRIBUTE_READS for use in uses):
+        if (
+            uses is None
+            or len(uses) > calls
+            or any(
+                use.opname != "DICT_MERGE" if parameter == keywords else use.opname in ATTRIBUTE_READS for use in uses
+            )
+        ):
             return False
     return True

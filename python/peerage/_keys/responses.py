@@ -11,9 +11,11 @@ import typing
 from inspect import Parameter
 
 CLASSES = ("starlette.responses", "Response"), ("django.http.response", "HttpResponseBase")
-NAMES = "Response", "HttpResponse"      # the class names to look for in annotations that are strings
-LOSS = ("a hit loses the status, headers and cookies that the function sets there. Cache a function that returns "
-        "only the data, and call it from the route")
+NAMES = "Response", "HttpResponse"  # the class names to look for in annotations that are strings
+LOSS = (
+    "a hit loses the status, headers and cookies that the function sets there. Cache a function that returns "
+    "only the data, and call it from the route"
+)
 
 
 def classes() -> tuple[type, ...]:
@@ -26,8 +28,11 @@ def is_annotated(parameter: Parameter) -> bool:
     hint = parameter.annotation
     if typing.get_origin(hint) is typing.Annotated:
         hint = typing.get_args(hint)[0]
-    return hint.rpartition(".")[2] in NAMES if isinstance(hint, str) else issubclass(
-        hint if type(hint) is type else object, classes())
+    return (
+        hint.rpartition(".")[2] in NAMES
+        if isinstance(hint, str)
+        else issubclass(hint if type(hint) is type else object, classes())
+    )
 
 
 def refusal(function: str, parameter: str) -> TypeError:

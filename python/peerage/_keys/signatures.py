@@ -16,9 +16,9 @@ POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 
 
 class Outer(NamedTuple):
-    signature: inspect.Signature            # what callers see, without the parameters that wrappers supply
-    is_certain: bool = True                 # true if the wrappers surely supply no further parameters
-    may_fill: bool = False                  # true if a wrapper may pass its own default for an omitted argument
+    signature: inspect.Signature  # what callers see, without the parameters that wrappers supply
+    is_certain: bool = True  # true if the wrappers surely supply no further parameters
+    may_fill: bool = False  # true if a wrapper may pass its own default for an omitted argument
 
 
 if sys.version_info >= (3, 14):

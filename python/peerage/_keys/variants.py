@@ -14,15 +14,15 @@ import zlib
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-VARIANT = b"=~"     # follows an explicitly passed default in a key, and precedes the digest of a record
-UNKNOWN = b"0" * 16     # begins the digest of an argument that can't be read
-SPELT_MAX = 8       # the most defaults in a call whose variants are still listed one by one
-TAGS = 4096         # a cache's groups share this many tags, because nodes and Redis remember only so many invalidations
-GROUP_TAG = "=~"    # begins the tag of each group
+VARIANT = b"=~"  # follows an explicitly passed default in a key, and precedes the digest of a record
+UNKNOWN = b"0" * 16  # begins the digest of an argument that can't be read
+SPELT_MAX = 8  # the most defaults in a call whose variants are still listed one by one
+TAGS = 4096  # a cache's groups share this many tags, because nodes and Redis remember only so many invalidations
+GROUP_TAG = "=~"  # begins the tag of each group
 
 _DIGEST = re.compile(rb"=~[0-9a-f]{32}")
 _RECORD = re.compile(rb"=\(?m\(")
-_reasons: dict[bytes, str] = {}     # why arguments have no key, by the six digits that follow UNKNOWN
+_reasons: dict[bytes, str] = {}  # why arguments have no key, by the six digits that follow UNKNOWN
 
 
 class UncachedError(TypeError):
@@ -50,8 +50,8 @@ class Variant(NamedTuple):
     """Says how the key of a call differs from its plain key."""
 
     differs: bool = False
-    has_digest: bool = False    # the key has a digest of a record's extra attributes
-    has_record: bool = False    # the key has a record; even without extra attributes, an equal one may have some
+    has_digest: bool = False  # the key has a digest of a record's extra attributes
+    has_record: bool = False  # the key has a record; even without extra attributes, an equal one may have some
 
 
 PLAIN = Variant()

@@ -22,10 +22,25 @@ from .signatures import POSITIONAL, Outer, signature_of
 CALLERS = {"partial", "to_thread", "run_in_executor", "run_in_threadpool", "run_sync", "submit"}
 # The decorators of these libraries add no argument.
 PASSING_ON = {
-    "asgiref", "backoff", "beartype", "circuitbreaker", "contextlib", "ddtrace", "decorator", "deprecated", "newrelic",
-    "opentelemetry", "prometheus_client", "pybreaker", "pydantic", "retry", "retrying", "sentry_sdk", "stamina",
+    "asgiref",
+    "backoff",
+    "beartype",
+    "circuitbreaker",
+    "contextlib",
+    "ddtrace",
+    "decorator",
+    "deprecated",
+    "newrelic",
+    "opentelemetry",
+    "prometheus_client",
+    "pybreaker",
+    "pydantic",
+    "retry",
+    "retrying",
+    "sentry_sdk",
+    "stamina",
     "tenacity",
-}  # fmt: skip
+}
 LRU_CACHE = type(functools.cache(len))
 LOGGERS = {"print", "log", "debug", "info", "warning", "error", "exception"}
 
@@ -42,10 +57,11 @@ def outer_signature(function: Any) -> Outer:
     defaults = _defaults(function)
     kept = [
         parameter.replace(default=defaults[parameter.name])
-        if parameter.name in defaults and parameter.default is not parameter.empty else parameter
+        if parameter.name in defaults and parameter.default is not parameter.empty
+        else parameter
         for at, parameter in enumerate(inner.signature.parameters.values())
         if at not in (supplied or ()) or parameter.kind not in POSITIONAL
-    ]  # fmt: skip
+    ]
     is_certain = inner.is_certain and supplied is not None
     has_other_names = not defaults.keys() - (function.__kwdefaults__ or ()) <= inner.signature.parameters.keys()
     may_fill = inner.may_fill or (not is_known and (supplied is None or not passes_on or has_other_names))
@@ -79,7 +95,7 @@ def _name_of_inner(wrapper: Any) -> str:
 def _variables(wrapper: FunctionType) -> list[tuple[str, Any]]:
     found = []
     for name, cell in zip(wrapper.__code__.co_freevars, wrapper.__closure__ or (), strict=True):
-        with contextlib.suppress(ValueError):       # the variable is not assigned yet
+        with contextlib.suppress(ValueError):  # the variable is not assigned yet
             found.append((name, cell.cell_contents))
     return found
 

@@ -9,7 +9,7 @@ import re
 
 from .. import checks
 
-PATTERN_BYTES_MAX = 16 << 10        # sixteen times the longest key that is stored as it is
+PATTERN_BYTES_MAX = 16 << 10  # sixteen times the longest key that is stored as it is
 _TOKEN = re.compile(rb"(?P<wild>\*+|\?)|\[(?P<negated>\^?)(?P<set>(?:\\.|[^\]])*)\]?|\\?(?P<literal>.)", re.DOTALL)
 _MEMBER = re.compile(rb"\\(.)|(.)(?:-(.))?", re.DOTALL)
 
@@ -30,7 +30,7 @@ class Glob:
 
     def __init__(self, pattern: str | bytes) -> None:
         self.prefix, is_literal = b"", True
-        runs: list[list[bytes]] = [[]]      # the expressions between the stars
+        runs: list[list[bytes]] = [[]]  # the expressions between the stars
         for token in _TOKEN.finditer(checked(pattern)):
             is_literal = is_literal and token["literal"] is not None
             if is_literal:

@@ -13,28 +13,29 @@ from ..keys import Names
 from ..node import Node
 from ..processes import _django_caches
 
-NEAR = 3        # this many names are suggested for a misspelt one
-TRIES = 8       # each try waits for PEER_TIMEOUT, and a worker's Python may be busy
+NEAR = 3  # this many names are suggested for a misspelt one
+TRIES = 8  # each try waits for PEER_TIMEOUT, and a worker's Python may be busy
 
 
 class Known(NamedTuple):
     """Holds the merged answers of the workers about one name."""
 
-    is_complete: bool               # true if every worker has answered
-    versions: dict[str, bool]       # for each version of the cache ("" for none): whether it has `vary`
-    near: list[str]                 # other caches, with similar names
-    renamed: list[str]              # the real name of the cache, if the name is an alias of Django's CACHES
-    keys: list[str]                 # what Django's key functions make of the text as a key
-    patterns: list[str]             # what Django's key functions make of the text as a pattern
-    functions: list[str]            # the prefixes of the functions of this name, in hex
-    names: list[str]                # the names of all caches and functions
-    is_without_pages: bool          # the cache is one of Django's CACHES, but its `clear` leaves results and pages
+    is_complete: bool  # true if every worker has answered
+    versions: dict[str, bool]  # for each version of the cache ("" for none): whether it has `vary`
+    near: list[str]  # other caches, with similar names
+    renamed: list[str]  # the real name of the cache, if the name is an alias of Django's CACHES
+    keys: list[str]  # what Django's key functions make of the text as a key
+    patterns: list[str]  # what Django's key functions make of the text as a pattern
+    functions: list[str]  # the prefixes of the functions of this name, in hex
+    names: list[str]  # the names of all caches and functions
+    is_without_pages: bool  # the cache is one of Django's CACHES, but its `clear` leaves results and pages
 
     def why_not(self, name: str) -> str:
         """Return the error message for a cache, or a version of it, that no worker has."""
         if self.versions:
             having = " or ".join(
-                f"--cache-version {version}" if version else "no --cache-version" for version in self.versions)
+                f"--cache-version {version}" if version else "no --cache-version" for version in self.versions
+            )
             return f"the workers have another version of the cache {checks.shown(name)}: give {having}"
         if self.renamed:
             return f"no cache {checks.shown(name)}; that one of Django's CACHES is named {self.renamed[0]}"
@@ -61,9 +62,17 @@ def ask(node: Node, name: str, text: str) -> Known:
         return sorted({item for found in answers for item in found.get(field, ())})
 
     versions = {version: varies for found in answers for version, varies in found["versions"].items()}
-    return Known(bool(owners) and owners <= said.keys(), versions, union("near")[:NEAR], union("renamed"),
-                 union("keys"), union("patterns"), union("functions"), union("names"),
-                 any(found.get("is_without_pages") for found in answers))
+    return Known(
+        bool(owners) and owners <= said.keys(),
+        versions,
+        union("near")[:NEAR],
+        union("renamed"),
+        union("keys"),
+        union("patterns"),
+        union("functions"),
+        union("names"),
+        any(found.get("is_without_pages") for found in answers),
+    )
 
 
 def answer(node: Node, question: str) -> bytes:
@@ -78,8 +87,11 @@ def answer(node: Node, question: str) -> bytes:
         "renamed": [backends[name]._cache.name] if name in backends else [],
         "keys": [str(backend.make_key(text)) for backend in spelling],
         "patterns": [backend._pattern(text, None) for backend in spelling],
-        "functions": [prefix.hex() for prefix, function in node.registry.by_prefix().items()
-                      if name in (function.name, ".".join(function.origin))],
+        "functions": [
+            prefix.hex()
+            for prefix, function in node.registry.by_prefix().items()
+            if name in (function.name, ".".join(function.origin))
+        ],
         "names": [*{cache for cache, _, _ in caches}, *node.registry.names()],
         "is_without_pages": bool(named) and not any(backend._has_pages for backend in named),
     }

@@ -11,18 +11,18 @@ from .._native import UnreachableError
 from ..node import Node
 from ..processes._state.custody import Custody
 
-PAGE_TIMEOUT_S = 20.0       # the longest wait for one page; the fleet detects a dead member sooner
-SETTLE_S = 5.0      # the longest wait for handoffs in one pass over the members
+PAGE_TIMEOUT_S = 20.0  # the longest wait for one page; the fleet detects a dead member sooner
+SETTLE_S = 5.0  # the longest wait for handoffs in one pass over the members
 RETRY_S = 0.05
 CURSOR_BYTES = 8
-REDIS_IN_USE = (1, 2, 3)        # these values of `redis_state` mean connecting, connected and unavailable
+REDIS_IN_USE = (1, 2, 3)  # these values of `redis_state` mean connecting, connected and unavailable
 
 
 class Source(NamedTuple):
     """Names a place that has keys: this node, another member, or Redis."""
 
     address: str
-    node_id: int = 0        # a cursor is valid for one node, not for its successor at the address
+    node_id: int = 0  # a cursor is valid for one node, not for its successor at the address
 
 
 HERE, REDIS = Source(""), Source("redis")
@@ -32,10 +32,10 @@ class ListRequest(NamedTuple):
     """Says which keys a source should list."""
 
     prefix: bytes
-    channel: bytes | None       # None matches any channel, and b"" the keys that are their own channel
+    channel: bytes | None  # None matches any channel, and b"" the keys that are their own channel
     owned_only: bool
-    settle_until: float = 0.0   # until this monotonic time, wait for keys that are on their way to the source
-    for_delete: bool = False    # the source then also gives up the evicted values that another host has saved
+    settle_until: float = 0.0  # until this monotonic time, wait for keys that are on their way to the source
+    for_delete: bool = False  # the source then also gives up the evicted values that another host has saved
 
     def encode(self, cursor: bytes) -> bytes:
         channel = self.channel or b""
@@ -47,7 +47,8 @@ def members(node: Node) -> dict[Source, bool]:
     """Return the nodes that may keep entries, each with whether it owns keys."""
     return {HERE: False} | {
         HERE if member.self else Source(member.address, member.node_id): member.owns
-        for member in node.native.members() if member.owns or not member.observer
+        for member in node.native.members()
+        if member.owns or not member.observer
     }
 
 
@@ -81,8 +82,9 @@ def _fetch(node: Node, source: Source, request: ListRequest, cursor: bytes) -> b
         if time.monotonic() > deadline:
             raise UnreachableError(
                 f"{source.address or 'this worker'} did not list its keys: it stalls, or runs an older release; "
-                "try again, or upgrade it")
-        if request.for_delete and Custody.of(node.native).awaits_hosts:      # they may bring keys that match
+                "try again, or upgrade it"
+            )
+        if request.for_delete and Custody.of(node.native).awaits_hosts:  # they may bring keys that match
             request = request._replace(settle_until=time.monotonic() + SETTLE_S)
             deadline = time.monotonic() + PAGE_TIMEOUT_S
         time.sleep(RETRY_S)

@@ -11,7 +11,7 @@ from .._dependent.headers import Header, HeldHeader
 from .._native import HAS_RESULT, LOADS, PASS_TYPE, WHOLE_BYTES_MAX, Error, Load, Node
 from ..terms import Item, Request, Terms
 
-LATE_WAIT_MS = 1000     # at a commit, for a load of another process that Redis has leased
+LATE_WAIT_MS = 1000  # at a commit, for a load of another process that Redis has leased
 
 
 def needs_pieces(node: Node, items: list[Item]) -> bool:
@@ -40,15 +40,17 @@ def withdraw(node: Node, places: list[Place]) -> None:
             node.change_many(places[at : at + CHANGES_AT_ONCE], [], True)
 
 
-def share_dependent_late(node: Node, terms: Terms, basis: bytes, held: HeldHeader, place: Place,
-                         items: list[Item]) -> None:
+def share_dependent_late(
+    node: Node, terms: Terms, basis: bytes, held: HeldHeader, place: Place, items: list[Item]
+) -> None:
     """Share a dependent result that a transaction has held, unless something that it has used has changed since."""
     if (header := held.release(node, place)) is not None:
         share_late(node, terms, basis, place, items, header)
 
 
-def share_late(node: Node, terms: Terms, basis: bytes, place: Place, items: list[Item],
-               header: Header | None = None) -> None:
+def share_late(
+    node: Node, terms: Terms, basis: bytes, place: Place, items: list[Item], header: Header | None = None
+) -> None:
     """Finish a new load with a result that a transaction has held until its commit. It blocks.
 
     Nothing is stored if the key was invalidated since the first load, whose `basis` tells (native/core/cache/basis.c).
@@ -56,8 +58,9 @@ def share_late(node: Node, terms: Terms, basis: bytes, place: Place, items: list
     load = node.ask(*Request.of(terms, LOADS | HAS_RESULT, *place)._replace(timeout_ms=LATE_WAIT_MS))
     if type(load) is not Load:
         return
-    first, *further = (item if item.ttl_ms > 0 and node.basis_holds(load.load_id, basis, item.tags) else None
-                       for item in items)
+    first, *further = (
+        item if item.ttl_ms > 0 and node.basis_holds(load.load_id, basis, item.tags) else None for item in items
+    )
     if first is None:
         node.lose(load.load_id)
     elif first.value_type == ERROR:

@@ -29,8 +29,9 @@ class _Origins(dict[bytes, bytes]):
         self[key] = origin
 
 
-async def find_spared(caller: Caller, attempt: Attempt,
-                      places: Mapping[Hashable, Place]) -> dict[Hashable, Hit | Load | Failure]:
+async def find_spared(
+    caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place]
+) -> dict[Hashable, Hit | Load | Failure]:
     """Return the stored answers to these calls that the caller may use. It waits for no load.
 
     For a call without a stored result, a caller that has only locked gets the load. A writer takes the load, and passes
@@ -53,8 +54,9 @@ async def find_stale(caller: Caller, attempt: Attempt, places: Mapping[Hashable,
     return {key: answer for key, answer in found.items() if type(answer) is Hit}
 
 
-async def _ask(caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place],
-               request: Request) -> dict[Hashable, Hit | Load | Failure]:
+async def _ask(
+    caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place], request: Request
+) -> dict[Hashable, Hit | Load | Failure]:
     node, doubt = attempt.node, attempt.locks.doubt() if attempt.locks else None
     found: dict[Hashable, Hit | Load | Failure] = {}
     origins: Any = _Origins()

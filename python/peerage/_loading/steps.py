@@ -18,28 +18,28 @@ from .._native import Failed
 from .answers import Verdict
 from .attempt import Attempt
 
-UNCOUNTED = b":"        # the label which tells the owner that the caller counts the miss (core/store/tallies.h)
+UNCOUNTED = b":"  # the label which tells the owner that the caller counts the miss (core/store/tallies.h)
 
 
 class Step(enum.Enum):
-    QUEUE = enum.auto()         # ask again, and wait until `Attempt.queue_left_s` is over
-    WAIT = enum.auto()          # ask again, and wait for as long as a run takes
-    CLAIM = enum.auto()         # ask again, and wait for nobody's run
-    RELOAD = enum.auto()        # ask again as UNCOUNTED, for a load that all workers share
-    LOAD_HERE = enum.auto()     # ask for a load that only the callers of this process share
-    RUN_PRIVATE = enum.auto()   # run the function without a load, for the caller's transactions alone
+    QUEUE = enum.auto()  # ask again, and wait until `Attempt.queue_left_s` is over
+    WAIT = enum.auto()  # ask again, and wait for as long as a run takes
+    CLAIM = enum.auto()  # ask again, and wait for nobody's run
+    RELOAD = enum.auto()  # ask again as UNCOUNTED, for a load that all workers share
+    LOAD_HERE = enum.auto()  # ask for a load that only the callers of this process share
+    RUN_PRIVATE = enum.auto()  # run the function without a load, for the caller's transactions alone
     RUN_UNCACHED = enum.auto()  # run the function as without a cache
-    GIVE_UP = enum.auto()       # not even this process's own load has given a value that it can read
+    GIVE_UP = enum.auto()  # not even this process's own load has given a value that it can read
 
 
 # For each verdict, the steps in the order in which a key tries them. Only QUEUE is taken more than once.
 STEPS = {
     Verdict.UNCACHED: (Step.RUN_UNCACHED,),
     Verdict.HELD: (Step.QUEUE, Step.WAIT, Step.CLAIM, Step.RUN_PRIVATE, Step.LOAD_HERE, Step.RUN_UNCACHED),
-    Verdict.OUTDATED: (Step.WAIT, Step.CLAIM, Step.RUN_PRIVATE, Step.LOAD_HERE, Step.RUN_UNCACHED),   # no commit helps
-    Verdict.LOADING: (Step.RUN_PRIVATE, Step.LOAD_HERE, Step.RUN_UNCACHED),     # the answer to a CLAIM
-    Verdict.INCOMPLETE: (Step.RELOAD, Step.LOAD_HERE, Step.GIVE_UP),            # the reader has deleted the remains
-    Verdict.UNREADABLE: (Step.LOAD_HERE, Step.GIVE_UP),                         # other workers may be able to read it
+    Verdict.OUTDATED: (Step.WAIT, Step.CLAIM, Step.RUN_PRIVATE, Step.LOAD_HERE, Step.RUN_UNCACHED),  # no commit helps
+    Verdict.LOADING: (Step.RUN_PRIVATE, Step.LOAD_HERE, Step.RUN_UNCACHED),  # the answer to a CLAIM
+    Verdict.INCOMPLETE: (Step.RELOAD, Step.LOAD_HERE, Step.GIVE_UP),  # the reader has deleted the remains
+    Verdict.UNREADABLE: (Step.LOAD_HERE, Step.GIVE_UP),  # other workers may be able to read it
 }
 
 
@@ -49,7 +49,7 @@ class Steps:
     def __init__(self, attempt: Attempt) -> None:
         self._attempt = attempt
         self._taken: set[tuple[Hashable, Step]] = set()
-        self._causes: dict[Hashable, str] = {}      # of the misses that no owner counts
+        self._causes: dict[Hashable, str] = {}  # of the misses that no owner counts
 
     def next(self, key: Hashable, verdict: Verdict, said: object = None) -> Step:
         """Return the key's next step. `said` is the engine's own answer."""

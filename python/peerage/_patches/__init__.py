@@ -27,8 +27,8 @@ from .catalog import CATALOG
 
 log = logging.getLogger("peerage")
 
-installed: set[str] = set()     # the names of the patches that this process has installed
-failures: dict[str, str] = {}   # the reason for each patch that has failed, also if it was installed before
+installed: set[str] = set()  # the names of the patches that this process has installed
+failures: dict[str, str] = {}  # the reason for each patch that has failed, also if it was installed before
 
 
 class Changes:
@@ -142,7 +142,7 @@ def install(name: str, *, fall_back: Callable[[], object] | None = None) -> Iter
         if fall_back is not None:
             fall_back()
         note_failure(name, error)
-    except BaseException:       # an interruption. The next attempt must not find half of the patch
+    except BaseException:  # an interruption. The next attempt must not find half of the patch
         changes.undo()
         raise
     else:

@@ -19,7 +19,7 @@ from .catalog import CATALOG
 QUESTION = "patches"
 FIX = "Upgrade peerage, or use an earlier version of that library (docs/PATCHES.md)"
 
-Report = dict[str, str]     # by the name of each patch: why it has failed, or "" if it works
+Report = dict[str, str]  # by the name of each patch: why it has failed, or "" if it works
 
 
 def answer() -> bytes:
@@ -39,7 +39,7 @@ def findings(answers: Iterable[bytes | None]) -> Iterator[tuple[str, str, str, s
         yield "ok", "patches-none", "no worker has patched anything", ""
     for (name, reason), count in sorted(counts.items()):
         where = f"in {count} of {len(reports)} workers"
-        patch = CATALOG.get(name)       # a worker of a later release may have others
+        patch = CATALOG.get(name)  # a worker of a later release may have others
         if reason:
             said = f"{name} has failed {where} ({reason}). {patch.loss if patch else ''}".strip()
             yield "note", "patch-failed", said, FIX
@@ -49,7 +49,7 @@ def findings(answers: Iterable[bytes | None]) -> Iterator[tuple[str, str, str, s
 
 def _is_available(package: str) -> bool:
     """Return whether the application could run with this library, as far as the doctor's environment shows."""
-    if package == "uwsgi":      # the server makes this module, so only its program can be found
+    if package == "uwsgi":  # the server makes this module, so only its program can be found
         return bool(shutil.which(package) or shutil.which(package, path=sysconfig.get_path("scripts")))
     with contextlib.suppress(ImportError, ValueError):
         return package == "python" or importlib.util.find_spec(package) is not None

@@ -11,10 +11,10 @@ from typing import Any
 from sqlalchemy.engine import Row, RowMapping
 from sqlalchemy.engine.result import SimpleResultMetaData
 
-NAME = "columns.1"      # is sent in place of a class's fingerprint; the number is the version of the format
+NAME = "columns.1"  # is sent in place of a class's fingerprint; the number is the version of the format
 COLUMN_END, NAME_END = "\1", "\0"
 
-State = tuple[bool, str, tuple[Any, ...]]       # whether it is a mapping, the names of its columns, and its values
+State = tuple[bool, str, tuple[Any, ...]]  # whether it is a mapping, the names of its columns, and its values
 
 
 class CachedMapping(RowMapping):
@@ -53,7 +53,7 @@ def build(state: State) -> Any:
 
 
 def _make(cls: Any, result: Any, values: tuple[Any, ...]) -> Any:
-    if hasattr(result, "_key_to_index"):        # from 2.0.11 on
+    if hasattr(result, "_key_to_index"):  # from 2.0.11 on
         return cls(result, None, result._key_to_index, values)
     return cls(result, None, result._keymap, cls._default_key_style, values)
 
@@ -78,8 +78,9 @@ def _names_in(result: Any) -> str:
             if places.setdefault(name, at) != at:
                 raise TypeError("two columns of a Row look alike; give each a label")
             columns[at].append(name)
-    if not all(isinstance(name, str) and NAME_END not in name and COLUMN_END not in name
-               for names in columns for name in names):
+    if not all(
+        isinstance(name, str) and NAME_END not in name and COLUMN_END not in name for names in columns for name in names
+    ):
         raise TypeError("a column of a Row has no usable name; give it a label")
     return COLUMN_END.join(NAME_END.join(dict.fromkeys(names)) for names in columns)
 

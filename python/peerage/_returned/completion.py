@@ -26,7 +26,7 @@ def completed(states: list[Any]) -> Iterator[None]:
         yield
     finally:
         for state, names in zip(states, lacking, strict=True):
-            state.expired_attributes.update(names)      # `session.expire` would make them count as lost
+            state.expired_attributes.update(names)  # `session.expire` would make them count as lost
             for name in names:
                 state.dict.pop(name, None)
 
@@ -34,7 +34,7 @@ def completed(states: list[Any]) -> Iterator[None]:
 def _complete(states: list[Any]) -> None:
     groups: dict[tuple[Any, Any], list[Any]] = {}
     for state in states:
-        if state.async_session is not None and not in_greenlet():       # nothing can be awaited here
+        if state.async_session is not None and not in_greenlet():  # nothing can be awaited here
             return
         groups.setdefault((state.session, state.mapper.base_mapper), []).append(state)
     with ignoring(Exception):
@@ -47,10 +47,15 @@ def _complete(states: list[Any]) -> None:
 def _load(session: Any, mapper: Any, states: list[Any]) -> None:
     """Query these rows again, which fills in only what they lack."""
     key = mapper.primary_key
-    wanted = key[0].in_([state.identity[0] for state in states]) if len(key) == 1 else or_(*(
-        and_(*(column == value for column, value in zip(key, state.identity, strict=True))) for state in states))
+    wanted = (
+        key[0].in_([state.identity[0] for state in states])
+        if len(key) == 1
+        else or_(
+            *(and_(*(column == value for column, value in zip(key, state.identity, strict=True))) for state in states)
+        )
+    )
     session.query(mapper).enable_eagerloads(False).filter(wanted).all()
-    for state in states:        # a filter that the application adds to all queries may have hidden some
+    for state in states:  # a filter that the application adds to all queries may have hidden some
         for name in lacking_columns(state):
             getattr(state.obj(), name)
 
@@ -58,7 +63,7 @@ def _load(session: Any, mapper: Any, states: list[Any]) -> None:
 def _sparing_transaction(session: Any, state: Any) -> contextlib.AbstractContextManager[object]:
     """Return a context in which a query neither leaves a transaction open, nor aborts the application's."""
     if not session.in_transaction():
-        return contextlib.closing(session.begin())      # a commit or rollback would expire the session's rows
+        return contextlib.closing(session.begin())  # a commit or rollback would expire the session's rows
     connection = session.connection(bind_arguments={"mapper": state.mapper})
     is_at_risk = connection.dialect.name == "postgresql" and not getattr(connection.connection, "autocommit", False)
     return connection.begin_nested() if is_at_risk else contextlib.nullcontext()

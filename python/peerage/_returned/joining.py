@@ -24,7 +24,7 @@ class Joining(NamedTuple):
     def join(self, session: Session) -> None:
         for row in self.rows:
             _restore_collections(row._sa_instance_state)
-            Session.add(session, row, _warn=False)      # a listener may call while the session flushes
+            Session.add(session, row, _warn=False)  # a listener may call while the session flushes
             renewal.arm(row._sa_instance_state)
 
 
@@ -38,7 +38,7 @@ def prepare(value: Any, session: Session | None) -> Joining | None:
     own: dict[int, tuple[Any, Any]] = {}
     for row in rows:
         state = row._sa_instance_state
-        if state.modified or state.expired:     # it was stored by `set`, or by an earlier release
+        if state.modified or state.expired:  # it was stored by `set`, or by an earlier release
             return None
         if (found := session.identity_map.get(state.key)) is not None:
             if not _can_replace(found, row, session):
@@ -82,14 +82,19 @@ def _with_own_rows(value: Any, rows: list[Any], own: dict[int, tuple[Any, Any]])
     replacements: dict[int, Any] = {}
     for cached, found in own.values():
         replacements[id(cached)], replacements[id(cached._sa_instance_state)] = found, found._sa_instance_state
-        replacements.update({id(part): vars(found)[name] for name, part in vars(cached).items()
-                             if hasattr(type(part), "_sa_instrumented")})
+        replacements.update(
+            {
+                id(part): vars(found)[name]
+                for name, part in vars(cached).items()
+                if hasattr(type(part), "_sa_instrumented")
+            }
+        )
     if id(value) in replacements:
         return Joining(replacements[id(value)], [])
     file = io.BytesIO()
     writer = _Writer(file, replacements)
     writer.dump(value)
-    writer.dump([row for row in rows if id(row) in writer.seen])        # the others are behind replaced rows
+    writer.dump([row for row in rows if id(row) in writer.seen])  # the others are behind replaced rows
     file.seek(0)
     reader = _Reader(file, replacements)
     return Joining(reader.load(), reader.load())

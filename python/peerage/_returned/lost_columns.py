@@ -29,7 +29,7 @@ def watch() -> int | None:
         from sqlalchemy.orm import InstanceState, loading
 
         patch.wrap(InstanceState, "_expire_attributes", _noting)
-        number = int(loading._new_runid())      # type: ignore[attr-defined, unused-ignore]
+        number = int(loading._new_runid())  # type: ignore[attr-defined, unused-ignore]
     return number
 
 

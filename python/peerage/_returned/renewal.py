@@ -21,9 +21,9 @@ from .._interruptions import ignoring
 from .._keys.rows.versions import ATOMS
 from .._patches import install
 
-KEY = "_peerage_renewal"        # in the state's `__dict__`, of which pickle takes only SQLAlchemy's own entries
+KEY = "_peerage_renewal"  # in the state's `__dict__`, of which pickle takes only SQLAlchemy's own entries
 
-_columns: weakref.WeakKeyDictionary[Any, list[str]] = weakref.WeakKeyDictionary()       # by class manager
+_columns: weakref.WeakKeyDictionary[Any, list[str]] = weakref.WeakKeyDictionary()  # by class manager
 _lock = threading.Lock()
 
 
@@ -38,8 +38,11 @@ def _watch(state: Any) -> list[str]:
     """Listen to the refreshes of a row's class, and return the columns that a query can renew."""
     mapper = state.mapper
     key = {mapper.get_property_by_column(column).key for column in mapper.primary_key}
-    names = [column.key for column in mapper.column_attrs
-             if column.key not in key and ("query_expression", True) not in column.strategy_key]
+    names = [
+        column.key
+        for column in mapper.column_attrs
+        if column.key not in key and ("query_expression", True) not in column.strategy_key
+    ]
     with _lock:
         if state.manager not in _columns:
             with install("sqlalchemy.renewal") as patch:
@@ -51,7 +54,7 @@ def _watch(state: Any) -> list[str]:
 
 
 def _on_refresh(state: Any, context: Any, names: Any) -> None:
-    if (renewal := vars(state).get(KEY)) is not None and hasattr(context, "runid"):     # else no query is behind it
+    if (renewal := vars(state).get(KEY)) is not None and hasattr(context, "runid"):  # else no query is behind it
         renewal.finish(state, context, names)
 
 
@@ -68,12 +71,12 @@ class _Renewal:
     def __init__(self, state: Any, names: list[str]) -> None:
         held = state.dict
         self._state = weakref.ref(state)
-        self._pending = {name for name in names if name in held}        # the columns that are still the cache's
+        self._pending = {name for name in names if name in held}  # the columns that are still the cache's
         self._contents = {name: _content(held[name]) for name in self._pending if type(held[name]) not in ATOMS}
         self._taken: dict[str, Any] = {}
-        self._composites: dict[str, Any] = {}       # as they were before the query
-        self._queries: set[int] = set()     # a query with a join compares once for each line of its result
-        self._loader: int | None = None     # the last query that has loaded the row anew, as `refresh` does
+        self._composites: dict[str, Any] = {}  # as they were before the query
+        self._queries: set[int] = set()  # a query with a join compares once for each line of its result
+        self._loader: int | None = None  # the last query that has loaded the row anew, as `refresh` does
 
     def __ne__(self, query: object) -> bool:
         if query is self or query == self._loader:
@@ -90,9 +93,12 @@ class _Renewal:
         names = self._pending.intersection(held).difference(state.committed_state)
         if state.modified and mapper.version_id_col is not None:
             names.discard(mapper.get_property_by_column(mapper.version_id_col).key)
-        self._taken = {name: held.pop(name) for name in list(names)
-                       if name not in self._contents or _content(held[name]) == self._contents[name]}
-        state.expired_attributes.update(self._taken)        # so that they load by themselves if step 3 fails
+        self._taken = {
+            name: held.pop(name)
+            for name in list(names)
+            if name not in self._contents or _content(held[name]) == self._contents[name]
+        }
+        state.expired_attributes.update(self._taken)  # so that they load by themselves if step 3 fails
 
     def finish(self, state: Any, context: Any, names: Any) -> None:
         """Put back what a query has not loaded. `names` are the attributes that it was to load, or None for all."""
@@ -104,7 +110,7 @@ class _Renewal:
                 if type(names) is set and state.runid is self:
                     names.discard(name)
             elif name in held and name in self._contents and _are_equal(old, held[name]):
-                held[name] = old        # the caller may refer to this list or dict, and edit it later
+                held[name] = old  # the caller may refer to this list or dict, and edit it later
         state.expired_attributes.difference_update(taken.keys() & held.keys())
         if state.runid is not self and self._pending:
             state.runid, self._loader = self, context.runid
@@ -123,6 +129,6 @@ def _content(value: Any) -> bytes | None:
 
 
 def _are_equal(one: Any, other: Any) -> bool:
-    with ignoring(Exception):        # arrays
+    with ignoring(Exception):  # arrays
         return bool(one == other)
     return False

@@ -13,7 +13,7 @@ from .._warnings import warn_once
 from .lost_columns import has_lost_column, lacking_columns
 from .search import rows_in
 
-EAGER = "joined", "selectin", "subquery", "immediate"       # every query loads such a relationship
+EAGER = "joined", "selectin", "subquery", "immediate"  # every query loads such a relationship
 
 
 class Origin:
@@ -21,7 +21,7 @@ class Origin:
 
     def __init__(self, session: Any) -> None:
         self.session = session
-        self.extras: dict[Any, str] = {}        # by a row's state: something that it had before the run
+        self.extras: dict[Any, str] = {}  # by a row's state: something that it had before the run
 
     def begin_run(self) -> None:
         """Note what the caller has loaded or set on the session's rows. Other callers must not get that."""
@@ -56,15 +56,19 @@ def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callab
 
         with completed(partial):
             if failed := next(filter(lacking_columns, partial), None):
-                warn_once(f"A result of {function_name} is not stored, because it holds a {failed.class_.__name__} "
-                          f"whose column {lacking_columns(failed)[0]!r} was not selected, and could not be loaded. "
-                          "Select it, or name the session with session=")
+                warn_once(
+                    f"A result of {function_name} is not stored, because it holds a {failed.class_.__name__} "
+                    f"whose column {lacking_columns(failed)[0]!r} was not selected, and could not be loaded. "
+                    "Select it, or name the session with session="
+                )
                 return None
             pickled = pickle_again()
     if named is None and (attached := next((state for state in states if state.session is not None), None)):
-        warn_once(f"{function_name} returns a {attached.class_.__name__} that belongs to a session. On a hit it "
-                  "belongs to none, so its edits are not saved and its relations don't load. "
-                  "Name the session with session=")
+        warn_once(
+            f"{function_name} returns a {attached.class_.__name__} that belongs to a session. On a hit it "
+            "belongs to none, so its edits are not saved and its relations don't load. "
+            "Name the session with session="
+        )
     return _check_of({state.class_ for state in states}) + pickled if states else pickled
 
 
@@ -97,8 +101,10 @@ def _has_filtered_relation(state: Any) -> bool:
     """Return whether a row's query has filtered one of its relations. A hit would load all of that relation."""
     from .._keys.rows.criteria import steering
 
-    return any(getattr(step, "_extra_criteria", None) and ("query_expression", True) not in (step.strategy or ())
-               for step in steering(state))
+    return any(
+        getattr(step, "_extra_criteria", None) and ("query_expression", True) not in (step.strategy or ())
+        for step in steering(state)
+    )
 
 
 def columns_of(cls: type) -> str:

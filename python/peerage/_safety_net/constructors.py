@@ -30,7 +30,8 @@ def opens(cls: Any, attribute: str) -> bool:
     fillers = [method for _, method in methods(cls) if (attribute, False) in _stores(method)]
     has_factory = getattr(getattr(cls, "__private_attributes__", {}).get(attribute), "default_factory", None)
     return bool(fillers or has_factory) and all(
-        method.__name__ in CONSTRUCTORS or not _takes_arguments(method) for method in fillers)
+        method.__name__ in CONSTRUCTORS or not _takes_arguments(method) for method in fillers
+    )
 
 
 @functools.lru_cache(maxsize=1024)
@@ -55,10 +56,10 @@ def assigned(cls: Any) -> set[str]:
 def _stores(method: FunctionType) -> Iterator[tuple[str, bool]]:
     """Yield each attribute that the method may set, and whether it sets it to None."""
     steps = [step for step in dis.get_instructions(method) if step.opname != "EXTENDED_ARG"]
-    sets_by_name = not {"__setattr__", "setattr"}.isdisjoint(method.__code__.co_names)      # frozen records do
+    sets_by_name = not {"__setattr__", "setattr"}.isdisjoint(method.__code__.co_names)  # frozen records do
     for before, step, after in zip([steps[0], steps[0], *steps], steps, steps[1:], strict=False):
         if step.opname == "STORE_ATTR":
-            yield step.argval, before.argrepr == "None"     # `self` is loaded between these two steps
+            yield step.argval, before.argrepr == "None"  # `self` is loaded between these two steps
         elif sets_by_name and step.opname == "LOAD_CONST" and isinstance(step.argval, str):
             yield step.argval, after.argrepr == "None"
 

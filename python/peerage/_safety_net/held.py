@@ -48,21 +48,21 @@ from .memos import unexplained
 
 COLLECTIONS = (list, tuple, set, frozenset, *DICTS, deque, SimpleNamespace)
 OWN_KEY = operator.methodcaller("__cache_key__")
-TABLE_MIN = 100     # a collection of this size in a module's variable is too large to read at each call
-FEW = 8             # a sequence of at most this many scalars is read in one step
-PACKED_MIN = 1000   # a collection of at least this many plain members is read in C
-PACKED_BYTES = 32   # this many packed bytes count as one value
-SHORT_BYTES = 128   # scalars up to this size are not hashed: a million of them fit into memory several times
-COST = 4            # reading one object takes as long as writing this many values
+TABLE_MIN = 100  # a collection of this size in a module's variable is too large to read at each call
+FEW = 8  # a sequence of at most this many scalars is read in one step
+PACKED_MIN = 1000  # a collection of at least this many plain members is read in C
+PACKED_BYTES = 32  # this many packed bytes count as one value
+SHORT_BYTES = 128  # scalars up to this size are not hashed: a million of them fit into memory several times
+COST = 4  # reading one object takes as long as writing this many values
 HASHED_BYTES = 256  # this many bytes of an array or a text count as one value
-COSTLY_VALUES = 200         # above this many values, a warning advises `__cache_key__`
-SLOW_VALUES = 20_000        # above this many values, a hit takes milliseconds; also the limit of a module's variable
-CHANGING_MAX = 4096         # the most digests in `_changing`; further such classes count by their identity
+COSTLY_VALUES = 200  # above this many values, a warning advises `__cache_key__`
+SLOW_VALUES = 20_000  # above this many values, a hit takes milliseconds; also the limit of a module's variable
+CHANGING_MAX = 4096  # the most digests in `_changing`; further such classes count by their identity
 
-_changing: set[bytes] = set()       # the digests of classes whose closures may change
+_changing: set[bytes] = set()  # the digests of classes whose closures may change
 # These tables are indexed by an object's id, and keep an entry for as long as the object lives.
-_tokens: dict[int, bytes] = {}      # a random token for each connection
-_sizes: dict[int, int] = {}         # the least number of values in each library object that was too large
+_tokens: dict[int, bytes] = {}  # a random token for each connection
+_sizes: dict[int, int] = {}  # the least number of values in each library object that was too large
 
 
 class _Unreadable(Exception):
@@ -78,7 +78,7 @@ class _Place(NamedTuple):
     cls: Any
     name: str
     is_memo: bool = False
-    is_shared: bool = False     # true inside the value of a variable of the module or class
+    is_shared: bool = False  # true inside the value of a variable of the module or class
 
 
 class HeldReader:
@@ -86,8 +86,8 @@ class HeldReader:
 
     def __init__(self, values_max: int, is_of_class: bool = False) -> None:
         self.spent, self._values_max, self._is_of_class = 0, values_max, is_of_class
-        self._open: dict[int, int] = {}     # by id: the depth of each object that encloses the current one
-        self._reach = 0                     # the least of these depths that the current object refers to
+        self._open: dict[int, int] = {}  # by id: the depth of each object that encloses the current one
+        self._reach = 0  # the least of these depths that the current object refers to
         self._done: dict[tuple[int, _Place], tuple[bytes, Any]] = {}
         self._variables: dict[type, dict[int, str]] = {}
         self._failure = self._cost = ""
@@ -135,14 +135,14 @@ class HeldReader:
         return sorted(found)
 
     def _pairs(self, pairs: Collection[tuple[Any, Any]], place: _Place) -> list[bytes]:
-        listed = list(pairs)        # a copy, since another thread may change the pairs
+        listed = list(pairs)  # a copy, since another thread may change the pairs
         keys, values = (self._members([pair[at] for pair in listed], place) for at in (0, 1))
         return [key + value for key, value in zip(keys, values, strict=True)]
 
     def _members(self, members: list[Any], place: _Place) -> list[bytes]:
         self._count(len(members))
         if SCALARS.issuperset(map(type, members)) and max(map(sys.getsizeof, members), default=0) <= SHORT_BYTES:
-            return list(map(marshal.dumps, members, itertools.repeat(2)))       # gives what `_read` would, but faster
+            return list(map(marshal.dumps, members, itertools.repeat(2)))  # gives what `_read` would, but faster
         return [self._read(member, place) for member in members]
 
     def _read(self, value: Any, place: _Place) -> bytes:
@@ -239,7 +239,7 @@ class HeldReader:
             self._cost = self._cost or f"{_holding(place, cls)}, which is read at each call"
         if not stand_in and shows_state(cls):
             return self._attributes(value, place)
-        if not stand_in and tools.is_connection(cls):       # no table describes this kind of connection
+        if not stand_in and tools.is_connection(cls):  # no table describes this kind of connection
             return [] if place.is_shared else [self._identity(value, place)]
         return self._selected_parts(value, stand_in, place)
 
@@ -258,7 +258,8 @@ class HeldReader:
                 return []
             raise _Unreadable(_holding(place, cls)) from None
         is_from_caller = tools.has_session(cls) and not (
-            place.is_shared or place.is_memo or constructors.opens(place.cls, place.name))
+            place.is_shared or place.is_memo or constructors.opens(place.cls, place.name)
+        )
         return [self._read(parts, place), self._identity(value, place) if is_from_caller else b""]
 
     def _class(self, cls: Any, place: _Place) -> bytes:
@@ -282,8 +283,10 @@ class HeldReader:
         """
         if id(connection) not in _tokens and not _note(_tokens, connection, secrets.token_bytes(16)):
             raise _Unreadable(_holding(place, type(connection)))
-        self._cost = (f"{_holding(place, type(connection))}, which has no key: calls share a result only if they hold "
-                      "this very object")
+        self._cost = (
+            f"{_holding(place, type(connection))}, which has no key: calls share a result only if they hold "
+            "this very object"
+        )
         return _tokens[id(connection)]
 
     def _contents(self, value: Any, place: _Place) -> list[bytes]:

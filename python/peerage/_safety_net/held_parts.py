@@ -40,25 +40,43 @@ from .memos import getters, names_in
 
 # This module and tools.py describe the objects of these libraries. An application may be an installed package too.
 KNOWN_LIBRARIES = {
-    "botocore", "dateutil", "django", "jinja2", "msgspec", "numpy", "pandas", "peerage", "pydantic_core", "pytz",
-    "sqlalchemy", "werkzeug", "yarl"}
+    "botocore",
+    "dateutil",
+    "django",
+    "jinja2",
+    "msgspec",
+    "numpy",
+    "pandas",
+    "peerage",
+    "pydantic_core",
+    "pytz",
+    "sqlalchemy",
+    "werkzeug",
+    "yarl",
+}
 # Objects of these classes have no key. Rows and queries depend on more than they show, and reading a lazy object would
 # run the application's code.
 REFUSED = {
-    "django.db.models.base.Model", "django.db.models.manager.BaseManager", "django.db.models.query.QuerySet",
-    "django.utils.functional.LazyObject", "django.utils.functional.Promise", "sqlalchemy.orm.query.Query",
-    "sqlalchemy.sql.selectable.SelectBase", "werkzeug.local.LocalProxy"}
+    "django.db.models.base.Model",
+    "django.db.models.manager.BaseManager",
+    "django.db.models.query.QuerySet",
+    "django.utils.functional.LazyObject",
+    "django.utils.functional.Promise",
+    "sqlalchemy.orm.query.Query",
+    "sqlalchemy.sql.selectable.SelectBase",
+    "werkzeug.local.LocalProxy",
+}
 # Objects of these packages keep state outside their attributes, even if they are written in Python.
 SYSTEM_PACKAGES = {"anyio", "asyncio", "gevent", "multiprocessing", "socket", "ssl", "trio", "unittest"}
 PROXIES = {"BaseConnectionProxy", "ContextVar", "Local", "_local"}
-PICKLED_MIN = 1000      # an array with this many objects is pickled, because reading them one by one is too slow
+PICKLED_MIN = 1000  # an array with this many objects is pickled, because reading them one by one is too slow
 
 
 def _of_function(function: FunctionType) -> Any:
     cells = [cell.cell_contents for cell in function.__closure__ or ()]
     defaults = function.__defaults__, function.__kwdefaults__
     scope = function.__globals__
-    is_made = scope is not getattr(sys.modules.get(scope.get("__name__", "")), "__dict__", None)     # as by `eval`
+    is_made = scope is not getattr(sys.modules.get(scope.get("__name__", "")), "__dict__", None)  # as by `eval`
     given = {name: scope[name] for name in sorted(names_in(function.__code__)) if is_made and name in scope}
     return module_name(function), function.__code__, cells, defaults, vars(function), given
 
@@ -118,15 +136,23 @@ PARTS: dict[type, Callable[[Any], Any]] = {
     CodeType: operator.attrgetter("co_name", "co_code", "co_names", "co_consts"),
     MethodType: operator.attrgetter("__func__", "__self__"),
     **dict.fromkeys((BuiltinFunctionType, MethodWrapperType), operator.attrgetter("__name__", "__self__")),
-    **dict.fromkeys((
-        ClassMethodDescriptorType, GetSetDescriptorType, MemberDescriptorType, MethodDescriptorType,
-        WrapperDescriptorType), operator.attrgetter("__objclass__", "__name__")),
+    **dict.fromkeys(
+        (
+            ClassMethodDescriptorType,
+            GetSetDescriptorType,
+            MemberDescriptorType,
+            MethodDescriptorType,
+            WrapperDescriptorType,
+        ),
+        operator.attrgetter("__objclass__", "__name__"),
+    ),
     **dict.fromkeys((classmethod, staticmethod), operator.attrgetter("__func__")),
     ModuleType: operator.attrgetter("__name__"),
     functools.partial: operator.attrgetter("func", "args", "keywords"),
     type(functools.cache(len)): operator.attrgetter("__wrapped__"),
-    **dict.fromkeys((operator.attrgetter, operator.itemgetter, operator.methodcaller, slice),
-                    operator.methodcaller("__reduce__")),
+    **dict.fromkeys(
+        (operator.attrgetter, operator.itemgetter, operator.methodcaller, slice), operator.methodcaller("__reduce__")
+    ),
     **dict.fromkeys((complex, type(...)), repr),
     **dict.fromkeys((type({}.keys()), type({}.values()), type({}.items())), list),
     bytearray: bytes,
@@ -137,12 +163,13 @@ PARTS: dict[type, Callable[[Any], Any]] = {
     property: operator.attrgetter("fget"),
     struct.Struct: operator.attrgetter("format"),
     **dict.fromkeys((CachedFunction, CacheMethod), operator.attrgetter("definition.name")),
-}  # fmt: skip
+}
 # These functions do the same for classes of libraries and their subclasses. The attributes of most of these objects
 # change with use.
 PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
-    **dict.fromkeys(("_blake2.blake2b", "_blake2.blake2s", "_hashlib.HASH"),
-                    lambda value: (value.name, value.digest())),
+    **dict.fromkeys(
+        ("_blake2.blake2b", "_blake2.blake2s", "_hashlib.HASH"), lambda value: (value.name, value.digest())
+    ),
     "_json.Scanner": attributes_of,
     "datetime.tzinfo": lambda zone: zone_name(zone) or zone.utcoffset(None),
     "logging.Logger": operator.attrgetter("name"),
@@ -165,7 +192,7 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     **dict.fromkeys(("types.GenericAlias", "typing._GenericAlias"), _of_alias),
     "weakref.ReferenceType": lambda reference: reference(),
     "yarl.URL": str,
-}  # fmt: skip
+}
 # These functions leave out the attributes that a subclass adds, so the reader must add them.
 SUBCLASSED = set(PARTS_BY_NAME.values())
 # For some of the functions above, this table estimates how many bytes they would read.
@@ -181,9 +208,10 @@ def own_attributes(value: Any, fields: Container[str] = ()) -> dict[str, Any]:
     cls: Any = type(value)
     lazy = _lazy_names(cls)
     return {
-        name: held for name, held in attributes_of(value).items()
+        name: held
+        for name, held in attributes_of(value).items()
         if name not in fields and name not in lazy and not name.startswith(BOOKKEEPING)
-    }  # fmt: skip
+    }
 
 
 def added_attributes(value: Any) -> dict[str, Any]:
@@ -245,7 +273,8 @@ def _adds_nothing_hidden(cls: Any) -> bool:
     if cls in CONTENTS or cls in (object, defaultdict, deque, SimpleNamespace) or cls.__module__ == "typing":
         return True
     is_python = cls.__basicsize__ == cls.__base__.__basicsize__ or any(
-        name in vars(cls) for name in ("__slots__", "__dict__", "__weakref__"))
+        name in vars(cls) for name in ("__slots__", "__dict__", "__weakref__")
+    )
     return bool(is_python and cls.__flags__ & (HEAP_TYPE | IMMUTABLE_TYPE) == HEAP_TYPE)
 
 
@@ -258,9 +287,9 @@ def is_proxy(cls: Any) -> bool:
 def pickled_state(value: Any) -> Any:
     """Return the state that an object of a class written in C gives to pickle. Raise if it has no such state."""
     cls = type(value)
-    if package_of(cls) in (*SYSTEM_PACKAGES, "itertools"):       # pickling an object of itertools warns
+    if package_of(cls) in (*SYSTEM_PACKAGES, "itertools"):  # pickling an object of itertools warns
         raise TypeError
     found = copyreg.dispatch_table[cls](value) if cls in copyreg.dispatch_table else value.__reduce_ex__(4)
-    if isinstance(found, str):      # pickle refers to this object by its global name
+    if isinstance(found, str):  # pickle refers to this object by its global name
         return found
     return found[:3], [list(members or ()) for members in found[3:5]], dict(getattr(value, "__dict__", ()))

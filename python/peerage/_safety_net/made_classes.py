@@ -24,10 +24,11 @@ BOOKKEEPING = re.compile(
     r"__(abstractmethods|annotat\w+|attrs_(attrs|own\w+|props)|class_vars|classdictcell|dataclass\w+|dict|doc|"
     r"firstlineno|hash|match_args|module|orig_bases|parameters|private_attributes|pydantic\w+|signature|slot\w+|"
     r"static_attributes|type_params|weakref)__|"
-    r"_abc_impl|_field_defaults|_fields|model_(computed_fields|config|fields)")
-WRAPPED = "__func__", "fget", "func", "__wrapped__"     # descriptors keep their functions in these attributes
+    r"_abc_impl|_field_defaults|_fields|model_(computed_fields|config|fields)"
+)
+WRAPPED = "__func__", "fget", "func", "__wrapped__"  # descriptors keep their functions in these attributes
 CONSTANT = type(None), bool, int, float, str, bytes, type, FunctionType
-ENUM_ATTRIBUTES = re.compile(r"_(name|value|sort_order|inverted)_|__objclass__")      # `enum` sets these in each member
+ENUM_ATTRIBUTES = re.compile(r"_(name|value|sort_order|inverted)_|__objclass__")  # `enum` sets these in each member
 
 
 def traits(cls: Any) -> Any:
@@ -47,12 +48,17 @@ def has_variables(cls: Any) -> bool:
     members = cls.__members__.values() if issubclass(cls, enum.Enum) else ()
     if any(_attributes(member) or not isinstance(member.value, DATA) for member in members):
         return True
-    fields = getattr(cls, "__match_args__", ())     # the defaults of the fields are attributes of the class
+    fields = getattr(cls, "__match_args__", ())  # the defaults of the fields are attributes of the class
     is_derived = any(package_of(base) not in FRAMEWORKS for base in cls.__bases__)
     try:
-        return is_derived or any(_options(cls)) or not all(
-            _is_constant(cls, _function_of(member)) for name, member in _own(cls).items() if name not in fields)
-    except expected(Exception):       # a descriptor has raised
+        return (
+            is_derived
+            or any(_options(cls))
+            or not all(
+                _is_constant(cls, _function_of(member)) for name, member in _own(cls).items() if name not in fields
+            )
+        )
+    except expected(Exception):  # a descriptor has raised
         return True
 
 
@@ -62,7 +68,7 @@ def may_change(cls: Any) -> bool:
     cells = [cell for method in methods if type(method) is FunctionType for cell in method.__closure__ or ()]
     try:
         return not all(isinstance(cell.cell_contents, CONSTANT) for cell in cells)
-    except ValueError:      # a variable is not assigned yet
+    except ValueError:  # a variable is not assigned yet
         return True
 
 
@@ -73,18 +79,25 @@ def _attributes(member: enum.Enum) -> dict[str, Any]:
 def _options(cls: Any) -> list[Any]:
     fields = [*getattr(cls, "__dataclass_fields__", {}).values(), *getattr(cls, "__attrs_attrs__", ())]
     plain = "annotation", "default", "default_factory"
-    return [getattr(cls, "model_config", None), *(dict(field.metadata) for field in fields), *(
-        field.metadata or set(field._attributes_set).difference(plain)
-        for field in getattr(cls, "model_fields", {}).values())]
+    return [
+        getattr(cls, "model_config", None),
+        *(dict(field.metadata) for field in fields),
+        *(
+            field.metadata or set(field._attributes_set).difference(plain)
+            for field in getattr(cls, "model_fields", {}).values()
+        ),
+    ]
 
 
 def _own(cls: Any) -> dict[str, Any]:
     """Return the members of the class that the application has written, without generated ones."""
     is_enum = issubclass(cls, enum.Enum)
     return {
-        name: member for name, member in {**vars(cls), **getters(cls)}.items()
+        name: member
+        for name, member in {**vars(cls), **getters(cls)}.items()
         if not (BOOKKEEPING.fullmatch(name) or _is_generated(member) or (name == "__new__" and issubclass(cls, tuple)))
-        and (not is_enum or type(_function_of(member)) is FunctionType)}
+        and (not is_enum or type(_function_of(member)) is FunctionType)
+    }
 
 
 def _function_of(member: Any) -> Any:
@@ -102,7 +115,7 @@ def _is_generated(member: Any) -> bool:
         return False
     method = inspect.unwrap(method)
     file, scope = method.__code__.co_filename, method.__globals__
-    is_from_text = "__name__" not in scope or file != scope.get("__file__", file)       # as by `exec`
+    is_from_text = "__name__" not in scope or file != scope.get("__file__", file)  # as by `exec`
     return is_from_text or scope["__name__"].partition(".")[0] in FRAMEWORKS
 
 
@@ -110,5 +123,6 @@ def _is_constant(cls: Any, method: Any) -> bool:
     """Return whether the method is the same each time that the class is made: it has no defaults and no closure."""
     if type(method) is not FunctionType or not method.__qualname__.startswith(f"{cls.__qualname__}."):
         return False
-    return not (method.__defaults__ or method.__kwdefaults__ or {*method.__code__.co_freevars} - {
-        "__class__", cls.__name__})
+    return not (
+        method.__defaults__ or method.__kwdefaults__ or {*method.__code__.co_freevars} - {"__class__", cls.__name__}
+    )

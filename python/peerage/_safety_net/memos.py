@@ -12,11 +12,38 @@ from .._interruptions import expected
 from .._native import TooBigError, decode, encode
 from .._values.plain import attributes_of
 
-BYTES_MAX = 4096        # the largest input and result of a getter that is checked
+BYTES_MAX = 4096  # the largest input and result of a getter that is checked
 # A getter can reach only these builtins while it is checked. Without `range`, the size of its input bounds its time.
-PURE = {name: getattr(builtins, name) for name in (
-    "abs", "all", "any", "bool", "dict", "divmod", "enumerate", "filter", "float", "frozenset", "int", "isinstance",
-    "len", "list", "map", "max", "min", "reversed", "round", "set", "sorted", "str", "sum", "tuple", "zip")}
+PURE = {
+    name: getattr(builtins, name)
+    for name in (
+        "abs",
+        "all",
+        "any",
+        "bool",
+        "dict",
+        "divmod",
+        "enumerate",
+        "filter",
+        "float",
+        "frozenset",
+        "int",
+        "isinstance",
+        "len",
+        "list",
+        "map",
+        "max",
+        "min",
+        "reversed",
+        "round",
+        "set",
+        "sorted",
+        "str",
+        "sum",
+        "tuple",
+        "zip",
+    )
+}
 
 
 @functools.lru_cache(maxsize=1024)
@@ -28,7 +55,7 @@ def getters(cls: Any) -> dict[str, Any]:
             found.pop(name, None)
             if type(member).__name__ == "cached_property":
                 found[name] = getattr(member, "func", None) or getattr(member, "fget", None)
-        if "__attrs_attrs__" in members:        # with slots, attrs passes the getters to a `__getattr__` of its own
+        if "__attrs_attrs__" in members:  # with slots, attrs passes the getters to a `__getattr__` of its own
             defaults = getattr(members.get("__getattr__"), "__defaults__", None) or [None]
             found |= defaults[0] if type(defaults[0]) is dict else {}
     return found
@@ -40,8 +67,9 @@ def unexplained(owner: Any) -> dict[str, Any]:
     if not getters(cls):
         return {}
     held = attributes_of(owner)
-    return {name: held[name] for name, getter in getters(cls).items()
-            if name in held and not _follows(held, name, getter)}
+    return {
+        name: held[name] for name, getter in getters(cls).items() if name in held and not _follows(held, name, getter)
+    }
 
 
 def _follows(held: dict[str, Any], name: str, getter: Any) -> bool:

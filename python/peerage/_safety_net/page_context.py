@@ -34,10 +34,10 @@ from .held_parts import own_attributes, shows_state, stand_in_for
 from .telemetry import is_now, is_telemetry
 
 NAME_THREADS = threading, threading.get_ident, threading.current_thread
-THREAD_ATTRIBUTES = {*vars(threading.Thread()), "_raw_ident"}      # every Thread has these; gevent adds `_raw_ident`
+THREAD_ATTRIBUTES = {*vars(threading.Thread()), "_raw_ident"}  # every Thread has these; gevent adds `_raw_ident`
 IDENTIFIERS = str, int, dict, type, UUID, Model, SimpleNamespace, SimpleLazyObject
 FUNCTIONS = FunctionType, MethodType
-OPENED_MAX = 32     # at most this many objects in one variable are split into their members
+OPENED_MAX = 32  # at most this many objects in one variable are split into their members
 # These functions read the contents of other libraries' thread-locals.
 LOCALS: dict[tuple[str, str], Callable[[Any], dict[str, Any]]] = {
     ("gevent", "local"): lambda local: dict(local.__dict__),
@@ -48,7 +48,8 @@ LOCALS: dict[tuple[str, str], Callable[[Any], dict[str, Any]]] = {
 CLIENT_PACKAGES = {"botocore", "httpx", "pymongo", "redis", "requests", "sqlite3"}
 TOOL_NAMES = re.compile(
     r"(^|[\W_])(db|conn|connections?|cursor|engine|pool|client|http|session|lock|loop|cache|parser)([\W_]|$)",
-    re.IGNORECASE)
+    re.IGNORECASE,
+)
 
 
 class ByThread(NamedTuple):
@@ -107,7 +108,7 @@ def _closed_over(function: Any) -> dict[str, Any]:
         return {"__self__": function.__self__, "__func__": function.__func__}
     held = {f"default {at}": default for at, default in enumerate(function.__defaults__ or ())}
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-        with contextlib.suppress(ValueError):       # the variable is not assigned yet
+        with contextlib.suppress(ValueError):  # the variable is not assigned yet
             held[name] = cell.cell_contents
     return held | (function.__kwdefaults__ or {})
 
@@ -133,7 +134,7 @@ def _contents(holder: Any) -> dict[str, Any]:
     if read := _reader_of(cls):
         try:
             return read(holder)
-        except expected(Exception):       # for example, the scope exists only in a task
+        except expected(Exception):  # for example, the scope exists only in a task
             return {}
     if isinstance(holder, ContextVar):
         return {holder.name: holder.get(None)}
@@ -143,7 +144,7 @@ def _contents(holder: Any) -> dict[str, Any]:
     if isinstance(holder, Local):
         with contextlib.suppress(AttributeError, TypeError):
             return {name: getattr(holder, name, None) for name in _names_in(holder)}
-        return {"Local": holder}        # a Local has no key, so the page is not shared
+        return {"Local": holder}  # a Local has no key, so the page is not shared
     return dict(vars(holder))
 
 
@@ -155,10 +156,13 @@ def _of_thread() -> dict[str, Any]:
         return {}
     is_plain = type(thread).__module__ in ("threading", "gevent.threading")
     return {
-        name: value for name, value in vars(thread).copy().items()
-        if name not in THREAD_ATTRIBUTES and "__" not in name and (is_plain or "tenant" in name)
+        name: value
+        for name, value in vars(thread).copy().items()
+        if name not in THREAD_ATTRIBUTES
+        and "__" not in name
+        and (is_plain or "tenant" in name)
         and (issubclass(type(value), IDENTIFIERS) or is_of_application(type(value).__module__))
-    }  # fmt: skip
+    }
 
 
 def _of_connections() -> tuple[str, dict[str, Any]]:
@@ -171,7 +175,8 @@ def _of_connections() -> tuple[str, dict[str, Any]]:
         settings[connection.alias], held = connection.settings_dict, vars(connection)
         if "schema_name" in held or "tenant" in " ".join(held):
             tenants[f"tenant of {connection.alias}"] = held.get("schema_name") or {
-                name: value for name, value in held.items() if "tenant" in name}
+                name: value for name, value in held.items() if "tenant" in name
+            }
     addresses = []
     for alias, options in settings.items():
         addresses.append((alias, options.get("HOST"), options.get("PORT"), options.get("NAME"), options.get("USER")))
@@ -215,8 +220,11 @@ def _is_local(cls: Any) -> bool:
 
 
 def _tables(holder: Any) -> list[ByThread]:
-    return [ByThread(name, table) for name, table in vars(holder).copy().items()
-            if type(table) in (dict, defaultdict, WeakKeyDictionary) and not name.startswith("__")]
+    return [
+        ByThread(name, table)
+        for name, table in vars(holder).copy().items()
+        if type(table) in (dict, defaultdict, WeakKeyDictionary) and not name.startswith("__")
+    ]
 
 
 def _attributes(value: Any, package: str) -> list[Any]:

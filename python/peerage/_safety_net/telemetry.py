@@ -14,7 +14,8 @@ from .._values.modules import package_of
 
 METRIC_NAMES = re.compile(
     r"(^|[\W_])(timer|timings?)([\W_]|$)|(^|\.)_?(requests?|query|sql|db)_(count|counter|time|stats|queries)$",
-    re.IGNORECASE)
+    re.IGNORECASE,
+)
 # Variables of these names are ignored only if they hold the current time.
 TIMESTAMP_NAMES = re.compile(r"(^|[\W_])(start|started|time)([\W_]|$)", re.IGNORECASE)
 NON_METRIC_TYPES = str, date, tzinfo, Enum, Model
@@ -49,8 +50,11 @@ def _may_be_now(value: Any) -> bool:
     """
     if _has_many_decimals(value) and any(0 <= clock() - value < NOW_S for clock in (*CLOCKS, time.process_time)):
         return True
-    return type(value) in (int, float) and 10**5 < value < 10**20 and any(
-        0 <= clock() - value / unit < NOW_S for clock in CLOCKS for unit in (1, 1e3, 1e6, 1e9))
+    return (
+        type(value) in (int, float)
+        and 10**5 < value < 10**20
+        and any(0 <= clock() - value / unit < NOW_S for clock in CLOCKS for unit in (1, 1e3, 1e6, 1e9))
+    )
 
 
 def _has_many_decimals(value: Any) -> bool:

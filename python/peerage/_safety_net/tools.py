@@ -22,29 +22,45 @@ Name = tuple[str, str]
 Parts = Callable[[Any], Any]
 
 RUNTIME_PACKAGES = {
-    "_asyncio", "_thread", "anyio", "asyncio", "concurrent", "gevent", "multiprocessing", "threading", "trio", "uvloop"}
+    "_asyncio",
+    "_thread",
+    "anyio",
+    "asyncio",
+    "concurrent",
+    "gevent",
+    "multiprocessing",
+    "threading",
+    "trio",
+    "uvloop",
+}
 LOCKS = re.compile(r"(?i)(Lock|Semaphore|Condition|Barrier|Limiter|Executor|Loop|Thread|Timer|Handle)$")
 CONNECTIONS = re.compile(r"(?i)(Channel|Client|Connection|Engine|Pool|Session|Socket|Transport)$")
 # Cookies of load balancers, which may change with each response.
 BALANCER_COOKIES = re.compile("AWSALB|AWSELB|ARRAffinity|__cf|_cfuvid")
-SAME_AS = {"httpcore2": "httpcore", "httpx2": "httpx"}      # these packages have the same classes as another one
-FILE_BYTES_MAX = 1 << 20        # a larger file counts by the time of its last change
+SAME_AS = {"httpcore2": "httpcore", "httpx2": "httpx"}  # these packages have the same classes as another one
+FILE_BYTES_MAX = 1 << 20  # a larger file counts by the time of its last change
 
 
 def _of_cookies(jar: Any) -> Any:
-    return [(cookie.name, cookie.value, cookie.domain, cookie.path)
-            for cookie in jar if not BALANCER_COOKIES.match(cookie.name)]
+    return [
+        (cookie.name, cookie.value, cookie.domain, cookie.path)
+        for cookie in jar
+        if not BALANCER_COOKIES.match(cookie.name)
+    ]
 
 
 def _of_aiohttp_cookies(jar: Any) -> Any:
-    return [(cookie.key, cookie.value, cookie["domain"], cookie["path"])
-            for cookie in jar if not BALANCER_COOKIES.match(cookie.key)]
+    return [
+        (cookie.key, cookie.value, cookie["domain"], cookie["path"])
+        for cookie in jar
+        if not BALANCER_COOKIES.match(cookie.key)
+    ]
 
 
 def _of_file(file: Any) -> Any:
     """Return the parts that represent an open file: its contents and position, or only the name of a write-only
     file."""
-    file = getattr(file, "_file", file)     # `fileno` would move a spooled file to disk
+    file = getattr(file, "_file", file)  # `fileno` would move a spooled file to disk
     if file.closed or not file.readable():
         return file.closed, getattr(file, "name", None)
     file.flush()
@@ -63,16 +79,19 @@ def _of_sqlite(db: Any) -> Any:
     """
     try:
         changes = db.total_changes
-    except db.ProgrammingError:     # the connection is closed
+    except db.ProgrammingError:  # the connection is closed
         return None
     cursor = db.cursor()
     cursor.row_factory = None
     files = [row[1:] for row in cursor.execute("pragma database_list").fetchall()]
-    in_memory = [name for name, file in files if not file and cursor.execute(
-        'pragma "{}".page_count'.format(name.replace('"', '""'))).fetchall()[0][0]]
+    in_memory = [
+        name
+        for name, file in files
+        if not file and cursor.execute('pragma "{}".page_count'.format(name.replace('"', '""'))).fetchall()[0][0]
+    ]
     if hasattr(db, "serialize"):
         contents = [db.serialize(name=name) for name in in_memory]
-    else:       # Python 3.10 can dump only the main database
+    else:  # Python 3.10 can dump only the main database
         contents = ["".join(db.iterdump()) if name == "main" else changes for name in in_memory]
     return [row for row in files if row[1]], contents, db.in_transaction and changes, db.row_factory, db.text_factory
 
@@ -85,30 +104,40 @@ def _of_postgres(db: Any) -> Any:
 def _of_redis_pool(pool: Any) -> Any:
     """Return the parts that represent a Redis pool, without the handlers and placeholders that it adds to its
     options."""
-    options = {name: value for name, value in pool.connection_kwargs.items()
-               if type(value) is not object and not name.endswith(("_handler", "_registry", "_pool"))}
-    sentinels = getattr(getattr(pool, "sentinel_manager", None), "sentinels", ())      # their order changes with use
+    options = {
+        name: value
+        for name, value in pool.connection_kwargs.items()
+        if type(value) is not object and not name.endswith(("_handler", "_registry", "_pool"))
+    }
+    sentinels = getattr(getattr(pool, "sentinel_manager", None), "sentinels", ())  # their order changes with use
     service = getattr(pool, "service_name", None), getattr(pool, "is_master", None), set(sentinels)
     return pool.connection_class, options, service
 
 
 def _listeners(events: Any) -> Any:
-    names = getattr(events, "local", events)._event_names       # a connection joins its own with those of its engine
+    names = getattr(events, "local", events)._event_names  # a connection joins its own with those of its engine
     found = {name: list(getattr(events, name)) for name in names}
     return {name: listeners for name, listeners in found.items() if listeners}
 
 
 def _of_engine(engine: Any) -> Any:
-    on_connect = [listener for listener in engine.pool.dispatch.connect
-                  if not listener.__module__.startswith("sqlalchemy.")]
-    return (engine.url.render_as_string(False), dict(engine.get_execution_options()), engine.pool._creator, on_connect,
-            list(engine.pool.dispatch.checkout), _listeners(engine.dispatch))
+    on_connect = [
+        listener for listener in engine.pool.dispatch.connect if not listener.__module__.startswith("sqlalchemy.")
+    ]
+    return (
+        engine.url.render_as_string(False),
+        dict(engine.get_execution_options()),
+        engine.pool._creator,
+        on_connect,
+        list(engine.pool.dispatch.checkout),
+        _listeners(engine.dispatch),
+    )
 
 
 def _of_orm_session(session: Any) -> Any:
     changes = [*session.new], [*session.dirty], [*session.deleted]
     options = getattr(session, "execution_options", None)
-    binds = session.binds if hasattr(session, "binds") else session._Session__binds     # before SQLAlchemy 2.1
+    binds = session.binds if hasattr(session, "binds") else session._Session__binds  # before SQLAlchemy 2.1
     return session.bind, dict(binds), dict(session.info), changes, options, _listeners(session.dispatch)
 
 
@@ -123,10 +152,11 @@ def _of_boto(client: Any) -> Any:
     handlers, pending = [], [("", meta.events._emitter._handlers._root)]
     while pending:
         event, node = pending.pop()
-        handlers += [(event, handler) for group in node["values"] or () for handler in group
-                     if not _is_of_boto(handler)]
+        handlers += [
+            (event, handler) for group in node["values"] or () for handler in group if not _is_of_boto(handler)
+        ]
         pending += [(f"{event}.{name}", child) for name, child in node["children"].items()]
-    user = getattr(login, "_access_key", None) or getattr(login, "access_key", None)    # `access_key` may refresh it
+    user = getattr(login, "_access_key", None) or getattr(login, "access_key", None)  # `access_key` may refresh it
     return meta.endpoint_url, meta.region_name, meta.config, user, handlers
 
 
@@ -161,7 +191,7 @@ TRANSIENT: dict[Name, set[str]] = {
     ("markdown", "InlineProcessor"): {"ancestors", "parent_map", "stashed_nodes"},
     ("markdown", "Markdown"): {"htmlStash", "lines"},
     ("markdown", "Registry"): {"_is_sorted"},
-    ("markdown_it", "ParserInline"): {"terminator_re"},     # it is built from a set, so its order varies
+    ("markdown_it", "ParserInline"): {"terminator_re"},  # it is built from a set, so its order varies
     ("markdown_it", "Ruler"): {"__cache__"},
     ("requests", "HTTPAdapter"): {"proxy_manager"},
     ("urllib3", "PoolManager"): {"pools"},

@@ -30,10 +30,16 @@ def watch() -> None:
 @functools.cache
 def _patch(module: Any) -> None:
     with install("django.annotations") as patch:
-        patch.wrap(module.ModelIterable, "__iter__", _noting(
-            lambda rows: (rows.queryset.model, _selected_by(rows.queryset.query))))
-        patch.wrap(module.RawQuerySet, "resolve_model_init_order", _noting(
-            lambda raw: (raw.model, dict.fromkeys(raw.columns, raw.raw_query))))
+        patch.wrap(
+            module.ModelIterable,
+            "__iter__",
+            _noting(lambda rows: (rows.queryset.model, _selected_by(rows.queryset.query))),
+        )
+        patch.wrap(
+            module.RawQuerySet,
+            "resolve_model_init_order",
+            _noting(lambda raw: (raw.model, dict.fromkeys(raw.columns, raw.raw_query))),
+        )
 
 
 def _selected_by(query: Any) -> dict[str, Any]:
@@ -49,7 +55,7 @@ def _may_vary(expression: Any) -> bool:
         return bool(_VARYING_SQL.search(sql))
     if isinstance(expression, models.Value):
         return isinstance(expression.value, datetime.datetime)
-    if hasattr(expression, "annotation_select"):        # a subquery
+    if hasattr(expression, "annotation_select"):  # a subquery
         return any(map(_may_vary, _selected_by(expression).values()))
     if hasattr(expression, "get_source_expressions") and (parts := expression.get_source_expressions()):
         return any(map(_may_vary, parts))

@@ -25,16 +25,16 @@ class Pair(NamedTuple):
     place: str
     first: Any
     second: Any
-    is_vouched_for: bool = False        # two objects around them are equal, so only a difference of rows counts
+    is_vouched_for: bool = False  # two objects around them are equal, so only a difference of rows counts
 
 
-Parts = list[tuple[str, Any, Any]]      # each has the step that leads to it, such as ".price"
+Parts = list[tuple[str, Any, Any]]  # each has the step that leads to it, such as ".price"
 
 
 def find_difference(first: object, second: object) -> Pair | None:
     """Return the first parts that differ, or None if the results have the same content."""
     pairs = [Pair("result", first, second)]
-    seen: dict[tuple[int, int, bool], Pair] = {}        # keeps the parts alive, so that no id is reused
+    seen: dict[tuple[int, int, bool], Pair] = {}  # keeps the parts alive, so that no id is reused
     while pairs:
         place, a, b, is_vouched_for = pair = pairs.pop()
         if a is b or seen.setdefault((id(a), id(b), is_vouched_for), pair) is not pair:
@@ -43,8 +43,11 @@ def find_difference(first: object, second: object) -> Pair | None:
         if (row := _content_of_row(a)) is not None and (other := _content_of_row(b)) is not None:
             if type(a) is not type(b) and not _are_equal(a, b):
                 return pair
-            pairs += [Pair(f"{place}.{name}", part, vars(b)[name], is_vouched_for) for name, part in vars(a).items()
-                      if name in vars(b) and name not in row and not name.startswith("_")]
+            pairs += [
+                Pair(f"{place}.{name}", part, vars(b)[name], is_vouched_for)
+                for name, part in vars(a).items()
+                if name in vars(b) and name not in row and not name.startswith("_")
+            ]
             pairs += [Pair(f"{place}.{name}", row[name], other[name]) for name in reversed(row) if name in other]
             continue
         if (parts := _parts(a, b)) is None and not is_vouched_for:
@@ -55,8 +58,8 @@ def find_difference(first: object, second: object) -> Pair | None:
 
 def _are_equal(a: object, b: object) -> bool:
     try:
-        return bool(a == b) or (isinstance(a, DATA) and repr(a) == repr(b))     # NaN equals nothing
-    except expected(Exception):     # an array has no truth value, and a cycle has no end
+        return bool(a == b) or (isinstance(a, DATA) and repr(a) == repr(b))  # NaN equals nothing
+    except expected(Exception):  # an array has no truth value, and a cycle has no end
         return False
 
 
@@ -68,8 +71,11 @@ def _is_a(value: object, module: str, name: str) -> bool:
 def _content_of_row(value: Any) -> dict[str, Any] | None:
     """Return what a row of Django or SQLAlchemy has loaded, by name, or None for any other value."""
     if _is_a(value, "django.db.models", "Model"):
-        columns = {field.attname: _as_loaded(field, vars(value)[field.attname])
-                   for field in value._meta.concrete_fields if field.attname in vars(value)}
+        columns = {
+            field.attname: _as_loaded(field, vars(value)[field.attname])
+            for field in value._meta.concrete_fields
+            if field.attname in vars(value)
+        }
         names = annotated.by_model.get(type(value), ())
         selected = {name: part for name, part in vars(value).items() if name in names and name not in columns}
         return {**columns, **selected, **value._state.fields_cache, **vars(value).get("_prefetched_objects_cache", {})}
@@ -80,9 +86,9 @@ def _content_of_row(value: Any) -> dict[str, Any] | None:
 
 def _as_loaded(field: Any, value: object) -> object:
     """Return a column's value in the type of its field. A row that Django has just created has it as it was given."""
-    if isinstance(value, memoryview):       # that of psycopg2 does not equal its own copy
+    if isinstance(value, memoryview):  # that of psycopg2 does not equal its own copy
         return bytes(value)
-    if _is_a(field, "django.db.models", "FileField"):       # no file is saved as ""
+    if _is_a(field, "django.db.models", "FileField"):  # no file is saved as ""
         return str(value or "")
     with ignoring(Exception):
         return field.to_python(value) if isinstance(value, DATA) else value

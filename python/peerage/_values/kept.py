@@ -14,7 +14,7 @@ from typing import Any
 from . import subclasses
 from .plain import base_of
 
-Guard = tuple[dict[str, Any], str, Any]     # a guard holds while the dict has this very object under the key
+Guard = tuple[dict[str, Any], str, Any]  # a guard holds while the dict has this very object under the key
 
 
 def constant(builders: Any, name: str, state: Any, mutables: int) -> Any:
@@ -23,11 +23,11 @@ def constant(builders: Any, name: str, state: Any, mutables: int) -> Any:
     `mutables` is the number of lists, dicts, sets and unbuilt records in its state.
     """
     if name == subclasses.NAME:
-        has_no_attributes = mutables == 1 and state[-1] == {}       # the only mutable is the empty dict of attributes
+        has_no_attributes = mutables == 1 and state[-1] == {}  # the only mutable is the empty dict of attributes
         made = builders[name](state) if has_no_attributes else None
         cls: Any = type(made)
         return made if _is_sealed(cls) else None
-    annotated = builders.classes.get(name)      # None for a type of library_types.py
+    annotated = builders.classes.get(name)  # None for a type of library_types.py
     if mutables or (annotated is not None and not _is_sealed(annotated)):
         return None
     made = builders[name](state)
@@ -39,8 +39,11 @@ def _is_sealed(cls: Any) -> bool:
     """Return whether the class is an enum, or a subclass of an immutable plain type that can't have attributes."""
     base = base_of(cls)
     return issubclass(cls, Enum) or (
-        base is not None and base.__hash__ is not None and cls.__basicsize__ == base.__basicsize__
-        and not cls.__dictoffset__)
+        base is not None
+        and base.__hash__ is not None
+        and cls.__basicsize__ == base.__basicsize__
+        and not cls.__dictoffset__
+    )
 
 
 def _is_hashable(value: Any) -> bool:

@@ -20,9 +20,9 @@ from types import SimpleNamespace
 from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo
 
-NAME = "library.1"      # is sent in place of a class's fingerprint; the number is the version of the format
+NAME = "library.1"  # is sent in place of a class's fingerprint; the number is the version of the format
 
-State = tuple[str, str, Any]        # module, class, contents
+State = tuple[str, str, Any]  # module, class, contents
 
 
 class Form(NamedTuple):
@@ -38,11 +38,20 @@ def _zone_key(zone: ZoneInfo) -> str:
 
 AS_TEXT = Form(str)
 FORMS: dict[type, Form] = {
-    **dict.fromkeys((
-        pathlib.PosixPath, pathlib.PurePosixPath, pathlib.PureWindowsPath,
-        ipaddress.IPv4Address, ipaddress.IPv4Interface, ipaddress.IPv4Network,
-        ipaddress.IPv6Address, ipaddress.IPv6Interface, ipaddress.IPv6Network,
-    ), AS_TEXT),
+    **dict.fromkeys(
+        (
+            pathlib.PosixPath,
+            pathlib.PurePosixPath,
+            pathlib.PureWindowsPath,
+            ipaddress.IPv4Address,
+            ipaddress.IPv4Interface,
+            ipaddress.IPv4Network,
+            ipaddress.IPv6Address,
+            ipaddress.IPv6Interface,
+            ipaddress.IPv6Network,
+        ),
+        AS_TEXT,
+    ),
     ZoneInfo: Form(_zone_key),
     timezone: Form(lambda zone: zone.__getinitargs__(), lambda cls, parts: cls(*parts)),
     Fraction: Form(Fraction.as_integer_ratio, lambda cls, parts: cls(*parts)),
@@ -50,8 +59,8 @@ FORMS: dict[type, Form] = {
     deque: Form(lambda value: (list(value), value.maxlen), lambda cls, parts: cls(*parts)),
     struct_time: Form(lambda value: (*value, value.tm_zone, value.tm_gmtoff)),
     SimpleNamespace: Form(vars, lambda cls, attributes: cls(**attributes)),
-}  # fmt: skip
-URL_MODULES = {"pydantic.networks", "pydantic_core._pydantic_core"}     # the second is for Pydantic before 2.10
+}
+URL_MODULES = {"pydantic.networks", "pydantic_core._pydantic_core"}  # the second is for Pydantic before 2.10
 NUMPY_NUMBER = re.compile(r"bool_?|u?int(8|16|32|64)|float(16|32|64)")
 AS_NUMBER = Form(lambda number: number.item())
 
@@ -65,9 +74,11 @@ def form_of(cls: type) -> Form | None:
 
 def pack(form: Form, value: Any) -> tuple[str, State]:
     cls, contents = type(value), form.contents(value)
-    if form is AS_TEXT and str(cls(contents)) != contents:      # such as a URL with `preserve_empty_path`
-        raise TypeError(f"a value of type {cls.__name__} can't be shared as it is: its text would change; "
-                        "return a str, or pass pickle=True")
+    if form is AS_TEXT and str(cls(contents)) != contents:  # such as a URL with `preserve_empty_path`
+        raise TypeError(
+            f"a value of type {cls.__name__} can't be shared as it is: its text would change; "
+            "return a str, or pass pickle=True"
+        )
     return NAME, (cls.__module__, cls.__name__, contents)
 
 

@@ -9,7 +9,7 @@ import sys
 from types import ModuleType
 from typing import Any
 
-HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # bits of `type.__flags__`
+HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8  # bits of `type.__flags__`
 
 
 def module_name(named: Any) -> str:
@@ -18,11 +18,11 @@ def module_name(named: Any) -> str:
     Every started script is `__main__`, so a script goes by its file's name: `app` for `python app.py`.
     """
     name: str = named.__module__
-    if name not in ("__main__", "__mp_main__"):     # multiprocessing uses the second name in its children
+    if name not in ("__main__", "__mp_main__"):  # multiprocessing uses the second name in its children
         return name
     main = sys.modules.get(name)
     spec, file = getattr(main, "__spec__", None), getattr(main, "__file__", None)
-    if spec is not None:                            # python -m app
+    if spec is not None:  # python -m app
         return str(spec.name)
     return pathlib.Path(file).stem if file else "__main__"
 
@@ -47,7 +47,7 @@ def is_made(cls: Any) -> bool:
 
 
 def package_of(cls: type) -> str:
-    return str(cls.__module__).partition(".")[0]        # the class of Cython's functions has a descriptor there
+    return str(cls.__module__).partition(".")[0]  # the class of Cython's functions has a descriptor there
 
 
 def is_of_library(cls: type) -> bool:

@@ -24,9 +24,9 @@ from .._interruptions import ignoring
 
 Moment = TypeVar("Moment", datetime, time)
 SCALARS = {type(None), bool, str, bytes, int, float}
-WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)      # the text of such a value describes it completely
-DATA = (*SCALARS, *WRITTEN, Enum)      # a key has the whole value of these types
-FROZENDICT: Any = getattr(builtins, "frozendict", dict)     # Python has a frozendict from 3.15 on
+WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)  # the text of such a value describes it completely
+DATA = (*SCALARS, *WRITTEN, Enum)  # a key has the whole value of these types
+FROZENDICT: Any = getattr(builtins, "frozendict", dict)  # Python has a frozendict from 3.15 on
 DICTS = (dict, FROZENDICT)
 # These functions read what the base type holds, whatever a subclass overrides. For example, `str(member)` of an enum is
 # not its value.
@@ -45,11 +45,11 @@ CONTENTS: dict[type, Callable[[Any], Any]] = {
 }
 # attrs, SQLAlchemy and Pydantic keep their own data in attributes that begin with these names.
 BOOKKEEPING = ("_attrs_cached_hash", "_sa_instance_state", "__pydantic")
-AS_JSON = ContextVar("as_json", default=False)      # if set, a multi-dict gives one value for each name, not a list
+AS_JSON = ContextVar("as_json", default=False)  # if set, a multi-dict gives one value for each name, not a list
 _STAND_INS: dict[type, Callable[[Any], Any]] = {
     **CONTENTS,
     dict: lambda value: dict(value.lists() if hasattr(type(value), "lists") and not AS_JSON.get() else value.items()),
-    list: list,     # Django's ErrorList keeps its items elsewhere
+    list: list,  # Django's ErrorList keeps its items elsewhere
     bytearray: bytes,
     memoryview: bytes,
     Decimal: Decimal,
@@ -85,7 +85,7 @@ def attributes_of(value: Any) -> dict[str, Any]:
     found = dict(getattr(value, "__dict__", ()))
     for name in slots_of(cls):
         with contextlib.suppress(AttributeError):
-            found[name] = cls.__getattribute__(value, name)     # `__getattr__` may fill an empty slot
+            found[name] = cls.__getattribute__(value, name)  # `__getattr__` may fill an empty slot
     return found
 
 
@@ -94,9 +94,12 @@ def slots_of(cls: type) -> list[str]:
     # Getters of numbers are skipped, because they only derive values, as those of NumPy do.
     kinds = MemberDescriptorType if issubclass(cls, (int, float, str)) else (MemberDescriptorType, GetSetDescriptorType)
     return [
-        name for base in cls.__mro__ if base not in CONTENTS for name, member in vars(base).items()
+        name
+        for base in cls.__mro__
+        if base not in CONTENTS
+        for name, member in vars(base).items()
         if isinstance(member, kinds) and name not in ("__dict__", "__weakref__", "__class__")
-    ]  # fmt: skip
+    ]
 
 
 # -- time zones of other libraries, such as Pydantic, pytz and dateutil ---------------------------------

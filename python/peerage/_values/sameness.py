@@ -15,7 +15,7 @@ from .plain import SCALARS
 
 def are_same(first: Any, other: Any) -> bool:
     pairs = [(first, other)]
-    seen: dict[tuple[int, int], Any] = {}       # keeps the compared pairs alive, so that no id is reused
+    seen: dict[tuple[int, int], Any] = {}  # keeps the compared pairs alive, so that no id is reused
     while pairs:
         a, b = pair = pairs.pop()
         if a is b or seen.setdefault((id(a), id(b)), pair) is not pair:
@@ -23,9 +23,9 @@ def are_same(first: Any, other: Any) -> bool:
         if type(a) is not type(b):
             return False
         if type(a) in SCALARS:
-            if a != b and (a == a or b == b):       # NaN equals nothing
+            if a != b and (a == a or b == b):  # NaN equals nothing
                 return False
-        elif type(a) in (set, frozenset):       # members that are hashed by their address can't be paired
+        elif type(a) in (set, frozenset):  # members that are hashed by their address can't be paired
             if len(a) != len(b) or any(member not in b for member in a if _has_hash_of_value(member)):
                 return False
         else:
@@ -47,6 +47,6 @@ def _parts(value: Any) -> list[Any]:
         return list(value.items())
     try:
         _, *parts = value.__reduce_ex__(2)
-    except expected(Exception):       # it can't be pickled, like a lock that `__setstate__` has made
+    except expected(Exception):  # it can't be pickled, like a lock that `__setstate__` has made
         return []
     return [list(part) if isinstance(part, Iterator) else part for part in parts]

@@ -14,14 +14,14 @@ from typing import Any
 
 from .plain import CONTENTS, attributes_of, base_of
 
-NAME = "subclass.1"     # is sent in place of a class's fingerprint; the number is the version of the format
-FACTORIES = {cls.__name__: cls for cls in (bool, *CONTENTS)}        # the factories that a defaultdict may have
+NAME = "subclass.1"  # is sent in place of a class's fingerprint; the number is the version of the format
+FACTORIES = {cls.__name__: cls for cls in (bool, *CONTENTS)}  # the factories that a defaultdict may have
 FILL: dict[type, Any] = {list: list.extend, set: set.update, dict: dict.update}
 # Classes of these modules are sent as their plain base, because `serializer.data` and its hyperlinks refer to the
 # serializer and to model instances.
 SENT_AS_PLAIN = {"rest_framework.utils.serializer_helpers", "rest_framework.relations"}
 
-State = tuple[str, str, tuple[str, ...], Any, dict[str, Any]]   # module, class, its fields, contents, attributes
+State = tuple[str, str, tuple[str, ...], Any, dict[str, Any]]  # module, class, its fields, contents, attributes
 
 
 def can_pack(cls: type) -> bool:
@@ -37,7 +37,7 @@ def pack(value: Any) -> tuple[str, State]:
     elif cls.__module__ in SENT_AS_PLAIN:
         cls, contents = base, base(value)
     else:
-        base.__new__(cls)       # raises TypeError for a class in C that needs its own constructor
+        base.__new__(cls)  # raises TypeError for a class in C that needs its own constructor
         contents, attributes = CONTENTS[base](value), attributes_of(value)
         if isinstance(value, defaultdict) and value.default_factory in FACTORIES.values():
             attributes["default_factory"] = attributes["default_factory"].__name__
@@ -65,7 +65,7 @@ def _filled(cls: type, contents: Any) -> Any:
     base: Any = base_of(cls)
     if type(contents) is not (dict if base is OrderedDict else base):
         raise LookupError(f"the class {cls.__qualname__} has another base here; give the function a new version=")
-    made = base.__new__(cls, contents)      # mutable types begin empty
+    made = base.__new__(cls, contents)  # mutable types begin empty
     if base is OrderedDict:
         for key, value in contents.items():
             OrderedDict.__setitem__(made, key, value)

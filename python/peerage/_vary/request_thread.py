@@ -38,21 +38,23 @@ T = TypeVar("T")
 log = logging.getLogger("peerage")
 
 SETTING = "PEERAGE_KEYS_NEED_THREAD"
-STEPS, STEP_S = 10, 0.1     # the wait for the thread; a stall of the event loop costs only one step
+STEPS, STEP_S = 10, 0.1  # the wait for the thread; a stall of the event loop costs only one step
 CHOICES_MAX = 4096
 # The request's thread counts as having no tenant only if this many new threads give the same answer as it does.
 NEW_THREADS = 8
 CURE = f"If no key depends on that thread, set {SETTING} = False"
-WAITS = ("An async call waits for its request's thread, which has the tenant. If that thread waits for the call, both "
-         "hang; use async_to_sync")
+WAITS = (
+    "An async call waits for its request's thread, which has the tenant. If that thread waits for the call, both "
+    "hang; use async_to_sync"
+)
 
 
 class Failure(enum.Enum):
     """Stands for a result that a place could not give."""
 
-    RAISED = enum.auto()        # the function has raised, as it may where there is no tenant
-    NO_THREAD = enum.auto()     # no query could run either: the task has outlived its request, or runs on its thread
-    BUSY = enum.auto()          # the thread has not answered in time
+    RAISED = enum.auto()  # the function has raised, as it may where there is no tenant
+    NO_THREAD = enum.auto()  # no query could run either: the task has outlived its request, or runs on its thread
+    BUSY = enum.auto()  # the thread has not answered in time
 
 
 class Place(enum.Enum):
@@ -69,7 +71,7 @@ class Place(enum.Enum):
 
 class Found(NamedTuple):
     place: Place
-    value: Any      # what the function has given there, or Failure.RAISED
+    value: Any  # what the function has given there, or Failure.RAISED
 
     def value_or(self, function: Callable[[], T]) -> T:
         """Return the value. If there is none, call the function again, so that it raises for its caller."""
@@ -85,8 +87,13 @@ def adopt_locals() -> None:
     """Make the `Local` values of the task's context visible on this thread, as `sync_to_async` does when it returns."""
     if restore := getattr(asgiref.sync, "_restore_context", None):
         # `restore` asks each value for its class, which would evaluate a lazy object of the application.
-        restore({variable: value for variable, value in contextvars.copy_context().items()
-                 if type(value).__module__ == "asgiref.local"})
+        restore(
+            {
+                variable: value
+                for variable, value in contextvars.copy_context().items()
+                if type(value).__module__ == "asgiref.local"
+            }
+        )
 
 
 def _tried(function: Callable[[], Any]) -> Any:
@@ -115,10 +122,12 @@ async def ask(function: Callable[[], Any], *, has_deadline: bool = True) -> Any:
     except asyncio.CancelledError:
         if deadline is not None and deadline.stop():
             return Failure.BUSY
-        warn_once("An async call was cancelled, as by a timeout, while it waited for its request's thread, which may "
-                  f"have its tenant. {CURE}")
+        warn_once(
+            "An async call was cancelled, as by a timeout, while it waited for its request's thread, which may "
+            f"have its tenant. {CURE}"
+        )
         raise
-    except expected(RuntimeError):        # asgiref has no thread for this task
+    except expected(RuntimeError):  # asgiref has no thread for this task
         return Failure.NO_THREAD
     finally:
         if deadline is not None:
@@ -166,40 +175,46 @@ class KeySource:
     """
 
     def __init__(self) -> None:
-        self._has_chosen_thread = False     # over a different answer of the loop
-        self._choices: dict[tuple[Any, Any], Place] = {}        # by what `probe` gives on the loop and on the thread
-        self._is_of_loop: dict[Any, bool] = {}      # by what `probe` gives on the loop
+        self._has_chosen_thread = False  # over a different answer of the loop
+        self._choices: dict[tuple[Any, Any], Place] = {}  # by what `probe` gives on the loop and on the thread
+        self._is_of_loop: dict[Any, bool] = {}  # by what `probe` gives on the loop
 
     async def make(self, make: Callable[[], T], probe: Callable[[], Any]) -> T:
         """Return what `make` gives on the request's thread, unless only the event loop knows a tenant."""
         found = await self.find(make, probe)
         if found.place.is_busy:
-            warn_once("An async call has made its key on the event loop, because its request's thread was busy for a "
-                      f"second. If that thread waits for the call, use async_to_sync. {CURE}")
+            warn_once(
+                "An async call has made its key on the event loop, because its request's thread was busy for a "
+                f"second. If that thread waits for the call, use async_to_sync. {CURE}"
+            )
         return found.value_or(make)
 
     async def find(self, make: Callable[[], Any], probe: Callable[[], Any]) -> Found:
         """Return the place that counts, and what `make` gives there."""
+
         def on_thread() -> tuple[Any, Any]:
             there = _tried(make)
             return there, None if there == here else _tried(probe)
 
-        here, probed_here = _tried(make), _tried(probe)     # another task may change the loop's tenant while this waits
+        here, probed_here = _tried(make), _tried(probe)  # another task may change the loop's tenant while this waits
         answer = await ask(on_thread)
         if type(answer) is Failure and self._has_chosen_thread and here == await _without_tenant(make):
             if answer is Failure.BUSY:
                 warn_once(WAITS)
                 answer = await ask(on_thread, has_deadline=False)
             else:
-                warn_once("An async call has made its key without a tenant, because it has no request's thread. A task "
-                          "that outlives its request must set the tenant itself")
+                warn_once(
+                    "An async call has made its key without a tenant, because it has no request's thread. A task "
+                    "that outlives its request must set the tenant itself"
+                )
         if type(answer) is Failure:
             return Found(Place.LOOP_SINCE_BUSY if answer is Failure.BUSY else Place.LOOP, here)
         there, probed = answer
         if there == here:
             return Found(Place.THREAD, there)
-        if there is Failure.RAISED or (here is not Failure.RAISED and await self._choose(
-                (probed_here, probed), make, here, there) is Place.LOOP):
+        if there is Failure.RAISED or (
+            here is not Failure.RAISED and await self._choose((probed_here, probed), make, here, there) is Place.LOOP
+        ):
             return Found(Place.LOOP, here)
         self._has_chosen_thread = True
         return Found(Place.THREAD, there)

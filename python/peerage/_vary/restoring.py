@@ -18,6 +18,7 @@ Around = Callable[..., Any]
 
 def around_of_run(variation: Variation, around: Around | None, end: bytes, is_async: bool) -> Callable[[], Any]:
     """Return a function that makes the context manager for one run. `end` is the end of the run's key."""
+
     @contextlib.contextmanager
     def restored() -> Iterator[None]:
         with contextlib.ExitStack() as stack:
@@ -43,8 +44,10 @@ def around_of_run(variation: Variation, around: Around | None, end: bytes, is_as
 def _managers(variation: Variation, around: Around | None, end: bytes) -> Iterator[Any]:
     """Yield a context manager for each value that an integration has added, and then `around` with the others."""
     if b"=" in (written := end.removeprefix(VARIED)):
-        raise TypeError("vary returns an object, which the owner can't rebuild. With at_owner=True, return a plain "
-                        "value, such as a name or an id")
+        raise TypeError(
+            "vary returns an object, which the owner can't rebuild. With at_owner=True, return a plain "
+            "value, such as a name or an id"
+        )
     [values] = key_values.read(written)
     own = []
     for function, value in zip(variation.functions, values, strict=True):
@@ -68,6 +71,8 @@ async def _end_of_queries(variation: Variation) -> Any:
 
 def _check(found: object, end: bytes) -> None:
     if found != end:
-        raise ValueError("the function has not run at the owner, because vary or Django's keys name another tenant "
-                         "there than at the caller. Let around= set the tenant, for an async function also on the "
-                         "thread of its queries")
+        raise ValueError(
+            "the function has not run at the owner, because vary or Django's keys name another tenant "
+            "there than at the caller. Let around= set the tenant, for an async function also on the "
+            "thread of its queries"
+        )

@@ -16,8 +16,10 @@ from .thread_free import is_thread_free
 if TYPE_CHECKING:
     from .request_thread import KeySource
 
-THREAD_WAS_BUSY = ("its tenant is unknown, because the request's thread was busy for a second. If that thread waits "
-                   "for the call, use async_to_sync")
+THREAD_WAS_BUSY = (
+    "its tenant is unknown, because the request's thread was busy for a second. If that thread waits "
+    "for the call, use async_to_sync"
+)
 
 
 class Supplied(NamedTuple):
@@ -25,9 +27,9 @@ class Supplied(NamedTuple):
     `restore`, or a scope, which has `is_tenant`."""
 
     read: Callable[[], Any]
-    restore: Callable[[Any], AbstractContextManager[Any]] | None = None     # sets the value for a run at the owner
-    is_tenant: Callable[[], bool] | None = None     # says whether the site's settings let the value differ
-    needs_thread: Callable[[], bool] = bool     # says whether they let it differ between the threads of one request
+    restore: Callable[[Any], AbstractContextManager[Any]] | None = None  # sets the value for a run at the owner
+    is_tenant: Callable[[], bool] | None = None  # says whether the site's settings let the value differ
+    needs_thread: Callable[[], bool] = bool  # says whether they let it differ between the threads of one request
 
     def __call__(self) -> Any:
         return self.read()
@@ -40,11 +42,11 @@ class Variation:
         self.functions = functions
         self._reads = [one.read if type(one) is Supplied else one for one in functions]
         scopes = [(one.is_tenant, one.needs_thread) for one in functions if type(one) is Supplied and one.is_tenant]
-        [(self._supplies_tenant, self._scope_needs_thread)] = scopes or [(bool, bool)]      # there is at most one
+        [(self._supplies_tenant, self._scope_needs_thread)] = scopes or [(bool, bool)]  # there is at most one
         own = [one for one in functions if type(one) is not Supplied]
         self._has_own = bool(own)
         self._has_locale = any(type(one) is Supplied and one.restore for one in functions)
-        self._fixed_end = b""       # the end of all keys while there is neither a locale nor a tenant
+        self._fixed_end = b""  # the end of all keys while there is neither a locale nor a tenant
         self._may_read_thread = not all(map(is_thread_free, own))
         self._source: KeySource | None = None
 
@@ -130,7 +132,7 @@ class Variation:
             ends.append(on_thread if type(on_thread) is bytes else b"")
         if len(known := set(ends) - {b""}) > 1:
             return VARIED + b"+".join(end.removeprefix(VARIED) for end in ends)
-        return known.pop() if known else self.end()     # which raises
+        return known.pop() if known else self.end()  # which raises
 
 
 def _unknown_end() -> bytes:

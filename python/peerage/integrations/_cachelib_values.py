@@ -24,15 +24,15 @@ from .._warnings import warn_once
 from ..cache import Cache
 from ..default import cache
 
-SEPARATOR = "\x1f"      # stands between prefix and key, so that no plain key names a value that has a prefix
-CLOCK_STEP_MS = 10      # the tolerance in comparing ages, because a local hit reads a coarse clock
+SEPARATOR = "\x1f"  # stands between prefix and key, so that no plain key names a value that has a prefix
+CLOCK_STEP_MS = 10  # the tolerance in comparing ages, because a local hit reads a coarse clock
 # Ages are inexact by the time that they took to reach this worker. These two margins allow for that.
-CLEAR_LAG_MS = 100      # no cleared value may seem younger than the clear
-STEM_LAG_MS = 2000      # the first value of a stem may not seem older than its marker
+CLEAR_LAG_MS = 100  # no cleared value may seem younger than the clear
+STEM_LAG_MS = 2000  # the first value of a stem may not seem older than its marker
 OVERLAP_MS = 24 * 3600 * 1000
 STEM_BYTES, STEMS = 8, 1024
 MARKERS = "cachelib-upgrade"
-FLASK_PREFIX = "flask_cache_"       # Flask-Caching's default
+FLASK_PREFIX = "flask_cache_"  # Flask-Caching's default
 
 
 class Unprefixed:
@@ -66,8 +66,10 @@ class Unprefixed:
         Call this method when a delete without a prefix has found nothing. Before 0.3.0 that delete would have worked.
         """
         if _integration_api.peek_many(self._values, [with_prefix(FLASK_PREFIX, key) for key in keys if _is_plain(key)]):
-            warn_once("PeerageCache() found nothing to delete, but Flask-Caching has that key. To share its values, "
-                      f'use PeerageCache(key_prefix="{FLASK_PREFIX}")')
+            warn_once(
+                "PeerageCache() found nothing to delete, but Flask-Caching has that key. To share its values, "
+                f'use PeerageCache(key_prefix="{FLASK_PREFIX}")'
+            )
 
     def close(self, prefix: str) -> None:
         """Record that this prefix was cleared, so that older values without a prefix no longer count for it."""
@@ -97,7 +99,7 @@ class Unprefixed:
 
     def get_many(self, prefix: str, keys: Iterable[Any]) -> dict[Any, Any]:
         plain = [key for key in keys if _is_plain(key)]
-        if len(plain) > 1:      # mostly there is none, which one request to each owner shows
+        if len(plain) > 1:  # mostly there is none, which one request to each owner shows
             plain = list(_integration_api.peek_many(self._values, plain))
         return {key: hit.value for key in plain if (hit := self.lookup(prefix, key))}
 

@@ -17,13 +17,20 @@ from .asgi import Message
 
 Headers = list[tuple[bytes, bytes]]
 
-BODY_BYTES_MAX = 8_000_000      # a body is buffered, and stored on the event loop: in one frame, with its headers
-NUMBER_MAX = 2**31              # the largest number of seconds in a header (1.2.2)
+BODY_BYTES_MAX = 8_000_000  # a body is buffered, and stored on the event loop: in one frame, with its headers
+NUMBER_MAX = 2**31  # the largest number of seconds in a header (1.2.2)
 # The headers that concern one connection or proxy, and are never stored (3.1).
 HOP_BY_HOP = {
-    b"connection", b"keep-alive", b"proxy-connection", b"te", b"transfer-encoding", b"upgrade",
-    b"proxy-authenticate", b"proxy-authentication-info", b"proxy-authorization",
-}  # fmt: skip
+    b"connection",
+    b"keep-alive",
+    b"proxy-connection",
+    b"te",
+    b"transfer-encoding",
+    b"upgrade",
+    b"proxy-authenticate",
+    b"proxy-authentication-info",
+    b"proxy-authorization",
+}
 CONDITIONS = {b"if-none-match", b"if-modified-since"}
 # The statuses that concern only one request: partial content, 304, and those of RFC 6585. So do all from 500 on.
 UNSTORED_STATUSES = {206, 304, 428, 429, 431}
@@ -106,7 +113,8 @@ def is_for_one_visitor(headers: Headers, body: bytes = b"") -> bool:
     """Return whether the response sets a cookie, or has a nonce of a Content Security Policy."""
     return _NONCE.search(body) is not None or any(
         name == b"set-cookie" or (name.startswith(b"content-security-policy") and b"'nonce-" in value.lower())
-        for name, value in headers)
+        for name, value in headers
+    )
 
 
 def lifetime(start: Message) -> tuple[int, int] | None:
@@ -119,10 +127,14 @@ def lifetime(start: Message) -> tuple[int, int] | None:
     # Middleware that compresses a page in parts removes its length.
     is_stream = length is None and not value_of(headers, b"content-encoding")
     if (
-        start["status"] in UNSTORED_STATUSES or start["status"] >= 500 or start.get("trailers")
-        or is_stream or (length or 0) > BODY_BYTES_MAX
-        or is_for_one_visitor(headers) or b"*" in names_in(headers, b"vary")
-    ):  # fmt: skip
+        start["status"] in UNSTORED_STATUSES
+        or start["status"] >= 500
+        or start.get("trailers")
+        or is_stream
+        or (length or 0) > BODY_BYTES_MAX
+        or is_for_one_visitor(headers)
+        or b"*" in names_in(headers, b"vary")
+    ):
         return None
     ttl = stated_lifetime(headers) - initial_age(headers)
     return (ttl, stale_s(headers)) if ttl > 0 else None
@@ -145,8 +157,11 @@ def stale_s(headers: Headers) -> int:
 
 def etag_of(headers: Headers, body: bytes) -> bytes:
     """Compute an ETag from all that a 304 can't update: the body, the headers' names, and the fixed headers' values."""
-    parts = sorted((name, value if name.startswith(FIXED_HEADERS) else b"")
-                   for name, value in end_to_end(headers) if name != b"age")
+    parts = sorted(
+        (name, value if name.startswith(FIXED_HEADERS) else b"")
+        for name, value in end_to_end(headers)
+        if name != b"age"
+    )
     digest = hashlib.sha256(repr(parts).encode())
     digest.update(body)
     return b'"%s"' % digest.hexdigest()[:32].encode()

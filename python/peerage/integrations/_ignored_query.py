@@ -17,8 +17,10 @@ class IgnoredQuery:
         self.patterns = tuple(checks.several("names of parameters", patterns))
         for pattern in self.patterns:
             if not isinstance(pattern, str):
-                raise TypeError("ignore_query: names of parameters were expected, but an item has the type "
-                                f'{checks.kind(pattern)}; pass texts such as "utm_*"')
+                raise TypeError(
+                    "ignore_query: names of parameters were expected, but an item has the type "
+                    f'{checks.kind(pattern)}; pass texts such as "utm_*"'
+                )
         self.matches = re.compile("|".join(map(translate, self.patterns)) or "(?!)").match
 
     def removed_from(self, query: str) -> str:

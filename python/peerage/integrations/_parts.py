@@ -12,10 +12,10 @@ from typing import Any
 
 from .._native import decode, encode
 
-MESSAGE_BYTES_MAX = 32 << 20    # the largest message; at this size, Redis disconnects a subscriber
-ENVELOPE_BYTES = 1 << 20        # extra room for the names of channels, rooms and events
+MESSAGE_BYTES_MAX = 32 << 20  # the largest message; at this size, Redis disconnects a subscriber
+ENVELOPE_BYTES = 1 << 20  # extra room for the names of channels, rooms and events
 PART_BYTES_MAX = 4 << 20
-SILENCE_S = 30.0        # an incomplete message is dropped after this long without a part: its sender has ended
+SILENCE_S = 30.0  # an incomplete message is dropped after this long without a part: its sender has ended
 MISSED = object()
 
 
@@ -35,7 +35,7 @@ class Joiner:
     """Joins the parts that arrive on one subscription into whole messages."""
 
     def __init__(self) -> None:
-        self._begun: dict[bytes, tuple[float, list[bytes]]] = {}        # by message: the last part's time, the parts
+        self._begun: dict[bytes, tuple[float, list[bytes]]] = {}  # by message: the last part's time, the parts
 
     def take(self, message: Any) -> tuple[Any, ...]:
         """Accept a message or a part, and return a tuple with the message that is now complete, if there is one.

@@ -20,14 +20,20 @@ from ._http_caching import Headers, names_in, selected
 
 # The headers that are read for logs and traces. They differ for each request, and change no page.
 TRACING = (
-    "x-request-id", "x-correlation-id", "traceparent", "tracestate", "baggage", "sentry-trace", "x-amzn-trace-id",
+    "x-request-id",
+    "x-correlation-id",
+    "traceparent",
+    "tracestate",
+    "baggage",
+    "sentry-trace",
+    "x-amzn-trace-id",
 )
 # Two pseudo-headers: the list of a request's header names, and the client's address.
 ALL_NAMES, CLIENT = b":names", b":client"
 
-NESTED_MAX = 8      # bounds the length of `_inside`, because a server may hand one request's context on to the next
+NESTED_MAX = 8  # bounds the length of `_inside`, because a server may hand one request's context on to the next
 
-_inside: ContextVar[tuple[int, ...]] = ContextVar("inside", default=())     # the ids of `_Reads`
+_inside: ContextVar[tuple[int, ...]] = ContextVar("inside", default=())  # the ids of `_Reads`
 
 
 class _Reads(set[bytes]):
@@ -52,7 +58,7 @@ class _Name(bytes):
             self.compared_with.add(other)
         return bytes.__eq__(self, other)
 
-    def __hash__(self) -> int:      # for `dict(scope["headers"])`
+    def __hash__(self) -> int:  # for `dict(scope["headers"])`
         self.compared_with.add(ALL_NAMES)
         return bytes.__hash__(self)
 

@@ -17,10 +17,10 @@ from .._native import TooBigError
 from ..bus import Bus
 from ._parts import split
 
-TURN_BYTES = 1 << 20        # a sender pauses after so many bytes, so that local subscribers get a turn
-BACKLOG_MAX = 4 << 20       # a sender waits above this backlog, which fits a queue even with the largest message
+TURN_BYTES = 1 << 20  # a sender pauses after so many bytes, so that local subscribers get a turn
+BACKLOG_MAX = 4 << 20  # a sender waits above this backlog, which fits a queue even with the largest message
 PAUSE_S = 0.001
-PATIENCE_S = 1.0            # the longest wait without progress; a stalled worker loses its queue, and is told
+PATIENCE_S = 1.0  # the longest wait without progress; a stalled worker loses its queue, and is told
 
 
 class Sender:
@@ -28,8 +28,8 @@ class Sender:
 
     def __init__(self, bus: Bus) -> None:
         self._bus, self._node = bus, bus._node
-        self._bytes = 0     # published since the last pause
-        self._queues: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()    # by loop, while tasks wait
+        self._bytes = 0  # published since the last pause
+        self._queues: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()  # by loop, while tasks wait
 
     def publish(self, topic: str, message: Any) -> None:
         self._node.start_soon()

@@ -12,8 +12,8 @@ from collections.abc import Collection, Iterable
 from .. import _suggestions, checks
 from .._warnings import warn_once
 
-SIMILARITY_MIN = 0.75       # difflib's ratio; two swapped letters in a word of four have this
-WARNING_SIMILARITY_MIN = 0.85       # stricter, because a warning about another library's option would mislead
+SIMILARITY_MIN = 0.75  # difflib's ratio; two swapped letters in a word of four have this
+WARNING_SIMILARITY_MIN = 0.85  # stricter, because a warning about another library's option would mislead
 
 
 def nearest(name: object, known: Iterable[str]) -> str | None:

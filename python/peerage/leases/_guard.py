@@ -17,12 +17,13 @@ where fleet = %s and name = %s and session = %s and epoch = %s for update"""
 STILL_LOCKED = "select 1 where current_setting('peerage.guarded', true) = 'yes'"
 NO_TRANSACTION = (
     "guard needs an open transaction, but this connection is in autocommit: call it inside connection.transaction(), "
-    "or Django's transaction.atomic()")
+    "or Django's transaction.atomic()"
+)
 
 
 def lock(target: Any, query: str, values: tuple[Any, ...]) -> bool:
     """Lock the lease's row until the transaction ends. Return False if the lease has another holder."""
-    if not hasattr(target, "execute") and hasattr(target, "cursor"):        # a connection of Django or psycopg2
+    if not hasattr(target, "execute") and hasattr(target, "cursor"):  # a connection of Django or psycopg2
         with target.cursor() as cursor:
             return lock(cursor, query, values)
     if not _finds(target, query, values):
@@ -63,9 +64,11 @@ async def _afinds(target: Any, query: str, values: tuple[Any, ...]) -> bool:
 
 def _execute(target: Any, query: str, values: tuple[Any, ...]) -> Any:
     if not hasattr(target, "execute"):
-        raise TypeError(f"guard got a {checks.kind(target)}, which has no execute(); "
-                        "pass the cursor, connection or session of a transaction")
-    if _is_of("sqlalchemy", target) and hasattr(target, "scalar"):      # and not one of its DB-API adapters
+        raise TypeError(
+            f"guard got a {checks.kind(target)}, which has no execute(); "
+            "pass the cursor, connection or session of a transaction"
+        )
+    if _is_of("sqlalchemy", target) and hasattr(target, "scalar"):  # and not one of its DB-API adapters
         from sqlalchemy import text
 
         named = {f"p{n}": value for n, value in enumerate(values)}

@@ -40,7 +40,7 @@ class HostNotes:
         for name in _names(offsets):
             if (text := _read(max([*of_all, *(folder / name for folder in folders)], key=_written_ns))) is not None:
                 if self._state_dir not in folders:
-                    self._copy(name, text)      # its writer may have had no PEER_STATE_DIR
+                    self._copy(name, text)  # its writer may have had no PEER_STATE_DIR
                 return text
         if self._state_dir is not None:
             for name in _names(offsets):
@@ -84,7 +84,7 @@ def _read(path: Path) -> str | None:
 
 def _replace(path: Path, text: str, durably: bool) -> None:
     """Replace a file's text atomically; with `durably`, also flush it to the disk."""
-    new = path.with_name(f"{path.name}~{secrets.token_hex(8)}")      # containers have the same pids
+    new = path.with_name(f"{path.name}~{secrets.token_hex(8)}")  # containers have the same pids
     try:
         with new.open("xb") as file:
             share_like(path.parent, file.fileno())

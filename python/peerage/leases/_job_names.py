@@ -24,7 +24,7 @@ def name_of(job: Any) -> str:
         return f"{module_name(job)}.{job.__qualname__}"
     if isinstance(job, functools.partial):
         plain = [pair for pair in (*enumerate(job.args), *sorted(job.keywords.items())) if type(pair[1]) in PLAIN]
-        return f"{name_of(job.func)}[{hashlib.sha256(repr(plain).encode()).hexdigest()[:8]}]"     # may hide secrets
+        return f"{name_of(job.func)}[{hashlib.sha256(repr(plain).encode()).hexdigest()[:8]}]"  # may hide secrets
     return f"{module_name(type(job))}.{type(job).__qualname__ if '0x' in repr(job) else repr(job)}"
 
 
@@ -36,7 +36,7 @@ def is_same(job: Any, other: Any) -> bool:
     first, second = _innermost(job), _innermost(other)
     if inspect.isfunction(first) and inspect.isfunction(second) and first.__globals__ is not second.__globals__:
         return _place(first) == _place(second)
-    with ignoring(Exception):        # a cycle, an empty cell, or values that can't be compared
+    with ignoring(Exception):  # a cycle, an empty cell, or values that can't be compared
         return bool(job is other or _parts(job) == _parts(other))
     return False
 
@@ -71,7 +71,7 @@ def _place(function: Any) -> tuple[str, int]:
 def _parts(job: Any) -> Any:
     if isinstance(job, functools.partial):
         return _parts(job.func), job.args, job.keywords
-    if type(job) is FunctionType:       # a cached function also has its cache
+    if type(job) is FunctionType:  # a cached function also has its cache
         captured = [_parts(cell.cell_contents) for cell in job.__closure__ or ()]
         return job.__code__, job.__defaults__, job.__kwdefaults__, captured
     return job

@@ -18,8 +18,8 @@ from ..processes._connections import async_job_connections, job_connections
 from ..processes._shutdown import shutdown
 from .lease import Held
 
-CHECK_S = 0.05      # the time between two checks of an async run's lease
-STOPPED_S = 2.5     # a loop counts as stopped after this time; a server pauses it briefly between its phases
+CHECK_S = 0.05  # the time between two checks of an async run's lease
+STOPPED_S = 2.5  # a loop counts as stopped after this time; a server pauses it briefly between its phases
 GENERATOR = "a schedule can't run a generator: its body would never begin. Remove the `yield`"
 
 
@@ -33,14 +33,16 @@ def check(function: Any) -> None:
     for called in (function, type(function).__call__):
         if inspect.isgeneratorfunction(called) or inspect.isasyncgenfunction(called):
             raise TypeError(GENERATOR)
-    if hasattr(function, "__wrapped__"):        # its decorator may supply the arguments
+    if hasattr(function, "__wrapped__"):  # its decorator may supply the arguments
         return
     try:
-        with contextlib.suppress(ValueError):       # a compiled function may not name its parameters
+        with contextlib.suppress(ValueError):  # a compiled function may not name its parameters
             signature_of(function).bind()
     except TypeError as error:
-        raise TypeError(f"a schedule needs a function without arguments: {error}. "
-                        "Give each parameter a default, or use functools.partial") from None
+        raise TypeError(
+            f"a schedule needs a function without arguments: {error}. "
+            "Give each parameter a default, or use functools.partial"
+        ) from None
 
 
 def run(function: Callable[[], Any], held: Held, node: Node) -> None:
@@ -112,7 +114,7 @@ async def _await_while_held(pending: Awaitable[Any], held: Held) -> None:
         elif task is not None:
             task.cancel()
 
-    held.check()        # the loop may have been busy
+    held.check()  # the loop may have been busy
     timer = loop.call_later(CHECK_S, watch)
     try:
         async with async_job_connections():
@@ -120,7 +122,7 @@ async def _await_while_held(pending: Awaitable[Any], held: Held) -> None:
     except asyncio.CancelledError:
         held.check()
         raise
-    except SystemExit as error:     # SystemExit would end the application's loop
+    except SystemExit as error:  # SystemExit would end the application's loop
         raise RuntimeError("the function called sys.exit(); let it return or raise instead") from error
     finally:
         timer.cancel()

@@ -26,8 +26,8 @@ from ..greenlets import real_lock
 from .arbiter import RefusedError
 from .clock import boot_time
 
-HEAD = struct.Struct("<dQ")     # when the file was made, by boot_time(), and the last epoch
-SHARED = "leases.lock"          # the name of the file in PEER_STATE_DIR
+HEAD = struct.Struct("<dQ")  # when the file was made, by boot_time(), and the last epoch
+SHARED = "leases.lock"  # the name of the file in PEER_STATE_DIR
 UNWRITABLE = errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOENT, errno.ENOTDIR
 
 
@@ -51,7 +51,7 @@ class LockFile:
         self.path, self.is_writable = path, bool(flags & os.O_RDWR)
         self._fd = _native.open_lock_file(str(path), flags)
         self._pid = os.getpid()
-        self._taken: set[int] = set()       # the kernel lets a process lock twice
+        self._taken: set[int] = set()  # the kernel lets a process lock twice
         try:
             self._identity = os.fstat(self._fd)
             if self.is_writable:
@@ -98,7 +98,7 @@ class LockFile:
     def _lock(self, offset: int) -> bool:
         try:
             _native.lock_bytes(self._fd, fcntl.F_WRLCK if self.is_writable else fcntl.F_RDLCK, offset, 1, False)
-        except (BlockingIOError, PermissionError):      # both mean that another process has it
+        except (BlockingIOError, PermissionError):  # both mean that another process has it
             return False
         return True
 
@@ -157,7 +157,8 @@ def find(home: Path, state_dir: Path | None) -> list[LockFile]:
     files = [file for file in dict.fromkeys(found) if file]
     if not any(file.is_writable for file in files):
         raise RefusedError(
-            f"PEER_ARBITER=host: {home} can't be written: set PEER_STATE_DIR or TMPDIR to a writable directory")
+            f"PEER_ARBITER=host: {home} can't be written: set PEER_STATE_DIR or TMPDIR to a writable directory"
+        )
     return files
 
 
@@ -183,8 +184,10 @@ def _open(path: Path, flags: int, must_be_private: bool) -> LockFile | None:
             path.lstat()
         folder = path.parent.lstat()
         if must_be_private and (folder.st_uid != os.geteuid() or folder.st_mode & 0o077):
-            raise RefusedError(f"PEER_ARBITER=host: {path.parent} is another user's, or open to others; it must belong "
-                               "to this user, with the mode 700. Correct that with chown and chmod")
+            raise RefusedError(
+                f"PEER_ARBITER=host: {path.parent} is another user's, or open to others; it must belong "
+                "to this user, with the mode 700. Correct that with chown and chmod"
+            )
         _files.append(LockFile(path, flags))
     except OSError as error:
         if error.errno not in UNWRITABLE:

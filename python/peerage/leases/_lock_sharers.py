@@ -31,7 +31,7 @@ class LockSharers:
             return None
         try:
             members = [member for member in self._node.ready().members() if not member.observer]
-        except ClosedError:         # the node has closed, and only releases its leases
+        except ClosedError:  # the node has closed, and only releases its leases
             return None
         me = next((member for member in members if member.self), None)
         if me is None:

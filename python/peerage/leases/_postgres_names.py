@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from ._postgres_server import driver
 from .rules import Reply, Round
 
-FITS_BYTES = 2000       # a label and a name of this size always fit: an index entry has up to 2,704 bytes
+FITS_BYTES = 2000  # a label and a name of this size always fit: an index entry has up to 2,704 bytes
 DIGEST, HEX = "\x01sha256 ", "\x01hex "
 T = TypeVar("T")
 
@@ -25,8 +25,10 @@ def stored_label(connection: Any, label: str) -> str:
 
 def stored_name(connection: Any, fleet: str, name: str) -> str:
     """Return the name as the database stores it: unchanged if possible, or else as a digest."""
-    fits = _is_encodable(connection, name) and (len((fleet + name).encode()) <= FITS_BYTES or _accepts(
-        connection, "insert into peerage_note values (%s, %s, '') on conflict do nothing", [fleet, name]))
+    fits = _is_encodable(connection, name) and (
+        len((fleet + name).encode()) <= FITS_BYTES
+        or _accepts(connection, "insert into peerage_note values (%s, %s, '') on conflict do nothing", [fleet, name])
+    )
     return name if fits else DIGEST + hashlib.sha256(name.encode()).hexdigest()
 
 
@@ -60,8 +62,8 @@ class StoredNames:
 
     def __init__(self, label: str) -> None:
         self.fleet = self._label = label
-        self._stored: dict[str, str] = {}       # the stored form of each name of the last round
-        self._held: dict[str, str] = {}         # the stored form of each held name, where it differs
+        self._stored: dict[str, str] = {}  # the stored form of each name of the last round
+        self._held: dict[str, str] = {}  # the stored form of each held name, where it differs
 
     def stored(self, name: str) -> str:
         """Return the stored name of a lease that this node holds."""
@@ -71,13 +73,17 @@ class StoredNames:
         self.fleet = stored_label(connection, self._label)
         self._stored = stored = {
             name: self._stored.get(name) or self._held.get(name) or stored_name(connection, self.fleet, name)
-            for name in {*round.about(), *round.released, *round.records}}
+            for name in {*round.about(), *round.released, *round.records}
+        }
         return round._replace(
-            notes={stored[name]: (epoch, _stored_text(connection, text))
-                   for name, (epoch, text) in round.notes.items()},
+            notes={
+                stored[name]: (epoch, _stored_text(connection, text)) for name, (epoch, text) in round.notes.items()
+            },
             records={stored[name]: _stored_text(connection, text) for name, text in round.records.items()},
-            released=_renamed(round.released, stored.get), wanted=_renamed(round.wanted, stored.get),
-            reads=tuple(stored[name] for name in round.reads))
+            released=_renamed(round.released, stored.get),
+            wanted=_renamed(round.wanted, stored.get),
+            reads=tuple(stored[name] for name in round.reads),
+        )
 
     def from_stored(self, round: Round, reply: Reply) -> Reply:
         """Return the reply with the original names and texts.
@@ -86,12 +92,16 @@ class StoredNames:
         """
         names = {stored: name for name, stored in (self._held | self._stored).items() if stored != name}
         self._held = {
-            name: stored for stored, name in names.items()
-            if stored in reply.granted or stored in reply.claims or (name in self._held and not round.whole)}
+            name: stored
+            for stored, name in names.items()
+            if stored in reply.granted or stored in reply.claims or (name in self._held and not round.whole)
+        }
         return reply._replace(
-            granted=_renamed(reply.granted, names.get), claims=_renamed(reply.claims, names.get),
+            granted=_renamed(reply.granted, names.get),
+            claims=_renamed(reply.claims, names.get),
             holders=_renamed(reply.holders, names.get),
-            notes={names.get(name, name): _read_text(text) for name, text in reply.notes.items()})
+            notes={names.get(name, name): _read_text(text) for name, text in reply.notes.items()},
+        )
 
 
 def _renamed(found: Mapping[str, T], rename: Callable[[str], str | None]) -> dict[str, T]:

@@ -36,7 +36,7 @@ create index if not exists peerage_once_ends_at on peerage_once (ends_at);
 SETTINGS = """
 select set_config('idle_in_transaction_session_timeout', %(ms)s, true), set_config('lock_timeout', %(lock_ms)s, true),
     set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'local'), true)"""
-LOCK_WAITS = 10     # lock_timeout, in timeouts: longer than the client waits or a stalled worker keeps its locks
+LOCK_WAITS = 10  # lock_timeout, in timeouts: longer than the client waits or a stalled worker keeps its locks
 
 
 class PostgresServer:
@@ -58,8 +58,14 @@ class PostgresServer:
 
     def connect(self, timeout: float) -> Any:
         connection = driver().connect(
-            self.url, autocommit=True, prepare_threshold=None, connect_timeout=max(round(timeout), 2),
-            tcp_user_timeout=round(timeout * 1000), application_name="peerage", client_encoding="UTF8")
+            self.url,
+            autocommit=True,
+            prepare_threshold=None,
+            connect_timeout=max(round(timeout), 2),
+            tcp_user_timeout=round(timeout * 1000),
+            application_name="peerage",
+            client_encoding="UTF8",
+        )
         # A statement must see what others did while it waited for its turn.
         connection.isolation_level = driver().IsolationLevel.READ_COMMITTED
         return connection
@@ -103,7 +109,7 @@ class PostgresPool:
             return
         connection.close()
         with contextlib.suppress(IndexError):
-            while not works:        # after a failure, close the idle ones too: they lead to the same server
+            while not works:  # after a failure, close the idle ones too: they lead to the same server
                 self._idle.pop().close()
 
 
@@ -116,7 +122,7 @@ def _deadline(connection: Any, until: float) -> Iterator[None]:
     with socket_of(connection) as copy:
         timer = threading.Timer(until - time.monotonic(), cut, [copy])
         timer.daemon = True
-        with contextlib.suppress(RuntimeError):     # Python starts no thread while it exits
+        with contextlib.suppress(RuntimeError):  # Python starts no thread while it exits
             timer.start()
         try:
             yield
@@ -132,7 +138,7 @@ def _deadline(connection: Any, until: float) -> Iterator[None]:
 
 def socket_of(connection: Any) -> socket.socket:
     copy = socket.socket(fileno=os.dup(connection.fileno()))
-    copy.setblocking(False)     # it shares that flag with libpq
+    copy.setblocking(False)  # it shares that flag with libpq
     return copy
 
 
@@ -154,7 +160,8 @@ def driver() -> Any:
         import psycopg
     except ImportError as error:
         raise RefusedError(
-            "PEER_ARBITER has a PostgreSQL URL, which needs psycopg: pip install 'psycopg[binary]'") from error
+            "PEER_ARBITER has a PostgreSQL URL, which needs psycopg: pip install 'psycopg[binary]'"
+        ) from error
     return psycopg
 
 

@@ -14,11 +14,15 @@ from redis import exceptions
 
 from .._config.redis_url import Address
 
-IDLE_S = 1.0        # a connection is tested after this idle time; no failover is quicker
+IDLE_S = 1.0  # a connection is tested after this idle time; no failover is quicker
 # The errors that Redis answers in place of running a command. A cluster's client raises the last one before it sends.
 REFUSALS = (
-    exceptions.ReadOnlyError, exceptions.BusyLoadingError, exceptions.MasterDownError, exceptions.ClusterDownError,
-    exceptions.SlotNotCoveredError)
+    exceptions.ReadOnlyError,
+    exceptions.BusyLoadingError,
+    exceptions.MasterDownError,
+    exceptions.ClusterDownError,
+    exceptions.SlotNotCoveredError,
+)
 
 
 class RedisPool(redis.ConnectionPool):
@@ -48,7 +52,7 @@ class RedisPool(redis.ConnectionPool):
     def _ping(self, connection: Any) -> None:
         try:
             connection.send_command("PING")
-            with contextlib.suppress(redis.ResponseError):      # an ACL may forbid it
+            with contextlib.suppress(redis.ResponseError):  # an ACL may forbid it
                 connection.read_response()
         except BaseException:
             connection.disconnect()

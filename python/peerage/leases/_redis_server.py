@@ -17,7 +17,7 @@ from .arbiter import RefusedError
 
 log = logging.getLogger("peerage")
 
-SENTINEL_S = 0.5        # the timeout of each Sentinel, and how long its answer is used
+SENTINEL_S = 0.5  # the timeout of each Sentinel, and how long its answer is used
 LEASES = "a lease, a lock, or the last run of a schedule"
 T = TypeVar("T")
 
@@ -32,19 +32,19 @@ class RedisServer:
     def __init__(self, url: str, timeout: float, decodes: bool, pings: bool = False, keeps: str = LEASES) -> None:
         self._keeps = keeps
         self.url, self.allows_info, self.has_run_id = ArbiterUrl(url), True, True
-        self.max_connections = 0        # the URL's limit. The caller keeps to it, because redis-py's pool would raise
+        self.max_connections = 0  # the URL's limit. The caller keeps to it, because redis-py's pool would raise
         self._redis = _driver()
         from . import _redis_pool
 
         self._pools, self._pings = _redis_pool, pings
         self._sentinels: _Sentinels | None = None
-        self._cluster_nodes: list[Address] = []     # the nodes last seen; the one in the URL may be down
+        self._cluster_nodes: list[Address] = []  # the nodes last seen; the one in the URL may be down
         self._cluster_error = "the URL must name one of its nodes by host and port"
         self._word_may_be_user = False
         self._checked: tuple[Address | None, Any] | None = None
         with contextlib.suppress(ValueError, TypeError, self._redis.RedisError):
             self._options = self._read_url(timeout, decodes)
-            self._redis.ConnectionPool(**self._options).make_connection()      # only checks the options
+            self._redis.ConnectionPool(**self._options).make_connection()  # only checks the options
             return
         raise RefusedError(UNREADABLE)
 
@@ -54,8 +54,11 @@ class RedisServer:
         self._word_may_be_user = read.is_one_word
         self.max_connections = options.get("max_connections", 0)
         # The URL may be the application's own. By itself, redis-py would repeat requests that got no answer.
-        options |= {"decode_responses": decodes, "encoding": "utf-8",
-                    "retry": self._redis.retry.Retry(self._redis.backoff.NoBackoff(), 0)}  # fmt: skip
+        options |= {
+            "decode_responses": decodes,
+            "encoding": "utf-8",
+            "retry": self._redis.retry.Retry(self._redis.backoff.NoBackoff(), 0),
+        }
         if read.service:
             self._sentinels = _Sentinels(read.servers, read.service, options | read.sentinel_login)
         return options
@@ -68,7 +71,7 @@ class RedisServer:
         """
         try:
             return self._call_once(request)
-        except self._redis.TimeoutError as error:       # a second wait is of use only for another server
+        except self._redis.TimeoutError as error:  # a second wait is of use only for another server
             if not (self.has_not_run(error) and (self._sentinels or self._cluster_nodes)):
                 raise
         except Exception as error:
@@ -85,10 +88,11 @@ class RedisServer:
         except Exception as error:
             self.close()
             silent = self._pools.unreached(error)
-            self._cluster_nodes = sorted(self._cluster_nodes, key=lambda node: node == silent)      # ask it last
+            self._cluster_nodes = sorted(self._cluster_nodes, key=lambda node: node == silent)  # ask it last
             if isinstance(error, self._redis.exceptions.MovedError) or str(error).startswith("MOVED "):
                 raise ConnectionError(
-                    f"it is a Redis Cluster, whose shards can't be found: {self._cluster_error}") from None
+                    f"it is a Redis Cluster, whose shards can't be found: {self._cluster_error}"
+                ) from None
             raise
 
     def _client(self) -> Any:
@@ -103,7 +107,7 @@ class RedisServer:
 
     def _connect(self, address: Address | None) -> Any:
         if self._cluster_nodes:
-            with contextlib.suppress(self._redis.exceptions.RedisClusterException):     # else the URL tells why
+            with contextlib.suppress(self._redis.exceptions.RedisClusterException):  # else the URL tells why
                 return self._connect_cluster()
         client = self._log_in(address)
         if self._check(client) and not address and "host" in self._options:
@@ -133,7 +137,7 @@ class RedisServer:
         cluster = _make_cluster_client(self._options, self._cluster_nodes, self._pings)
         self._cluster_nodes = [(node.host, node.port) for node in cluster.get_nodes()]
         for node in cluster.get_primaries():
-            with contextlib.suppress(self._redis.ConnectionError, self._redis.TimeoutError):    # the others may do
+            with contextlib.suppress(self._redis.ConnectionError, self._redis.TimeoutError):  # the others may do
                 self._check(cluster.get_redis_connection(node))
         return cluster
 
@@ -153,7 +157,8 @@ class RedisServer:
         if policy.startswith("allkeys"):
             raise RefusedError(
                 f"PEER_ARBITER: this Redis may throw away any key (maxmemory-policy {policy}), also {self._keeps}: "
-                "use another one, or the policy noeviction")
+                "use another one, or the policy noeviction"
+            )
         if "sentinel_masters" in found:
             raise RefusedError("PEER_ARBITER: this is the port of a Sentinel: use redis+sentinel://HOST:PORT/SERVICE")
         return bool(found.get("cluster_enabled"))
@@ -171,8 +176,12 @@ class _Sentinels:
     """Asks a list of Sentinels for the address of a service's primary."""
 
     def __init__(self, addresses: list[Address], service: str, options: dict[str, Any]) -> None:
-        own = options | {"db": 0, "decode_responses": True,
-                         "socket_timeout": SENTINEL_S, "socket_connect_timeout": SENTINEL_S}
+        own = options | {
+            "db": 0,
+            "decode_responses": True,
+            "socket_timeout": SENTINEL_S,
+            "socket_connect_timeout": SENTINEL_S,
+        }
         self._clients = [_make_client(own, address, pings=False) for address in addresses]
         self._service = service
         self._primary: Address = ("", 0)
@@ -243,13 +252,15 @@ def _make_cluster_client(options: dict[str, Any], known: list[Address], pings: b
 
     redis, options = _driver(), dict(options)
     host, port = options.pop("host"), options.pop("port")
-    del options["db"]       # a cluster has one
+    del options["db"]  # a cluster has one
     own = {"connection_pool_class": functools.partial(RedisPool, pings, **options), "require_full_coverage": False}
-    if redis.VERSION < (6,):        # later ones go by `retry`
+    if redis.VERSION < (6,):  # later ones go by `retry`
         own["cluster_error_retry_attempts"] = 0
     return redis.RedisCluster(
         url=f"redis://[{host}]:{port}" if ":" in host else f"redis://{host}:{port}",
-        startup_nodes=[redis.cluster.ClusterNode(*address) for address in known], **options | own)
+        startup_nodes=[redis.cluster.ClusterNode(*address) for address in known],
+        **options | own,
+    )
 
 
 def _make_client(options: dict[str, Any], address: Address | None, pings: bool) -> Any:
@@ -263,6 +274,5 @@ def _driver() -> Any:
     try:
         import redis
     except ImportError as error:
-        raise RefusedError(
-            "PEER_ARBITER has a Redis URL, which needs redis-py: pip install redis") from error
+        raise RefusedError("PEER_ARBITER has a Redis URL, which needs redis-py: pip install redis") from error
     return redis

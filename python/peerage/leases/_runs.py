@@ -18,18 +18,18 @@ from typing import Any, NamedTuple
 from ..greenlets import Wakeup
 from .keeper import Keeper
 
-SKEW_S = 30.0       # the clocks of a fleet differ by less than this
-READ_S = 0.5        # the longest time that a run waits for the result of the run before
+SKEW_S = 30.0  # the clocks of a fleet differ by less than this
+READ_S = 0.5  # the longest time that a run waits for the result of the run before
 
 
 class ScheduleRun(NamedTuple):
     """The record of one run of a schedule, or of a missed one."""
 
     slot: int
-    result: str                     # "running", "ok", "failed" or "missed"
+    result: str  # "running", "ok", "failed" or "missed"
     started: float | None = None
     seconds: float | None = None
-    error: str = ""                 # the class of the exception
+    error: str = ""  # the class of the exception
     worker: str = ""
 
     def order(self) -> tuple[int, bool, bool]:
@@ -45,8 +45,8 @@ class Runs:
         self.keeper, self.lease = keeper, f"every {name}"
         self._last_name, self._since_name = f"every:last:1 {name}", f"every:since:1 {name}"
         self._own: ScheduleRun | None = None
-        self.begun = 0      # the last slot that anybody is known to have begun
-        self._heard_at = time.monotonic()       # when `begun` last changed
+        self.begun = 0  # the last slot that anybody is known to have begun
+        self._heard_at = time.monotonic()  # when `begun` last changed
 
     def is_ahead(self, slot: int) -> bool:
         """Return whether the slot lies further in the future than clock skew can explain."""
@@ -118,7 +118,7 @@ class Runs:
         known = self._record(self._since_name)
         if known.get("timetable") == timetable:
             return min(float(known["since"]), started)
-        since = min(self.begun, started) if self.begun and not known else started      # an earlier release has run it
+        since = min(self.begun, started) if self.begun and not known else started  # an earlier release has run it
         self.keeper.record(self._since_name, json.dumps({"timetable": timetable, "since": since}))
         return since
 

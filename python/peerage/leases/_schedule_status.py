@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from ..node import Node
 
 Row = dict[str, Any]
-OVERDUE_S = 60.0        # a run is overdue after this time plus the lease's ttl, which it waits after a holder's death
+OVERDUE_S = 60.0  # a run is overdue after this time plus the lease's ttl, which it waits after a holder's death
 HEADS = ("SCHEDULE", "WHEN", "LAST RUN", "RESULT", "NEXT RUN")
 METRICS: dict[str, tuple[str, Callable[[Mapping[str, Any]], Any]]] = {
     "last_run_timestamp_seconds": ("When the last run began", lambda row: row["last_run"]),
@@ -44,33 +44,43 @@ def _merge_one(rows: list[Row]) -> Row:
     next_run = min((row["next"] for row in rows if int(row["next"]) > newest["settled"]), default=newest["next"])
     runs = [ScheduleRun(**row["last"]) for row in rows if row["last"]]
     last = max(runs, key=ScheduleRun.order, default=ScheduleRun(0, "none"))
-    if last.slot < newest["settled"]:       # an earlier release has run it, or the result is on its way
+    if last.slot < newest["settled"]:  # an earlier release has run it, or the result is on its way
         last = ScheduleRun(newest["settled"], "unknown", newest["settled"])
     elif last.result == "running" and last.worker and not any(row["running"] for row in rows):
         last = last._replace(result="unknown")
     return {
-        "name": newest["name"], "when": newest["when"], "last_run": last.started, "result": last.result,
-        "seconds": last.seconds, "error": last.error, "worker": last.worker, "next_run": next_run,
+        "name": newest["name"],
+        "when": newest["when"],
+        "last_run": last.started,
+        "result": last.result,
+        "seconds": last.seconds,
+        "error": last.error,
+        "worker": last.worker,
+        "next_run": next_run,
         "overdue": time.time() - next_run > newest["ttl"] + OVERDUE_S,
-    }  # fmt: skip
+    }
 
 
 def trouble(schedules: list[Row]) -> tuple[str, str] | None:
     """Return the severity and the text of the worst problem, for the dashboard's first line, or None."""
     found = [("bad", f"The schedule {row['name']} is overdue") for row in schedules if row["overdue"]]
-    found += [("care", f"The last run of {row['name']} {'failed' if row['result'] == 'failed' else 'was missed'}")
-              for row in schedules if row["result"] in ("failed", "missed")]  # fmt: skip
+    found += [
+        ("care", f"The last run of {row['name']} {'failed' if row['result'] == 'failed' else 'was missed'}")
+        for row in schedules
+        if row["result"] in ("failed", "missed")
+    ]
     return found[0] if found else None
 
 
 def cells(row: Mapping[str, Any]) -> list[str]:
     """Return the cells of a schedule's row in a table, in the order of HEADS."""
     return [
-        row["name"] if row["name"].isprintable() else repr(row["name"]), row["when"],
+        row["name"] if row["name"].isprintable() else repr(row["name"]),
+        row["when"],
         utc(row["last_run"]) if row["last_run"] else "-",
         row["result"] + (f" ({row['error']})" if row["error"] else ""),
         utc(row["next_run"]) + (" OVERDUE" if row["overdue"] else ""),
-    ]  # fmt: skip
+    ]
 
 
 def utc(moment: float) -> str:

@@ -33,7 +33,7 @@ from .leases import FOR_SCHEDULE, Leases
 log = logging.getLogger("peerage")
 
 POLL_S = 0.05
-BRIEF_S = 0.5       # the time left for leases to end, when a run has used up the server's shutdown timeout
+BRIEF_S = 0.5  # the time left for leases to end, when a run has used up the server's shutdown timeout
 UNSTARTED = "no known server is serving in this process yet. Outside of one, call peerage.get_peers().start()"
 
 F = TypeVar("F", bound=Callable[[], Any])
@@ -43,10 +43,10 @@ class Schedules:
     def __init__(self, leases: Leases) -> None:
         self._node, self._leases = leases.node, leases
         self._plans: dict[str, Plan] = {}
-        self._fresh: set[str] = set()       # names made since the node last closed; others may be replaced
-        self._makers: dict[str, FrameType | None] = {}      # the call of the application that has made each
-        self._started: dict[tuple[int, str], Schedule] = {}     # by process: a forked child inherits them
-        self._first_due: dict[str, float] = {}      # each first due time, until a warning says that it was missed
+        self._fresh: set[str] = set()  # names made since the node last closed; others may be replaced
+        self._makers: dict[str, FrameType | None] = {}  # the call of the application that has made each
+        self._started: dict[tuple[int, str], Schedule] = {}  # by process: a forked child inherits them
+        self._first_due: dict[str, float] = {}  # each first due time, until a warning says that it was missed
 
     def decorator(self, timetable: Timetable, name: str | None, grace: Seconds, best_effort: bool) -> Callable[[F], F]:
         grace_s = checks.duration("grace", grace)
@@ -67,8 +67,10 @@ class Schedules:
             if _job_names.is_same(known.function, plan.function):
                 plan.timetables = known.timetables | plan.timetables
             elif _job_names.is_called_again(self._makers[plan.name], maker):
-                warn_once(f"The schedule {checks.shown(plan.name)} was made again, and only the newest runs. "
-                          "If all should, give each its own name=")
+                warn_once(
+                    f"The schedule {checks.shown(plan.name)} was made again, and only the newest runs. "
+                    "If all should, give each its own name="
+                )
             else:
                 raise ValueError(f"two schedules are named {checks.shown(plan.name)}: give each its own name=")
         self._makers[plan.name] = maker
@@ -90,13 +92,13 @@ class Schedules:
             return
         try:
             schedule = Schedule(self._node, self._leases, self._plans[name])
-        except Error as error:      # the node has got other settings since. Its caches must work all the same
+        except Error as error:  # the node has got other settings since. Its caches must work all the same
             log.error("%s() could not be scheduled: %s", name, error)
             return
         if self._started.setdefault((os.getpid(), name), schedule) is schedule:
             start_apart(schedule.thread)
             atexit.unregister(self.close)
-            atexit.register(self.close, DRAIN_S)        # the newest comes first: before the leases and the node end
+            atexit.register(self.close, DRAIN_S)  # the newest comes first: before the leases and the node end
 
     def _warn_of_due_runs(self) -> None:
         for name, due in self._first_due.copy().items():
@@ -180,13 +182,14 @@ def _close_with_main_thread() -> None:
     Thread pools refuse work before `atexit` runs, and a job may need one. The hook does nothing while other threads
     keep the process alive.
     """
+
     def close() -> None:
         ending = {threading.main_thread(), *pools._threads_queues}
         if all(thread.daemon or thread in ending for thread in threading.enumerate()):
             for schedules in list(_of_process):
                 schedules.close(DRAIN_S)
 
-    with install("python.exit"), contextlib.suppress(RuntimeError):     # the main thread has ended already
+    with install("python.exit"), contextlib.suppress(RuntimeError):  # the main thread has ended already
         from concurrent.futures import thread as pools  # its own hook must be the older one
 
         threading._register_atexit(close)  # type: ignore[attr-defined]

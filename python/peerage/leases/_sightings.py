@@ -18,8 +18,8 @@ import math
 import secrets
 from typing import NamedTuple
 
-OPENING = ""        # the subject of a sighting of the arbiter's opening; other subjects are ids of sessions
-KEPT = 4096         # the most subjects that are remembered
+OPENING = ""  # the subject of a sighting of the arbiter's opening; other subjects are ids of sessions
+KEPT = 4096  # the most subjects that are remembered
 
 
 class Beat(NamedTuple):
@@ -32,7 +32,7 @@ class Beat(NamedTuple):
 class Sighting(NamedTuple):
     """A state of a session or of the arbiter, and the time at which it was first seen."""
 
-    state: str      # the number of a beat, or the name of an opening
+    state: str  # the number of a beat, or the name of an opening
     since: float
 
 
@@ -44,7 +44,7 @@ class Sightings:
 
     def __init__(self, clock: str) -> None:
         self.clock = clock
-        self.unshared: dict[str, str] = {}      # sightings not yet stored at the arbiter, by subject
+        self.unshared: dict[str, str] = {}  # sightings not yet stored at the arbiter, by subject
         self._seen: dict[str, Sighting] = {}
 
     def new_session(self) -> str:
@@ -68,7 +68,7 @@ class Sightings:
         shared_state, _, since = (shared or "").rpartition(" ")
         if shared_state == state:
             now = min(now, float(since))
-        elif self.clock and subject not in self._seen:      # once, so that waiting costs no writes
+        elif self.clock and subject not in self._seen:  # once, so that waiting costs no writes
             self.unshared[subject] = f"{state} {now!r}"
         self._keep(subject, Sighting(state, now))
 

@@ -15,12 +15,17 @@ from .._native import UnsupportedError
 from ..checks import Seconds
 
 LEAST_S = 1.0
-EXPRESSION_CHARS_MAX = 1024     # twice what it takes to list every value of every field
+EXPRESSION_CHARS_MAX = 1024  # twice what it takes to list every value of every field
 ZONE_CHARS_MAX = 255
 ALIASES = {
-    "@hourly": "0 * * * *", "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@weekly": "0 0 * * 0",
-    "@monthly": "0 0 1 * *", "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *",
-}  # fmt: skip
+    "@hourly": "0 * * * *",
+    "@daily": "0 0 * * *",
+    "@midnight": "0 0 * * *",
+    "@weekly": "0 0 * * 0",
+    "@monthly": "0 0 1 * *",
+    "@yearly": "0 0 1 1 *",
+    "@annually": "0 0 1 1 *",
+}
 
 
 class Timetable(Protocol):
@@ -53,26 +58,32 @@ class Cron:
     def __init__(self, expression: str, tz: str | datetime.tzinfo) -> None:
         if not isinstance(expression, str):
             raise TypeError(
-                f'expression: a text was expected, not {checks.kind(expression)}; pass one such as "30 2 * * *"')
+                f'expression: a text was expected, not {checks.kind(expression)}; pass one such as "30 2 * * *"'
+            )
         if len(expression) > EXPRESSION_CHARS_MAX:
             raise ValueError(
-                f"the expression has {len(expression):,} characters; pass at most {EXPRESSION_CHARS_MAX:,} characters")
+                f"the expression has {len(expression):,} characters; pass at most {EXPRESSION_CHARS_MAX:,} characters"
+            )
         try:
             from cronsim import CronSim, CronSimError
         except ImportError as error:
             raise UnsupportedError("cron expressions need cronsim: pip install cronsim") from error
         fields = ALIASES.get(expression.strip().lower(), expression).split()
         if len(fields) != 5:
-            raise ValueError(f"the expression {checks.shown(expression)} has {len(fields)} fields; "
-                             "pass five fields (minute, hour, day, month, weekday)")
-        fields[4] = re.sub(r"(?<!sun)-sun", "-7", fields[4], flags=re.IGNORECASE)      # cronsim reads `sun` as 0
+            raise ValueError(
+                f"the expression {checks.shown(expression)} has {len(fields)} fields; "
+                "pass five fields (minute, hour, day, month, weekday)"
+            )
+        fields[4] = re.sub(r"(?<!sun)-sun", "-7", fields[4], flags=re.IGNORECASE)  # cronsim reads `sun` as 0
         self._times, self._expression, self._zone = CronSim, " ".join(fields), _zone(tz)
         self.text = f"{self._expression} {self._zone}"
         try:
             first = self.after(time.time())
         except CronSimError as error:
-            raise ValueError(f"expression: {str(error).lower()} in {checks.shown(expression)}; the fields are "
-                             "minute, hour, day, month and weekday") from None
+            raise ValueError(
+                f"expression: {str(error).lower()} in {checks.shown(expression)}; the fields are "
+                "minute, hour, day, month and weekday"
+            ) from None
         if first == math.inf:
             raise ValueError(f"expression: {checks.shown(expression)} is never due; check its day and month")
 
@@ -97,7 +108,7 @@ def latest(after: Callable[[float], float], first: float, now: float) -> float:
 
 
 def _zone(tz: object) -> datetime.tzinfo:
-    tz = getattr(tz, "zone", None) or tz        # the zones of pytz give wrong offsets without its own functions
+    tz = getattr(tz, "zone", None) or tz  # the zones of pytz give wrong offsets without its own functions
     if isinstance(tz, datetime.tzinfo):
         return tz
     if not isinstance(tz, str):
@@ -108,7 +119,8 @@ def _zone(tz: object) -> datetime.tzinfo:
         return datetime.timezone.utc if tz.upper() == "UTC" else zoneinfo.ZoneInfo(tz)
     except (KeyError, ValueError, OSError):
         raise ValueError(
-            f"tz: unknown time zone {checks.shown(tz)}; if this system has none: pip install tzdata") from None
+            f"tz: unknown time zone {checks.shown(tz)}; if this system has none: pip install tzdata"
+        ) from None
 
 
 def _span(seconds: float) -> str:

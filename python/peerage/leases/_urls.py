@@ -15,7 +15,8 @@ _TEXT = r"(?:[\w.~!$'()*+,;=:-]|%[0-9a-fA-F]{2})"
 _HOST = r"(?:[\w.%-]+|\[[\w:.%]+\])(?::\d{1,5})?"
 _OPTION = rf"\w+=(?:{_TEXT}|/)*"
 _UNAMBIGUOUS = re.compile(
-    rf"[a-z+]+://(?:(?:{_TEXT}|&)*@)?(?:{_HOST}(?:,{_HOST})*)?(?:/[\w./%-]*)?(?:\?(?:{_OPTION}(?:&{_OPTION})*)?)?")
+    rf"[a-z+]+://(?:(?:{_TEXT}|&)*@)?(?:{_HOST}(?:,{_HOST})*)?(?:/[\w./%-]*)?(?:\?(?:{_OPTION}(?:&{_OPTION})*)?)?"
+)
 _MISPLACED_PASSWORD = re.compile(r"(?<![?&_])(?<![?&]ssl)password=|://[^:@/]*%3a", re.IGNORECASE)
 
 

@@ -13,9 +13,9 @@ from typing import TypeVar
 
 from .._native import UnreachableError
 
-DIALS_MAX = 16          # the most connection attempts at the same time
-STEPS = 10              # a Deadline counts its time in this many steps
-ATTEMPTS = 3            # tries for one connection, because those of other workers may evict ours
+DIALS_MAX = 16  # the most connection attempts at the same time
+STEPS = 10  # a Deadline counts its time in this many steps
+ATTEMPTS = 3  # tries for one connection, because those of other workers may evict ours
 
 T = TypeVar("T")
 

@@ -40,15 +40,15 @@ class EventStream:
 
     async def send(self, event: Message) -> None:
         if self.is_cut:
-            await asyncio.sleep(LEAVE_S)        # the application is cancelled meanwhile, unless this is a detached task
+            await asyncio.sleep(LEAVE_S)  # the application is cancelled meanwhile, unless this is a detached task
             raise ConnectionResetError("this event stream has ended, because its name moves")
         if event["type"] == "http.response.start":
-            headers = list(event.get("headers", ()))        # they may be an iterator
+            headers = list(event.get("headers", ()))  # they may be an iterator
             await self._send({**event, "headers": headers})
             if _is_endless(headers):
                 self._watch()
             return
-        if not event.get("more_body", False):       # background tasks may follow
+        if not event.get("more_body", False):  # background tasks may follow
             self._unwatch()
         await self._send(event)
 
@@ -74,7 +74,7 @@ class EventStream:
             self._stop()
 
     async def _end(self) -> None:
-        with contextlib.suppress(OSError):      # the client has gone
+        with contextlib.suppress(OSError):  # the client has gone
             await self._send({"type": "http.response.body", "body": b""})
 
 

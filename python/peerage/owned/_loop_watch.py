@@ -15,7 +15,7 @@ from types import FrameType, TracebackType
 
 log = logging.getLogger("peerage")
 
-GAP_S = 2.0         # a longer gap between two checks means that the whole process stalled, and does not count
+GAP_S = 2.0  # a longer gap between two checks means that the whole process stalled, and does not count
 
 
 class BlockedError(Exception):
@@ -46,8 +46,13 @@ class LoopWatch:
         self._has_told = True
         if frame := sys._current_frames().get(self._thread):
             stack = BlockedError("it stands here").with_traceback(_traceback_of(frame))
-            log.error("%s: the event loop has been blocked for %.0f s, so %d names answer nobody", self._title,
-                      self._blocked_s, names, exc_info=stack)
+            log.error(
+                "%s: the event loop has been blocked for %.0f s, so %d names answer nobody",
+                self._title,
+                self._blocked_s,
+                names,
+                exc_info=stack,
+            )
 
 
 def _traceback_of(innermost: FrameType) -> TracebackType | None:

@@ -26,7 +26,7 @@ from ._stacks import local, place_of, search
 log = logging.getLogger("peerage")
 
 LOOK_S, LOOK_MAX_S = 0.5, 5.0
-WARN_S = 10.0       # a script has this time to start its server or its node
+WARN_S = 10.0  # a script has this time to start its server or its node
 # A script that has imported one of these modules may start a server later.
 WEB_MODULES = "starlette", *(server.script_module for server in SERVERS if server.script_module)
 
@@ -53,8 +53,8 @@ class Autostart:
         self, nodes: Callable[[], list[Startable]], close: Callable[[], None], aclose: Callable[[], Awaitable[None]]
     ) -> None:
         self._nodes, self._close, self._aclose = nodes, close, aclose
-        self._pid = 0                   # the process that has planned the start
-        self._watcher: object = None    # a thread ends when this is no longer its token
+        self._pid = 0  # the process that has planned the start
+        self._watcher: object = None  # a thread ends when this is no longer its token
         self._is_joining = False
         self._lock = threading.Lock()
         os.register_at_fork(after_in_child=self._inherit)
@@ -83,16 +83,16 @@ class Autostart:
 
     def _inherit(self) -> None:
         self._watcher, self._is_joining = None, False
-        if self._pid == os.getppid() and recognise().kind == "master":      # the child still has the master's stack
+        if self._pid == os.getppid() and recognise().kind == "master":  # the child still has the master's stack
             self._begin()
 
     def _begin(self) -> None:
         if not self._is_joining:
-            self._lock = threading.Lock()       # a new lock is gevent's, if that has patched the process
+            self._lock = threading.Lock()  # a new lock is gevent's, if that has patched the process
         token = self._watcher = object()
         atexit.unregister(self.cancel)
         atexit.register(self.cancel)
-        with contextlib.suppress(RuntimeError):     # no more threads; the first lookup still starts the node
+        with contextlib.suppress(RuntimeError):  # no more threads; the first lookup still starts the node
             # A threading.Thread would raise at its end if gevent patched the process meanwhile.
             _thread.start_new_thread(self._watch, (token, time.sleep, greenlets.are_used()))
 
@@ -101,7 +101,7 @@ class Autostart:
         while self._watcher is token:
             sleep(min(max((time.monotonic() - began) / 20, LOOK_S), LOOK_MAX_S))
             if is_greenlet != greenlets.are_used():
-                if hub := search(_main_hub):        # a greenlet must take over from this thread
+                if hub := search(_main_hub):  # a greenlet must take over from this thread
                     hub.loop.run_callback_threadsafe(lambda: self._begin() if self._watcher is token else None)
             elif self._watcher is token and self._look(token, time.monotonic() - began) and self._watcher is token:
                 self._watcher = None
@@ -153,7 +153,7 @@ def _start(node: Startable, loop: AbstractEventLoop | None) -> None:
     except _native.Error as error:
         log.error("the peer layer can't start: %s", error)
     if loop is not None:
-        with contextlib.suppress(RuntimeError):     # the loop has been closed
+        with contextlib.suppress(RuntimeError):  # the loop has been closed
             loop.call_soon_threadsafe(node.offer_loop, loop)
 
 

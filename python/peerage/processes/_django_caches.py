@@ -18,7 +18,7 @@ def backends() -> dict[str, Any]:
 
     found = {}
     for alias, entry in settings.CACHES.items():
-        with ignoring(Exception):        # an entry may be broken, and unused
+        with ignoring(Exception):  # an entry may be broken, and unused
             bases = import_string(entry["BACKEND"]).__mro__
             if any(base.__module__ == "peerage.integrations.django.backend" for base in bases):
                 found[alias] = caches[alias]

@@ -11,14 +11,17 @@ from ._servers import SERVERS
 from ._stacks import local, package_of, search
 
 ASYNC_SERVERS = {server.loop_package for server in SERVERS if server.loop_package}
-RUNNERS = {*ASYNC_SERVERS, "asyncio", "uvloop", "taskgroup"}        # packages that run event loops
+RUNNERS = {*ASYNC_SERVERS, "asyncio", "uvloop", "taskgroup"}  # packages that run event loops
 
 
 def running_loops() -> set[asyncio.AbstractEventLoop]:
     """Return the running event loops of all threads. uvloop has no frames, so they are found in local variables."""
     loops = {asyncio._get_running_loop()}
-    search(lambda stack: loops.update(
-        loop_of(frame) for frame in stack if frame is stack[0] or package_of(frame) in RUNNERS))
+    search(
+        lambda stack: loops.update(
+            loop_of(frame) for frame in stack if frame is stack[0] or package_of(frame) in RUNNERS
+        )
+    )
     return {loop for loop in loops if loop}
 
 

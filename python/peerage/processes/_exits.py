@@ -16,7 +16,7 @@ from ._servers import SERVERS, embedding_server
 from ._shutdown import shutdown
 from ._stacks import place_of
 
-_has_jobs = False       # a node of this process, or of its master, has work that a shutdown must wait for
+_has_jobs = False  # a node of this process, or of its master, has work that a shutdown must wait for
 
 
 def close_with_server(close: Callable[[], None], aclose: Callable[[], Awaitable[None]]) -> None:
@@ -39,7 +39,7 @@ def expect_jobs() -> None:
     """Note that a node has a schedule or an owned name, for which the server's shutdown must leave time."""
     global _has_jobs
     _has_jobs = True
-    if embedding_server() is None and recognise().kind == "worker":      # an embedding one has no patch for jobs
+    if embedding_server() is None and recognise().kind == "worker":  # an embedding one has no patch for jobs
         _patch_for_jobs()
 
 
@@ -61,7 +61,7 @@ def signals_deferred() -> Iterator[None]:
     handlers: dict[int, Any] = {}
     received: dict[int, Any] = {}
     server = embedding_server()
-    with contextlib.suppress(ValueError):       # not the main thread, so no handler runs here
+    with contextlib.suppress(ValueError):  # not the main thread, so no handler runs here
         for number in () if server and server.owns_signals else (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
             if callable(signal.getsignal(number)):
                 handlers[number] = signal.signal(number, received.__setitem__)

@@ -14,10 +14,10 @@ from typing import Any
 
 from ..greenlets import real_lock
 
-DELAY_S = 1.0       # the longest wait. A step that takes longer waits for the network, and has none of these locks
+DELAY_S = 1.0  # the longest wait. A step that takes longer waits for the network, and has none of these locks
 
-_gate = real_lock()     # held by a thread that forks, so that no step begins
-_steps: dict[Any, float] = {}       # the lock that each step holds, and until when a fork waits for it
+_gate = real_lock()  # held by a thread that forks, so that no step begins
+_steps: dict[Any, float] = {}  # the lock that each step holds, and until when a fork waits for it
 
 
 @contextlib.contextmanager
@@ -25,7 +25,7 @@ def delaying_forks() -> Iterator[None]:
     """Make a fork in another thread wait for the end of the block, for at most DELAY_S."""
     running = real_lock()
     with running:
-        is_open = _gate.acquire(timeout=2 * DELAY_S)        # another hook of the fork may wait for this step
+        is_open = _gate.acquire(timeout=2 * DELAY_S)  # another hook of the fork may wait for this step
         _steps[running] = time.monotonic() + DELAY_S
         if is_open:
             _gate.release()
@@ -42,7 +42,7 @@ def _before_fork() -> None:
 
 
 def _in_parent() -> None:
-    with contextlib.suppress(RuntimeError):     # this module was imported during the fork
+    with contextlib.suppress(RuntimeError):  # this module was imported during the fork
         _gate.release()
 
 

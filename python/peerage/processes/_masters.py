@@ -24,9 +24,9 @@ from pathlib import Path
 
 from ._shortage import is_shortage
 
-UNVOUCHED_S = 600.0     # how long a master in another namespace may be without workers, and still count as running
+UNVOUCHED_S = 600.0  # how long a master in another namespace may be without workers, and still count as running
 
-_last_identities: dict[int, str] = {}       # by pid, for moments in which no file can be opened
+_last_identities: dict[int, str] = {}  # by pid, for moments in which no file can be opened
 
 
 def identity(pid: int) -> str:
@@ -42,7 +42,7 @@ def identity(pid: int) -> str:
     except ProcessLookupError:
         return ""
     except OSError as error:
-        if not is_shortage(error):      # no /proc, or it hides the processes of other users
+        if not is_shortage(error):  # no /proc, or it hides the processes of other users
             return str(pid)
         if pid not in _last_identities:
             raise
@@ -123,7 +123,7 @@ def _lock_for_life(path: Path, pid: int) -> int:
         except OSError:
             os.close(fd)
             raise
-        if os.fstat(fd).st_nlink:       # else another namespace has removed the file before it was locked
+        if os.fstat(fd).st_nlink:  # else another namespace has removed the file before it was locked
             os.ftruncate(fd, 0)
             return fd
         os.close(fd)
@@ -153,6 +153,6 @@ def _is_locked(fd: int, length: int = 0) -> bool:
     """
     try:
         os.lockf(fd, os.F_TEST, length)
-    except (BlockingIOError, PermissionError):      # POSIX allows either for a lock that is held
+    except (BlockingIOError, PermissionError):  # POSIX allows either for a lock that is held
         return True
     return False

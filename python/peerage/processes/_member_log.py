@@ -24,8 +24,8 @@ class MemberLog:
 
     def __init__(self, native: _native.Node) -> None:
         self._native = native
-        self._others: list[str] = []                # the other workers
-        self._settled: list[str] | None = None      # the other workers, when they last stopped changing
+        self._others: list[str] = []  # the other workers
+        self._settled: list[str] | None = None  # the other workers, when they last stopped changing
         self._settles_at = math.inf
         self._is_worker = False
         self._has_warned = False
@@ -55,7 +55,7 @@ class MemberLog:
         if self._others != self._settled and is_first_of_host:
             self._list()
             if self._is_worker and self._others and not self._has_warned:
-                with contextlib.suppress(RuntimeError):     # no thread now
+                with contextlib.suppress(RuntimeError):  # no thread now
                     greenlets.start_thread("state-dirs", self._compare_state_dirs)
         self._settled = self._others
 

@@ -8,10 +8,12 @@ from ._recognition import is_command, is_development, is_test_run, recognise
 
 UNUSED_SECRET = (
     "PEER_SECRET is set, but ENABLE_PEERS is not, so each process has a cache of its own. Set ENABLE_PEERS=true, "
-    "or false if that is meant")
+    "or false if that is meant"
+)
 UNSHARED_WRITE = (
     "This command has changed a cache of its own, which no worker sees: ENABLE_PEERS is unset. Give it the workers' "
-    "environment, or ENABLE_PEERS=false if that is meant")
+    "environment, or ENABLE_PEERS=false if that is meant"
+)
 
 
 class PrivateCache:
@@ -33,7 +35,7 @@ class PrivateCache:
         """Warn that the workers will not hear of this process's commit to a watched database."""
         if self._is_suspect:
             self._is_suspect = False
-            if recognise().kind == "other":     # a script may have become a server since the node started
+            if recognise().kind == "other":  # a script may have become a server since the node started
                 self._is_watched = False
                 warn_once(UNSHARED_WRITE)
 

@@ -33,7 +33,7 @@ TEST_RUNNERS = "_pytest.", "unittest.", "django.test.runner.", "doctest."
 MAY_SERVE = "django.core.management.", "flask.cli."
 TOOLS = "_pytest.", "unittest.main.", "celery.bin.", "celery.worker.", "rq.cli.", "rq.worker.", "IPython.", "alembic."
 
-_worker_pid = 0     # the last server's worker that has forked. Its children inherit its stack, but are no workers
+_worker_pid = 0  # the last server's worker that has forked. Its children inherit its stack, but are no workers
 
 
 def recognise() -> ServerProcess:
@@ -117,7 +117,7 @@ def _runs(modules: tuple[str, ...]) -> bool:
 
 def _before_fork() -> None:
     global _worker_pid
-    is_by_python = sys._getframe().f_back is not None       # a server that forks from C makes further workers
+    is_by_python = sys._getframe().f_back is not None  # a server that forks from C makes further workers
     if is_by_python and not _worker_pid and recognise().kind == "worker":
         _worker_pid = os.getpid()
 

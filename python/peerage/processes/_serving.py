@@ -69,6 +69,6 @@ def _is_past_startup(loop: asyncio.AbstractEventLoop) -> bool:
 
     try:
         loop.call_soon_threadsafe(look)
-    except RuntimeError:        # the loop has been closed
+    except RuntimeError:  # the loop has been closed
         return False
     return answered.wait(LOOP_WAIT_S) and answers[0]

@@ -16,7 +16,7 @@ T = TypeVar("T")
 def search(look: Callable[[list[FrameType]], T | None]) -> T | None:
     """Call `look` with each thread's stack, innermost frame first, and return the first true result."""
     collects = gc.isenabled()
-    gc.disable()        # before Python 3.12, a collection inside _current_frames can deadlock
+    gc.disable()  # before Python 3.12, a collection inside _current_frames can deadlock
     try:
         # No variable holds the frames. This one is among them, and the cycle would keep its callers' arguments alive.
         found = list(map(look, map(list, map(callers, [greenlets.main_frame(), *sys._current_frames().values()]))))

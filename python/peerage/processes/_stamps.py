@@ -18,9 +18,9 @@ class Stamps:
 
     def __init__(self, native: Node, release: str) -> None:
         self._native, self._release = native, release
-        self._descriptions: dict[bytes, Any] = {}       # by the beginning of the keys
+        self._descriptions: dict[bytes, Any] = {}  # by the beginning of the keys
         self._digests: dict[bytes, int] = {}
-        self.marks: set[bytes] = set()      # the names of the marks that drop all results and pages of these keys
+        self.marks: set[bytes] = set()  # the names of the marks that drop all results and pages of these keys
         # By a cache's prefix, a function that describes the framework's settings, or returns None if it can't yet.
         self.settings_of: dict[bytes, Callable[[], Any]] = {}
 
@@ -28,7 +28,7 @@ class Stamps:
         """Define the keys of this cache that begin with `start`. Return False if that must be repeated later, because
         the framework's settings can't be read yet."""
         self._descriptions[start] = cache, description
-        if start.endswith(b":"):        # a function's (native/core/store/marks.h)
+        if start.endswith(b":"):  # a function's (native/core/store/marks.h)
             self.marks.add(start[:-1].replace(b":", b","))
         of_framework = self.settings_of.get(cache, list)()
         if of_framework is None:

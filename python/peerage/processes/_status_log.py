@@ -13,11 +13,13 @@ log = logging.getLogger("peerage")
 
 LOOK_S = 0.5
 JOIN_S = 1.0
-SLOW_S = 5.0        # from then on a recovery is logged as a warning, and again at this interval
+SLOW_S = 5.0  # from then on a recovery is logged as a warning, and again at this interval
 
 RECOVERING = "Recovering the cache from the journal: this worker has read %d%% of its share, and some reads wait"
-FORGOTTEN = ("Too many tags have been invalidated to remember them all: older values with any tag are dropped from the "
-             "same cache, also those that were set")
+FORGOTTEN = (
+    "Too many tags have been invalidated to remember them all: older values with any tag are dropped from the "
+    "same cache, also those that were set"
+)
 
 
 class StatusLog:
@@ -26,18 +28,19 @@ class StatusLog:
     def __init__(self, native: _native.Node) -> None:
         self._native = native
         self._next_look = 0.0
-        self._logged_recovery: float | None = None      # when the running recovery was last logged
+        self._logged_recovery: float | None = None  # when the running recovery was last logged
         self._has_logged_tags = False
 
     @contextlib.contextmanager
     def ticking(self) -> Iterator[None]:
         """Tick in a thread while the block runs. A start waits for a recovery, and has no callback thread yet."""
+
         def run() -> None:
             while not stop.wait(LOOK_S):
                 self.look()
 
         stop, thread = greenlets.Wakeup(), None
-        with contextlib.suppress(RuntimeError):     # no more threads
+        with contextlib.suppress(RuntimeError):  # no more threads
             thread = greenlets.start_thread("status", run)
         try:
             yield

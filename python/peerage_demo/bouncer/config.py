@@ -1,4 +1,5 @@
 """Reads the bouncer's settings, which reach its processes by the environment."""
+
 from __future__ import annotations
 
 import hashlib
@@ -11,7 +12,7 @@ class Config:
         self.irc_port = int(port)
         self.tls = bool(os.environ.get("BOUNCER_TLS"))
         self.names = [f"user{number}" for number in range(1, int(os.environ["BOUNCER_USERS"]) + 1)]
-        self.password = os.environ["BOUNCER_PASSWORD"]      # a real bouncer has one for each user
+        self.password = os.environ["BOUNCER_PASSWORD"]  # a real bouncer has one for each user
         self._sources = os.environ.get("BOUNCER_SOURCES", "").split()
 
     def source_of(self, name: str) -> str | None:

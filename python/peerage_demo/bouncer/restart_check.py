@@ -3,6 +3,7 @@
 The check looks only from outside. A speaker sits in the users' channel, says numbered lines, and counts who joins or
 quits. At the end, a client of each user asks the bouncer for the last lines.
 """
+
 from __future__ import annotations
 
 import asyncio
@@ -18,8 +19,8 @@ from .server import OBSERVER
 from .user import FIRST_CHANNEL, LAST
 
 PATIENCE_S = 120
-BURST = 15                  # lines while the workers stop, and again while they start
-LINES = LAST - 1            # with the last word, as many as the bouncer remembers
+BURST = 15  # lines while the workers stop, and again while they start
+LINES = LAST - 1  # with the last word, as many as the bouncer remembers
 LAST_WORD = "That is all"
 
 

@@ -101,7 +101,7 @@ class SupersetSite:
 
 
 def make_sales() -> str:
-    numbers = random.Random(1)      # text that does not compress, as Superset compresses results
+    numbers = random.Random(1)  # text that does not compress, as Superset compresses results
     with contextlib.closing(sqlite3.connect("sales.db")) as database, database:
         database.execute("create table sales (id integer, shop integer, note text)")
         rows = ((number, number % 10, numbers.randbytes(130).hex()) for number in range(ROWS))
@@ -111,17 +111,32 @@ def make_sales() -> str:
 
 @pytest.fixture(scope="module")
 def site() -> Iterator[SupersetSite]:
-    os.environ.update(ENABLE_PEERS="true", HOME=str(Path.cwd()),
-                      SUPERSET_CONFIG_PATH=str(Path("superset_config.py").absolute()))  # fmt: skip
+    os.environ.update(
+        ENABLE_PEERS="true", HOME=str(Path.cwd()), SUPERSET_CONFIG_PATH=str(Path("superset_config.py").absolute())
+    )
     admin = "fab create-admin --username ann --firstname A --lastname N --email ann@example.com --password right"
     for command in ("db upgrade", admin, "init"):
         subprocess.run([SUPERSET, *command.split()], check=True)
     with contextlib.ExitStack() as stack:
         port = stack.enter_context(contextlib.closing(Ports())).base
-        server = stack.enter_context(subprocess.Popen([
-            sys.executable, "-m", "gunicorn", "-c", "python:peerage.integrations.gunicorn", f"-w{WORKERS}",
-            f"--timeout={PATIENCE_S}", f"--bind=127.0.0.1:{port}", f"--access-logfile={ACCESS_LOG}",
-            "--access-logformat=%(p)s %(U)s", "--preload", "superset.app:create_app()"]))  # fmt: skip
+        server = stack.enter_context(
+            subprocess.Popen(
+                [
+                    sys.executable,
+                    "-m",
+                    "gunicorn",
+                    "-c",
+                    "python:peerage.integrations.gunicorn",
+                    f"-w{WORKERS}",
+                    f"--timeout={PATIENCE_S}",
+                    f"--bind=127.0.0.1:{port}",
+                    f"--access-logfile={ACCESS_LOG}",
+                    "--access-logformat=%(p)s %(U)s",
+                    "--preload",
+                    "superset.app:create_app()",
+                ]
+            )
+        )
         stack.callback(server.terminate)
         made = SupersetSite(server, port)
         made.settle(set())

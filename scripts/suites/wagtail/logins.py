@@ -44,9 +44,11 @@ class Browser:
 
         This browser never forgets a cookie, so only the server can end a session.
         """
-        headers = {"Cookie": "; ".join(map("=".join, self.cookies.items())),
-                   "X-CSRFToken": self.cookies.get("csrftoken", ""),
-                   "Content-Type": "application/x-www-form-urlencoded"}  # fmt: skip
+        headers = {
+            "Cookie": "; ".join(map("=".join, self.cookies.items())),
+            "X-CSRFToken": self.cookies.get("csrftoken", ""),
+            "Content-Type": "application/x-www-form-urlencoded",
+        }
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=120)) as connection:
             connection.request("GET" if form is None else "POST", path, urlencode(form or {}), headers)
             response = connection.getresponse()
@@ -62,7 +64,7 @@ class Browser:
 class WagtailSite:
     def __init__(self, port: int, stack: contextlib.ExitStack) -> None:
         self.port, self._stack = port, stack
-        self.expected: dict[Browser, str] = {}      # the user's name; empty: logged out
+        self.expected: dict[Browser, str] = {}  # the user's name; empty: logged out
 
     def spawn(self, *arguments: str) -> subprocess.Popen[bytes]:
         process = self._stack.enter_context(subprocess.Popen([sys.executable, *arguments]))
@@ -70,8 +72,16 @@ class WagtailSite:
         return process
 
     def start(self) -> None:
-        self.server = self.spawn("-m", "gunicorn", "-c", "python:peerage.integrations.gunicorn", f"-w{WORKERS}",
-                                 "--timeout=120", f"--bind=127.0.0.1:{self.port}", "mysite.wsgi")  # fmt: skip
+        self.server = self.spawn(
+            "-m",
+            "gunicorn",
+            "-c",
+            "python:peerage.integrations.gunicorn",
+            f"-w{WORKERS}",
+            "--timeout=120",
+            f"--bind=127.0.0.1:{self.port}",
+            "mysite.wsgi",
+        )
 
     def workers(self) -> set[int]:
         listed = subprocess.run(["pgrep", "-P", str(self.server.pid)], capture_output=True, check=False)
@@ -102,7 +112,7 @@ class WagtailSite:
     @contextlib.contextmanager
     def leaving(self) -> Iterator[Browser]:
         visitor = next(visitor for visitor, name in self.expected.items() if name)
-        del self.expected[visitor]      # either answer is right meanwhile
+        del self.expected[visitor]  # either answer is right meanwhile
         yield visitor
         self.expected[visitor] = ""
 
@@ -116,7 +126,7 @@ class WagtailSite:
         for visitor in itertools.cycle(list(self.expected)):
             if done.wait(0.01):
                 return
-            with contextlib.suppress(ConnectionError, http.client.IncompleteRead):      # the worker or server is gone
+            with contextlib.suppress(ConnectionError, http.client.IncompleteRead):  # the worker or server is gone
                 self.check(visitor)
 
 
@@ -125,8 +135,12 @@ def site() -> Iterator[WagtailSite]:
     with contextlib.ExitStack() as stack:
         ports = stack.enter_context(contextlib.closing(Ports()))
         broker = stack.enter_context(contextlib.closing(RedisServer(ports.base + 1, Path.cwd())))
-        os.environ.update(ENABLE_PEERS="true", REDIS_URL=broker.url, PEER_REDIS_URL="off",
-                          PEER_STATE_DIR=str(Path("state").absolute()))  # fmt: skip
+        os.environ.update(
+            ENABLE_PEERS="true",
+            REDIS_URL=broker.url,
+            PEER_REDIS_URL="off",
+            PEER_STATE_DIR=str(Path("state").absolute()),
+        )
         made = WagtailSite(ports.base, stack)
         assert made.spawn("manage.py", "migrate", "-v0").wait() == 0
         assert made.spawn("manage.py", "shell", "-c", MAKE_USERS).wait() == 0

@@ -31,13 +31,25 @@ def outcomes(url: str, arguments: list[str]) -> dict[str, str]:
     results = WORK / "run.xml"
     results.unlink(missing_ok=True)
     subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", f"--junitxml={results}",
-         *(argument.replace("{url}", url) for argument in arguments)],
-        env=os.environ | {"DATABASE_URL": url, "PYTHONPATH": f".{os.pathsep}{HERE}"}, check=False)
+        [
+            sys.executable,
+            "-m",
+            "pytest",
+            "-q",
+            "-p",
+            "no:cacheprovider",
+            f"--junitxml={results}",
+            *(argument.replace("{url}", url) for argument in arguments),
+        ],
+        env=os.environ | {"DATABASE_URL": url, "PYTHONPATH": f".{os.pathsep}{HERE}"},
+        check=False,
+    )
     return {
-        f"{case.get('classname')}.{case.get('name')}":
-            next((part.tag for part in case if part.tag in ("failure", "error", "skipped")), "passed")
-        for case in ET.parse(results).iter("testcase")}
+        f"{case.get('classname')}.{case.get('name')}": next(
+            (part.tag for part in case if part.tag in ("failure", "error", "skipped")), "passed"
+        )
+        for case in ET.parse(results).iter("testcase")
+    }
 
 
 def compare(suite: ET.Element, url: str, canary: str, arguments: list[str]) -> None:
@@ -60,10 +72,10 @@ def compare(suite: ET.Element, url: str, canary: str, arguments: list[str]) -> N
 def main() -> None:
     canary, *arguments = sys.argv[1:]
     suite = ET.Element("testsuite")
-    if os.environ.get("WATCH") != "slices":     # rows are followed only on PostgreSQL
+    if os.environ.get("WATCH") != "slices":  # rows are followed only on PostgreSQL
         compare(suite, "sqlite://", canary, arguments)
     with contextlib.closing(Ports()) as ports, contextlib.closing(Postgres(ports.base)) as server:
-        server.execute("CREATE SCHEMA test_schema; CREATE SCHEMA test_schema_2")      # SQLAlchemy's tests expect these
+        server.execute("CREATE SCHEMA test_schema; CREATE SCHEMA test_schema_2")  # SQLAlchemy's tests expect these
         compare(suite, server.url, canary, arguments)
     ET.ElementTree(suite).write(WORK / "result.xml")
 

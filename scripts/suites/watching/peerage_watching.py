@@ -30,7 +30,7 @@ def pytest_collection_finish() -> None:
     if os.environ.get("WATCH") == "rows":
         from peerage._databases.ages import rows
 
-        rows.date_if_declared = rows.date       # as if each class had a __cache_key__
+        rows.date_if_declared = rows.date  # as if each class had a __cache_key__
         peerage.cache("watching", ttl="1h").cached(name="answer")(lambda _row: 42)(None)
     else:
         peerage.cache("watching", ttl="1h", transactions=True).cached(name="answer")(lambda: 42)()
@@ -43,7 +43,7 @@ def watch_tables() -> None:
         from peerage._tables import watch
 
         watch("django", peerage.get_peers()._node, (), rows=FOLLOWS_ROWS)
-        if FOLLOWS_ROWS:        # most tests are TestCases, whose writes would be left alone
+        if FOLLOWS_ROWS:  # most tests are TestCases, whose writes would be left alone
             vars(sys.modules["peerage._databases.django.slices"])["blocks_of_test_case"] = lambda _connection: 0
         return
     from sqlalchemy import Dialect

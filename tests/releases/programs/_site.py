@@ -13,11 +13,14 @@ urlpatterns = []
 def configure(*middleware, **cache):
     logging.disable()
     settings.configure(
-        SECRET_KEY="x", ALLOWED_HOSTS=["*"], ROOT_URLCONF=__name__,
+        SECRET_KEY="x",
+        ALLOWED_HOSTS=["*"],
+        ROOT_URLCONF=__name__,
         DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "site.db"}},
         CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache", **cache}},
         MIDDLEWARE=["django.middleware.csrf.CsrfViewMiddleware", *(f"__main__.{name}" for name in middleware)],
-        TEMPLATES=[{"BACKEND": "django.template.backends.django.DjangoTemplates"}])
+        TEMPLATES=[{"BACKEND": "django.template.backends.django.DjangoTemplates"}],
+    )
     django.setup()
 
 
@@ -33,5 +36,6 @@ def visit(name, view, **options):
     runs, client = [], Client(raise_request_exception=False)
     urlpatterns.append(path(name, counted))
     pages = [client.get(f"/{name}", HTTP_COOKIE=f"csrftoken={letter * 32}", HTTP_SHOP=letter) for letter in "abc"]
-    print(name, [page.content if page.status_code == 200 else page.status_code for page in pages],
-          f"({len(runs)} runs)")
+    print(
+        name, [page.content if page.status_code == 200 else page.status_code for page in pages], f"({len(runs)} runs)"
+    )

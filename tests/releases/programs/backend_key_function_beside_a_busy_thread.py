@@ -47,5 +47,5 @@ async def main():
     await query
 
 
-logging.getLogger("peerage").addHandler(logging.StreamHandler(sys.stdout))      # a wait is logged
+logging.getLogger("peerage").addHandler(logging.StreamHandler(sys.stdout))  # a wait is logged
 asyncio.run(main())

@@ -5,9 +5,12 @@ import django
 from django.conf import settings
 
 settings.configure(
-    ALLOWED_HOSTS=["*"], SECRET_KEY="x", INSTALLED_APPS=["django.contrib.contenttypes"],
+    ALLOWED_HOSTS=["*"],
+    SECRET_KEY="x",
+    INSTALLED_APPS=["django.contrib.contenttypes"],
     DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
-    CACHES={"default": {"BACKEND": "__main__.Tenants"}})
+    CACHES={"default": {"BACKEND": "__main__.Tenants"}},
+)
 from peerage.integrations.django import PeerageCache
 
 

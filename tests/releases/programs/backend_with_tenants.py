@@ -11,12 +11,21 @@ from django.conf import settings
 from django.utils.functional import lazy
 
 tenant, BACKEND = contextvars.ContextVar("tenant", default="public"), "peerage.integrations.django.PeerageCache"
-settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3"}}, ALLOWED_HOSTS=["*"], CACHES={
-    "default": {"BACKEND": BACKEND, **{
-        "plain": {"KEY_PREFIX": "shop", "VERSION": 2},
-        "function": {"KEY_FUNCTION": lambda key, prefix, version: f"{tenant.get()}:{version}:{key}"},
-        "lazy": {"KEY_PREFIX": lazy(tenant.get, str)()},
-        "subclass": {"BACKEND": "__main__.Counting"}}[sys.argv[1]]}})
+settings.configure(
+    DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3"}},
+    ALLOWED_HOSTS=["*"],
+    CACHES={
+        "default": {
+            "BACKEND": BACKEND,
+            **{
+                "plain": {"KEY_PREFIX": "shop", "VERSION": 2},
+                "function": {"KEY_FUNCTION": lambda key, prefix, version: f"{tenant.get()}:{version}:{key}"},
+                "lazy": {"KEY_PREFIX": lazy(tenant.get, str)()},
+                "subclass": {"BACKEND": "__main__.Counting"},
+            }[sys.argv[1]],
+        }
+    },
+)
 django.setup()
 from django.core.cache import cache
 from django.http import HttpResponse

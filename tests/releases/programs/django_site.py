@@ -16,8 +16,11 @@ from django.utils import translation
 import peerage.testing
 from peerage.integrations.django import cache_page, cached, invalidate_tag
 
-settings.configure(ALLOWED_HOSTS=["*"], DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}},
-                   CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}})
+settings.configure(
+    ALLOWED_HOSTS=["*"],
+    DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}},
+    CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
+)
 django.setup()
 runs = []
 

@@ -6,7 +6,7 @@ import threading
 import time
 
 begun, ended, is_refreshing = [], [], threading.Event()
-atexit.register(lambda: print("unfinished runs:", len(begun) - len(ended)))     # it runs after the handlers of peerage
+atexit.register(lambda: print("unfinished runs:", len(begun) - len(ended)))  # it runs after the handlers of peerage
 import peerage
 import peerage.testing
 

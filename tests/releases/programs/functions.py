@@ -122,6 +122,7 @@ def case_a_method_with_other_decorators():
         @functools.wraps(function)
         def wrapper(*args, **kwargs):
             return function(*args, **kwargs)
+
         return wrapper
 
     class Service:

@@ -27,6 +27,7 @@ def by_metaclass(name, bases, members):
 
 
 for decorator, metaclass in (by_decorator, type), (lambda cls: cls, by_metaclass):
+
     @decorator
     class Query(metaclass=metaclass):
         @cache.cached(ignore=["root"])

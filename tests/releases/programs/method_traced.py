@@ -13,9 +13,15 @@ def traced(members):
     def wrap(function):
         return functools.wraps(function)(lambda *args: function(*args))
 
-    return {name: classmethod(wrap(member.__func__)) if isinstance(member, classmethod)
-            else wrap(member) if inspect.isfunction(member) else member
-            for name, member in members.items() if not name.startswith("_")}
+    return {
+        name: classmethod(wrap(member.__func__))
+        if isinstance(member, classmethod)
+        else wrap(member)
+        if inspect.isfunction(member)
+        else member
+        for name, member in members.items()
+        if not name.startswith("_")
+    }
 
 
 def by_decorator(cls):
@@ -29,6 +35,7 @@ def by_metaclass(name, bases, members):
 
 
 for decorator, metaclass in (by_decorator, type), (lambda cls: cls, by_metaclass):
+
     @decorator
     class Shop(metaclass=metaclass):
         @cache.cached(ignore=["self"])

@@ -19,6 +19,7 @@ def traced(cls):
 
 
 for operation in "refresh", "lookup", "key":
+
     @traced
     class Query:
         @cache.cached(name=operation, ignore=["root"])

@@ -25,7 +25,7 @@ def trace(function):
 
 
 query = Query()
-print(query.price(7, "USD"), asyncio.run(query.aprice(7, "USD")))       # as another worker would
+print(query.price(7, "USD"), asyncio.run(query.aprice(7, "USD")))  # as another worker would
 for name, function in inspect.getmembers(Query, inspect.isfunction):
     setattr(Query, name, trace(function))
 prices[7] = 2

@@ -35,8 +35,13 @@ class Shop(str):
 
 north, south = Shop("north"), Shop("south")
 north.stock.invalidate([7])
-for change in (lambda: north.price.invalidate(7, "EUR"), lambda: asyncio.run(north.price.ainvalidate(7)),
-               lambda: north.price.refresh(7), lambda: cache.delete(north.price.key(7)),
-               lambda: Shop.price.invalidate(south, 7), lambda: north.stock.invalidate([7])):
+for change in (
+    lambda: north.price.invalidate(7, "EUR"),
+    lambda: asyncio.run(north.price.ainvalidate(7)),
+    lambda: north.price.refresh(7),
+    lambda: cache.delete(north.price.key(7)),
+    lambda: Shop.price.invalidate(south, 7),
+    lambda: north.stock.invalidate([7]),
+):
     north.price(7), south.price(7), change()
     print(north.price.lookup(7).tier, south.price.lookup(7).tier, north.stock([7]), south.stock([7]))

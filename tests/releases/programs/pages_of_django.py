@@ -7,11 +7,17 @@ import django
 import django.conf
 
 django.conf.settings.configure(
-    SECRET_KEY="x", ALLOWED_HOSTS=["*"], ROOT_URLCONF="__main__",
+    SECRET_KEY="x",
+    ALLOWED_HOSTS=["*"],
+    ROOT_URLCONF="__main__",
     INSTALLED_APPS=["django.contrib.contenttypes", "django.contrib.auth"],
     DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
-    MIDDLEWARE=["django.contrib.sessions.middleware.SessionMiddleware",
-                "django.contrib.auth.middleware.AuthenticationMiddleware", "__main__.locate"])
+    MIDDLEWARE=[
+        "django.contrib.sessions.middleware.SessionMiddleware",
+        "django.contrib.auth.middleware.AuthenticationMiddleware",
+        "__main__.locate",
+    ],
+)
 django.setup()
 from django.http import HttpResponse
 from django.test import Client
@@ -32,6 +38,7 @@ def locate(get_response):
         shop.set(request.headers["X-Shop"])
         request.country = request.headers["X-Shop"].upper()
         return get_response(request)
+
     return respond
 
 
@@ -57,9 +64,17 @@ VIEWS = {
     "inputs": cache_page(60, vary=())(showing(lambda request: (request.country, request.headers.get("Accept")))),
     "vary": cache_page(60, vary=remembering)(showing(lambda request: bool(getattr(request, "device", 0)))),
     "anonymous": cache_page(60, anonymous=True)(showing(lambda request: request.user)),
-    "user": cache_page(60)(showing(lambda request: request.user)), "api": Api.as_view()}
+    "user": cache_page(60)(showing(lambda request: request.user)),
+    "api": Api.as_view(),
+}
 urlpatterns = [path(f"{name}/<int:pk>", view) for name, view in VIEWS.items()]
-got = [Client().get(f"/{name}/7", headers={"X-Shop": who} | more) for name in VIEWS for who in "abab"
-       for more in ({}, {"Authorization": "Token 1"})]
-print([(page.content, page.get("Cache-Control"), page.get("Vary")) for page in got]
-      + sorted((str(key), sorted(value[4].items())) for key in results().keys("*") if (value := results().get(key))))
+got = [
+    Client().get(f"/{name}/7", headers={"X-Shop": who} | more)
+    for name in VIEWS
+    for who in "abab"
+    for more in ({}, {"Authorization": "Token 1"})
+]
+print(
+    [(page.content, page.get("Cache-Control"), page.get("Vary")) for page in got]
+    + sorted((str(key), sorted(value[4].items())) for key in results().keys("*") if (value := results().get(key)))
+)

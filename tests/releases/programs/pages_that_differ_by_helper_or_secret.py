@@ -30,5 +30,8 @@ class Shops:
 configure("Shops")
 visit("property", lambda request: HttpResponse(request.title()))
 visit("vars", lambda request: HttpResponse(request.name()))
-visit("secret", lambda request: HttpResponse(list(request.META) and request.META["CSRF_COOKIE"][:2]),
-      ignore=["HTTP_COOKIE", "HTTP_SHOP"])
+visit(
+    "secret",
+    lambda request: HttpResponse(list(request.META) and request.META["CSRF_COOKIE"][:2]),
+    ignore=["HTTP_COOKIE", "HTTP_SHOP"],
+)

@@ -6,5 +6,8 @@ from django.http import HttpResponse
 
 configure()
 for name, listed in {"names": list, "copy": dict, "items": lambda meta: dict(meta.items())}.items():
-    visit(name, lambda request, listed=listed: HttpResponse(str("HTTP_VIA" in listed(request.META))),
-          ignore=["HTTP_COOKIE", "HTTP_SHOP"])
+    visit(
+        name,
+        lambda request, listed=listed: HttpResponse(str("HTTP_VIA" in listed(request.META))),
+        ignore=["HTTP_COOKIE", "HTTP_SHOP"],
+    )

@@ -40,9 +40,18 @@ class Hook(MiddlewareMixin):
 
 def view(request):
     template = engines["django"].from_string("{{ nothing|default:" + request.path[1:] + " }}{{ rows|join:'' }}")
-    return TemplateResponse(request, template, {"menu": [], "request": request, "rows": (row for row in "12"),
-                                                "frame": Frame(), "private": lambda: request._shop,
-                                                "local": lambda: current.shop})
+    return TemplateResponse(
+        request,
+        template,
+        {
+            "menu": [],
+            "request": request,
+            "rows": (row for row in "12"),
+            "frame": Frame(),
+            "private": lambda: request._shop,
+            "local": lambda: current.shop,
+        },
+    )
 
 
 configure("Hook")

@@ -30,6 +30,7 @@ cache, runs = peerage.cache(ttl="1h"), []
 
 class Plain(models.Model):
     price = models.IntegerField(default=100)
+
     class Meta:
         app_label = "shop"
 
@@ -123,6 +124,7 @@ def with_default(row=DEFAULT):
 def passing(function):
     def wrapper(*args):
         return function(*args[::1])
+
     wrapper.__wrapped__, wrapper.__qualname__ = function, "wrapped"
     return wrapper
 
@@ -158,11 +160,20 @@ def main():
     def expire(row):
         orm.object_session(row).expire(row)
 
-    rows = [lambda: Declared.objects.get(), lambda: Line(Declared.objects.get()),
-            lambda: get(Mapped, 1), lambda: get(Mapped, 1, expire),
-            lambda: get(Player, 1), lambda: get(Player, 2), lambda: get(Player, 1, expire), lambda: Player(9, 90),
-            lambda: get(Hero, 1), lambda: get(Hero, 1, expire), lambda: get(Hero, 1, lambda row: row.league),
-            lambda: Hero(id=9, price=9)]
+    rows = [
+        lambda: Declared.objects.get(),
+        lambda: Line(Declared.objects.get()),
+        lambda: get(Mapped, 1),
+        lambda: get(Mapped, 1, expire),
+        lambda: get(Player, 1),
+        lambda: get(Player, 2),
+        lambda: get(Player, 1, expire),
+        lambda: Player(9, 90),
+        lambda: get(Hero, 1),
+        lambda: get(Hero, 1, expire),
+        lambda: get(Hero, 1, lambda row: row.league),
+        lambda: Hero(id=9, price=9),
+    ]
     for version, options in enumerate(({}, {"tags": ["row:{row}"]}, {"channel": "{row}"})):
         for decorate in cache.cached, cached:
             function = decorate(version=version, **options)(price)

@@ -9,8 +9,11 @@ from _rows import Hero, hero
 
 import peerage
 
-CACHE, FUNCTION = {"plain": ({}, {}), "tags": ({"vary": str}, {"tags": ["{hero.id}"]}),
-                   "channel": ({"transactions": True}, {"channel": "all"})}[sys.argv[1]]
+CACHE, FUNCTION = {
+    "plain": ({}, {}),
+    "tags": ({"vary": str}, {"tags": ["{hero.id}"]}),
+    "channel": ({"transactions": True}, {"channel": "all"}),
+}[sys.argv[1]]
 stock, steps = [1], []
 cache = peerage.cache("stock", ttl=60, **CACHE)
 

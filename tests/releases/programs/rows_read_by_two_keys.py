@@ -28,7 +28,8 @@ def number(kind):
     return run(sa.select(KEYS[kind].table.c.n).where(KEYS[kind] == 1).filter_by(firm_id=1))
 
 
-run(sa.text("""
+run(
+    sa.text("""
     CREATE TABLE two_firm (id int PRIMARY KEY);
     CREATE TABLE two_user (id int PRIMARY KEY);
     CREATE TABLE two_event (id int PRIMARY KEY) PARTITION BY RANGE (id);
@@ -41,7 +42,8 @@ run(sa.text("""
     INSERT INTO two_event SELECT id FROM two_user;
     INSERT INTO two_ticket SELECT 1, id, 0 FROM two_user;
     INSERT INTO two_reply SELECT 1, id, id, 0 FROM two_user;
-    ANALYZE two_firm, two_event_rest, two_ticket, two_reply"""))
+    ANALYZE two_firm, two_event_rest, two_ticket, two_reply""")
+)
 try:
     for kind, key in KEYS.items():
         for value in 1, 2, 3, 1:

@@ -11,13 +11,23 @@ import django
 from django.conf import settings
 
 if sys.argv[1] == "psycopg2":
-    sys.modules["psycopg"] = None       # Django prefers it if it can be imported
+    sys.modules["psycopg"] = None  # Django prefers it if it can be imported
 url = urllib.parse.urlsplit(os.environ["TEST_URL"])
 settings.configure(
-    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": url.path[1:], "USER": url.username,
-                           "HOST": url.hostname, "PORT": url.port}},
-    INSTALLED_APPS=["peerage.integrations.django", "__main__"], PEERAGE_WATCH_TABLES=True, PEERAGE_WATCH_ROWS=True,
-    CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}})
+    DATABASES={
+        "default": {
+            "ENGINE": "django.db.backends.postgresql",
+            "NAME": url.path[1:],
+            "USER": url.username,
+            "HOST": url.hostname,
+            "PORT": url.port,
+        }
+    },
+    INSTALLED_APPS=["peerage.integrations.django", "__main__"],
+    PEERAGE_WATCH_TABLES=True,
+    PEERAGE_WATCH_ROWS=True,
+    CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
+)
 django.setup()
 
 from django.db import connection, models  # noqa: E402

@@ -11,8 +11,13 @@ from peerage.integrations.sqlalchemy import watch_tables
 
 engine, metadata = sa.create_engine(os.environ["TEST_URL"]), sa.MetaData()
 watch_tables(engine, rows=True)
-task = sa.Table("kept_task", metadata, sa.Column("id", sa.Integer, primary_key=True),
-                sa.Column("parent_id", sa.ForeignKey("kept_task.id")), sa.Column("n", sa.Integer))
+task = sa.Table(
+    "kept_task",
+    metadata,
+    sa.Column("id", sa.Integer, primary_key=True),
+    sa.Column("parent_id", sa.ForeignKey("kept_task.id")),
+    sa.Column("n", sa.Integer),
+)
 runs = []
 
 
@@ -32,8 +37,13 @@ try:
     with engine.begin() as connection:
         connection.execute(task.insert().values([(pk, 1 + (pk > 5), 0) for pk in range(1, 400)]))
     update = task.update().values(n=task.c.n + 1)
-    for write in (update.filter_by(id=1), update.filter_by(parent_id=1), update.filter_by(parent_id=9),
-                  update.filter_by(parent_id=1).returning(task.c.n), task.delete().filter_by(parent_id=2)):
+    for write in (
+        update.filter_by(id=1),
+        update.filter_by(parent_id=1),
+        update.filter_by(parent_id=9),
+        update.filter_by(parent_id=1).returning(task.c.n),
+        task.delete().filter_by(parent_id=2),
+    ):
         with engine.begin() as connection:
             sa.event.listen(connection, "after_cursor_execute", audit)
             result = connection.execute(write)

@@ -24,8 +24,11 @@ class Sale(Base):
 
 Base.metadata.create_all(engine)
 with engine.begin() as setup:
-    for statement in ("CREATE TABLE visit (n integer)", "INSERT INTO stock VALUES (1, 10)",
-                      "CREATE TRIGGER sold AFTER INSERT ON sale BEGIN UPDATE stock SET n = n - 1; END"):
+    for statement in (
+        "CREATE TABLE visit (n integer)",
+        "INSERT INTO stock VALUES (1, 10)",
+        "CREATE TRIGGER sold AFTER INSERT ON sale BEGIN UPDATE stock SET n = n - 1; END",
+    ):
         setup.exec_driver_sql(statement)
 peerage.testing.clean()
 watch_tables(engine)

@@ -14,10 +14,20 @@ from django.conf import settings
 
 url, follows_rows = sa.make_url(os.environ["TEST_URL"]), sys.argv[1] == "rows"
 settings.configure(
-    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": url.database, "USER": url.username,
-                           "HOST": url.host, "PORT": url.port}},
-    INSTALLED_APPS=["peerage.integrations.django", "__main__"], PEERAGE_WATCH_TABLES=True,
-    PEERAGE_WATCH_ROWS=follows_rows, CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}})
+    DATABASES={
+        "default": {
+            "ENGINE": "django.db.backends.postgresql",
+            "NAME": url.database,
+            "USER": url.username,
+            "HOST": url.host,
+            "PORT": url.port,
+        }
+    },
+    INSTALLED_APPS=["peerage.integrations.django", "__main__"],
+    PEERAGE_WATCH_TABLES=True,
+    PEERAGE_WATCH_ROWS=follows_rows,
+    CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
+)
 django.setup()
 
 from django.db import connection, models, transaction  # noqa: E402

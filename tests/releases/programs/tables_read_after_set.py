@@ -18,6 +18,9 @@ def report(*statements):
 
 for statement in "INSERT INTO term VALUES (1)", "SELECT 1", "INSERT INTO term VALUES (2)", "SELECT 1":
     send(engine, statement)
-    print(report("SET @sum = (SELECT sum(n) FROM term)", "SELECT @sum"),
-          report("SET STATEMENT max_statement_time = 60 FOR SELECT sum(n) FROM term"), f"({len(runs)} runs)")
+    print(
+        report("SET @sum = (SELECT sum(n) FROM term)", "SELECT @sum"),
+        report("SET STATEMENT max_statement_time = 60 FOR SELECT sum(n) FROM term"),
+        f"({len(runs)} runs)",
+    )
 send(admin, "DROP DATABASE sums")

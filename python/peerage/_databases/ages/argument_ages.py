@@ -26,8 +26,8 @@ from . import requests, rows
 from .ignored_arguments import search
 from .withheld_results import Age, Result
 
-GLANCE_VALUES_MAX = 32          # each miss searches at most this many values of an ignored argument for rows
-IGNORED_VALUES_MAX = 10_000     # the limit of a second search, which is made only if the call was ever invalidated
+GLANCE_VALUES_MAX = 32  # each miss searches at most this many values of an ignored argument for rows
+IGNORED_VALUES_MAX = 10_000  # the limit of a second search, which is made only if the call was ever invalidated
 
 # This is when ages began to be recorded, by each node's clock. Data of unknown age counts as loaded at that time.
 _first_moments: Moments = {}
@@ -54,7 +54,7 @@ def inputs_of(node: Node, objects: Objects | None, ignored: list[object], sessio
     global _modules_seen
     if _modules_seen != len(sys.modules) or weakref.ref(node) not in _first_moments:
         _modules_seen = len(sys.modules)
-        watch(node)     # the program may have imported a database library or framework since the last call
+        watch(node)  # the program may have imported a database library or framework since the last call
     found = Inputs(objects, ignored, session)
     return found if found.need_check else None
 
@@ -71,11 +71,11 @@ class Inputs:
 
     def __init__(self, objects: Objects | None, ignored: list[object], session: object = None) -> None:
         self.objects, self._request, self._own = objects, requests.current(), own_invalidations.mine.get()
-        self._ages: dict[Age, str] = {}     # the age of each row and session, with the name of its class for the log
-        self._rows: list[Any] = []          # the rows whose ages are in `_ages`
-        self.loaded_rows: list[Any] = []    # with `needs_rows`, all rows that were loaded from the database
-        self._others: list[Any] = []        # the other arguments, which count as loaded when the request began
-        self._large: list[Any] = []         # the ignored arguments that were too large to search completely
+        self._ages: dict[Age, str] = {}  # the age of each row and session, with the name of its class for the log
+        self._rows: list[Any] = []  # the rows whose ages are in `_ages`
+        self.loaded_rows: list[Any] = []  # with `needs_rows`, all rows that were loaded from the database
+        self._others: list[Any] = []  # the other arguments, which count as loaded when the request began
+        self._large: list[Any] = []  # the ignored arguments that were too large to search completely
         found = list(objects.declared) if objects else []
         for value in (behind(value, evaluates=False) for value in ignored if value is not None):
             if type(value) not in ATOMS:
@@ -86,8 +86,9 @@ class Inputs:
         self._add(found)
         if session is not None and (sessions := _sessions()) and sessions.has_rows(session):
             self._ages[sessions.age_of(session) or Age(dict(_first_moments))] = type(session).__name__
-        self.need_check = bool(self._ages or self.loaded_rows or self._others or self._large
-                               or (objects and objects.needs_check))
+        self.need_check = bool(
+            self._ages or self.loaded_rows or self._others or self._large or (objects and objects.needs_check)
+        )
 
     @classmethod
     def as_old_as(cls, since: Moments) -> Inputs:
@@ -200,8 +201,10 @@ class Inputs:
         def is_outdated(since: int) -> bool:
             return node.invalidated_since(*place, item.tags, since, load_id)
 
-        ages = sorted((age for age in self._ages if is_outdated(age.since.get(reference, 0))),
-                      key=lambda age: age.since.get(reference, 0))
+        ages = sorted(
+            (age for age in self._ages if is_outdated(age.since.get(reference, 0))),
+            key=lambda age: age.since.get(reference, 0),
+        )
         if self._request and self._others and is_outdated(self._request.age.since.get(reference, 0)):
             home, others, name = self._request.age, self._others, ""
             if (sessions := _sessions()) and any(map(sessions.is_session, others)):

@@ -26,7 +26,7 @@ def search(argument: object, values_max: int) -> tuple[list[Any], bool]:
     level = [argument]
     while level:
         members, unread = [], _members_below(level, found, seen)
-        with ignoring(RuntimeError):     # raised if another thread changes a collection meanwhile
+        with ignoring(RuntimeError):  # raised if another thread changes a collection meanwhile
             members = list(islice(unread, values_max + 1))
         values_max -= len(members)
         # A value that the garbage collector does not track, such as a string, can't contain a row.

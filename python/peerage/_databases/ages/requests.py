@@ -39,7 +39,7 @@ class RequestAge:
             own_invalidations.begin_request()
 
     def __exit__(self, *_: object) -> None:
-        self.is_open = False        # a task that outlives the request must no longer count as part of it
+        self.is_open = False  # a task that outlives the request must no longer count as part of it
         self.age.results.clear()
         if _current.get() is self:
             _current.set(self._outer)

@@ -15,7 +15,7 @@ from ...terms import Terms
 from ..moments import Moments
 
 BYTES_MAX = 64 << 20
-BYTES_OF_ENTRY = 500        # the estimated memory of an entry, beside its key and value
+BYTES_OF_ENTRY = 500  # the estimated memory of an entry, beside its key and value
 # A warning is logged only after this many calls with one outdated object, because a single call may be a harmless race.
 REPORTED_CALLS = 10
 
@@ -23,10 +23,10 @@ REPORTED_CALLS = 10
 class Result(NamedTuple):
     node: Node
     item: Item
-    ages: list[Age]             # when the outdated rows and sessions among the call's arguments were loaded
-    others: list[object] | None     # the arguments that are neither rows nor sessions, if the request is outdated
+    ages: list[Age]  # when the outdated rows and sessions among the call's arguments were loaded
+    others: list[object] | None  # the arguments that are neither rows nor sessions, if the request is outdated
     made: float
-    moment: int                 # the node's logical time up to which the result is known not to be invalidated
+    moment: int  # the node's logical time up to which the result is known not to be invalidated
 
     def is_for(self, node: Node, ages: Collection[Age], others: list[object]) -> bool:
         """Return whether a call with these ages and other arguments may get this result."""
@@ -43,7 +43,7 @@ class Age:
     """Holds when a row was loaded, or a session or request began, and the results that are kept for it alone."""
 
     _bytes = 0
-    _calls = 0      # how many calls have added a result here, or were answered with one
+    _calls = 0  # how many calls have added a result here, or were answered with one
 
     def __init__(self, since: Moments) -> None:
         self.since = since
@@ -67,7 +67,7 @@ class Age:
         self.results[place[0]] = result._replace(moment=moment)
         try:
             return Hit((decode(item.value_type, item.content, terms.pickle), "local", 0, False))
-        except expected(Exception):       # if the value can't be decoded, the function runs again
+        except expected(Exception):  # if the value can't be decoded, the function runs again
             return None
 
     def count_call(self, terms: Terms, holder: str) -> None:
@@ -76,7 +76,10 @@ class Age:
         `holder` is the class of the row or session that keeps these results, or "" for a request."""
         self._calls += 1
         if self._calls >= REPORTED_CALLS:
-            cause = (f"it is given a {holder} from before an invalidation. Replace that by a new one" if holder else
-                     "its request or task began before an invalidation, and an argument that is not in the key may be "
-                     "as old. Pass a session or a newly loaded row in its place, or split the task")
+            cause = (
+                f"it is given a {holder} from before an invalidation. Replace that by a new one"
+                if holder
+                else "its request or task began before an invalidation, and an argument that is not in the key may be "
+                "as old. Pass a session or a newly loaded row in its place, or split the task"
+            )
             warn_once(f"Results of {terms.function_name} are withheld from other callers, because {cause}")

@@ -16,30 +16,30 @@ from ..drivers import Driver
 SAVEPOINT = "peerage_catalog"
 
 T = TypeVar("T")
-Rows = Callable[..., list[Any]]     # a function that runs a query with any parameters, and returns its rows as tuples
+Rows = Callable[..., list[Any]]  # a function that runs a query with any parameters, and returns its rows as tuples
 
 # A fact describes one object of the database by a kind from KINDS, a name and a text. The text is None if the server
 # hides the definition from this user, or if the definition is not in SQL.
 Fact = tuple[str, str, str | None]
 
 KINDS = (
-    "table",            # the name is that of a table or materialized view; the text is empty
-    "view",             # the text is the view's query; a write to the view reaches the tables in it
-    "policy",           # the text names what else is read whenever the named table or view is queried
-    "trigger",          # the text is code that runs when the named table or view is written
-    "routine",          # the text is the body of the named stored function or procedure
-    "reader",           # like "routine", but the routine is declared not to write anything itself
-    "query_safe",       # the routines of this name are assumed to write nothing when a SELECT calls them
-    "runs_text",        # the named routine is not in SQL, and may run a statement that it is given, as dblink_exec does
-    "partition",        # the text names a partition or child of the named table
-    "reference",        # the text names a table that has a foreign key to the named table
-    "on_update",        # like "reference", where an update of the named table cascades to the other one
-    "on_delete",        # like "reference", where a delete from the named table cascades to the other one
-    "schema",           # the text lists the tables and views of the named schema (see `schema_facts`)
-    "dialect",          # the name is the SQL dialect by which the server reads quotes and comments
+    "table",  # the name is that of a table or materialized view; the text is empty
+    "view",  # the text is the view's query; a write to the view reaches the tables in it
+    "policy",  # the text names what else is read whenever the named table or view is queried
+    "trigger",  # the text is code that runs when the named table or view is written
+    "routine",  # the text is the body of the named stored function or procedure
+    "reader",  # like "routine", but the routine is declared not to write anything itself
+    "query_safe",  # the routines of this name are assumed to write nothing when a SELECT calls them
+    "runs_text",  # the named routine is not in SQL, and may run a statement that it is given, as dblink_exec does
+    "partition",  # the text names a partition or child of the named table
+    "reference",  # the text names a table that has a foreign key to the named table
+    "on_update",  # like "reference", where an update of the named table cascades to the other one
+    "on_delete",  # like "reference", where a delete from the named table cascades to the other one
+    "schema",  # the text lists the tables and views of the named schema (see `schema_facts`)
+    "dialect",  # the name is the SQL dialect by which the server reads quotes and comments
     "hidden_triggers",  # the server may have triggers that it does not list for this user
 )
-TEMPORARY = ""      # the name of the schema that has all temporary tables and views
+TEMPORARY = ""  # the name of the schema that has all temporary tables and views
 
 
 def schema_facts(relations: Iterable[tuple[str, str]]) -> list[Fact]:
@@ -50,13 +50,16 @@ def schema_facts(relations: Iterable[tuple[str, str]]) -> list[Fact]:
     for schema, name in relations:
         schemas.setdefault(schema, set()).add(name.casefold())
     texts: dict[str, str] = {}
-    return [("schema", schema, texts.setdefault(text := "\0".join(sorted(names)), text))
-            for schema, names in schemas.items()]
+    return [
+        ("schema", schema, texts.setdefault(text := "\0".join(sorted(names)), text))
+        for schema, names in schemas.items()
+    ]
 
 
 def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: bool) -> T:
     """Call `read` with a function that runs queries on the driver's connection, and return its result."""
     with contextlib.closing(driver.cursor()) as cursor:
+
         def rows(query: str, *parameters: str) -> list[Any]:
             cursor.execute(query, *([parameters] if parameters else []))
             return [as_tuple(row) for row in cursor.fetchall()]
@@ -68,7 +71,7 @@ def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: b
         try:
             return read(rows)
         except Exception:
-            with ignoring():        # a failure here or in the RELEASE must not hide the exception that came before it
+            with ignoring():  # a failure here or in the RELEASE must not hide the exception that came before it
                 cursor.execute(f"ROLLBACK TO SAVEPOINT {SAVEPOINT}")
             raise
         finally:

@@ -18,21 +18,28 @@ RELATIONS = f"SELECT table_schema, table_name, table_type FROM information_schem
 QUERIES = (
     "SELECT DISTINCT 'view', table_name, NULLIF(REPLACE(view_definition, CONCAT('`', table_schema, '`.'), ''), '') "
     f"FROM information_schema.views WHERE table_schema {_OWN}",
-    *(f"SELECT DISTINCT 'on_{verb}', referenced_table_name, table_name FROM information_schema.referential_constraints "
-      f"WHERE {verb}_rule NOT IN ('RESTRICT', 'NO ACTION')" for verb in ("update", "delete")),
+    *(
+        f"SELECT DISTINCT 'on_{verb}', referenced_table_name, table_name FROM information_schema.referential_constraints "
+        f"WHERE {verb}_rule NOT IN ('RESTRICT', 'NO ACTION')"
+        for verb in ("update", "delete")
+    ),
 )
 # TRIGGERS and ROUTINES each return the kind, name and body of a fact. Their last three columns are the object's type,
 # schema and name, which `_as_written` needs for SHOW CREATE.
-TRIGGERS = ("SELECT 'trigger', event_object_table, action_statement, 'TRIGGER' AS t, trigger_schema, trigger_name "
-            f"FROM information_schema.triggers WHERE trigger_schema {_OWN}")
+TRIGGERS = (
+    "SELECT 'trigger', event_object_table, action_statement, 'TRIGGER' AS t, trigger_schema, trigger_name "
+    f"FROM information_schema.triggers WHERE trigger_schema {_OWN}"
+)
 # Each routine counts as one that may write, because the server checks neither READS SQL DATA nor NO SQL.
-ROUTINES = ("SELECT 'routine', routine_name, IF(routine_body = 'SQL', routine_definition, NULL), routine_type, "
-            f"routine_schema, specific_name FROM information_schema.routines WHERE routine_schema {_OWN}")
+ROUTINES = (
+    "SELECT 'routine', routine_name, IF(routine_body = 'SQL', routine_definition, NULL), routine_type, "
+    f"routine_schema, specific_name FROM information_schema.routines WHERE routine_schema {_OWN}"
+)
 ER_NO_SUCH_TABLE, ER_OPTION_PREVENTS_STATEMENT = 1146, 1290
 # From this version on, MariaDB lists the triggers of each table that the user may write, without the privilege TRIGGER.
 MARIADB_LISTS_ALL_TRIGGERS = 10, 11
 
-_NUMBERS = re.compile(r"seq_\d+_to_\d+(?:_step_\d+)?")      # MariaDB's built-in tables of numbers
+_NUMBERS = re.compile(r"seq_\d+_to_\d+(?:_step_\d+)?")  # MariaDB's built-in tables of numbers
 _GRANT = re.compile(r"GRANT (.+?) ON (\*|`(?:[^`]|``)+`)\.(\*|`(?:[^`]|``)+`) TO ")
 
 
@@ -46,14 +53,17 @@ def read_facts(rows: Rows) -> list[Fact]:
     facts += _views_of_hidden_tables(facts, is_mariadb)
     # A server that was started without its system tables refuses the queries for routines and grants. It then counts as
     # having none.
-    found = {(kind, name, body): where for kind, name, body, *where
-             in rows(TRIGGERS) + _unless_refused(rows, ROUTINES, ER_NO_SUCH_TABLE)}
+    found = {
+        (kind, name, body): where
+        for kind, name, body, *where in rows(TRIGGERS) + _unless_refused(rows, ROUTINES, ER_NO_SUCH_TABLE)
+    }
     for (kind, name, body), where in found.items():
         is_exact = is_mariadb or not body or not re.search("['\"]", body)
         facts.append((kind, name, body if is_exact else _as_written(rows, *where)))
     lists_all = is_mariadb and tuple(map(int, re.findall(r"\d+", version)[:2])) >= MARIADB_LISTS_ALL_TRIGGERS
     if not lists_all and lacks_trigger_privilege(
-            [grant for grant, in _unless_refused(rows, "SHOW GRANTS", ER_OPTION_PREVENTS_STATEMENT)]):
+        [grant for (grant,) in _unless_refused(rows, "SHOW GRANTS", ER_OPTION_PREVENTS_STATEMENT)]
+    ):
         facts.append(("hidden_triggers", "", ""))
     return facts
 
@@ -79,8 +89,11 @@ def _views_of_hidden_tables(facts: list[Fact], is_mariadb: bool) -> list[Fact]:
         is_table = any(form in text.casefold() for form in ("`" + name.replace("`", "``") + "`", f".{name}"))
         return is_table and not (is_mariadb and _NUMBERS.fullmatch(name))
 
-    return [("view", name, None) for kind, name, text in facts
-            if kind == "view" and text and any(is_hidden(source, text) for source in sources_of(text, "mysql") - seen)]
+    return [
+        ("view", name, None)
+        for kind, name, text in facts
+        if kind == "view" and text and any(is_hidden(source, text) for source in sources_of(text, "mysql") - seen)
+    ]
 
 
 def _as_written(rows: Rows, object_type: str, schema: str, name: str) -> str | None:
@@ -97,5 +110,8 @@ def lacks_trigger_privilege(grants: list[str]) -> bool:
     """Return whether these lines of SHOW GRANTS let the user write some table whose triggers the user may not see."""
     scopes = [(set(re.findall(r"\w+", found[1])), found[2], found[3]) for found in map(_GRANT.match, grants) if found]
     visible = {(schema, table) for privileges, schema, table in scopes if privileges & {"ALL", "TRIGGER"}}
-    return any(visible.isdisjoint([("*", "*"), (schema, "*"), (schema, table)])
-               for privileges, schema, table in scopes if privileges & {"INSERT", "UPDATE", "DELETE"})
+    return any(
+        visible.isdisjoint([("*", "*"), (schema, "*"), (schema, table)])
+        for privileges, schema, table in scopes
+        if privileges & {"INSERT", "UPDATE", "DELETE"}
+    )

@@ -14,11 +14,11 @@ from typing import NamedTuple
 from ..sql.names import words_of
 from .facts import TEMPORARY, Fact, Rows, schema_facts
 
-FIRST_OWN_OID = 16384       # objects with smaller OIDs are built into PostgreSQL
+FIRST_OWN_OID = 16384  # objects with smaller OIDs are built into PostgreSQL
 # The text of a fact is later scanned as SQL. Putting these verbs before a table's name makes that scan conclude that
 # the rule or routine may write the table in any way.
 VERBS = "update delete "
-ACTIONS = "c", "n", "d"     # pg_constraint's codes for the foreign-key actions CASCADE, SET NULL and SET DEFAULT
+ACTIONS = "c", "n", "d"  # pg_constraint's codes for the foreign-key actions CASCADE, SET NULL and SET DEFAULT
 
 RELATIONS = f"""SELECT oid::int8, relname::text, relkind::text,
                        CASE WHEN relpersistence <> 't' THEN relnamespace::regnamespace::text END AS schema_name
@@ -78,9 +78,9 @@ class _Routine(NamedTuple):
     is_pure: bool
     is_in_c: bool
     takes_text: bool
-    body: str | None        # None if it is not in SQL, and empty if it is stored as a parse tree
-    writes: bool | None     # whether the parse tree has a write
-    calls: str | None       # the names of the functions in the parse tree
+    body: str | None  # None if it is not in SQL, and empty if it is stored as a parse tree
+    writes: bool | None  # whether the parse tree has a write
+    calls: str | None  # the names of the functions in the parse tree
 
 
 def read_facts(rows: Rows) -> list[Fact]:
@@ -93,10 +93,16 @@ def read_facts(rows: Rows) -> list[Fact]:
     routines = _add_routines(rows, listed, facts)
     views = {oid for oid, _, kind, _ in found if kind == "v"}
     facts.update(_uses(rows, relations, routines, views, _text_runners(listed)))
-    facts.update(("trigger", relations[table], f"{routines[routine][1]}()") for table, routine in rows(TRIGGERS)
-                 if table in relations and routine in routines)
-    facts.update(("partition", relations[parent], relations[child]) for parent, child in rows(PARTITIONS)
-                 if parent in relations and child in relations)
+    facts.update(
+        ("trigger", relations[table], f"{routines[routine][1]}()")
+        for table, routine in rows(TRIGGERS)
+        if table in relations and routine in routines
+    )
+    facts.update(
+        ("partition", relations[parent], relations[child])
+        for parent, child in rows(PARTITIONS)
+        if parent in relations and child in relations
+    )
     for parent, child, on_update, on_delete in rows(KEYS):
         kinds = ["reference", *["on_update"] * (on_update in ACTIONS), *["on_delete"] * (on_delete in ACTIONS)]
         if parent in relations and child in relations:
@@ -108,7 +114,7 @@ def _add_routines(rows: Rows, listed: list[_Routine], facts: set[Fact]) -> dict[
     """Add the facts of all routines to `facts`.
 
     Return, by OID, each routine that is not written in C: its kind, its name, and VERBS if its parsed body writes."""
-    of_extensions = {oid for oid, in rows(EXTENSION_ROUTINES)}
+    of_extensions = {oid for (oid,) in rows(EXTENSION_ROUTINES)}
     routines, declared, own = {}, set(), set()
     for oid, name, is_volatile, _, is_in_c, takes_text, body, writes, _ in listed:
         if oid not in of_extensions:
@@ -128,7 +134,7 @@ def _add_routines(rows: Rows, listed: list[_Routine], facts: set[Fact]) -> dict[
 
 def _text_runners(listed: list[_Routine]) -> set[int]:
     """Return the OIDs of the routines that may use a string as SQL, by themselves or through other routines."""
-    callers: dict[str, list[_Routine]] = {}     # by each word of their code
+    callers: dict[str, list[_Routine]] = {}  # by each word of their code
     waiting, found = [], set()
     for routine in listed:
         code = routine.body or routine.calls or ""
@@ -144,8 +150,9 @@ def _text_runners(listed: list[_Routine]) -> set[int]:
     return found
 
 
-def _uses(rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, str, str]],
-          views: set[int], runners: set[int]) -> Iterator[Fact]:
+def _uses(
+    rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, str, str]], views: set[int], runners: set[int]
+) -> Iterator[Fact]:
     """Yield a fact for each relation, routine or string that a view, rule, policy, default or parsed routine uses."""
     users = {("pg_proc", oid): routine for oid, routine in routines.items()}
     for system_table, oid, table, role in rows(PARTS):

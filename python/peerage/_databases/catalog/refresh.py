@@ -31,26 +31,31 @@ if TYPE_CHECKING:
     from ..slices.keys import Table
 
 CATALOG_S = 300.0
-READING_S = 5.0             # other threads wait at most this long for the thread that reads the catalog
-RETRY_S = 10.0              # a connection that has failed to read the catalog waits this long to try again
-FAILURES_MAX = 3            # after this many failures in a row, all connections wait for RETRY_S
+READING_S = 5.0  # other threads wait at most this long for the thread that reads the catalog
+RETRY_S = 10.0  # a connection that has failed to read the catalog waits this long to try again
+FAILURES_MAX = 3  # after this many failures in a row, all connections wait for RETRY_S
 # Within CATALOG_S, statements with unknown table names may cause at most this many extra readings of the catalog.
 DOUBTS_MAX = 32
-NAMES_MAX = 10_000          # the most names that are remembered as missing from the catalog
+NAMES_MAX = 10_000  # the most names that are remembered as missing from the catalog
 # If the catalog has gained more names than this, `may_have_missed` returns True without searching the statements.
 SEARCHED_MAX = 16
-TEMPORARY_MAX = 256         # so many statements that have made temporary tables are remembered
+TEMPORARY_MAX = 256  # so many statements that have made temporary tables are remembered
 MEMO_CHARACTERS_MAX = 4 << 20
 
-_READERS = {"postgresql": postgresql.read_facts, "mysql": mysql.read_facts, "mariadb": mysql.read_facts,
-            "sqlite": sqlite.read_facts}
+_READERS = {
+    "postgresql": postgresql.read_facts,
+    "mysql": mysql.read_facts,
+    "mariadb": mysql.read_facts,
+    "sqlite": sqlite.read_facts,
+}
 
 
 def read_facts(driver: Driver, *, is_in_transaction: bool) -> list[Fact]:
     """Return the facts of a connection's database. Raise whatever the driver raises."""
     if (read := _READERS.get(driver.database)) is None:
-        raise NotImplementedError("only PostgreSQL, MariaDB, MySQL and SQLite are supported, "
-                                  f"and not {driver.database}")
+        raise NotImplementedError(
+            f"only PostgreSQL, MariaDB, MySQL and SQLite are supported, and not {driver.database}"
+        )
     return read_with(read, driver, is_in_transaction=is_in_transaction)
 
 
@@ -60,8 +65,8 @@ def without(skipped: Matcher, tables: frozenset[str]) -> frozenset[str]:
 
 class Options(NamedTuple):
     site: Site
-    skipped: Matcher        # matches `skip_tables` as they are typed, without a catalog
-    slices: SiteSlices | None = None        # None unless single rows are tracked too
+    skipped: Matcher  # matches `skip_tables` as they are typed, without a catalog
+    slices: SiteSlices | None = None  # None unless single rows are tracked too
     skip_tables: tuple[str, ...] = ()
 
 
@@ -69,8 +74,8 @@ class Circumstances(NamedTuple):
     """Describes the connection on which the catalog is read."""
 
     is_in_transaction: bool
-    sees_present: bool      # false if its transaction may read an earlier snapshot
-    wait_for: Callable[[Callable[[], object]], None]        # calls a function that blocks
+    sees_present: bool  # false if its transaction may read an earlier snapshot
+    wait_for: Callable[[Callable[[], object]], None]  # calls a function that blocks
 
 
 class Reading:
@@ -80,16 +85,16 @@ class Reading:
         self.catalog, self.moment, self.membership, self._skipped = catalog, moment, membership, skipped
         self.until = time.monotonic() + CATALOG_S
         self.id, self.pid = os.urandom(16).hex(), os.getpid()
-        self.keys: dict[str, Table] = {}        # the key columns of each table, if the database is tracked by row
+        self.keys: dict[str, Table] = {}  # the key columns of each table, if the database is tracked by row
         self.memo: dict[str, Touched] = {}
         # `plain` has the entries of `memo` that the fast path of `Connection.before` may use: queries that call no
         # routine, and single INSERT, UPDATE and DELETE statements.
         self.plain: dict[str, Touched] = {}
         # Statements with equal tables share one `Touched`, to save memory: a query may read a thousand partitions.
         self._distinct: dict[Touched, Touched] = {}
-        self._outdated: set[str] = set()        # the statements that `replace_catalog` has taken out of `memo`
+        self._outdated: set[str] = set()  # the statements that `replace_catalog` has taken out of `memo`
         self._characters = 0
-        self._has_forgotten = False     # true once `memo` has been emptied because it was full
+        self._has_forgotten = False  # true once `memo` has been emptied because it was full
 
     def touched_by(self, sql: str, kind: Kind) -> Touched:
         if (found := self.memo.get(sql)) is None:
@@ -147,10 +152,10 @@ class Database:
     def __init__(self, options: Options) -> None:
         self.options, self.site = options, options.site
         self.reading: Reading | None = None
-        self._failures = 0      # how many readings in a row have failed
+        self._failures = 0  # how many readings in a row have failed
         self._retry_at = self._doubts_until = self._claimed_until = 0.0
         self._doubts = 0
-        self._unknown: set[str] = set()     # names that the catalog lacks, and that must not cause another reading
+        self._unknown: set[str] = set()  # names that the catalog lacks, and that must not cause another reading
         self._temporary: list[frozenset[Fact]] = []
         self.site.databases.add(self)
 
@@ -181,8 +186,9 @@ class Database:
         return self._doubts < DOUBTS_MAX and bool(self._unknown_in(sql, reading))
 
     def _unknown_in(self, sql: str, reading: Reading) -> list[str]:
-        return [name for name in sources_of(sql, reading.catalog.dialect) - self._unknown
-                if not reading.catalog.knows(name)]
+        return [
+            name for name in sources_of(sql, reading.catalog.dialect) - self._unknown if not reading.catalog.knows(name)
+        ]
 
     def note_temporary(self, facts: frozenset[Fact]) -> None:
         """Add temporary tables and views to the catalog, because the server may list them for no other connection."""
@@ -245,9 +251,11 @@ class Database:
                 self._retry_at = time.monotonic() + RETRY_S
             if earlier is None or time.monotonic() > earlier.until:
                 self.reading = None
-            warn_once(f"The catalog of a {driver.database} database can't be read, so results with tables=True that "
-                      "query it are not cached, and its writes invalidate all tables: "
-                      f"{printable(text_of(error))[:300]}")
+            warn_once(
+                f"The catalog of a {driver.database} database can't be read, so results with tables=True that "
+                "query it are not cached, and its writes invalidate all tables: "
+                f"{printable(text_of(error))[:300]}"
+            )
             return False
         reading = Reading(catalog, moment, membership, skipped_by(self.options.skip_tables, [catalog]))
         if self.options.slices is not None:
@@ -255,8 +263,10 @@ class Database:
         self.reading = reading
         self._failures = 0
         if catalog.may_lack_triggers:
-            warn_once("The user of a MySQL or MariaDB database writes tables on which it lacks the privilege TRIGGER. "
-                      "The server hides their triggers, so results with tables=True miss what those triggers write")
+            warn_once(
+                "The user of a MySQL or MariaDB database writes tables on which it lacks the privilege TRIGGER. "
+                "The server hides their triggers, so results with tables=True miss what those triggers write"
+            )
         if len(self._unknown) > NAMES_MAX:
             self._unknown = set()
         self._unknown.update(self._unknown_in(sql, reading))

@@ -23,7 +23,7 @@ from ..sql.temporary import TemporaryDDL
 from ..sql.writes import Code, scan
 from .facts import KINDS, TEMPORARY, Fact
 
-ALL = "*"       # stands for every table
+ALL = "*"  # stands for every table
 # This name stands for the tables that MySQL and MariaDB don't list for a user. Every write on those systems invalidates
 # it, because the written table may be hidden from another user.
 HIDDEN = "(hidden)"
@@ -41,17 +41,17 @@ class Touched(NamedTuple):
 
     reads: frozenset[str] = frozenset()
     writes: frozenset[str] = frozenset()
-    redefines: bool = False     # the statement may change the schema
-    has_calls: bool = False     # the statement may call a stored routine
+    redefines: bool = False  # the statement may change the schema
+    has_calls: bool = False  # the statement may call a stored routine
     # If the statement counts as writing all tables, this says why, for the log. It never quotes a value of the
     # statement, and is empty for a migration, which is not logged.
     cause: str = ""
     # The tables that the statement reaches through a view, policy, routine or cascade.
     indirect: frozenset[str] = frozenset()
-    hides_clock: bool = False       # the statement reaches a view, policy or routine that uses the present time
-    lock: Lock = Lock.NONE      # this also counts the writes to skipped tables
-    skips: bool = False         # `reads` lacks a table, because the watching skips it
-    temporary: frozenset[Fact] = frozenset()        # describes the temporary tables and views that it makes
+    hides_clock: bool = False  # the statement reaches a view, policy or routine that uses the present time
+    lock: Lock = Lock.NONE  # this also counts the writes to skipped tables
+    skips: bool = False  # `reads` lacks a table, because the watching skips it
+    temporary: frozenset[Fact] = frozenset()  # describes the temporary tables and views that it makes
 
 
 NOTHING = Touched()
@@ -102,8 +102,9 @@ class Catalog:
         self.schemas = self._texts["schema"]
         self.temporary = self.relations_in([TEMPORARY]) - self.relations_in(self.schemas.keys() - {TEMPORARY})
         # A change of these facts shows a migration. Temporary tables come and go without one.
-        self.facts = frozenset(fact for fact in self.all_facts
-                               if fact[0] != "schema" and fact[1].casefold() not in self.temporary)
+        self.facts = frozenset(
+            fact for fact in self.all_facts if fact[0] != "schema" and fact[1].casefold() not in self.temporary
+        )
 
     def relations_in(self, schemas: Iterable[str]) -> set[str]:
         """Return the names of the tables and views in these schemas."""
@@ -134,9 +135,14 @@ class Catalog:
             return []
         if (key := (kind, name, strings_are_code)) not in self._codes:
             is_query = kind in ("view", "policy")
-            self._codes[key] = [_UNREADABLE if text is None else scan(
-                text, self.dialect, is_query=is_query, is_script=not is_query, strings_are_code=strings_are_code)
-                for text in texts]
+            self._codes[key] = [
+                _UNREADABLE
+                if text is None
+                else scan(
+                    text, self.dialect, is_query=is_query, is_script=not is_query, strings_are_code=strings_are_code
+                )
+                for text in texts
+            ]
         return self._codes[key]
 
     def uses_clock(self, kind: str, name: str) -> bool:
@@ -185,10 +191,10 @@ class _Step(NamedTuple):
     """Holds the statement, or the definition of a view, policy, trigger or routine that `_Walk` has reached from it."""
 
     code: Code
-    kind: str       # the kind of the object, such as "view", or else "statement"
+    kind: str  # the kind of the object, such as "view", or else "statement"
     name: str = ""
-    is_query_safe: bool = False     # true if neither this code nor the routines that it calls can write
-    table: str = ""     # if a trigger has called this routine, the table of that trigger
+    is_query_safe: bool = False  # true if neither this code nor the routines that it calls can write
+    table: str = ""  # if a trigger has called this routine, the table of that trigger
 
     @property
     def can_write(self) -> bool:
@@ -201,8 +207,10 @@ class _Step(NamedTuple):
         if self.table:
             subject = f"a trigger of {self.table} calls {subject}, which"
         if self.code is _UNREADABLE:
-            return (f"{subject} has a definition that is hidden from this user, or is not in SQL. "
-                    "If it is hidden, let this user see it")
+            return (
+                f"{subject} has a definition that is hidden from this user, or is not in SQL. "
+                "If it is hidden, let this user see it"
+            )
         if self.code.executes:
             return f"{subject} builds statements of its own"
         return f"{subject} has a TRUNCATE" if self.code.truncates else f"{subject} changes the schema"
@@ -215,25 +223,31 @@ class _Walk:
 
     def __init__(self, catalog: Catalog, skipped_views: frozenset[str], *, strings_are_code: bool) -> None:
         self._catalog, self._strings_are_code = catalog, strings_are_code
-        self._read = set(skipped_views)     # the walk does not enter what it has read already
+        self._read = set(skipped_views)  # the walk does not enter what it has read already
         self._indirect: set[str] = set()
-        self._checked: set[str] = set()     # the tables that the database reads to check foreign keys
+        self._checked: set[str] = set()  # the tables that the database reads to check foreign keys
         self._written: set[_Write] = set()
         self._visited: set[tuple[str, str, bool]] = set()
-        self._steps: list[_Step] = []       # the definitions that the walk has yet to follow
+        self._steps: list[_Step] = []  # the definitions that the walk has yet to follow
         self._writes: list[_Write] = []
         self._is_query = self._reads_all = self._reads_hidden = False
-        self._causes: set[str] = set()      # the reasons why the statement counts as writing all tables
+        self._causes: set[str] = set()  # the reasons why the statement counts as writing all tables
         self._lock = Lock.NONE
         self._temporary: list[TemporaryDDL] = []
         self.runs_text = False
 
     def follow(self, sql: str, kind: Kind) -> Touched:
         catalog = self._catalog
-        code = scan(sql, catalog.dialect, is_query=kind is Kind.QUERY, is_script=kind is Kind.SCRIPT,
-                    strings_are_code=self._strings_are_code)
-        self._is_query = not (code.targets or code.has_hidden_target or code.procedures
-                              or first_word(sql, catalog.dialect) == "do")
+        code = scan(
+            sql,
+            catalog.dialect,
+            is_query=kind is Kind.QUERY,
+            is_script=kind is Kind.SCRIPT,
+            strings_are_code=self._strings_are_code,
+        )
+        self._is_query = not (
+            code.targets or code.has_hidden_target or code.procedures or first_word(sql, catalog.dialect) == "do"
+        )
         self._steps.append(_Step(code, "statement"))
         # This first loop follows the statement and the routines that it calls, where DDL counts as a change of the
         # schema. The second loop also follows triggers, where it does not, because a trigger's DDL usually just adds a
@@ -253,16 +267,24 @@ class _Walk:
             reads &= catalog.with_overlapping(self._read | self._checked)
         elif self._reads_hidden and catalog.may_lack_tables:
             reads |= {HIDDEN}
-        writes = {write.name for write in self._written
-                  if not write.is_partition and (write.name in catalog.tables or not catalog.knows(write.name))}
+        writes = {
+            write.name
+            for write in self._written
+            if not write.is_partition and (write.name in catalog.tables or not catalog.knows(write.name))
+        }
         writes.update(*(ddl.names for ddl in self._temporary))
         has_calls = any(kind in ("routine", "reader") for kind, _, _ in self._visited)
-        return Touched(reads, frozenset({ALL} if self._causes else writes), redefines, has_calls,
-                       "" if redefines else min(self._causes, default=""),
-                       catalog.tables if self._reads_all else frozenset(self._indirect),
-                       not self._written and any(catalog.uses_clock(kind, name) for kind, name, _ in self._visited),
-                       max(self._lock, Lock.IMPLICIT) if self._causes else self._lock,
-                       temporary=frozenset(fact for ddl in self._temporary for fact in _facts_of(ddl)))
+        return Touched(
+            reads,
+            frozenset({ALL} if self._causes else writes),
+            redefines,
+            has_calls,
+            "" if redefines else min(self._causes, default=""),
+            catalog.tables if self._reads_all else frozenset(self._indirect),
+            not self._written and any(catalog.uses_clock(kind, name) for kind, name, _ in self._visited),
+            max(self._lock, Lock.IMPLICIT) if self._causes else self._lock,
+            temporary=frozenset(fact for ddl in self._temporary for fact in _facts_of(ddl)),
+        )
 
     def _next_step(self) -> _Step:
         """Take a step off the list. If its DDL concerns only temporary tables, it counts as a write to those."""
@@ -270,7 +292,7 @@ class _Walk:
         code, ddl = step.code, step.code.temporary
         if ddl is None or not (step.can_write and catalog.dialect and catalog.confirms(ddl)):
             return step
-        if ddl.has_default and catalog.routines.among(code.words, code.calls):      # each INSERT may call that routine
+        if ddl.has_default and catalog.routines.among(code.words, code.calls):  # each INSERT may call that routine
             return step
         self._temporary.append(ddl)
         return step._replace(code=code._replace(defines=False, truncates=False))
@@ -328,5 +350,7 @@ class _Walk:
             self._writes.append(_Write(part, write.updates, write.updates, is_partition=True))
         self._writes += [_Write(child, True, False) for child in catalog.linked("on_update", name) if write.updates]
         self._writes += [_Write(child, True, True) for child in catalog.linked("on_delete", name) if write.deletes]
-        self._indirect.update(catalog.linked("on_update", name) if write.updates else (),
-                              catalog.linked("on_delete", name) if write.deletes else ())
+        self._indirect.update(
+            catalog.linked("on_update", name) if write.updates else (),
+            catalog.linked("on_delete", name) if write.deletes else (),
+        )

@@ -19,15 +19,15 @@ from ..sql.names import with_cut_forms
 from ..sql.statement_kinds import Kind
 from .touched_tables import HIDDEN, Catalog
 
-Matcher = re.Pattern[str] | None        # matches the names of some tables, if there are any
+Matcher = re.Pattern[str] | None  # matches the names of some tables, if there are any
 
 
 class Meaning(NamedTuple):
     """Holds the tables for which a typed name stands. There are none if the name is unknown."""
 
     tables: frozenset[str]
-    namesakes: frozenset[str]       # those of them whose name also occurs in a schema that was not named
-    views: frozenset[str]           # the views that it names
+    namesakes: frozenset[str]  # those of them whose name also occurs in a schema that was not named
+    views: frozenset[str]  # the views that it names
 
 
 def meaning_of(typed: str, catalogs: Iterable[Catalog]) -> Meaning:
@@ -38,7 +38,7 @@ def meaning_of(typed: str, catalogs: Iterable[Catalog]) -> Meaning:
     namesakes: set[str] = set()
     views: set[str] = set()
     for catalog in catalogs:
-        named = _matching(typed.strip('"`'), catalog)       # a table's own name may have a dot
+        named = _matching(typed.strip('"`'), catalog)  # a table's own name may have a dot
         if qualifiers and not named:
             schemas = set(fnmatch.filter(catalog.schemas, qualifiers[-1]))
             named = _matching(last, catalog) & catalog.relations_in(schemas)
@@ -86,9 +86,13 @@ def doubt_about_skipping(typed: str, catalogs: Sequence[Catalog], *, with_views:
     if not tables:
         return f"no known table matches {with_suggestion(typed, nearest_table(typed, catalogs))}"
     if namesakes:
-        return (f"{checks.line(typed)} does not skip {checks.line(min(namesakes))}, because another schema has a table "
-                "of that name. Leave the schema out to skip both")
+        return (
+            f"{checks.line(typed)} does not skip {checks.line(min(namesakes))}, because another schema has a table "
+            "of that name. Leave the schema out to skip both"
+        )
     if views and not with_views:
-        return (f"{checks.line(typed)} is a view, so its tables are not skipped for the whole site. Name them in its "
-                f"place: {checks.line(', '.join(sorted(tables)))}")
+        return (
+            f"{checks.line(typed)} is a view, so its tables are not skipped for the whole site. Name them in its "
+            f"place: {checks.line(', '.join(sorted(tables)))}"
+        )
     return ""

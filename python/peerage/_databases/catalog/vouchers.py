@@ -16,8 +16,8 @@ from ..._changes import Item
 from ..._native import LOADS, RESULT, SKIP_LOADS, Error, Hit, Load, Node, encode
 from ..tables.invalidation import SCHEMA
 
-WAIT_MS = 250       # if the voucher's owner takes longer, reading the catalog is faster
-LOAD_MS = 5000      # after this time, another job may try to issue the voucher
+WAIT_MS = 250  # if the voucher's owner takes longer, reading the catalog is faster
+LOAD_MS = 5000  # after this time, another job may try to issue the voucher
 
 
 class Voucher:
@@ -31,7 +31,8 @@ class Voucher:
         """Ask the fleet for the voucher, or else for the right to issue it. Blocks."""
         with contextlib.suppress(Error):
             self._answer = self._node.ask(
-                self._key, b"", b"", self._ttl_ms, 0, LOAD_MS, WAIT_MS, LOADS | SKIP_LOADS | RESULT, 0, b"")
+                self._key, b"", b"", self._ttl_ms, 0, LOAD_MS, WAIT_MS, LOADS | SKIP_LOADS | RESULT, 0, b""
+            )
 
     @property
     def exists(self) -> bool:

@@ -6,7 +6,7 @@ from ..libraries import BY_NAME, DJANGO, Library
 
 LIBRARY: "Library[tables.WatchedConnection]" = BY_NAME[DJANGO]
 
-if TYPE_CHECKING:       # this assignment never runs, but makes mypy check each module against its protocol
+if TYPE_CHECKING:  # this assignment never runs, but makes mypy check each module against its protocol
     from . import ages, tables, transactions
 
     LIBRARY.ages, LIBRARY.tables, LIBRARY.transactions = ages, tables, transactions

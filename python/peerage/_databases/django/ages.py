@@ -73,8 +73,9 @@ def _wrap_loading() -> None:
 
 def _renewing(refresh: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(refresh)
-    def refresh_from_db(row: Model, using: str | None = None, fields: Iterable[str] | None = None, *args: object,
-                        **kwargs: object) -> object:
+    def refresh_from_db(
+        row: Model, using: str | None = None, fields: Iterable[str] | None = None, *args: object, **kwargs: object
+    ) -> object:
         since = moments() if fields is None and type(row) in rows.dated else None
         result = refresh(row, using, fields, *args, **kwargs)
         if names := rows.generated.get(row._state):
@@ -93,6 +94,7 @@ def _in_snapshot(since: Moments, row: Model) -> Moments:
 
 def _dating(iterate: Iterate) -> Iterate:
     """Wrap a queryset's iterator, so that it records the time of its query for each row of a class in `rows.dated`."""
+
     def dated_rows(iterable: query.BaseIterable[Model], paths: list[Path]) -> Iterator[Model]:
         began, since, ages = moments(), None, rows.ages
         for row in iterate(iterable):
@@ -114,8 +116,14 @@ def _dating(iterate: Iterate) -> Iterate:
             queryset = iterable.queryset
             selected = getattr(queryset.query, "select_related", False)
             may_be_dated = selected or queryset.model in rows.dated
-            paths = may_be_dated and list(_paths(queryset.model, selected, getattr(queryset.query, "max_depth", 0),
-                                                 getattr(queryset.query, "_filtered_relations", {})))
+            paths = may_be_dated and list(
+                _paths(
+                    queryset.model,
+                    selected,
+                    getattr(queryset.query, "max_depth", 0),
+                    getattr(queryset.query, "_filtered_relations", {}),
+                )
+            )
         except LIBRARY_HAS_CHANGED as error:
             note_failure("django.rows", error)
             return iterate(iterable)
@@ -124,8 +132,9 @@ def _dating(iterate: Iterate) -> Iterate:
     return watched
 
 
-def _paths(model: type[Model], selected: bool | dict[str, Any], depth: int,
-           filtered: Mapping[str, FilteredRelation]) -> Iterator[Path]:
+def _paths(
+    model: type[Model], selected: bool | dict[str, Any], depth: int, filtered: Mapping[str, FilteredRelation]
+) -> Iterator[Path]:
     """Yield the path to each row of a query whose class is in `rows.dated`.
 
     `selected` is a tree of names, or True for all foreign keys that can't be null, down to `depth`."""
@@ -141,7 +150,7 @@ def _paths(model: type[Model], selected: bool | dict[str, Any], depth: int,
     for name, further in selected.items() if selected else ():
         try:
             relation = _field_of(model, name, filtered)
-        except FieldDoesNotExist:       # `select_related` names an unknown field, and Django will raise for that
+        except FieldDoesNotExist:  # `select_related` names an unknown field, and Django will raise for that
             continue
         if relation.related_model and (name in filtered or relation.many_to_one or relation.one_to_one):
             step = (lambda row, _, name=name: vars(row).get(name)) if name in filtered else relation.get_cached_value

@@ -23,8 +23,11 @@ class AliasSource:
         self._alias, given = alias, connections.settings[alias]
         self._address = {key: given[key] for key in ("HOST", "PORT", "NAME")}
         options = given["OPTIONS"]
-        self.name = name_of(given["HOST"] or options.get("host"), given["PORT"] or options.get("port"),
-                            given["NAME"] or options.get("service"))
+        self.name = name_of(
+            given["HOST"] or options.get("host"),
+            given["PORT"] or options.get("port"),
+            given["NAME"] or options.get("service"),
+        )
 
     def is_under_test(self) -> bool:
         """Return whether Django's tests are running. Their runner can't drop or copy a database while we poll it."""
@@ -49,7 +52,8 @@ def sources(option: str) -> list[AliasSource]:
         return found
     raise ImproperlyConfigured(
         f"{option} needs PostgreSQL 15 or newer, but DATABASES has only {', '.join(sorted({*engines.values()}))}; "
-        "remove the setting, and give a short ttl to the results that other programs change")
+        "remove the setting, and give a short ttl to the results that other programs change"
+    )
 
 
 def _is_postgresql(engine: str) -> bool:

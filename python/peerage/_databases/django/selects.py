@@ -27,7 +27,7 @@ class Selects:
     def __init__(self) -> None:
         self._by_text: dict[str, list[_Compilation]] = {}
         self._current: _Compilation | None = None
-        self._count = 0     # of occurrences
+        self._count = 0  # of occurrences
 
     def compile(self, compiler: Any, as_sql: Callable[[], Compiled]) -> Compiled:
         """Call a compiler's `as_sql`, and record the SELECT that it makes."""
@@ -96,14 +96,18 @@ class _Compilation:
         select.text = text
         for number, (alias, source) in enumerate(self._sources.items(), first_number):
             name = source.table_name
-            self.occurrences[number] = Occurrence(plain_name(name), conditions_of(compiler, compiler.where, alias),
-                                                  compiler.connection.ops.quote_name(name))
+            self.occurrences[number] = Occurrence(
+                plain_name(name),
+                conditions_of(compiler, compiler.where, alias),
+                compiler.connection.ops.quote_name(name),
+            )
             if type(source) is datastructures.Join and source.join_type in (INNER, LOUTER):
-                equalities = [(Reference(source.parent_alias, left), Reference(alias, right))
-                              for left, right in source.join_cols]
+                equalities = [
+                    (Reference(source.parent_alias, left), Reference(alias, right)) for left, right in source.join_cols
+                ]
                 select.joins.append(Join([source.parent_alias], [alias], source.join_type == INNER, equalities))
             select.sources[alias] = number if type(source) in (datastructures.Join, datastructures.BaseTable) else None
-        if compiler.query.extra_tables:     # these may hide the aliases of outer queries
+        if compiler.query.extra_tables:  # these may hide the aliases of outer queries
             select.outer = None
         if self._sources and len(compiler.select) == 1:
             [(column, (column_text, _), _)] = compiler.select

@@ -51,7 +51,7 @@ def _statement_of(compiler: Any) -> Statement | None:
         return None
     if not isinstance(compiler, (SQLInsertCompiler, SQLUpdateCompiler, SQLDeleteCompiler)):
         return None if run_reads.current() is None else _Select(compiler)
-    if blocks_of_test_case(connection):     # a TestCase may assert the SQL of a write, so add no RETURNING
+    if blocks_of_test_case(connection):  # a TestCase may assert the SQL of a write, so add no RETURNING
         return None
     return InsertStatement(compiler) if isinstance(compiler, SQLInsertCompiler) else ChangeStatement(compiler)
 
@@ -90,5 +90,5 @@ with install(PATCH) as _patch:
     _patch.wrap(SQLCompiler, "as_sql", _noting_select)
     _patch.wrap(SQLCompiler, "execute_sql", _following)
     _patch.wrap(SQLInsertCompiler, "execute_sql", _following)
-    if hasattr(SQLUpdateCompiler, "execute_returning_sql"):     # Django 6 saves expressions such as F() by this method
+    if hasattr(SQLUpdateCompiler, "execute_returning_sql"):  # Django 6 saves expressions such as F() by this method
         _patch.wrap(SQLUpdateCompiler, "execute_returning_sql", _following)

@@ -31,15 +31,22 @@ PATCH = "django.slices"
 # foreign key.
 _OF_TUPLES: set[type] = set()
 with contextlib.suppress(ImportError):
-    _OF_TUPLES.update(pkgutil.resolve_name(f"django.db.models.fields.tuple_lookups:{name}")
-                      for name in ("TupleExact", "TupleIn"))
+    _OF_TUPLES.update(
+        pkgutil.resolve_name(f"django.db.models.fields.tuple_lookups:{name}") for name in ("TupleExact", "TupleIn")
+    )
 # Only these exact classes count as `=` or IN, because a subclass may compile to any SQL. Django 4.2 does not have
 # IntegerFieldExact.
-_EQUALITIES = {lookups.Exact, getattr(lookups, "IntegerFieldExact", lookups.Exact), lookups.In, RelatedExact, RelatedIn,
-               *_OF_TUPLES}
+_EQUALITIES = {
+    lookups.Exact,
+    getattr(lookups, "IntegerFieldExact", lookups.Exact),
+    lookups.In,
+    RelatedExact,
+    RelatedIn,
+    *_OF_TUPLES,
+}
 _PLACEHOLDERS = re.compile(r"\(*%s(?:\)?, \(?%s)*\)*")
 
-Compiled = tuple[str, Sequence[object]]     # the SQL of a statement, and its parameters
+Compiled = tuple[str, Sequence[object]]  # the SQL of a statement, and its parameters
 
 
 @contextlib.contextmanager
@@ -93,7 +100,7 @@ class Statement:
     def __init__(self, compiler: Any) -> None:
         self.compiler = compiler
         self._compiled: Compiled | None = None
-        self._noted = ""        # the SQL as the compiler made it, without added comments or RETURNING
+        self._noted = ""  # the SQL as the compiler made it, without added comments or RETURNING
 
     def run(self, execute_sql: Callable[[], object]) -> object:
         compiler, wrappers = self.compiler, self.compiler.connection.execute_wrappers
@@ -114,11 +121,12 @@ class Statement:
 
     def _as_sql(self, *args: object, **kwargs: object) -> object:
         made = type(self.compiler).as_sql(self.compiler, *args, **kwargs)
-        self._compiled = made[0] if type(made) is list and len(made) == 1 else made     # an INSERT compiles to a list
+        self._compiled = made[0] if type(made) is list and len(made) == 1 else made  # an INSERT compiles to a list
         return made
 
-    def __call__(self, execute: Callable[..., object], text: object, parameters: object, many: bool,
-                 context: dict[str, Any]) -> object:
+    def __call__(
+        self, execute: Callable[..., object], text: object, parameters: object, many: bool, context: dict[str, Any]
+    ) -> object:
         send, slices = functools.partial(_send, execute, parameters, many, context), None
         with guard():
             slices = self._slices_for(text, parameters, context["connection"])

@@ -18,7 +18,7 @@ from ..tables.connection import Connection
 from ..transactions.transaction import Transaction
 from .transactions import blocks_of_test_case, driver_of, is_set_serializable
 
-_options: Options | None = None     # None as long as Django's databases are not watched
+_options: Options | None = None  # None as long as Django's databases are not watched
 _databases: dict[tuple[str, ...], Database] = {}
 
 
@@ -41,8 +41,9 @@ class WatchedConnection(Connection[BaseDatabaseWrapper]):
     def is_in_test(self, connection: BaseDatabaseWrapper) -> bool:
         return blocks_of_test_case(connection) > 0
 
-    def execute(self, execute: Callable[[], object], wrapper: CursorWrapper, sql: str,
-                transaction: Transaction | None) -> object:
+    def execute(
+        self, execute: Callable[[], object], wrapper: CursorWrapper, sql: str, transaction: Transaction | None
+    ) -> object:
         """Run a statement, and then call `after`, whether the statement has succeeded or failed."""
         connection = wrapper.db
         try:
@@ -76,9 +77,12 @@ def tables_of(row: object) -> list[str]:
     if not isinstance(row, Model):
         return []
     held, meta = vars(row._state).get("fields_cache", {}), row._meta
-    reverse = [each.related_model for each in meta.related_objects
-               if each.one_to_one and each.get_accessor_name() in held]
+    reverse = [
+        each.related_model for each in meta.related_objects if each.one_to_one and each.get_accessor_name() in held
+    ]
     queries = [rows.query for rows in dict.values(vars(row).get(PREFETCHED, {}))]
     classes: list[Any] = [type(row), *reverse, *(query.model for query in queries)]
-    return [*(each._meta.db_table for cls in classes for each in (cls, *cls._meta.get_parent_list())),
-            *(join.table_name for query in queries for join in query.alias_map.values())]
+    return [
+        *(each._meta.db_table for cls in classes for each in (cls, *cls._meta.get_parent_list())),
+        *(join.table_name for query in queries for join in query.alias_map.values()),
+    ]

@@ -36,7 +36,7 @@ from . import LIBRARY
 if TYPE_CHECKING:
     from .tables import WatchedConnection
 
-_server_levels: dict[str, str] = {}     # the default isolation level of each PostgreSQL database, by its alias
+_server_levels: dict[str, str] = {}  # the default isolation level of each PostgreSQL database, by its alias
 
 
 def blocks_of_test_case(connection: BaseDatabaseWrapper) -> int:
@@ -76,8 +76,11 @@ class _Atomic(Transaction):
         """Return whether the caller can use this transaction's connection, which belongs to one thread.
 
         An async task counts too, because `sync_to_async` can run its queries in that thread."""
-        return (self._thread == threading.get_ident() or asyncio._get_running_loop() is not None
-                or getattr(self._connection(), "allow_thread_sharing", False))
+        return (
+            self._thread == threading.get_ident()
+            or asyncio._get_running_loop() is not None
+            or getattr(self._connection(), "allow_thread_sharing", False)
+        )
 
     def driver(self) -> Driver | None:
         connection = self._connection()
@@ -123,7 +126,7 @@ def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
         return is_snapshot(_server_levels.get(connection.alias, "unknown, so perhaps a snapshot"))
     level = getattr(connection, "isolation_level", None)
     if connection.vendor == "postgresql" and isinstance(level, int) and not hasattr(level, "name"):
-        return level in (2, 3)      # psycopg2's numbers for REPEATABLE READ and SERIALIZABLE
+        return level in (2, 3)  # psycopg2's numbers for REPEATABLE READ and SERIALIZABLE
     return is_snapshot(level) if level else connection.vendor in ("sqlite", "mysql")
 
 
@@ -133,7 +136,7 @@ def is_set_serializable(connection: BaseDatabaseWrapper) -> bool:
         return getattr(connection, "isolation_level", None) == "serializable"
     if (level := getattr(connection.connection, "isolation_level", None)) is None:
         return _server_levels.get(connection.alias) == "serializable"
-    return getattr(level, "name", level) in ("SERIALIZABLE", 3)     # psycopg2 has plain numbers
+    return getattr(level, "name", level) in ("SERIALIZABLE", 3)  # psycopg2 has plain numbers
 
 
 class _WatchedErrors(DatabaseErrorWrapper):
@@ -143,10 +146,11 @@ class _WatchedErrors(DatabaseErrorWrapper):
         super().__init__(connection)
         self._note_error = note_error
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None,
-                 trace: TracebackType | None) -> None:
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
         if kind is not None:
-            if issubclass(kind, Exception):     # a GeneratorExit only means that a loop over rows has ended early
+            if issubclass(kind, Exception):  # a GeneratorExit only means that a loop over rows has ended early
                 self._note_error()
             super().__exit__(kind, error, trace)
 
@@ -165,8 +169,9 @@ class _ConnectionWatch:
             patch.wrap(connection, "commit", lambda end: functools.partial(self._end_by, connection, end, True))
             patch.wrap(connection, "rollback", lambda end: functools.partial(self._end_by, connection, end, False))
             patch.wrap(connection, "close", lambda close: functools.partial(self._switch_by, connection, close))
-            patch.wrap(connection, "set_autocommit",
-                       lambda switch: functools.partial(self._autocommit_by, connection, switch))
+            patch.wrap(
+                connection, "set_autocommit", lambda switch: functools.partial(self._autocommit_by, connection, switch)
+            )
             patch.replace(connection, "wrap_database_errors", _WatchedErrors(connection, self._note_error))
             # Insert at the front, because Django's `execute_wrapper` removes the last entry when its block ends.
             connection.execute_wrappers.insert(0, self)
@@ -189,16 +194,18 @@ class _ConnectionWatch:
                 record.end()
         self._open = self._tables = None
 
-    def _switch_by(self, connection: BaseDatabaseWrapper, switch: Callable[..., None], /, *args: object,
-                   **kwargs: object) -> None:
+    def _switch_by(
+        self, connection: BaseDatabaseWrapper, switch: Callable[..., None], /, *args: object, **kwargs: object
+    ) -> None:
         """Call a method that may begin a transaction, or end one without a COMMIT or ROLLBACK."""
         try:
             return switch(*args, **kwargs)
         finally:
             self._after_switch(connection)
 
-    def _autocommit_by(self, connection: BaseDatabaseWrapper, switch: Callable[..., None], /, *args: object,
-                       **kwargs: object) -> None:
+    def _autocommit_by(
+        self, connection: BaseDatabaseWrapper, switch: Callable[..., None], /, *args: object, **kwargs: object
+    ) -> None:
         was_on = connection.autocommit
         try:
             if LIBRARY.tables is not None:
@@ -218,9 +225,9 @@ class _ConnectionWatch:
         if (tables := self.tables_of(connection)) is None or connection.connection is None:
             return
         if not connection.autocommit:
-            tables.announce()       # MySQL and SQLite commit when autocommit is turned on
+            tables.announce()  # MySQL and SQLite commit when autocommit is turned on
         elif getattr(connection.connection, "autocommit", None) is True:
-            _reads_snapshots(connection)        # ask once for PostgreSQL's level, while that begins no transaction
+            _reads_snapshots(connection)  # ask once for PostgreSQL's level, while that begins no transaction
 
     @guarded
     def _after_switch(self, connection: BaseDatabaseWrapper) -> None:
@@ -233,8 +240,15 @@ class _ConnectionWatch:
             if self._tables is not None:
                 self._tables.check_level(connection, begun)
 
-    def _end_by(self, connection: BaseDatabaseWrapper, end: Callable[..., None], commits: bool, /, *args: object,
-                **kwargs: object) -> None:
+    def _end_by(
+        self,
+        connection: BaseDatabaseWrapper,
+        end: Callable[..., None],
+        commits: bool,
+        /,
+        *args: object,
+        **kwargs: object,
+    ) -> None:
         """Call the connection's own `commit` or `rollback`, and then end our record of the transaction."""
         ending, is_sent, has_succeeded, is_known = None, False, False, True
         try:
@@ -244,7 +258,7 @@ class _ConnectionWatch:
             end(*args, **kwargs)
             has_succeeded = True
         except BaseException as error:
-            if not is_sent or is_interruption(error):       # Django would leave the transaction open
+            if not is_sent or is_interruption(error):  # Django would leave the transaction open
                 with ignoring():
                     type(connection).rollback(connection)
             ending = ending or self._before_end(connection)
@@ -258,8 +272,14 @@ class _ConnectionWatch:
                 self._end_records(connection, ending, commits, has_succeeded, is_known)
                 raise
 
-    def _end_records(self, connection: BaseDatabaseWrapper, ending: _Atomic | None, commits: bool, has_succeeded: bool,
-                     is_known: bool) -> None:
+    def _end_records(
+        self,
+        connection: BaseDatabaseWrapper,
+        ending: _Atomic | None,
+        commits: bool,
+        has_succeeded: bool,
+        is_known: bool,
+    ) -> None:
         """End the records of a transaction. A second call does what an interruption has kept the first from doing."""
         # Invalidate the tables before the transaction repeats its own invalidations. Otherwise a tagged result could be
         # computed again from a result with tables=True that is still old.
@@ -286,8 +306,9 @@ class _ConnectionWatch:
         else:
             ending.roll_back()
 
-    def __call__(self, execute: Callable[..., object], sql: object, params: object, many: bool,
-                 context: dict[str, Any]) -> object:
+    def __call__(
+        self, execute: Callable[..., object], sql: object, params: object, many: bool, context: dict[str, Any]
+    ) -> object:
         connection = context["connection"]
         text = sql if isinstance(sql, str) else text_of(sql, connection.connection)
         transaction = self._note_statement(connection, text)
@@ -322,7 +343,7 @@ class _ConnectionWatch:
         if (transaction := self.transaction(connection)) is None:
             note_query(None)
             return None
-        if not transaction.has_statement:    # the database takes its snapshot at the first statement, and not at BEGIN
+        if not transaction.has_statement:  # the database takes its snapshot at the first statement, and not at BEGIN
             transaction.has_statement, transaction.began, transaction.sole_invalidator_until = True, moments(), {}
         transaction.note_statement(sql)
         return transaction

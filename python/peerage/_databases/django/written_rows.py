@@ -17,7 +17,7 @@ from .statements import Statement, conditions_of, guard
 class InsertStatement(Statement):
     def __init__(self, compiler: Any) -> None:
         super().__init__(compiler)
-        self._given: tuple[Sequence[Any], Sequence[Sequence[object]]] = (), ()      # the fields, and the rows of values
+        self._given: tuple[Sequence[Any], Sequence[Sequence[object]]] = (), ()  # the fields, and the rows of values
 
     def spies(self) -> dict[str, Callable[..., object]]:
         return super().spies() | {"assemble_as_sql": self._assemble_as_sql}
@@ -43,7 +43,7 @@ class InsertStatement(Statement):
                 is_wrapped = hasattr(field, "get_placeholder") or hasattr(field, "get_placeholder_sql")
                 insert.give(field.column, (UNKNOWN if is_wrapped else row[at] for row in rows))
         if (returning := self.compiler.returning_fields) and 0 < cursor.rowcount <= VALUES_MAX:
-            cursor.scroll(0, "absolute")        # a driver that can't rewind raises here, before any row is consumed
+            cursor.scroll(0, "absolute")  # a driver that can't rewind raises here, before any row is consumed
             returned = cursor.fetchall()
             cursor.scroll(0, "absolute")
             for at, field in enumerate(returning):
@@ -61,7 +61,7 @@ class ChangeStatement(Statement):
         result = send(text.replace(returning.original, returning.text, 1))
         with self.compiler.connection.wrap_database_errors:
             cursor.cursor = returning.finish(cursor.cursor, guard)
-        return result and cursor.cursor     # psycopg returns its cursor, which the application's wrappers may look at
+        return result and cursor.cursor  # psycopg returns its cursor, which the application's wrappers may look at
 
     def _take(self, slices: ConnectionSlices) -> Returning | None:
         query = self.compiler.query

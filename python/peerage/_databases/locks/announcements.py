@@ -16,14 +16,14 @@ from ..._native import Collector, Error, Node
 from ...keys import KEY_BYTES_MAX
 
 RENEW_S, VALID_S = 2.0, 10.0
-SKEW_MAX_S = 30.0       # hosts whose clocks differ by more refuse to talk to each other
-MOMENTS_PER_S = 1000 << 20      # see VERSION_TIME_SHIFT in native/core/protocol/message.h
+SKEW_MAX_S = 30.0  # hosts whose clocks differ by more refuse to talk to each other
+MOMENTS_PER_S = 1000 << 20  # see VERSION_TIME_SHIFT in native/core/protocol/message.h
 
 PREFIX, CHANNEL = b"peerage.commits/", TABLE_SOURCE.removesuffix("/").encode()
 # Each announcement includes this name. It is the label of a result's tables if they are too many to list.
 UNNAMED = ""
 
-Doubt = Callable[[Collection[str]], bool]       # says whether one of these tables is announced
+Doubt = Callable[[Collection[str]], bool]  # says whether one of these tables is announced
 
 
 class Member(Protocol):
@@ -46,13 +46,13 @@ class Announcements:
 
     def _reset(self) -> None:
         self._life = self._node.life
-        self._sent: dict[str, float] = {}       # when the last confirmed announcement of each table was begun
-        self._commits: dict[weakref.ref[object], frozenset[str]] = {}       # the tables of the commits under way
+        self._sent: dict[str, float] = {}  # when the last confirmed announcement of each table was begun
+        self._commits: dict[weakref.ref[object], frozenset[str]] = {}  # the tables of the commits under way
         # Pairs of a monotonic time and the node's moment at that time. They reach back just beyond VALID_S.
         self._moments: list[tuple[float, int]] = []
 
     def _check_life(self) -> None:
-        if self._life != self._node.life:       # the parent's commits don't go on after a fork
+        if self._life != self._node.life:  # the parent's commits don't go on after a fork
             self._reset()
 
     # -- writers -----------------------------------------------------------------------------------
@@ -67,6 +67,7 @@ class Announcements:
 
     def until_done(self, tables: frozenset[str], invalidate: Callable[[], object]) -> Callable[[], None]:
         """Keep tables announced until the returned function has invalidated them, even if its caller is cancelled."""
+
         def run() -> None:
             try:
                 invalidate()
@@ -83,7 +84,7 @@ class Announcements:
     def send(self, tables: Collection[str]) -> None:
         """Announce tables, and block until the workers have confirmed it."""
         now = time.monotonic()
-        with contextlib.suppress(Error):        # the invalidation will fail too, and logs that
+        with contextlib.suppress(Error):  # the invalidation will fail too, and logs that
             self._sender(HastyChange(DELETE, [(_key_of(table), CHANNEL) for table in {UNNAMED, *tables}]))
             self._sent.update(dict.fromkeys(tables, now))
 
@@ -138,4 +139,4 @@ class Announcements:
         return moments[0][1]
 
 
-by_node: dict[Node, Announcements] = {}     # for each node for which a database is watched
+by_node: dict[Node, Announcements] = {}  # for each node for which a database is watched

@@ -34,8 +34,9 @@ class CallerLocks:
     def __init__(self, node: Node, calls: Calls, found: list[holders.Holder]) -> None:
         self._node, self._calls, self._holders = node, calls, found
         self._transactions = [each.transaction for each in found]
-        self._state = [(each.transaction.number, each.waits, each.transaction.setbacks, each.is_serializable)
-                       for each in found]
+        self._state = [
+            (each.transaction.number, each.waits, each.transaction.setbacks, each.is_serializable) for each in found
+        ]
         self.is_serializable = any(each.is_serializable for each in found)
         self._moment = 0
         self._unflushed_before_run: frozenset[str] = frozenset()
@@ -95,20 +96,26 @@ class CallerLocks:
         if self._unflushed_before_run and run.tables is not None:
             run.tables.callers_rows = [row for each in current(libraries.ALL) if (row := each.last_added())]
 
-    def keep(self, made: Mapping[Hashable, list[Item]], after: CallerLocks, outer: Run | None, run: Run,
-             header: Header) -> bool:
+    def keep(
+        self, made: Mapping[Hashable, list[Item]], after: CallerLocks, outer: Run | None, run: Run, header: Header
+    ) -> bool:
         """Keep the results of a run, unless the holders' state has changed in it. Return whether all were kept."""
         if after._state != self._state or run.lock_state not in (None, self._state):
             return False
         results, tables, sessions = self._results(), tables_in(header.names), self._sessions()
         moment = self._moment if run.oldest_moment is None else min(self._moment, run.oldest_moment)
         writes = self._writes() if run.has_unfollowed_reads else None
-        values = {key: item for key, items in made.items() for item in items[:1]
-                  if item.value_type >= 0 and item.value_type != PASS_TYPE}       # a negative type is an error
+        values = {
+            key: item
+            for key, items in made.items()
+            for item in items[:1]
+            if item.value_type >= 0 and item.value_type != PASS_TYPE
+        }  # a negative type is an error
         for key, item in values.items():
             expires = time.monotonic() + header.limit(item.ttl_ms) / 1000
             result = OwnResult(
-                item, header.names, tables, moment, expires, sessions, writes, self._unflushed_before_run)
+                item, header.names, tables, moment, expires, sessions, writes, self._unflushed_before_run
+            )
             results.keep(self._node, self._calls.places[key][0], result)
             self._add_to(outer, key, result)
         return 0 < len(values) == len(made)

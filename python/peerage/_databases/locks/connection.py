@@ -11,7 +11,7 @@ class ConnectionLocks:
     def __init__(self) -> None:
         # The holders that end with the present transaction. The key None has the one for which a StandIn was needed.
         self._holders: dict[Transaction | None, Holder] = {}
-        self._table_lock: Holder | None = None      # while MySQL's LOCK TABLES is in force
+        self._table_lock: Holder | None = None  # while MySQL's LOCK TABLES is in force
         # Whether a statement has set the level to SERIALIZABLE, for all transactions or for one. None: it has set none.
         self._of_session: bool | None = None
         self._of_transaction: bool | None = None

@@ -11,7 +11,7 @@ from ..transactions.callers import current
 from ..transactions.transaction import Transaction, entered, present_request
 from .own_results import OwnResults
 
-PRUNE_EVERY = 64     # holders
+PRUNE_EVERY = 64  # holders
 
 
 class StandIn(Transaction):
@@ -33,8 +33,8 @@ class StandIn(Transaction):
 
 class Holder:
     is_serializable = False
-    has_begun = True    # false for a session or connection that is only set to SERIALIZABLE
-    waits = 0           # counts the statements that may have waited for another transaction
+    has_begun = True  # false for a session or connection that is only set to SERIALIZABLE
+    waits = 0  # counts the statements that may have waited for another transaction
     results: OwnResults | None = None
 
     def __init__(self, transaction: Transaction) -> None:
@@ -83,8 +83,11 @@ def of_caller(given: object) -> list[Holder]:
     for each in entered.get():
         if each in holders and not each.is_open():
             release(each)
-    return [holder for each in current(_LIBRARIES)
-            if (holder := holders.get(each)) and (not isinstance(each, StandIn) or each.concerns(given))]
+    return [
+        holder
+        for each in current(_LIBRARIES)
+        if (holder := holders.get(each)) and (not isinstance(each, StandIn) or each.concerns(given))
+    ]
 
 
 _native.detour_within(holders, entered, present_request)

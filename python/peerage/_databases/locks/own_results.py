@@ -24,11 +24,11 @@ from ..transactions.transaction import RESULT_BYTES_MAX, RESULTS_MAX
 
 class OwnResult(NamedTuple):
     item: Item
-    names: bytes                # its header, which lists what its run has used
+    names: bytes  # its header, which lists what its run has used
     tables: frozenset[str]
-    moment: int                 # the node's logical time before its oldest input was read
+    moment: int  # the node's logical time before its oldest input was read
     expires: float
-    sessions: frozenset[object]     # those among its call's arguments
+    sessions: frozenset[object]  # those among its call's arguments
     # If it has read something unfollowed: how many writes its transactions had made. Any further one may outdate it.
     writes: int | None
     # The tables that had unflushed rows when this run or an earlier one of its call began. The flush of any other table
@@ -43,7 +43,7 @@ class OwnResult(NamedTuple):
                 return None
         try:
             return Hit((decode(self.item.value_type, self.item.content, terms.pickle), "local", 0, False))
-        except expected(Exception):     # if the value can't be decoded, the function runs again
+        except expected(Exception):  # if the value can't be decoded, the function runs again
             return None
 
 

@@ -22,7 +22,7 @@ class Choice:
         self.skipped = checks.table_names("skip_tables", skip_tables)
         self._by_entry = {entry: matcher_of((entry,)) for entry in self.listed}
         self._skipped = matcher_of(self.skipped)
-        self._unknown: dict[str, str] = {}      # the entries that no catalog knows, each with a suggestion
+        self._unknown: dict[str, str] = {}  # the entries that no catalog knows, each with a suggestion
 
     def resolved(self, catalogs: Sequence[Catalog]) -> Choice:
         """Return a copy that also understands the entries with a schema, quotes or the name of a view."""
@@ -31,7 +31,7 @@ class Choice:
         for entry in self.listed:
             if tables := meaning_of(entry, catalogs).tables:
                 made._by_entry[entry] = matcher_of((entry,), tables)
-            else:       # only its schema may be wrong, and too much polling gives no wrong answer
+            else:  # only its schema may be wrong, and too much polling gives no wrong answer
                 made._by_entry[entry] = matcher_of(tuple(names_for(entry)))
                 made._unknown[entry] = with_suggestion(entry, nearest_table(entry, catalogs))
         return made
@@ -46,8 +46,11 @@ class Choice:
 
     def unmatched(self, polled: Collection[str]) -> list[str]:
         """Return the entries of the list that are unknown, or match none of the polled tables."""
-        return [self._unknown.get(entry, entry) for entry, matcher in self._by_entry.items()
-                if entry in self._unknown or not _matches(matcher, polled)]
+        return [
+            self._unknown.get(entry, entry)
+            for entry, matcher in self._by_entry.items()
+            if entry in self._unknown or not _matches(matcher, polled)
+        ]
 
 
 def _matches(matcher: Matcher, names: Iterable[str]) -> bool:

@@ -20,7 +20,7 @@ from .choice import Choice
 from .snapshot import Snapshot
 from .source import Connection
 
-TIMEOUT_S = 5       # the server cancels a query of a poll after this time
+TIMEOUT_S = 5  # the server cancels a query of a poll after this time
 OLDEST_VERSION = 150000
 
 # This reads the server's version and role, and sets options for the poll. They are local to the transaction, so a
@@ -84,9 +84,9 @@ class Poll(NamedTuple):
     """Holds the outcome of a poll that has succeeded."""
 
     snapshot: Snapshot
-    seconds: float          # how long the server has worked on the poll
-    unmatched: list[str]    # the entries of the application's list of tables that match no polled table
-    database: str           # the oid and the start time of its server, which no other database has
+    seconds: float  # how long the server has worked on the poll
+    unmatched: list[str]  # the entries of the application's list of tables that match no polled table
+    database: str  # the oid and the start time of its server, which no other database has
 
 
 class Layout:
@@ -95,14 +95,19 @@ class Layout:
     A table's writes count under its own name and under those of all its parents. Both are needed: a cached result knows
     only the parent of a partition that was created later, and only the own name of a table that was attached later."""
 
-    def __init__(self, choice: Choice, tables: Sequence[tuple[int, str, int]], links: Sequence[tuple[int, int]],
-                 definitions: int | None) -> None:
+    def __init__(
+        self,
+        choice: Choice,
+        tables: Sequence[tuple[int, str, int]],
+        links: Sequence[tuple[int, int]],
+        definitions: int | None,
+    ) -> None:
         self.definitions = definitions
         own_names = {oid: name.casefold() for oid, name, _ in tables}
         parents: dict[int, list[int]] = collections.defaultdict(list)
         for child, parent in links:
             parents[child].append(parent)
-        self._names: list[set[str]] = []        # for each table in `oids`, the names under which its writes count
+        self._names: list[set[str]] = []  # for each table in `oids`, the names under which its writes count
         self._stamps: collections.Counter[str] = collections.Counter()
         oids = []
         for oid, _, stamp in sorted(tables):

@@ -35,15 +35,15 @@ from .status import Report, Status
 log = logging.getLogger("peerage")
 
 POLL_S = 1.0
-REST = 10           # the pause after a poll is at least this many times as long as the server has worked on it
-RETRY_S = 2.0       # the shortest pause after a failure
+REST = 10  # the pause after a poll is at least this many times as long as the server has worked on it
+RETRY_S = 2.0  # the shortest pause after a failure
 # The pause after finding a server that can't be polled, such as a replica. It may be promoted or upgraded later.
 UNFIT_S = 60.0
-ANSWER_S = TIMEOUT_S + 2.0      # a poll without an answer after this time counts as failed
-TURN_S = ANSWER_S + 2.0         # the right to poll expires this long after the next poll is due
+ANSWER_S = TIMEOUT_S + 2.0  # a poll without an answer after this time counts as failed
+TURN_S = ANSWER_S + 2.0  # the right to poll expires this long after the next poll is due
 WARN_S = 60.0
-STAND_BY_S = 60.0   # after this time, a poller that stands by checks that its name still leads to the same database
-CLOSE_S = 1.0       # how long to wait for a connection to close
+STAND_BY_S = 60.0  # after this time, a poller that stands by checks that its name still leads to the same database
+CLOSE_S = 1.0  # how long to wait for a connection to close
 # A process opens no new connection while this many earlier ones still wait for a server that does not answer.
 STUCK_MAX = 3
 
@@ -51,15 +51,16 @@ STUCK_MAX = 3
 class Poller:
     """Runs the thread of one process for one database, until it is stopped or no longer `is_wanted`."""
 
-    def __init__(self, site: Site, source: Source, choice: Choice, stores: Stores, address: str,
-                 is_wanted: Callable[[], bool]) -> None:
+    def __init__(
+        self, site: Site, source: Source, choice: Choice, stores: Stores, address: str, is_wanted: Callable[[], bool]
+    ) -> None:
         self._site, self._source, self._choice = site, source, choice
         self._address, self._is_wanted = address, is_wanted
         self._stores, self._last = stores, LastSnapshot(stores.of_name)
         self._turn = Turn(LocalStore() if source.is_ambiguous else stores.of_name)
-        self.identity, self._identity_turn = "", Turn(LocalStore())        # these are set by a connection's first poll
+        self.identity, self._identity_turn = "", Turn(LocalStore())  # these are set by a connection's first poll
         self._status = Status(began_at=time.time())
-        self._reader: Reader | None = None      # None unless this worker is the one that polls
+        self._reader: Reader | None = None  # None unless this worker is the one that polls
         self._stuck: list[Reader] = []
         self._wakeup, self._is_stopped = greenlets.Wakeup(), False
         self._thread = greenlets.start_thread("poll", self._run)
@@ -116,7 +117,7 @@ class Poller:
             return Failure(TimeoutError(f"{STUCK_MAX} earlier connections still wait for the server"))
         try:
             self._reader = reader = Reader(self._source, self._choice, self._wakeup)
-        except RuntimeError as error:       # Python could not start the reader's thread
+        except RuntimeError as error:  # Python could not start the reader's thread
             return Failure(error)
         try:
             while self._goes_on():
@@ -165,11 +166,19 @@ class Poller:
         if not writes.tables or self._site.invalidate(writes):
             self._last.advance(poll.snapshot)
             if unmatched := [entry for entry in poll.unmatched if entry not in self._status.unmatched]:
-                log.warning("No polled table of the database %s matches %s. Check the list of tables that other "
-                            "programs write", printable(self._source.name), printable(", ".join(unmatched)))
+                log.warning(
+                    "No polled table of the database %s matches %s. Check the list of tables that other programs write",
+                    printable(self._source.name),
+                    printable(", ".join(unmatched)),
+                )
             self._status = self._status._replace(
-                poller=self._address, succeeded_at=time.time(), failure="", is_replica=False, unmatched=poll.unmatched,
-                warned_unfit="")
+                poller=self._address,
+                succeeded_at=time.time(),
+                failure="",
+                is_replica=False,
+                unmatched=poll.unmatched,
+                warned_unfit="",
+            )
 
     def _pause_after(self, failure: Failure) -> None:
         error, status = failure.error, self._status
@@ -178,12 +187,19 @@ class Poller:
         status = status._replace(poller="", failure=reason, is_replica=isinstance(error, Replica))
         if is_unfit and status.warned_unfit != reason:
             status = status._replace(warned_unfit=reason)
-            log.warning("The database %s is not polled for the writes of other programs, because %s",
-                        printable(self._source.name), reason)
+            log.warning(
+                "The database %s is not polled for the writes of other programs, because %s",
+                printable(self._source.name),
+                reason,
+            )
         elif not is_unfit and abs(time.time() - status.warned_at) > WARN_S:
             status = status._replace(warned_at=time.time())
-            log.warning("A poll of the database %s has failed, so the writes of other programs go unnoticed until one "
-                        "succeeds: %s", printable(self._source.name), reason)
+            log.warning(
+                "A poll of the database %s has failed, so the writes of other programs go unnoticed until one "
+                "succeeds: %s",
+                printable(self._source.name),
+                reason,
+            )
         self._status = status
         pause = UNFIT_S if is_unfit else max(RETRY_S, REST * min(failure.seconds, TIMEOUT_S))
         self._turn.renew(status, pause)

@@ -18,7 +18,7 @@ class Failure(NamedTuple):
     """Holds the outcome of a poll that has failed."""
 
     error: Exception
-    seconds: float = 0.0        # how long the server may have worked on the failed poll
+    seconds: float = 0.0  # how long the server may have worked on the failed poll
 
 
 class Reader:
@@ -28,7 +28,7 @@ class Reader:
         self._source, self._choice, self._answered = source, choice, answered
         self._asked = greenlets.Wakeup()
         self._is_closed = False
-        self.answer: Poll | Failure | None = None       # None while a poll is under way
+        self.answer: Poll | Failure | None = None  # None while a poll is under way
         self._thread = greenlets.start_thread("poll-reader", self._run)
 
     @property

@@ -21,9 +21,9 @@ from ..._native import TooBigError
 from .snapshot import Snapshot
 from .status import Status
 
-STORE_S = 10.0          # the shortest time between two saves of the snapshot, which may be large
+STORE_S = 10.0  # the shortest time between two saves of the snapshot, which may be large
 SNAPSHOT_TTL_S = 86400.0
-REFRESH_S = 3600.0      # an unchanged snapshot is stored again after this time, so that it does not expire
+REFRESH_S = 3600.0  # an unchanged snapshot is stored again after this time, so that it does not expire
 
 
 class Store(Protocol):
@@ -39,7 +39,7 @@ class LocalStore:
     """Implements `Store` for the threads of one process."""
 
     def __init__(self) -> None:
-        self._values: dict[str, tuple[str, float]] = {}     # each with the time at which it expires
+        self._values: dict[str, tuple[str, float]] = {}  # each with the time at which it expires
 
     def get(self, key: str) -> str | None:
         value, until = self._values.get(key, ("", 0.0))

@@ -24,9 +24,9 @@ class Connection(Protocol):
 class Source(Protocol):
     """Opens connections to one database. They are from no pool, and neither the library nor peerage watches them."""
 
-    name: str       # names the database in the same way in all workers, and contains no password
-    is_ambiguous: bool      # true if another worker may have the same name for another database
-    user: weakref.ref[Any]      # the object through which the application uses the database, such as an engine
+    name: str  # names the database in the same way in all workers, and contains no password
+    is_ambiguous: bool  # true if another worker may have the same name for another database
+    user: weakref.ref[Any]  # the object through which the application uses the database, such as an engine
 
     def is_under_test(self) -> bool:
         """Return whether the library's test runner is at work in this process."""

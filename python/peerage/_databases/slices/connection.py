@@ -58,8 +58,9 @@ class ConnectionSlices:
         found = self._take_write(text, table)
         return found and Insert(found)
 
-    def take_change(self, text: str, where: Occurrence, columns: Collection[str],
-                    assigned: Iterable[str]) -> Change | None:
+    def take_change(
+        self, text: str, where: Occurrence, columns: Collection[str], assigned: Iterable[str]
+    ) -> Change | None:
         found = self._take_write(text, where.table)
         return found and Change(found, where, columns, assigned)
 
@@ -73,6 +74,6 @@ class ConnectionSlices:
             return None
         if (table := self._tables().get(name)) is None or table.obstacle or not restrictions.is_simple_write(text):
             return None
-        if touched.has_calls:       # a routine may write whether or not the statement finds a row
+        if touched.has_calls:  # a routine may write whether or not the statement finds a row
             return None if name in touched.indirect else Target(table, self._written, frozenset({name}))
         return Target(table._replace(keys={}) if name in touched.indirect else table, self._written, touched.writes)

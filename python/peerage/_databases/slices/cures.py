@@ -25,5 +25,12 @@ def cure_of(reads: str) -> str | None:
         return None
     if not reads.startswith(WHOLE):
         return "narrow_writes"
-    return next((cure for cure, texts in _CURED_BY.items() for text in texts
-                 if fnmatch.fnmatchcase(reads, WHOLE + text.replace("{}", "*"))), "")
+    return next(
+        (
+            cure
+            for cure, texts in _CURED_BY.items()
+            for text in texts
+            if fnmatch.fnmatchcase(reads, WHOLE + text.replace("{}", "*"))
+        ),
+        "",
+    )

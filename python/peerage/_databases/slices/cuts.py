@@ -13,7 +13,7 @@ from .keys import READ_VALUES_MAX, VALUES_MAX, Table
 from .occurrences import Occurrence
 from .ties import Tie
 
-LOOKUP_HANDICAP = 8     # a cut that needs a lookup must be this many times narrower than one that needs none
+LOOKUP_HANDICAP = 8  # a cut that needs a lookup must be this many times narrower than one that needs none
 
 
 class Joined(NamedTuple):
@@ -29,11 +29,11 @@ class Cut:
     """Restricts an occurrence to the rows that have certain values in one key."""
 
     table: Table
-    spelling: str       # the table's name as the query has it
+    spelling: str  # the table's name as the query has it
     column: str
     values: frozenset[str] | Joined
-    count: float        # the number of values, or an estimate of it
-    tie: str = ""       # the table and column that the values come from, unless the query gives them itself
+    count: float  # the number of values, or an estimate of it
+    tie: str = ""  # the table and column that the values come from, unless the query gives them itself
 
     @property
     def share(self) -> float:
@@ -58,14 +58,20 @@ def own_cut(occurrence: Occurrence, table: Table) -> Cut | None:
     return Cut(table, occurrence.spelling, column, restricted[column], len(restricted[column]))
 
 
-def spread(own: Mapping[int, Cut], ties: Iterable[Tie], occurrences: Mapping[int, Occurrence],
-           tables: Mapping[int, Table]) -> dict[int, Cut]:
+def spread(
+    own: Mapping[int, Cut], ties: Iterable[Tie], occurrences: Mapping[int, Occurrence], tables: Mapping[int, Table]
+) -> dict[int, Cut]:
     """Return a cut for each occurrence in `tables` that has its own, or that ties lead to from such a one.
 
     As in Dijkstra's algorithm, the best offer becomes final, and only a final cut leads on. So there is no cycle."""
-    usable = [(source, target) for source, target in ties
-              if source.occurrence in tables and source.name in tables[source.occurrence].candidates
-              and target.occurrence in tables and target.name in tables[target.occurrence].keys]
+    usable = [
+        (source, target)
+        for source, target in ties
+        if source.occurrence in tables
+        and source.name in tables[source.occurrence].candidates
+        and target.occurrence in tables
+        and target.name in tables[target.occurrence].keys
+    ]
     offers, final = dict(own), dict[int, Cut]()
     while offers:
         best = min(offers, key=lambda number: _rank(offers[number]))

@@ -43,7 +43,8 @@ from .reads import RunSlices
 OLDER_RELEASE = (
     "A process of peerage 0.7.0 is in this fleet, which follows rows. Its DDL and its invalidate_tables() without a "
     "name reach the results of this process up to a second late, and each write here drops its own results with "
-    "tables=True. Upgrade it, and turn the option on there too")
+    "tables=True. Upgrade it, and turn the option on there too"
+)
 
 
 class SiteSlices:
@@ -53,7 +54,7 @@ class SiteSlices:
         self._site = site
         self._budget = Budget(self._count_members)
         self._pauses = weakref.WeakKeyDictionary[Database, Pauses]()
-        self._met: set[int] = set()     # the ids of the workers whose version of peerage has been checked
+        self._met: set[int] = set()  # the ids of the workers whose version of peerage has been checked
         self._has_new_members = True
 
     def start(self) -> None:
@@ -65,8 +66,10 @@ class SiteSlices:
         return RunSlices(skipped)
 
     def for_connection(self, database: Database) -> ConnectionSlices:
-        return ConnectionSlices(lambda: {} if (reading := database.current()) is None else reading.keys,
-                                self._pauses.setdefault(database, Pauses()))
+        return ConnectionSlices(
+            lambda: {} if (reading := database.current()) is None else reading.keys,
+            self._pauses.setdefault(database, Pauses()),
+        )
 
     def read_keys(self, driver: Driver, *, is_in_transaction: bool) -> dict[str, Table]:
         """Read the key columns of a database's tables. If that is not possible, log why and return no tables."""
@@ -78,8 +81,10 @@ class SiteSlices:
         except expected() as error:
             if driver.is_lost(error):
                 raise LostConnection(error) from None
-            warn_once("Whole tables are followed in a postgresql database, because its keys can't be read: "
-                      f"{printable(text_of(error))[:300]}")
+            warn_once(
+                "Whole tables are followed in a postgresql database, because its keys can't be read: "
+                f"{printable(text_of(error))[:300]}"
+            )
             return {}
 
     def affordable(self, written: Mapping[str, Collection[str]]) -> dict[str, Collection[str]]:

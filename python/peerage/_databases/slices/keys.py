@@ -16,10 +16,10 @@ from ..catalog.postgresql import FIRST_OWN_OID
 from .statistics import Statistics, read_statistics
 from .unique_keys import UniqueKey, read_unique_keys
 
-VALUES_MAX = 256        # if a write or commit has more values in one key column, they count as unknown
+VALUES_MAX = 256  # if a write or commit has more values in one key column, they count as unknown
 READ_VALUES_MAX = 8192  # the same for a query, whose names are not sent to all workers
 
-Values = frozenset[str] | None      # the values of one key column, or None if they are unknown
+Values = frozenset[str] | None  # the values of one key column, or None if they are unknown
 
 # The last column is false if the table's privileges give some role DELETE (d) without UPDATE (w). PostgreSQL refuses
 # SELECT ... FOR UPDATE to such a role.
@@ -45,7 +45,7 @@ CONSTRAINTS = f"""SELECT conrelid::int8, unnest(conkey)::int, confrelid::int8,
 
 NO_KEY = "it has no integer or UUID column in a primary or foreign key"
 
-_PLAIN_NAME = re.compile(r"[A-Za-z0-9_]{1,62}")     # such a name needs no escaping, and was not truncated
+_PLAIN_NAME = re.compile(r"[A-Za-z0-9_]{1,62}")  # such a name needs no escaping, and was not truncated
 _INTEGER = re.compile(r"-?[0-9]{1,19}")
 _UUID = re.compile(r"[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){4}[0-9a-fA-F]{8}")
 
@@ -54,7 +54,7 @@ class Key(NamedTuple):
     """Describes an integer or UUID column of a primary or foreign key."""
 
     is_uuid: bool
-    position: int       # PostgreSQL's number of the column, which starts at 1 and counts dropped columns too
+    position: int  # PostgreSQL's number of the column, which starts at 1 and counts dropped columns too
 
     def values_of(self, given: Iterable[object], limit: int = VALUES_MAX) -> Values:
         """Return values of this column as text, in which equal values are spelled alike, such as 7 and "07".
@@ -62,7 +62,7 @@ class Key(NamedTuple):
         Return None if there are too many, or if one is not recognized as an integer or UUID."""
         found = set()
         for value in given:
-            if value is None:       # no `=` or IN matches a NULL
+            if value is None:  # no `=` or IN matches a NULL
                 continue
             if (spelled := self._spell(value)) is None:
                 return None
@@ -79,20 +79,20 @@ class Key(NamedTuple):
         if type(value) is str and _INTEGER.fullmatch(value):
             value = int(value)
         is_integer = isinstance(value, int) and type(value) is not bool and value.bit_length() < 64
-        return int.__repr__(value) if is_integer else None      # an enum member would print its name
+        return int.__repr__(value) if is_integer else None  # an enum member would print its name
 
 
 class Table(NamedTuple):
     """Describes a table, or all tables that have this name in different schemas."""
 
     name: str
-    keys: Mapping[str, Key]     # by column name
-    obstacle: str = ""          # why the table's rows can't be followed, such as its triggers
+    keys: Mapping[str, Key]  # by column name
+    obstacle: str = ""  # why the table's rows can't be followed, such as its triggers
     primary: str | None = None  # the primary key, if that is a single column among `keys`
-    candidates: frozenset[str] = frozenset()    # all integer and UUID columns, which a migration could make keys
-    width: int = 0              # the number of columns, including dropped ones
-    may_lock: bool = False      # whether each role that may delete rows may also SELECT them FOR UPDATE
-    is_referenced: bool = False     # whether a foreign key refers to this table
+    candidates: frozenset[str] = frozenset()  # all integer and UUID columns, which a migration could make keys
+    width: int = 0  # the number of columns, including dropped ones
+    may_lock: bool = False  # whether each role that may delete rows may also SELECT them FOR UPDATE
+    is_referenced: bool = False  # whether a foreign key refers to this table
     statistics: Statistics = Statistics()
     unique: frozenset[UniqueKey] = frozenset()
 
@@ -112,7 +112,7 @@ def union(*parts: Values) -> Values:
 
 def read_tables(rows: Rows) -> dict[str, Table]:
     """Query the catalog through `rows`, and return all tables by their names in lower case."""
-    constrained: dict[tuple[int, int], bool] = {}       # for each column of a key: whether it alone is the primary key
+    constrained: dict[tuple[int, int], bool] = {}  # for each column of a key: whether it alone is the primary key
     referenced = set()
     for oid, position, parent, is_primary in rows(CONSTRAINTS):
         constrained[oid, position] = is_primary or constrained.get((oid, position), False)
@@ -128,16 +128,38 @@ def read_tables(rows: Rows) -> dict[str, Table]:
         obstacle = obstacles.get(oid, "" if _PLAIN_NAME.fullmatch(name) else "its name is no plain word")
         keys = {column: key for column, key in columns[oid] if (oid, key.position) in constrained and not obstacle}
         primary = next((column for column, key in keys.items() if constrained[oid, key.position]), None)
-        table = Table(name.casefold(), keys, obstacle, primary, frozenset(column for column, _ in columns[oid]), width,
-                      may_lock, oid in referenced, statistics.get(oid, Statistics()), unique.get(oid, frozenset()))
+        table = Table(
+            name.casefold(),
+            keys,
+            obstacle,
+            primary,
+            frozenset(column for column, _ in columns[oid]),
+            width,
+            may_lock,
+            oid in referenced,
+            statistics.get(oid, Statistics()),
+            unique.get(oid, frozenset()),
+        )
         tables[table.name] = _merged(tables[table.name], table) if table.name in tables else table
     return tables
 
 
 def _merged(one: Table, other: Table) -> Table:
-    keys = {column: max(key, same) for column, key in one.keys.items()
-            if (same := other.keys.get(column)) is not None and same.is_uuid == key.is_uuid}
+    keys = {
+        column: max(key, same)
+        for column, key in one.keys.items()
+        if (same := other.keys.get(column)) is not None and same.is_uuid == key.is_uuid
+    }
     primary = one.primary if one.primary == other.primary and one.primary in keys else None
-    return Table(one.name, keys, one.obstacle or other.obstacle, primary, one.candidates | other.candidates,
-                 max(one.width, other.width), one.may_lock and other.may_lock, one.is_referenced or other.is_referenced,
-                 one.statistics.merged(other.statistics), one.unique & other.unique)
+    return Table(
+        one.name,
+        keys,
+        one.obstacle or other.obstacle,
+        primary,
+        one.candidates | other.candidates,
+        max(one.width, other.width),
+        one.may_lock and other.may_lock,
+        one.is_referenced or other.is_referenced,
+        one.statistics.merged(other.statistics),
+        one.unique & other.unique,
+    )

@@ -25,11 +25,11 @@ from .keys import READ_VALUES_MAX
 from .returning import NOT_SERIALIZABLE
 
 ROWS_MAX = READ_VALUES_MAX
-SMALL_BYTES = 256 << 10     # a table of this size holds fewer than ROWS_MAX rows, so a step may scan it
+SMALL_BYTES = 256 << 10  # a table of this size holds fewer than ROWS_MAX rows, so a step may scan it
 PAUSE_S = 60.0
 PAUSES_MAX = 10_000
 
-PLACEHOLDERS = {"numeric_dollar": "${}", "format": "%s", "pyformat": "%s"}      # by the driver's paramstyle
+PLACEHOLDERS = {"numeric_dollar": "${}", "format": "%s", "pyformat": "%s"}  # by the driver's paramstyle
 
 
 def _chain(values: frozenset[str] | Joined) -> Iterator[Joined]:
@@ -43,7 +43,7 @@ class Pauses:
     """Remembers the useless steps of one database's lookups for PAUSE_S, so that each miss does not repeat them."""
 
     def __init__(self) -> None:
-        self._paused: dict[int, tuple[float, str]] = {}     # until when and why, by a hash of the step
+        self._paused: dict[int, tuple[float, str]] = {}  # until when and why, by a hash of the step
 
     def reason_for(self, joined: Joined) -> str:
         """Return why these values are not looked up for now, or "" if they may be."""
@@ -106,8 +106,10 @@ class Lookup:
                 values, guards = f"CAST({placeholder.format(len(parameters))} AS text)::{kind}[]", []
             steps.append(self._step(number, values, guards))
         outputs = [f"peerage_count_{number}" for number in range(len(steps))]
-        outputs += [f"array_to_string(peerage_values_{at}, ' ') AS peerage_values_{at}"
-                    for at in map(self._columns.index, self._wanted)]
+        outputs += [
+            f"array_to_string(peerage_values_{at}, ' ') AS peerage_values_{at}"
+            for at in map(self._columns.index, self._wanted)
+        ]
         return f"SELECT {', '.join(outputs)} FROM {', '.join(steps)} WHERE {NOT_SERIALIZABLE}", parameters
 
     def _step(self, number: int, values: str, guards: list[str]) -> str:
@@ -124,11 +126,14 @@ class Lookup:
             count, guards = f"CASE WHEN {is_small} THEN count(*) END", [*guards, is_small]
             search = f"IN (SELECT unnest({values}))"
         where = " AND ".join([*guards, f'"{step.column}" {search}'])
-        selected = ", ".join(f'"{each.column}"::{_type_of(is_uuid=each.is_uuid)} AS peerage_{at}'
-                             for at, each in columns.items())
+        selected = ", ".join(
+            f'"{each.column}"::{_type_of(is_uuid=each.is_uuid)} AS peerage_{at}' for at, each in columns.items()
+        )
         arrays = ", ".join(f"array_agg(peerage_{at}) AS peerage_values_{at}" for at in columns)
-        return (f"{before}LATERAL (SELECT {count} AS peerage_count_{number}, {arrays} "
-                f"FROM (SELECT {selected} FROM {step.spelling} WHERE {where}) found) step_{number}")
+        return (
+            f"{before}LATERAL (SELECT {count} AS peerage_count_{number}, {arrays} "
+            f"FROM (SELECT {selected} FROM {step.spelling} WHERE {where}) found) step_{number}"
+        )
 
     def _values_in(self, row: Sequence[Any]) -> dict[Joined, frozenset[str] | str]:
         useless = {}
@@ -139,7 +144,7 @@ class Lookup:
             elif int(count) > ROWS_MAX:
                 useless[step] = self._pauses.add(step, reasons.TOO_MANY_JOINED.format(step.table.name))
         found: dict[Joined, frozenset[str] | str] = {}
-        for joined, listed in zip(self._wanted, row[len(self._steps):], strict=True):
+        for joined, listed in zip(self._wanted, row[len(self._steps) :], strict=True):
             reason = next((useless[each.source] for each in _chain(joined) if each.source in useless), "")
             text = listed or ""
             found[joined] = reason or frozenset((text.replace("-", "") if joined.is_uuid else text).split())

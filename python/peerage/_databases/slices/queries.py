@@ -16,7 +16,7 @@ from .lookups import Lookup, Pauses
 from .occurrences import Occurrence
 from .ties import Tie
 
-LOOKUPS_MAX = 32        # of one call of a cached function, so that a loop of queries does not double its statements
+LOOKUPS_MAX = 32  # of one call of a cached function, so that a loop of queries does not double its statements
 
 
 class Slices(NamedTuple):
@@ -25,7 +25,7 @@ class Slices(NamedTuple):
     table: Table
     column: str
     values: frozenset[str]
-    tie: str = ""       # the table and column that the values come from, unless the query gives them itself
+    tie: str = ""  # the table and column that the values come from, unless the query gives them itself
 
     @property
     def way(self) -> str:
@@ -42,7 +42,7 @@ class Progress:
 
     def __init__(self, skipped: Matcher) -> None:
         self.skipped = skipped
-        self.whole: dict[str, str] = {}     # the tables that the call depends on entirely, each with the first reason
+        self.whole: dict[str, str] = {}  # the tables that the call depends on entirely, each with the first reason
         self.lookups = 0
 
 
@@ -50,7 +50,7 @@ class Setting(NamedTuple):
     """Describes the database, the transaction and the call in which a query runs."""
 
     tables: Mapping[str, Table]
-    written: frozenset[str]     # by the transaction so far
+    written: frozenset[str]  # by the transaction so far
     pauses: Pauses
     progress: Progress
 
@@ -63,7 +63,8 @@ class Query:
     def __init__(self, text: str, touched: Touched, setting: Setting) -> None:
         self.text, self._touched, self._setting = text, touched, setting
         self.found: dict[str, list[Slices] | str] = dict.fromkeys(
-            touched.reads, reasons.UNEXPLAINED if setting.tables else reasons.NO_ROWS)
+            touched.reads, reasons.UNEXPLAINED if setting.tables else reasons.NO_ROWS
+        )
         # For each table that awaits the lookup, the cut of each occurrence, and the cut by its own conditions, if any.
         self._waiting: dict[str, list[tuple[Cut, Cut | None]]] = {}
 
@@ -81,8 +82,12 @@ class Query:
         for number, occurrence in occurrences.items():
             numbers.get(occurrence.table, []).append(number)
         obstacles = {name: self._obstacle(name, len(each)) for name, each in numbers.items()}
-        tables = {number: self._setting.tables[name] for name, each in numbers.items() if not obstacles[name]
-                  for number in each}
+        tables = {
+            number: self._setting.tables[name]
+            for name, each in numbers.items()
+            if not obstacles[name]
+            for number in each
+        }
         own = {number: cut for number, table in tables.items() if (cut := own_cut(occurrences[number], table))}
         cuts = spread(own, ties, occurrences, tables) if ties else own
         for number in tables.keys() - cuts.keys():
@@ -151,8 +156,13 @@ def _slices_of(cuts: list[tuple[Cut, Cut | None]], joined: Mapping[Joined, froze
     return found
 
 
-def _why_uncut(number: int, ties: Collection[Tie], occurrences: Mapping[int, Occurrence],
-               tables: Mapping[int, Table], cuts: Mapping[int, Cut]) -> str:
+def _why_uncut(
+    number: int,
+    ties: Collection[Tie],
+    occurrences: Mapping[int, Occurrence],
+    tables: Mapping[int, Table],
+    cuts: Mapping[int, Cut],
+) -> str:
     """Return the reason why an occurrence without an obstacle has no cut."""
     table = tables[number]
     for source, target in ties:

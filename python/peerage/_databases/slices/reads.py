@@ -12,7 +12,7 @@ from .reasons import EARLIER_ROWS, TOO_MANY
 # One call of a cached function depends on at most this many slices. Beyond that, it depends on the whole of the tables
 # that have the most slices.
 NAMES_MAX = 10_000
-QUERIES_MAX = 2048      # a call keeps this many queries before it reduces them to their names
+QUERIES_MAX = 2048  # a call keeps this many queries before it reduces them to their names
 # A call of a `cached_many` function stores all its slices with each of its results. This limits slices times results.
 LIST_NAMES_MAX = 200_000
 
@@ -24,11 +24,11 @@ class RunSlices:
     is missed meanwhile: each dependency is checked against all invalidations since the call began."""
 
     def __init__(self, skipped: Matcher) -> None:
-        self._queries: list[Query] = []     # these are evaluated later, because `explain` may still narrow them
+        self._queries: list[Query] = []  # these are evaluated later, because `explain` may still narrow them
         self.progress = Progress(skipped)
         self._whole = self.progress.whole
         self._names: dict[str, set[str]] = {}
-        self._ways: dict[str, set[str]] = {}    # by which keys and ties each table is read
+        self._ways: dict[str, set[str]] = {}  # by which keys and ties each table is read
         self._tied: set[str] = set()
 
     def add_query(self, query: Query) -> None:

@@ -33,7 +33,7 @@ NOT_SERIALIZABLE = "current_setting('transaction_isolation') <> 'serializable'"
 _COUNT = "(SELECT count(*) FROM peerage_rows)"
 _FETCHED_AT_ONCE = 4096
 
-Guard = Callable[[], AbstractContextManager[object]]    # an adapter's handler for the errors of our own code
+Guard = Callable[[], AbstractContextManager[object]]  # an adapter's handler for the errors of our own code
 
 
 class Returning:
@@ -73,9 +73,11 @@ class Returning:
             return keys
         primary = self._change.table.primary
         earlier = _array(f'peerage_old."{column}"' for column in self._earlier)
-        return (f'{keys} || (SELECT {earlier} FROM {table} peerage_old '
-                f'WHERE peerage_old."{primary}" = {row}."{primary}" AND peerage_old.xmax = {row}.xmin '
-                f"AND {'true' if self._is_by_primary else NOT_SERIALIZABLE} LIMIT 1)")
+        return (
+            f"{keys} || (SELECT {earlier} FROM {table} peerage_old "
+            f'WHERE peerage_old."{primary}" = {row}."{primary}" AND peerage_old.xmax = {row}.xmin '
+            f"AND {'true' if self._is_by_primary else NOT_SERIALIZABLE} LIMIT 1)"
+        )
 
     def finish(self, cursor: Any, guard: Guard) -> Any:
         """Report the statement that a cursor has run. Return a cursor with the result of the original statement."""

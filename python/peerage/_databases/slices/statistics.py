@@ -55,7 +55,7 @@ def read_statistics(rows: Rows) -> dict[int, Statistics]:
     sizes: dict[int, int] = dict(rows(SIZES))
     values: dict[int, dict[str, int]] = collections.defaultdict(dict)
     for oid, column, parent in rows(REFERENCES):
-        size = sizes.get(parent, 1)     # a tenant's id may be part of several foreign keys, and the smallest one counts
+        size = sizes.get(parent, 1)  # a tenant's id may be part of several foreign keys, and the smallest one counts
         values[oid][column] = min(size, values[oid].get(column, size))
     for oid, column, count in rows(SAMPLES):
         values[oid][column] = max(count, values[oid].get(column, 1))

@@ -24,7 +24,7 @@ from .occurrences import plain_name
 # These search the SQL text, because a query tree can hold such clauses as raw SQL.
 _COMPARES_ROWS = re.compile(r"\b(?:limit|offset|fetch|over|distinct\s+on|rollup|cube|grouping)\b")
 # An aggregate returns a row even if nothing matches. It needs parentheses before the FROM, or one of these clauses.
-_SELECTS_NO_CALL = re.compile(r'select (?:%\(\w+\)s|[\w\s.,:"%*])*\sfrom ')      # %(name)s is a parameter
+_SELECTS_NO_CALL = re.compile(r'select (?:%\(\w+\)s|[\w\s.,:"%*])*\sfrom ')  # %(name)s is a parameter
 _MAY_AGGREGATE = re.compile(r"\b(?:group\s+by|having|order\s+by|distinct\s+from|union)\b")
 
 
@@ -36,7 +36,7 @@ class Reference(NamedTuple):
 
 
 class Column(NamedTuple):
-    occurrence: int     # the number that the adapter has given to the occurrence
+    occurrence: int  # the number that the adapter has given to the occurrence
     name: str
 
 
@@ -66,17 +66,17 @@ class Select:
     """Describes one SELECT of a statement. An adapter fills it in while the ORM compiles that SELECT."""
 
     def __init__(self, outer: Select | None) -> None:
-        self.outer = outer      # the SELECT whose tables this one may name too
+        self.outer = outer  # the SELECT whose tables this one may name too
         self.text = ""
         # What each alias of the FROM stands for: the number of an occurrence, a subquery, or None for anything else.
         self.sources: dict[str, int | Select | None] = {}
         self.is_shared = False  # true for the body of a WITH, which other places may read too
-        self.outputs: dict[str, Reference] = {}     # the plain columns that it selects, by their labels
+        self.outputs: dict[str, Reference] = {}  # the plain columns that it selects, by their labels
         self.joins: list[Join] = []
         # The next three hold conditions from the top level of the WHERE.
         self.equalities: list[Equality] = []
-        self.memberships: list[tuple[Reference, Select]] = []       # column IN (subquery)
-        self.required: list[Select] = []                            # EXISTS (subquery)
+        self.memberships: list[tuple[Reference, Select]] = []  # column IN (subquery)
+        self.required: list[Select] = []  # EXISTS (subquery)
 
     def ties(self) -> list[Tie]:
         return [Tie(source, target) for source, target in self._pairs() if source and target]

@@ -10,7 +10,7 @@ import collections
 from ..catalog.facts import Rows
 from ..catalog.postgresql import FIRST_OWN_OID
 
-UniqueKey = tuple[tuple[str, str], ...]     # the name and the type of each column
+UniqueKey = tuple[tuple[str, str], ...]  # the name and the type of each column
 
 # Each row has a table, an index, and one column of that. The column is NULL if it is an expression, or if the index has
 # another collation, because `=` can't use the index then. LIMIT makes the server look up each column by itself, which

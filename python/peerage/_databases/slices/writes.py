@@ -27,7 +27,7 @@ class Written:
     def explain(self, table: Table, values: Mapping[str, Values]) -> None:
         """Record the key values that one statement has written. The values of a missing column count as unknown."""
         known, earlier = self._values.setdefault(table.name, (table, dict.fromkeys(table.keys, frozenset())))
-        if known == table:      # if the schema has changed within the transaction, the whole table is invalidated
+        if known == table:  # if the schema has changed within the transaction, the whole table is invalidated
             earlier.update({column: union(earlier[column], values.get(column)) for column in table.keys})
             self._unexplained[table.name] -= 1
 
@@ -37,16 +37,19 @@ class Written:
 
     def names(self) -> dict[str, frozenset[str]]:
         """Return the names to invalidate, for each table whose writes have all reported their key values."""
-        return {name: frozenset(names.of_write(*self._values[name]) if name in self._values else ())
-                for name, count in self._unexplained.items() if not count}
+        return {
+            name: frozenset(names.of_write(*self._values[name]) if name in self._values else ())
+            for name, count in self._unexplained.items()
+            if not count
+        }
 
 
 class Target(NamedTuple):
     """Describes the table that one statement names, and takes the statement's report."""
 
-    table: Table        # it has no keys if the statement's values don't tell which of its rows change
+    table: Table  # it has no keys if the statement's values don't tell which of its rows change
     written: Written
-    spared: frozenset[str]      # the tables that stay as they are if the statement writes no row
+    spared: frozenset[str]  # the tables that stay as they are if the statement writes no row
 
     def report(self, values: Mapping[str, Values], *, has_rows: bool) -> None:
         if not has_rows:
@@ -103,10 +106,14 @@ class Change:
     @property
     def is_bounded(self) -> bool:
         """Whether the WHERE finds at most VALUES_MAX rows, because it gives so few values of a whole unique key."""
-        counts = {column: len(values) for column, values in self.given.items()
-                  if all(value is not UNKNOWN for value in values)}
-        return any(math.prod(counts.get(column, math.inf) for column, _ in key) <= VALUES_MAX
-                   for key in self.table.unique)
+        counts = {
+            column: len(values)
+            for column, values in self.given.items()
+            if all(value is not UNKNOWN for value in values)
+        }
+        return any(
+            math.prod(counts.get(column, math.inf) for column, _ in key) <= VALUES_MAX for key in self.table.unique
+        )
 
     def unknown_columns(self) -> list[str]:
         """Return the keys whose values in the updated or deleted rows only the database knows."""

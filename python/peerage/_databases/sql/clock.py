@@ -11,12 +11,14 @@ _HINTS = "now", "current_", "curdate", "curtime", "sysdate", "_timestamp", "loca
 _CALL = re.compile(
     r"\b(?:now|curdate|curtime|sysdate|timeofday|(?:statement|clock|transaction)_timestamp)\s*\("
     r"|\b(?:unix_timestamp|unixepoch|julianday|datetime|date)\s*\(\s*\)"
-    r"|(?<![\w.`\[])(?:current_(?:timestamp|date|time)|utc_(?:timestamp|date|time)|localtime(?:stamp)?)\b")
+    r"|(?<![\w.`\[])(?:current_(?:timestamp|date|time)|utc_(?:timestamp|date|time)|localtime(?:stamp)?)\b"
+)
 # This finds the places where the database reads a string such as 'now' as a time: the argument of a date function in
 # SQLite, and the operand of a cast in PostgreSQL.
 _TIME_STRING = re.compile(
     r"\b(?:strftime\s*\(\s*'_*'\s*,|(?:date|time|datetime|julianday|unixepoch)\s*\(|timestamp(?:tz)?\b|date\b)\s*('_+')"
-    r"|('_{3,5}')\s*::\s*(?:timestamp|date)")
+    r"|('_{3,5}')\s*::\s*(?:timestamp|date)"
+)
 _SESSION = re.compile(r"""expire_date["`] > %s AND \S{1,200}\.["`]session_key["`] = %s\)""")
 
 

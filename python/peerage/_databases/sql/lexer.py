@@ -41,15 +41,30 @@ _NO_NAME_BEFORE = rf"(?<!{_LETTER}|[0-9$])"
 # A `setting_string` is a string in which a setting of the server decides whether a backslash escapes. `unclosed`
 # matches a quote that is never closed, with all the rest of the text, which keeps the search linear.
 _POSTGRESQL = _dialect(
-    "-/'\"$", comment=r"--[^\n\r]*", nested_comment=r"/\*", name=_quoted('"'),
-    string=rf"(?<={_NO_NAME_BEFORE}[eE])" + _escaped("'"), setting_string=_quoted("'"),
-    dollar_string=rf"{_NO_NAME_BEFORE}\$(?:{_LETTER}(?:{_LETTER}|[0-9])*)?\$", unclosed="['\"].*")
+    "-/'\"$",
+    comment=r"--[^\n\r]*",
+    nested_comment=r"/\*",
+    name=_quoted('"'),
+    string=rf"(?<={_NO_NAME_BEFORE}[eE])" + _escaped("'"),
+    setting_string=_quoted("'"),
+    dollar_string=rf"{_NO_NAME_BEFORE}\$(?:{_LETTER}(?:{_LETTER}|[0-9])*)?\$",
+    unclosed="['\"].*",
+)
 _MYSQL = _dialect(
-    "-/#'\"`", executable=r"/\*M?!.*?\*/", comment=r"(?:#|--(?![^\x00-\x20\x7f]))[^\n]*|/\*(?!M?!).*?\*/",
-    name=_quoted("`"), setting_string=_escaped("'") + "|" + _escaped('"'), unclosed=r"(?:['\"`]|/\*).*")
+    "-/#'\"`",
+    executable=r"/\*M?!.*?\*/",
+    comment=r"(?:#|--(?![^\x00-\x20\x7f]))[^\n]*|/\*(?!M?!).*?\*/",
+    name=_quoted("`"),
+    setting_string=_escaped("'") + "|" + _escaped('"'),
+    unclosed=r"(?:['\"`]|/\*).*",
+)
 _SQLITE = _dialect(
-    r"-/'\"`\[", comment=r"--[^\n]*|/\*.*?(?:\*/|\Z)", name=_quoted('"') + "|" + _quoted("`") + r"|\[[^\]]*\]",
-    string=_quoted("'"), unclosed=r"['\"`\[].*")
+    r"-/'\"`\[",
+    comment=r"--[^\n]*|/\*.*?(?:\*/|\Z)",
+    name=_quoted('"') + "|" + _quoted("`") + r"|\[[^\]]*\]",
+    string=_quoted("'"),
+    unclosed=r"['\"`\[].*",
+)
 _DIALECTS = {"postgresql": [_POSTGRESQL], "mysql": [_MYSQL], "mariadb": [_MYSQL], "sqlite": [_SQLITE]}
 _ALL_DIALECTS = [_POSTGRESQL, _MYSQL, _SQLITE]
 

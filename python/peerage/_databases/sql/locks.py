@@ -12,19 +12,20 @@ class Lock(enum.IntEnum):
     """Says how a statement may wait for other transactions. Of several kinds, the greatest counts."""
 
     NONE = 0
-    INSERT = 1      # it only adds rows, and fails if another transaction has added the same
+    INSERT = 1  # it only adds rows, and fails if another transaction has added the same
     # It locks as a side effect: it updates or deletes, skips a duplicate, or is SQLite's BEGIN IMMEDIATE, which some
     # sites send for every transaction.
     IMPLICIT = 2
-    EXPLICIT = 3    # it has a clause such as FOR UPDATE, is a LOCK, or takes an advisory lock
+    EXPLICIT = 3  # it has a clause such as FOR UPDATE, is a LOCK, or takes an advisory lock
 
 
 _EXPLICIT = re.compile(
     r"\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b|\block\s+(?:in\s+share|tables?)\b"
     r"|(?:\A|;|\b(?:begin|loop)\b)\s*lock\b"
-    r"|\b(?:pg_(?:try_)?advisory_(?:xact_)?lock(?:_shared)?|get_lock)[\"`]?\s*\(")
+    r"|\b(?:pg_(?:try_)?advisory_(?:xact_)?lock(?:_shared)?|get_lock)[\"`]?\s*\("
+)
 _IMPLICIT = re.compile(r"\bbegin\s+(?:immediate|exclusive)\b|\bon\s+conflict\b|\binsert\s+(?:\w+\s+)?ignore\b")
-_HINTS = "lock", "update", "share", "begin", "conflict", "ignore"      # most queries have none, and skip the lexer
+_HINTS = "lock", "update", "share", "begin", "conflict", "ignore"  # most queries have none, and skip the lexer
 _TABLE_LOCK = re.compile(r"\b(?:(lock)\s+tables?|unlock\s+tables?|start\s+transaction|begin(?!\s+not\s+atomic))\b")
 _LEVEL = re.compile(r"isolation(?:\s+level|\s*:?=|\s+to)\s*['\"]?(\w+)")
 _OF_SESSION = re.compile(r"\bsession\b|\bdefault_transaction_isolation\b|(?<!@)\btx_isolation\b")

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 
 from .lexer import lex
 
-NAME_BYTES_MAX = 63     # PostgreSQL truncates identifiers to this length
+NAME_BYTES_MAX = 63  # PostgreSQL truncates identifiers to this length
 
 PART = r"""(?:\w[\w$]{0,255}|"(?:[^"]|""){1,255}"|`(?:[^`]|``){1,255}`|\[[^\]]{1,255}\])"""
 # This matches a name such as schema.table, and captures only its last part.
@@ -16,14 +16,17 @@ MODIFIERS = r"(?:\s+(?:only|ignore|low_priority|high_priority|delayed|quick|or\s
 
 words_of = re.compile(r"\w+").findall
 
-_CTE = re.compile(rf"(?:\bwith\s+(?:recursive\s+)?|,\s*)({PART})\s*(?:\([^()]*\)\s*)?"
-                  r"as\s*(?:not\s+)?(?:materialized\s*)?\(")
+_CTE = re.compile(
+    rf"(?:\bwith\s+(?:recursive\s+)?|,\s*)({PART})\s*(?:\([^()]*\)\s*)?"
+    r"as\s*(?:not\s+)?(?:materialized\s*)?\("
+)
 _CLAUSE = re.compile(
-    r"(?=[()dfijkmorstu])(?:[()]|\b(?:"      # the lookahead for a first letter only speeds up the search
+    r"(?=[()dfijkmorstu])(?:[()]|\b(?:"  # the lookahead for a first letter only speeds up the search
     # No table follows phrases such as FOR UPDATE, so they match without a named group and are ignored.
     r"(?:for|key|do|then|on)\s+(?:update|join)|distinct\s+from"
     rf"|(?P<query>select|delete)|(?P<source>from|join){MODIFIERS}"
-    rf"|(?P<target>update|(?:insert|replace|merge){MODIFIERS}\s+into){MODIFIERS})\b)")
+    rf"|(?P<target>update|(?:insert|replace|merge){MODIFIERS}\s+into){MODIFIERS})\b)"
+)
 _TARGET = re.compile(rf"\s+{NAME}")
 _SOURCE = re.compile(rf"[\s(]+(?!(?:select|with|values|table|lateral|dual|rows\s+from)\b){NAME}(?!\s*\()")
 _SYSTEM_TABLE = re.compile(r"(?i)\W*(?:pg_|sqlite_|(?:information_schema|performance_schema|mysql|sys)\W?\.)")
@@ -38,8 +41,13 @@ def names_for(table: str) -> set[str]:
 def with_cut_forms(names: Iterable[str]) -> frozenset[str]:
     """Return these names, and also the truncated form that PostgreSQL stores for each long one."""
     found = frozenset(names)
-    return found.union([name.encode(errors="replace")[:NAME_BYTES_MAX].decode(errors="ignore")
-                        for name in found if len(name) > NAME_BYTES_MAX or not name.isascii()])
+    return found.union(
+        [
+            name.encode(errors="replace")[:NAME_BYTES_MAX].decode(errors="ignore")
+            for name in found
+            if len(name) > NAME_BYTES_MAX or not name.isascii()
+        ]
+    )
 
 
 def name_at(text: str, found: re.Match[str]) -> str:
@@ -54,7 +62,7 @@ def sources_of(sql: str, database: str = "") -> set[str]:
     Names of CTEs, functions and system tables are left out. So is a FROM that belongs to a function, as in EXTRACT."""
     # If the caller names no dialect, a text with a backtick is read as MySQL, which quotes names in that way.
     code, _ = lex(sql, database or ("mysql" if "`" in sql else ""))
-    names, has_query = set(), [False]       # for each open parenthesis, whether a statement has begun inside it
+    names, has_query = set(), [False]  # for each open parenthesis, whether a statement has begun inside it
     for clause in _CLAUSE.finditer(code):
         if clause[0] == "(":
             has_query.append(False)

@@ -11,7 +11,7 @@ import re
 
 from .lexer import lex
 
-REMEMBERED_CHARACTERS_MAX = 10_000      # answers are cached only for a text of at most this length
+REMEMBERED_CHARACTERS_MAX = 10_000  # answers are cached only for a text of at most this length
 
 _LOGIC = re.compile(r"[();]|\b(?:or|and|where)\b")
 _COMMENT_START = re.compile(r"--|/\*")
@@ -24,7 +24,7 @@ def count_mentions(text: str, table: str) -> int:
 
 
 def _count_mentions(text: str, table: str) -> int:
-    name = re.escape(table)     # it comes first in the pattern, because a search for a fixed start is much faster
+    name = re.escape(table)  # it comes first in the pattern, because a search for a fixed start is much faster
     return len(re.findall(rf'{name}\b(?<!\w{name})(?<! as {name})(?<! as "{name})(?!"?\.| by\b)', text.casefold()))
 
 
@@ -47,7 +47,7 @@ def _doubt_about(text: str) -> str:
         return "a string whose end depends on a setting"
     if _has_inner_comment(text, code):
         return "a comment"
-    levels: list[set[str]] = [set()]        # for each open parenthesis, which of WHERE, AND and OR it has had
+    levels: list[set[str]] = [set()]  # for each open parenthesis, which of WHERE, AND and OR it has had
     for word in _LOGIC.findall(code):
         if word == "(":
             levels.append(set())
@@ -71,8 +71,10 @@ _remembered_doubt_about = functools.lru_cache(maxsize=1000)(_doubt_about)
 def _has_inner_comment(text: str, code: str) -> bool:
     """Return whether a comment may hide a condition. A /* */ around the statement, as tracing tools add, is fine."""
     first, last = len(code) - len(code.lstrip()), len(code.rstrip())
-    return any(code[found.start()] == " " and (found[0] == "--" or first < found.start() < last)
-               for found in _COMMENT_START.finditer(text))
+    return any(
+        code[found.start()] == " " and (found[0] == "--" or first < found.start() < last)
+        for found in _COMMENT_START.finditer(text)
+    )
 
 
 def only_adds_comments(text: str, compiled: str) -> bool:

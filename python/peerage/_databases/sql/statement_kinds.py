@@ -13,22 +13,66 @@ from .writes import WRITE_VERBS
 
 
 class Kind(enum.Enum):
-    CONTROL = enum.auto()       # the statement touches no rows, as with SET or COMMIT
-    QUERY = enum.auto()         # a single SELECT, which can write only through the routines that it calls
-    ROWS = enum.auto()          # any other single statement that reads or writes rows
-    SCRIPT = enum.auto()        # several statements or a DO block, which may do all that a stored routine may
-    DYNAMIC = enum.auto()       # an EXECUTE or TRUNCATE, which may read and write any table
-    DEFINITION = enum.auto()    # a statement that may change the schema, or one of an unknown kind
+    CONTROL = enum.auto()  # the statement touches no rows, as with SET or COMMIT
+    QUERY = enum.auto()  # a single SELECT, which can write only through the routines that it calls
+    ROWS = enum.auto()  # any other single statement that reads or writes rows
+    SCRIPT = enum.auto()  # several statements or a DO block, which may do all that a stored routine may
+    DYNAMIC = enum.auto()  # an EXECUTE or TRUNCATE, which may read and write any table
+    DEFINITION = enum.auto()  # a statement that may change the schema, or one of an unknown kind
 
 
 _BY_FIRST_WORD = {
-    "select": Kind.QUERY, "do": Kind.SCRIPT, "execute": Kind.DYNAMIC, "truncate": Kind.DYNAMIC,
+    "select": Kind.QUERY,
+    "do": Kind.SCRIPT,
+    "execute": Kind.DYNAMIC,
+    "truncate": Kind.DYNAMIC,
     **dict.fromkeys((*WRITE_VERBS, "with", "values", "table", "explain", "declare", "call", "handler"), Kind.ROWS),
-    **dict.fromkeys(("set", "reset", "show", "begin", "start", "commit", "end", "rollback", "abort", "savepoint",
-                     "release", "xa", "lock", "unlock", "listen", "unlisten", "notify", "analyze", "vacuum", "pragma",
-                     "fetch", "move", "close", "use", "describe", "desc", "prepare", "deallocate", "discard",
-                     "checkpoint", "attach", "detach", "reindex", "cluster", "optimize", "check", "checksum", "flush",
-                     "comment", "kill"), Kind.CONTROL)}
+    **dict.fromkeys(
+        (
+            "set",
+            "reset",
+            "show",
+            "begin",
+            "start",
+            "commit",
+            "end",
+            "rollback",
+            "abort",
+            "savepoint",
+            "release",
+            "xa",
+            "lock",
+            "unlock",
+            "listen",
+            "unlisten",
+            "notify",
+            "analyze",
+            "vacuum",
+            "pragma",
+            "fetch",
+            "move",
+            "close",
+            "use",
+            "describe",
+            "desc",
+            "prepare",
+            "deallocate",
+            "discard",
+            "checkpoint",
+            "attach",
+            "detach",
+            "reindex",
+            "cluster",
+            "optimize",
+            "check",
+            "checksum",
+            "flush",
+            "comment",
+            "kill",
+        ),
+        Kind.CONTROL,
+    ),
+}
 
 _HAS_ROWS = re.compile(rf"\b(?:select|{'|'.join(sorted(WRITE_VERBS))})\b|\(")
 # Like REINDEX, a new index changes no answer. A dropped one stays DDL, because peerage's own lookups rely on indexes.
@@ -37,8 +81,10 @@ _HAS_MORE = re.compile(r";\s*[^\s;]")
 _OPTIONS = re.compile(r"(?:\s*set\s+statement\s.*?\bfor\b)+", re.DOTALL)
 # This finds each INTO, and the words that show whether it belongs to a SELECT, which would then create a table. An INTO
 # before a variable or a file creates none, and is not matched.
-_AROUND_INTO = re.compile(r";|\bselect\b|\b(?:insert|replace|merge)\b(?!\s*\()"
-                          r"|\binto\b(?!\s*(?:@|outfile\b|dumpfile\b))")
+_AROUND_INTO = re.compile(
+    r";|\bselect\b|\b(?:insert|replace|merge)\b(?!\s*\()"
+    r"|\binto\b(?!\s*(?:@|outfile\b|dumpfile\b))"
+)
 
 
 def kind_of(sql: str, database: str = "") -> Kind:
@@ -79,8 +125,12 @@ def _is_all_control(code: str) -> bool:
 
     A script with an END may touch some, because in MariaDB, BEGIN ... END encloses a block of code."""
     firsts = {first_word(part) for part in code.split(";") if part.strip()}
-    return (all(_BY_FIRST_WORD.get(first) is Kind.CONTROL for first in firsts) and "end" not in firsts
-            and not _HAS_ROWS.search(code) and not re.search(r"\bfor\b", code))
+    return (
+        all(_BY_FIRST_WORD.get(first) is Kind.CONTROL for first in firsts)
+        and "end" not in firsts
+        and not _HAS_ROWS.search(code)
+        and not re.search(r"\bfor\b", code)
+    )
 
 
 def _selects_into_table(sql: str, database: str) -> bool:

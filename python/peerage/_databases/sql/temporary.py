@@ -18,12 +18,16 @@ _END = r"\s*(?=;|\Z)"
 _CREATION = re.compile(
     rf"\b(?:create\s+(?:or\s+replace\s+)?{_TEMPORARY}(?:table|sequence|(?P<view>view))\s+{_IF_NEW}"
     rf"|create\s+table\s+{_IF_NEW}(?=pg_temp\.)"
-    rf"|into\s+{_TEMPORARY}(?:table\s+)?(?=(?!select\b){PART}\s+from\b)){NAME}")
+    rf"|into\s+{_TEMPORARY}(?:table\s+)?(?=(?!select\b){PART}\s+from\b)){NAME}"
+)
 _REMOVAL = re.compile(rf"\bdrop\s+(?:temporary\s+)?(?:table|view|sequence)\s+if\s+exists\s+{_NAMES}{_END}")
 _CHANGES = (
-    re.compile(rf"\b(?:drop\s+(?:temporary\s+)?(?:table|view|sequence)(?:\s+if\s+exists)?|truncate(?:\s+table)?)\s+"
-               rf"{_NAMES}(?:\s+(?:restart\s+identity|cascade|restrict))*{_END}"),
-    re.compile(rf"\balter\s+table\s+{_NAMES}\s+(?:add|alter|drop|modify)\b"))
+    re.compile(
+        rf"\b(?:drop\s+(?:temporary\s+)?(?:table|view|sequence)(?:\s+if\s+exists)?|truncate(?:\s+table)?)\s+"
+        rf"{_NAMES}(?:\s+(?:restart\s+identity|cascade|restrict))*{_END}"
+    ),
+    re.compile(rf"\balter\s+table\s+{_NAMES}\s+(?:add|alter|drop|modify)\b"),
+)
 _ON_COMMIT = re.compile(r"\bon\s+commit\s+(?:drop|delete)\b")
 # These link a table to others or to a routine. Only the database's own catalog knows what follows from that.
 _LINK = re.compile(r"\b(?:inherits|references|partition\s+of|rename)\b|\bunion\s*=")
@@ -34,11 +38,11 @@ _NAME = re.compile(NAME)
 class TemporaryDDL(NamedTuple):
     """Holds the names in such statements."""
 
-    made: frozenset[str]            # the text makes these as temporary tables, views or sequences
-    views: frozenset[str]           # the views among them
-    optional: frozenset[str]        # it drops these if they exist
-    changed: frozenset[str]         # it drops, empties or alters these
-    defines: bool                   # false if it only empties tables
+    made: frozenset[str]  # the text makes these as temporary tables, views or sequences
+    views: frozenset[str]  # the views among them
+    optional: frozenset[str]  # it drops these if they exist
+    changed: frozenset[str]  # it drops, empties or alters these
+    defines: bool  # false if it only empties tables
     has_default: bool
     text: str
 
@@ -54,14 +58,24 @@ def split_off(text: str, code: str) -> tuple[TemporaryDDL | None, str]:
     creations, rest = list(_CREATION.finditer(code)), _blanked(_CREATION, code)
     listed = []
     for pattern in _REMOVAL, *_CHANGES:
-        listed.append(frozenset(name_at(text, name) for found in pattern.finditer(rest)
-                                for name in _NAME.finditer(rest, *found.span("names"))))
+        listed.append(
+            frozenset(
+                name_at(text, name)
+                for found in pattern.finditer(rest)
+                for name in _NAME.finditer(rest, *found.span("names"))
+            )
+        )
         rest = _blanked(pattern, rest)
     optional, removed, altered = listed
-    ddl = TemporaryDDL(frozenset(name_at(text, found) for found in creations),
-                       frozenset(name_at(text, found) for found in creations if found["view"]),
-                       optional, removed | altered, bool(creations or altered) or "drop" in words_of(code),
-                       bool(_DEFAULT.search(code)), text)
+    ddl = TemporaryDDL(
+        frozenset(name_at(text, found) for found in creations),
+        frozenset(name_at(text, found) for found in creations if found["view"]),
+        optional,
+        removed | altered,
+        bool(creations or altered) or "drop" in words_of(code),
+        bool(_DEFAULT.search(code)),
+        text,
+    )
     return (ddl, _blanked(_ON_COMMIT, rest)) if ddl.names else (None, code)
 
 

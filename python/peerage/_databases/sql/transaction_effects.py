@@ -16,10 +16,10 @@ class Effect(enum.Enum):
     # An INSERT, UPDATE, DELETE or REPLACE. Every driver opens a transaction for these, whereas sqlite3 opens none for
     # other writes, such as DDL.
     CHANGE_ROWS = enum.auto()
-    SNAPSHOT = enum.auto()      # the statement sets an isolation level at which the transaction reads a snapshot
+    SNAPSHOT = enum.auto()  # the statement sets an isolation level at which the transaction reads a snapshot
     SAVEPOINT = enum.auto()
     RELEASE = enum.auto()
-    ROLLBACK = enum.auto()      # a rollback to the named savepoint, or of the whole transaction if there is no name
+    ROLLBACK = enum.auto()  # a rollback to the named savepoint, or of the whole transaction if there is no name
 
 
 READ = Effect.READ, ""
@@ -35,8 +35,10 @@ _NEVER_COMMITTING = {*_CHANGING_ROWS, *_SAVEPOINTS, "select", "with", "set", "sh
 
 _SAVEPOINT_NAME = re.compile(r"\W*\w+(?:\s+(?:transaction|work|to|savepoint)\b)*\s*([^\s;]*)")
 _BEGIN = re.compile(r"\b(?:begin(?!\s+not\s+atomic)|start)\b")
-_END = re.compile(r"\s*(?:(?:(?P<commit>commit|end)|rollback)(?:\s+(?:transaction|work))?[\s;]*"
-                  r"|xa\s+(?:commit|rollback)\b[^;]*;?\s*)")
+_END = re.compile(
+    r"\s*(?:(?:(?P<commit>commit|end)|rollback)(?:\s+(?:transaction|work))?[\s;]*"
+    r"|xa\s+(?:commit|rollback)\b[^;]*;?\s*)"
+)
 _SNAPSHOT = re.compile("repeatable|serializable|snapshot", re.IGNORECASE)
 _ABOUT_LAST_STATEMENT = re.compile(r"\b(?:found_rows|row_count)\s*\(|@@\S{0,8}(?:warning|error)_count")
 
@@ -75,7 +77,8 @@ def begins(sql: str) -> bool:
     if sql.startswith(_ORDINARY):
         return False
     return sql == "BEGIN" or (
-        first_word(sql) in ("begin", "start", "xa") and bool(_BEGIN.search(_code_of_control(sql))))
+        first_word(sql) in ("begin", "start", "xa") and bool(_BEGIN.search(_code_of_control(sql)))
+    )
 
 
 def ends(sql: str, *, by_commit: bool = False) -> bool:

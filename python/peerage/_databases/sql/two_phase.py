@@ -6,8 +6,10 @@ import re
 
 from .lexer import first_word, lex
 
-_STEP = re.compile(r"\b(?:(?P<prepare>prepare\s+transaction|xa\s+prepare)|commit\s+prepared|xa\s+commit)\b"
-                   r"\s*(?P<name>[^;]*[^\s;])?")
+_STEP = re.compile(
+    r"\b(?:(?P<prepare>prepare\s+transaction|xa\s+prepare)|commit\s+prepared|xa\s+commit)\b"
+    r"\s*(?P<name>[^;]*[^\s;])?"
+)
 
 
 def step_of(sql: str) -> tuple[int, str]:

@@ -18,10 +18,10 @@ _OUTPUT = re.compile(rf"(?:.* AS |(?:{_NAME}\.)+)({_NAME})", re.DOTALL)
 
 
 class Clauses(NamedTuple):
-    target: str         # the written table as the statement spells it, with its schema
+    target: str  # the written table as the statement spells it, with its schema
     # Whether a subquery or a join chooses the rows by their columns. The role may then SELECT from the table.
     is_joined: bool
-    returned: tuple[str, ...]       # the name of each item of RETURNING, or "" for one like `*`, which has none
+    returned: tuple[str, ...]  # the name of each item of RETURNING, or "" for one like `*`, which has none
 
 
 def clauses_of(text: str) -> Clauses | None:

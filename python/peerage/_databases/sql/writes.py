@@ -18,9 +18,15 @@ _ALIAS = rf"(?:\s+(?:as\s+)?{PART})??"
 # This maps each verb that writes rows to a pattern for what must follow it. The pattern tells the verb from a function
 # or column of the same name, such as REPLACE(...).
 _WRITE_VERBS = {
-    "insert": r"(?!\s*\()", "update": "", "delete": "", "replace": r"(?!\s*(?:[(),=]|from\b|as\b))",
-    "merge": rf"(?=\s+(?:into|{NAME}{_ALIAS}\s+using)\b)", "refresh": r"(?=\s+materialized\b)",
-    "load": r"(?=\s+(?:data|xml)\b)", "copy": rf"(?=\s+{NAME}\s*(?:\(|from\b))"}
+    "insert": r"(?!\s*\()",
+    "update": "",
+    "delete": "",
+    "replace": r"(?!\s*(?:[(),=]|from\b|as\b))",
+    "merge": rf"(?=\s+(?:into|{NAME}{_ALIAS}\s+using)\b)",
+    "refresh": r"(?=\s+materialized\b)",
+    "load": r"(?=\s+(?:data|xml)\b)",
+    "copy": rf"(?=\s+{NAME}\s*(?:\(|from\b))",
+}
 WRITE_VERBS = frozenset(_WRITE_VERBS)
 
 _VERB_AS_WORD = re.compile(rf"\b(?:{'|'.join(_WRITE_VERBS)}|truncate)\b")
@@ -29,21 +35,25 @@ _TARGET = re.compile(
     rf"(?:insert|replace|merge){MODIFIERS}\s+into{MODIFIERS}\s+{NAME}(?=\s*[\w(])"
     rf"|update{MODIFIERS}\s+{NAME}{_ALIAS}\s+set\b"
     rf"|delete{MODIFIERS}\s+from{MODIFIERS}\s+{NAME}{_ALIAS}\s*(?:where\b|returning\b|[;)]|\Z)"
-    rf"|refresh\s+materialized\s+view(?:\s+concurrently)?\s+{NAME}\s*(?:with\b|;|\Z)")
+    rf"|refresh\s+materialized\s+view(?:\s+concurrently)?\s+{NAME}\s*(?:with\b|;|\Z)"
+)
 # `_LOCK` matches the UPDATE of a locking clause such as FOR UPDATE. It and `_NO_TARGET` allow exactly one space after
 # the word before. After a line break, that word might be the end of a comment, and the UPDATE a real write.
 _LOCK = re.compile(r"(?<=\bfor )update|(?<=\bkey )update")
 _NO_TARGET = re.compile(
-    _LOCK.pattern +     # this also matches ON DUPLICATE KEY UPDATE, which writes only its INSERT's table
-    r"|update\s+set\b"      # this and the next line match a branch of an upsert or MERGE, which names no table
+    _LOCK.pattern  # this also matches ON DUPLICATE KEY UPDATE, which writes only its INSERT's table
+    + r"|update\s+set\b"  # this and the next line match a branch of an upsert or MERGE, which names no table
     r"|(?<=\bthen )(?:delete\s*(?:when\b|returning\b|;|\Z)|insert\s+(?:default\s+)?values\b)"
     r"|(?<=\bon commit )delete\s+rows\b"
-    r"|\w+\s+(?:on|of)\b"       # the event in a trigger's definition, as in AFTER UPDATE ON
-    r"|(?<=')\w+'|(?<=\")\w+\"|(?<=`)\w+`")     # a verb alone in quotes, in a text whose strings were not blanked out
+    r"|\w+\s+(?:on|of)\b"  # the event in a trigger's definition, as in AFTER UPDATE ON
+    r"|(?<=')\w+'|(?<=\")\w+\"|(?<=`)\w+`"
+)  # a verb alone in quotes, in a text whose strings were not blanked out
 _TRUNCATE = re.compile(r"(?<![\w.@])truncate\b(?!\s*\()")
 _EXECUTE = re.compile(r"(?<![\w.@])execute\b")
-_DEFINITION = re.compile(r"\b(?:create|alter|drop|rename)(?:\W{1,40}\w{1,64}){0,6}?\W{1,40}(?:tables?|view|trigger"
-                         r"|function|procedure|routine|rule|policy|schema|database|type|extension|owned)\b")
+_DEFINITION = re.compile(
+    r"\b(?:create|alter|drop|rename)(?:\W{1,40}\w{1,64}){0,6}?\W{1,40}(?:tables?|view|trigger"
+    r"|function|procedure|routine|rule|policy|schema|database|type|extension|owned)\b"
+)
 # ORDER BY and GROUP BY are removed from a text, so that they don't count as uses of tables named order or group.
 _BY_CLAUSE = re.compile(r"\b(?:order|group) by\b")
 _CALL = re.compile(r"\b(\w+)[\"`\]]?\s*(?:\(|/\*|--|#)")
@@ -53,18 +63,18 @@ _PROCEDURE = re.compile(rf"\bcall\b(?:\s*{NAME})?")
 class Code(NamedTuple):
     """Holds what the text of a statement, view or routine shows."""
 
-    words: frozenset[str]       # all words of the text, including those in strings and comments
-    calls: frozenset[str]       # the words that may name a routine
-    procedures: frozenset[str] = frozenset()    # the names after CALL
-    targets: frozenset[str] = frozenset()       # the tables and views that directly follow a writing verb
+    words: frozenset[str]  # all words of the text, including those in strings and comments
+    calls: frozenset[str]  # the words that may name a routine
+    procedures: frozenset[str] = frozenset()  # the names after CALL
+    targets: frozenset[str] = frozenset()  # the tables and views that directly follow a writing verb
     has_hidden_target: bool = False
-    updates: bool = False       # the text may update rows, which may cascade through foreign keys
+    updates: bool = False  # the text may update rows, which may cascade through foreign keys
     deletes: bool = False
-    executes: bool = False      # the text has an EXECUTE, and so runs statements that it builds as strings
+    executes: bool = False  # the text has an EXECUTE, and so runs statements that it builds as strings
     truncates: bool = False
-    defines: bool = False       # the text may change the schema
-    temporary: TemporaryDDL | None = None       # set if it has no other DDL or TRUNCATE than this
-    lock: Lock = Lock.NONE      # the lock that the text asks for, beyond those of its writes
+    defines: bool = False  # the text may change the schema
+    temporary: TemporaryDDL | None = None  # set if it has no other DDL or TRUNCATE than this
+    lock: Lock = Lock.NONE  # the lock that the text asks for, beyond those of its writes
 
 
 def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_are_code: bool = False) -> Code:
@@ -93,17 +103,25 @@ def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_a
     temporary, rest = split_off(text, code) if is_script else (None, code)
     is_all_temporary = temporary and not (_DEFINITION.search(rest) or _TRUNCATE.search(rest))
     # MariaDB's CALL needs no parentheses, so in a text with a CALL, any word may name a routine.
-    return Code(words, words if procedures else calls,
-                procedures, frozenset(targets), is_hidden, updates=deletes or "update" in verbs, deletes=deletes,
-                executes=is_script and bool(_EXECUTE.search(code)),
-                truncates=is_script and bool(_TRUNCATE.search(code)),
-                defines=is_script and bool(_DEFINITION.search(code) or (temporary and temporary.defines)),
-                lock=lock_in(code), temporary=temporary if is_all_temporary else None)
+    return Code(
+        words,
+        words if procedures else calls,
+        procedures,
+        frozenset(targets),
+        is_hidden,
+        updates=deletes or "update" in verbs,
+        deletes=deletes,
+        executes=is_script and bool(_EXECUTE.search(code)),
+        truncates=is_script and bool(_TRUNCATE.search(code)),
+        defines=is_script and bool(_DEFINITION.search(code) or (temporary and temporary.defines)),
+        lock=lock_in(code),
+        temporary=temporary if is_all_temporary else None,
+    )
 
 
 def may_write(sql: str, database: str) -> bool:
     """Return whether some part of a statement has a verb that writes rows."""
-    if not _VERB_AS_WORD.search(all_as_code(sql)):    # most queries contain no such verb at all, and can skip the lexer
+    if not _VERB_AS_WORD.search(all_as_code(sql)):  # most queries contain no such verb at all, and can skip the lexer
         return False
     code = _without_for(code_of(sql, database))
     return any(not _LOCK.match(code, verb.start()) for verb in _VERB.finditer(code)) or bool(_TRUNCATE.search(code))

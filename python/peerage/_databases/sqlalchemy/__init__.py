@@ -6,7 +6,7 @@ from ..libraries import BY_NAME, SQLALCHEMY, Library, SessionAdapter
 
 LIBRARY: "Library[tables.WatchedConnection]" = BY_NAME[SQLALCHEMY]
 
-if TYPE_CHECKING:       # these assignments never run, but make mypy check each module against its protocols
+if TYPE_CHECKING:  # these assignments never run, but make mypy check each module against its protocols
     from . import ages, tables, transactions
 
     LIBRARY.ages, LIBRARY.tables, LIBRARY.transactions = ages, tables, transactions

@@ -23,7 +23,7 @@ from ..moments import Moments, earliest, moments
 from . import LIBRARY
 from .sessions import SessionRecord, record_of_session
 
-STATEMENT, SINCE = "peerage_statement", "peerage_since"     # our keys in `QueryContext.attributes`
+STATEMENT, SINCE = "peerage_statement", "peerage_since"  # our keys in `QueryContext.attributes`
 PATCHES = "sqlalchemy.rows", "sqlalchemy.sessions"
 
 
@@ -84,7 +84,7 @@ def _since(context: QueryContext | None) -> Moments | None:
     notes = getattr(context, "attributes", None)
     if notes is None or STATEMENT not in notes:
         return None
-    if SINCE not in notes:      # compute the time at the query's first row, and reuse it for the others
+    if SINCE not in notes:  # compute the time at the query's first row, and reuse it for the others
         (began, dialect), adapter = notes[STATEMENT], LIBRARY.transactions
         snapshot = adapter.snapshot_of(context.session) if context and adapter and dialect != "sqlite" else None
         notes[SINCE] = earliest(began, snapshot)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from .tables import WatchedConnection
     from .transactions import Tracked
 
-KEY = "peerage.record"      # our only key in `connection.info`, a dict that the application uses too
+KEY = "peerage.record"  # our only key in `connection.info`, a dict that the application uses too
 
 
 class ConnectionRecord:
@@ -23,8 +23,8 @@ class ConnectionRecord:
     tables: WatchedConnection | None = None
     # Set if Alembic migrates a watched database through this connection, although its engine is not watched.
     migration: WatchedConnection | None = None
-    level: str | None = None    # the server's isolation level; None until it is asked for, and "" if it is unknown
-    has_own_begin = False       # true once the application has sent a BEGIN statement itself
+    level: str | None = None  # the server's isolation level; None until it is asked for, and "" if it is unknown
+    has_own_begin = False  # true once the application has sent a BEGIN statement itself
 
 
 def record_of(connection: Connection) -> ConnectionRecord:
@@ -38,8 +38,9 @@ def driver_of(connection: Connection) -> Driver:
 
 
 def driver_in_pool(dialect: Dialect, pooled: PoolProxiedConnection) -> Driver:
-    return Driver(dialect.name, pooled.driver_connection, pooled.cursor,
-                  lambda error: dialect.is_disconnect(error, pooled, None))  # type: ignore[arg-type]
+    return Driver(
+        dialect.name, pooled.driver_connection, pooled.cursor, lambda error: dialect.is_disconnect(error, pooled, None)
+    )  # type: ignore[arg-type]
 
 
 def has_autocommit_on(connection: Connection) -> bool:
@@ -47,7 +48,7 @@ def has_autocommit_on(connection: Connection) -> bool:
 
     The driver is asked first, because the application may have turned autocommit on without SQLAlchemy's knowledge, in
     an event listener or through `connect_args`."""
-    with ignoring():    # older versions of SQLAlchemy and some dialects can't detect the setting
+    with ignoring():  # older versions of SQLAlchemy and some dialects can't detect the setting
         if (driver := connection.connection.dbapi_connection) is not None:
             return getattr(driver, "autocommit", None) is True or connection.dialect.detect_autocommit_setting(driver)
     return bool(getattr(connection, "_is_autocommit_isolation", bool)())
@@ -62,6 +63,6 @@ def ask_for_level(connection: Connection, record: ConnectionRecord) -> None:
             try:
                 record.level = dialect.get_isolation_level(driver)
             except expected() as error:
-                record.level = None     # the query fails in an aborted transaction, so let a later statement ask again
+                record.level = None  # the query fails in an aborted transaction, so let a later statement ask again
                 if driver_of(connection).is_lost(error):
                     raise LostConnection(error) from None

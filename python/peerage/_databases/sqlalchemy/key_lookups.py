@@ -25,8 +25,15 @@ from .statements import Aborted
 
 # The types that are cast to another one, which can neither overflow nor truncate a value.
 _CASTS = {"smallint": "bigint", "integer": "bigint", "character": "bpchar"}
-_CLASSES = {"text": str, "character varying": str, "character": str, "boolean": bool, "date": datetime.date,
-            "timestamp with time zone": datetime.datetime, "timestamp without time zone": datetime.datetime}
+_CLASSES = {
+    "text": str,
+    "character varying": str,
+    "character": str,
+    "boolean": bool,
+    "date": datetime.date,
+    "timestamp with time zone": datetime.datetime,
+    "timestamp without time zone": datetime.datetime,
+}
 
 
 class Lookup(NamedTuple):
@@ -35,8 +42,8 @@ class Lookup(NamedTuple):
     change: Change
     table: str
     key: UniqueKey
-    rows: list[tuple[str, ...]]     # the values of the key, in the order in which the statement writes their rows
-    is_whole_where: bool            # whether the statement has no condition besides the key
+    rows: list[tuple[str, ...]]  # the values of the key, in the order in which the statement writes their rows
+    is_whole_where: bool  # whether the statement has no condition besides the key
 
     def after_update(self, context: Any) -> None:
         found = self._fetch(context, self._query(context, ""))
@@ -52,7 +59,7 @@ class Lookup(NamedTuple):
             # Take the table's lock before the locks of the rows, as the DELETE itself would.
             table_lock = f"WITH peerage_lock AS (DELETE FROM {self.table} WHERE false)"
             found = self._fetch(context, f"{table_lock} {self._query(context, ' FOR UPDATE')}")
-            if len(found) == len(self.rows):    # a missing row is not locked, and may be inserted before the DELETE
+            if len(found) == len(self.rows):  # a missing row is not locked, and may be inserted before the DELETE
                 self.change.learn(self.change.unknown_columns(), found)
 
     def _query(self, context: Any, lock: str) -> str:
@@ -60,14 +67,18 @@ class Lookup(NamedTuple):
 
         LIMIT makes the server search for each row by itself, where it might otherwise scan the table for all."""
         style = PLACEHOLDERS[context.dialect.paramstyle]
-        arrays = ", ".join(f"CAST({style.format(number)} AS text[])::{_CASTS.get(kind, kind)}[]"
-                           for number, (_, kind) in enumerate(self.key, 1))
+        arrays = ", ".join(
+            f"CAST({style.format(number)} AS text[])::{_CASTS.get(kind, kind)}[]"
+            for number, (_, kind) in enumerate(self.key, 1)
+        )
         names = [f"peerage_{at}" for at in range(len(self.key))]
         conditions = " AND ".join(f'"{column}" = {name}' for (column, _), name in zip(self.key, names, strict=True))
         keys = ", ".join(f'"{column}"::text AS "{column}"' for column in self.change.unknown_columns())
-        return (f"SELECT peerage_row.* FROM unnest({arrays}) AS peerage_key ({', '.join(names)}), "
-                f"LATERAL (SELECT {keys} FROM {self.table} WHERE {conditions} LIMIT 1{lock}) AS peerage_row "
-                f"WHERE {'true' if self.is_whole_where else NOT_SERIALIZABLE}")
+        return (
+            f"SELECT peerage_row.* FROM unnest({arrays}) AS peerage_key ({', '.join(names)}), "
+            f"LATERAL (SELECT {keys} FROM {self.table} WHERE {conditions} LIMIT 1{lock}) AS peerage_row "
+            f"WHERE {'true' if self.is_whole_where else NOT_SERIALIZABLE}"
+        )
 
     def _fetch(self, context: Any, query: str) -> list[Sequence[object]]:
         with contextlib.closing(context.root_connection.connection.cursor()) as cursor:
@@ -91,8 +102,11 @@ def lookup_for(context: Any, change: Change, conditions: int) -> Lookup | None:
     if not (clauses and change.unknown_columns() and context.dialect.paramstyle in PLACEHOLDERS) or count > VALUES_MAX:
         return None
     for key in sorted(change.table.unique):
-        columns = [_spelled(change.given.get(column, ()), kind) for column, kind in key
-                   if column.isidentifier() and not change.sets(column)]
+        columns = [
+            _spelled(change.given.get(column, ()), kind)
+            for column, kind in key
+            if column.isidentifier() and not change.sets(column)
+        ]
         if [len(each) for each in columns] == [count] * len(key):
             rows = list(dict.fromkeys(zip(*columns, strict=True)))
             return Lookup(change, clauses.target, key, rows, conditions == len(key))
@@ -104,6 +118,11 @@ def _spelled(values: Sequence[Any], kind: str) -> list[str]:
     if kind in ("smallint", "integer", "bigint", "uuid"):
         found = [text for value in values for text in Key(kind == "uuid", 0).values_of([value]) or ()]
     else:
-        found = [str(value) for value in values if type(value) is _CLASSES.get(kind) and "\0" not in str(value)
-                 and (getattr(value, "tzinfo", None) is not None) == kind.endswith("with time zone")]
+        found = [
+            str(value)
+            for value in values
+            if type(value) is _CLASSES.get(kind)
+            and "\0" not in str(value)
+            and (getattr(value, "tzinfo", None) is not None) == kind.endswith("with time zone")
+        ]
     return found if len(found) == len(values) else []

@@ -24,9 +24,9 @@ from ..sql.transaction_effects import READ, effect_of
 from ..sql.writes import scan
 from ..tables import unfollowed
 
-OPTION = "peerage_unwatched"        # the application sets this execution option to turn the warning off
-STATEMENTS_MAX = 1000               # each engine remembers at most this many statements that need no warning
-NAMES_MAX = 10_000                  # each engine remembers at most this many names of temporary tables
+OPTION = "peerage_unwatched"  # the application sets this execution option to turn the warning off
+STATEMENTS_MAX = 1000  # each engine remembers at most this many statements that need no warning
+NAMES_MAX = 10_000  # each engine remembers at most this many names of temporary tables
 
 _BEFORE_NAME = "create", "global", "local", "temp", "temporary", "table", "if", "not", "exists"
 
@@ -64,8 +64,11 @@ def find(connection: Connection) -> OtherEngine | None:
 
 def is_migration(text: str) -> bool:
     """Return whether this statement may change the database, and is being run by Alembic."""
-    return ("alembic" in sys.modules and kind_of(text) not in (Kind.QUERY, Kind.CONTROL)
-            and any(package_of(frame) == "alembic" for frame in callers(sys._getframe())))
+    return (
+        "alembic" in sys.modules
+        and kind_of(text) not in (Kind.QUERY, Kind.CONTROL)
+        and any(package_of(frame) == "alembic" for frame in callers(sys._getframe()))
+    )
 
 
 class OtherEngine:
@@ -74,7 +77,7 @@ class OtherEngine:
     def __init__(self, database: Database) -> None:
         self.database, self._has_reported = database, False
         self._harmless: set[str] = set()
-        self._temporary: set[str] = set()       # the names of the temporary tables that this engine has made
+        self._temporary: set[str] = set()  # the names of the temporary tables that this engine has made
 
     def note_statement(self, connection: Connection, text: str) -> None:
         if self._has_reported or text in self._harmless or connection.get_execution_options().get(OPTION):

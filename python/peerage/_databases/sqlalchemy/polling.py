@@ -26,15 +26,16 @@ class EngineSource:
         if engine.dialect.name != "postgresql":
             raise ValueError(
                 f"other_writes needs PostgreSQL 15 or newer, but this engine is for {engine.dialect.name}; "
-                "leave it out, and give a short ttl to the results that other programs change")
-        while hasattr(engine, "_proxied"):      # a copy that `execution_options` has made keeps its original alive
+                "leave it out, and give a short ttl to the results that other programs change"
+            )
+        while hasattr(engine, "_proxied"):  # a copy that `execution_options` has made keeps its original alive
             engine = engine._proxied
         self.name, self._is_async = _name_of(engine), engine.dialect.is_async
         self.is_ambiguous, self.user = engine.dialect in _numbers, weakref.ref(engine)
         self._create = cast("Callable[[None], Connection]", engine.pool._invoke_creator)
 
     def is_under_test(self) -> bool:
-        return False        # unlike Django, SQLAlchemy has no test runner that polling could disturb
+        return False  # unlike Django, SQLAlchemy has no test runner that polling could disturb
 
     def run(self, work: Callable[[], None]) -> None:
         """Call the function in this thread.

@@ -19,21 +19,27 @@ from ..slices.ties import Equality, Join, Reference, Select, Tie
 from ..sql import restrictions
 from .statements import From, conditions_of, conjuncts_of, is_plain, occurrence_of
 
-SELECT = "peerage_select"       # our key in an entry of a compiler's stack
-SCHEMA_TOKEN = "__[SCHEMA_"     # begins a schema that `schema_translate_map` replaces at each execution
+SELECT = "peerage_select"  # our key in an entry of a compiler's stack
+SCHEMA_TOKEN = "__[SCHEMA_"  # begins a schema that `schema_translate_map` replaces at each execution
 
 _NAME = r'(?:"[^"]+"|[\w\[\]]+)'
 _COLUMN = re.compile(rf'((?:{_NAME}\.)?{_NAME})\."?(\w+)"?(?: AS "?(\w+)"?)?')
-_WRAPPERS = (Grouping, selectable.ScalarSelect, selectable.SelectStatementGrouping, selectable.Subquery,
-             selectable.Alias, selectable.Lateral)
+_WRAPPERS = (
+    Grouping,
+    selectable.ScalarSelect,
+    selectable.SelectStatementGrouping,
+    selectable.Subquery,
+    selectable.Alias,
+    selectable.Lateral,
+)
 
 
 class Selects:
     """Collects the query and the subqueries of one compiled statement."""
 
     def __init__(self) -> None:
-        self._tables: list[tuple[From, str]] = []       # each occurrence, with its table's name in the SQL
-        self._compiled: list[tuple[object, Select]] = []        # each SELECT, after the object that it was made from
+        self._tables: list[tuple[From, str]] = []  # each occurrence, with its table's name in the SQL
+        self._compiled: list[tuple[object, Select]] = []  # each SELECT, after the object that it was made from
 
     def add(self, compiler: Any, arguments: Sequence[Any], text: str) -> None:
         """Record the SELECT that the compiler's `_compose_select_body` has just made of these arguments."""
@@ -70,8 +76,9 @@ def _select_of(stack: Sequence[dict[str, Any]]) -> Select:
 class _Reader:
     """Fills in one `Select` after it and its subqueries have been compiled."""
 
-    def __init__(self, compiler: Any, select: Select, tables: list[tuple[From, str]],
-                 compiled: list[tuple[object, Select]]) -> None:
+    def __init__(
+        self, compiler: Any, select: Select, tables: list[tuple[From, str]], compiled: list[tuple[object, Select]]
+    ) -> None:
         self._compiler, self._select, self._tables, self._compiled = compiler, select, tables, compiled
         self._subqueries = [(made_from, each) for made_from, each in compiled if each.outer is select]
         self._trusts_joins = False
@@ -98,7 +105,7 @@ class _Reader:
             self._add_join(source, conjuncts)
         else:
             found, sources = self._add_leaf(source, conjuncts), self._select.sources
-            if (alias := self._alias_of(source)) is None:       # raw SQL, which may hide the aliases of outer queries
+            if (alias := self._alias_of(source)) is None:  # raw SQL, which may hide the aliases of outer queries
                 self._select.outer = None
             else:
                 sources[alias] = found if not _has_own_sql(source) and alias not in sources else None
@@ -111,7 +118,8 @@ class _Reader:
         self._add_source(join.right, [*conjuncts, *own])
         aliases = list(self._select.sources)
         self._select.joins.append(
-            Join(aliases[first:middle], aliases[middle:], not join.isouter, list(self._equalities(own))))
+            Join(aliases[first:middle], aliases[middle:], not join.isouter, list(self._equalities(own)))
+        )
 
     def _add_leaf(self, source: Any, conjuncts: Sequence[Any]) -> int | Select | None:
         table = source.element if isinstance(source, selectable.Alias) else source
@@ -123,7 +131,7 @@ class _Reader:
         elif body := None if source.recursive or source._suffixes else _made_from(source.element, self._compiled):
             body.is_shared = True
         if body is not None and not isinstance(source, selectable.Lateral):
-            body.outer = None       # it can't name the tables beside it
+            body.outer = None  # it can't name the tables beside it
         return body
 
     def _name_of(self, table: Any) -> str:
@@ -159,7 +167,7 @@ class _Reader:
             if column and inner:
                 self._select.memberships.append((column, inner))
         elif isinstance(condition, UnaryExpression):
-            if condition.operator is operators.is_true:     # and_() wraps an EXISTS like this
+            if condition.operator is operators.is_true:  # and_() wraps an EXISTS like this
                 for each in conjuncts_of([condition.element]):
                     self._add_subquery_condition(each)
             elif condition.operator is operators.exists and (inner := _made_from(condition.element, self._subqueries)):

@@ -18,13 +18,17 @@ from . import sessions
 def is_set_serializable(bind: Engine | Connection, reported: str | None = None) -> bool:
     """Return whether an engine or connection has that level by its options, or as its server has `reported`."""
     dialect = bind.dialect
-    level = (bind.get_execution_options().get("isolation_level") or reported
-             or getattr(dialect, "_on_connect_isolation_level", "") or getattr(dialect, "default_isolation_level", ""))
+    level = (
+        bind.get_execution_options().get("isolation_level")
+        or reported
+        or getattr(dialect, "_on_connect_isolation_level", "")
+        or getattr(dialect, "default_isolation_level", "")
+    )
     return dialect.name != "sqlite" and str(level).upper() == "SERIALIZABLE"
 
 
 class _Serializable(StandIn):
-    is_closed = False       # a closed session can be used again, but is seldom meant by a call that is not given it
+    is_closed = False  # a closed session can be used again, but is seldom meant by a call that is not given it
 
     def is_open(self) -> bool:
         return super().is_open() and not getattr(self.subject(), "closed", False)
@@ -53,6 +57,7 @@ def _on_close(session: Session, /, *_: object, **__: object) -> None:
 def watch(patch: Changes, watched: Container[Dialect]) -> None:
     """Notice the new sessions and connections of these dialects. SQLAlchemy has no event for a new session, and a
     listener for new connections would slow every statement down."""
+
     def counts(bind: object) -> bool:
         return isinstance(bind, (Engine, Connection)) and is_set_serializable(bind) and bind.dialect in watched
 
@@ -63,7 +68,10 @@ def watch(patch: Changes, watched: Container[Dialect]) -> None:
         _note(connection, is_serializable=counts(connection))
 
     listeners: list[tuple[type, str, Callable[..., None]]] = [
-        (Session, "__init__", on_session), (Session, "close", _on_close),
-        (Connection, "__init__", on_connection), (Connection, "execution_options", on_connection)]
+        (Session, "__init__", on_session),
+        (Session, "close", _on_close),
+        (Connection, "__init__", on_connection),
+        (Connection, "execution_options", on_connection),
+    ]
     for owner, name, listener in listeners:
         patch.wrap(owner, name, calling(after=guarded(listener)))

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 # because of the object's `__dict__`.
 SEARCH_DEPTH = 8
 SEARCH_OBJECTS = 200
-ROWS_MAX = 1000     # `unflushed_tables` looks at no more rows, or an import would take quadratic time
-PARENTS_MAX = 50    # its limit for changed rows, which take longer to examine
+ROWS_MAX = 1000  # `unflushed_tables` looks at no more rows, or an import would take quadratic time
+PARENTS_MAX = 50  # its limit for changed rows, which take longer to examine
 
 # `sessions_in` does not look into objects of these classes, because they lead to the sessions of all requests.
 _SHARED = type, types.ModuleType, Engine, ScopedRegistry
@@ -36,9 +36,9 @@ _SHARED = type, types.ModuleType, Engine, ScopedRegistry
 class SessionRecord:
     transaction: Tracked | None = None
     objects: Objects | None = None
-    age: Age | None = None                      # since when the session has had a connection or rows, if that was seen
-    last_statement: Moments | None = None       # when the session's last statement began
-    dialect = ""                                # the database system of that statement, such as "sqlite"
+    age: Age | None = None  # since when the session has had a connection or rows, if that was seen
+    last_statement: Moments | None = None  # when the session's last statement began
+    dialect = ""  # the database system of that statement, such as "sqlite"
 
 
 _records: WeakKeys[Session, SessionRecord] = WeakKeys()
@@ -50,6 +50,7 @@ def record_of_session(session: Session) -> SessionRecord:
 
 def at_transaction_end(listener: Callable[..., object]) -> Callable[..., None]:
     """Wrap a listener of `after_transaction_end`, so that it survives an interruption, and the caller gets that."""
+
     def on_transaction_end(session: Session, transaction: Any, *more: object) -> None:
         try:
             listener(session, transaction, *more)
@@ -86,8 +87,11 @@ def unflushed_tables(session: Session | None) -> frozenset[str]:
     added, changed = count_unflushed(session)
     if session is None or not (count := changed + (added if session.autoflush else 0)):
         return frozenset()
-    if count > ROWS_MAX or (changed and session.autoflush and (
-            changed > PARENTS_MAX or session.deleted or not all(map(_has_only_new_children, session.dirty)))):
+    if count > ROWS_MAX or (
+        changed
+        and session.autoflush
+        and (changed > PARENTS_MAX or session.deleted or not all(map(_has_only_new_children, session.dirty)))
+    ):
         return frozenset("*")
     rows = [*(session.new if session.autoflush else ()), *session.dirty]
     mappers: list[Any] = [class_mapper(cls) for cls in set(map(type, rows))]
@@ -124,9 +128,14 @@ def unflushed_stay(session: Session, *, with_added: bool) -> Callable[[], bool]:
     deleted, reference = list(session.deleted), weakref.ref(session)
 
     def stay() -> bool:
-        return (now := reference()) is not None and all(
-            row in now and all(vars(row).get(name, stay) is value for name, value in then.items())
-            for row, then in changed) and all(was_deleted(row) or row in now.deleted for row in deleted)
+        return (
+            (now := reference()) is not None
+            and all(
+                row in now and all(vars(row).get(name, stay) is value for name, value in then.items())
+                for row, then in changed
+            )
+            and all(was_deleted(row) or row in now.deleted for row in deleted)
+        )
 
     return stay
 
@@ -154,6 +163,6 @@ def sessions_in(given: object) -> frozenset[weakref.ref[Any]]:
 
 
 def _parts(holder: object) -> Iterable[object]:
-    if type(holder) is types.FunctionType:      # skip a function's globals, which lead to everything
+    if type(holder) is types.FunctionType:  # skip a function's globals, which lead to everything
         return *(holder.__closure__ or ()), holder.__defaults__, holder.__kwdefaults__
     return gc.get_referents(holder)[: 5 * SEARCH_OBJECTS]

@@ -30,9 +30,9 @@ from .selects import Selects
 from .statements import PATCH, guard
 from .written_rows import RESULT, Write, cursor_for, explain_write, write_of
 
-SHAPE = "_peerage_shape"        # the attribute in which a compiled statement keeps its `_Shape`
+SHAPE = "_peerage_shape"  # the attribute in which a compiled statement keeps its `_Shape`
 
-_dialects: weakref.WeakSet[Dialect] = weakref.WeakSet()     # the dialect of each engine that has rows=True
+_dialects: weakref.WeakSet[Dialect] = weakref.WeakSet()  # the dialect of each engine that has rows=True
 
 
 # -- shapes ----------------------------------------------------------------------------------------------
@@ -109,13 +109,14 @@ def _on_statement(_cursor: object, text: str, *rest: Any) -> None:
 
 def _is_unchanged(context: Any, text: str, parameters: Sequence[object]) -> bool:
     """Return whether this is the context's own statement, and no listener has replaced it or its parameters."""
-    if not hasattr(context, "statement"):       # SQLAlchemy is fetching a column's default before the statement
+    if not hasattr(context, "statement"):  # SQLAlchemy is fetching a column's default before the statement
         return False
     # SQLAlchemy itself makes new SQL and parameters for each batch of a bulk insert, so a difference proves nothing.
     if context.execute_style.name == "INSERTMANYVALUES":
         return True
     return restrictions.only_adds_comments(text, context.statement) and all(
-        each is context.parameters or each is context.parameters[0] for each in parameters)
+        each is context.parameters or each is context.parameters[0] for each in parameters
+    )
 
 
 def _explain(context: Any, shape: _Shape, slices: ConnectionSlices, text: str) -> None:
@@ -156,7 +157,11 @@ def watch(engine: Engine) -> None:
 
 
 with install(PATCH) as _patch:
-    _patch.wrap(SQLCompiler, "_compose_select_body", _noting_select,
-                takes=("text", "select", "compile_state", "inner_columns", "froms"))
+    _patch.wrap(
+        SQLCompiler,
+        "_compose_select_body",
+        _noting_select,
+        takes=("text", "select", "compile_state", "inner_columns", "froms"),
+    )
     _patch.wrap(crud, "_get_crud_params", _noting_write, takes=("stmt", "compile_state", "toplevel"))
     _patch.wrap(DefaultExecutionContext, "create_cursor", _making_cursor)

@@ -53,21 +53,29 @@ def conjuncts_of(parts: Iterable[Any]) -> Iterator[Any]:
 
 def is_plain(element: object) -> bool:
     """Return whether an expression compiles as SQLAlchemy defines it. A subclass or `@compiles` may emit any SQL."""
-    return all(cls.__module__.startswith("sqlalchemy.") and "_compiler_dispatcher" not in vars(cls)
-               for cls in type(element).__mro__ if hasattr(cls, "_compiler_dispatch"))
+    return all(
+        cls.__module__.startswith("sqlalchemy.") and "_compiler_dispatcher" not in vars(cls)
+        for cls in type(element).__mro__
+        if hasattr(cls, "_compiler_dispatch")
+    )
 
 
 def conditions_of(source: Any, conjuncts: Sequence[Any]) -> list[tuple[str, BindParameter[Any]]]:
     """Return the columns of a table or alias that are compared by `=` or IN, each with its bound parameter.
 
     The ORM works with annotated copies of tables, so the originals are compared."""
-    return [(column.name, value) for part in conjuncts
-            if isinstance(part, BinaryExpression) and part.operator in (operators.eq, operators.in_op)
-            and is_plain(part)
-            for column, value in ((part.left, part.right), (part.right, part.left))
-            if isinstance(column, ColumnClause) and not column.is_literal and column.table is not None
-            and column.table._deannotate() is source._deannotate()
-            and isinstance(value, BindParameter) and not value.type._has_bind_expression]
+    return [
+        (column.name, value)
+        for part in conjuncts
+        if isinstance(part, BinaryExpression) and part.operator in (operators.eq, operators.in_op) and is_plain(part)
+        for column, value in ((part.left, part.right), (part.right, part.left))
+        if isinstance(column, ColumnClause)
+        and not column.is_literal
+        and column.table is not None
+        and column.table._deannotate() is source._deannotate()
+        and isinstance(value, BindParameter)
+        and not value.type._has_bind_expression
+    ]
 
 
 def sent_for(context: Any, name: str | None) -> Iterator[object]:
@@ -81,5 +89,6 @@ def sent_for(context: Any, name: str | None) -> Iterator[object]:
 
 def occurrence_of(context: Any, source: From) -> Occurrence:
     names = context.compiled.bind_names
-    return Occurrence(source.table,
-                      [(column, sent_for(context, names.get(bind))) for column, bind in source.conditions])
+    return Occurrence(
+        source.table, [(column, sent_for(context, names.get(bind))) for column, bind in source.conditions]
+    )

@@ -37,7 +37,7 @@ from .ages import has_rows
 from .connections import ask_for_level, driver_of, has_autocommit_on, record_of
 from .sessions import at_transaction_end, count_unflushed, last_added, record_of_session
 
-STATEMENT = "_peerage_statement"        # the attribute under which an execution context holds our `_Statement`
+STATEMENT = "_peerage_statement"  # the attribute under which an execution context holds our `_Statement`
 
 # This has the `Database` of each watched engine. The key is the dialect, which the engine shares with its copies.
 _databases: weakref.WeakKeyDictionary[Dialect, Database] = weakref.WeakKeyDictionary()
@@ -47,8 +47,9 @@ def watch(options: Options, engine: Engine) -> None:
     """Watch an engine from now on, and also the copies that its `execution_options` method makes."""
     database = _databases.get(engine.dialect) or _databases.setdefault(engine.dialect, Database(options))
     if database.options != options:
-        raise ValueError("this engine is watched already, with other peers or skip_tables or rows; "
-                         "call watch_tables once")
+        raise ValueError(
+            "this engine is watched already, with other peers or skip_tables or rows; call watch_tables once"
+        )
     other_engines.note_watched(engine.url, database)
 
 
@@ -62,7 +63,7 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
         super().__init__(database)
         self._is_async = is_async
         self.last_text = ""
-        self.sessions: list[weakref.ref[Session]] = []    # the sessions that use this connection's current transaction
+        self.sessions: list[weakref.ref[Session]] = []  # the sessions that use this connection's current transaction
 
     def wait_for(self, function: Callable[[], object]) -> None:
         if self._is_async:
@@ -135,8 +136,9 @@ def note_unwatched(connection: sqlalchemy.Connection, text: str) -> None:
 class _Statement:
     """Replaces the `post_exec` of a statement's context, to call `WatchedConnection.after` when the statement ends."""
 
-    def __init__(self, record: WatchedConnection, context: DefaultExecutionContext, sql: str,
-                 transaction: Transaction | None) -> None:
+    def __init__(
+        self, record: WatchedConnection, context: DefaultExecutionContext, sql: str, transaction: Transaction | None
+    ) -> None:
         self._record, self._context = record, context
         self._post_exec: Callable[[], None] = context.post_exec
         self._sql, self._transaction = sql, transaction
@@ -159,6 +161,7 @@ class _Statement:
 
 def _recovering(execute: Callable[..., object]) -> Callable[..., object]:
     """Wrap the method that runs a statement, because no event reports an exception from after the driver's call."""
+
     @functools.wraps(execute)
     def execute_context(connection: sqlalchemy.Connection, /, *args: object, **kwargs: object) -> object:
         try:
@@ -185,8 +188,8 @@ class Objects:
     """Holds the tables from which the objects of one session may have data."""
 
     _read: frozenset[str] = frozenset()
-    _attached: frozenset[str] = frozenset()     # the tables of the rows that were attached without a query
-    _reader: weakref.ref[Reads] | None = None       # the run of a cached function that used the session last
+    _attached: frozenset[str] = frozenset()  # the tables of the rows that were attached without a query
+    _reader: weakref.ref[Reads] | None = None  # the run of a cached function that used the session last
     # These two describe the session at the time when `_reader` first used it. `_held` has the tables of the objects
     # that it held, and `_earlier` has all tables that it had queried.
     _held: frozenset[str] = frozenset()
@@ -236,8 +239,9 @@ def _objects_of(session: Session) -> Objects:
 
 def _names_in(mapper: Mapper[object]) -> frozenset[str]:
     """Return the names of the tables in which a class and its subclasses have their rows."""
-    return frozenset(table.name for each in mapper.self_and_descendants for table in each.tables
-                     if hasattr(table, "name"))
+    return frozenset(
+        table.name for each in mapper.self_and_descendants for table in each.tables if hasattr(table, "name")
+    )
 
 
 def tables_of(row: object) -> set[str]:
@@ -245,10 +249,17 @@ def tables_of(row: object) -> set[str]:
     if not isinstance(mapper, Mapper):
         return set()
     loaded = [each for name, each in mapper.relationships.items() if name in vars(row)]
-    parts = [*mapper.tables, *(column for column in mapper.columns if not isinstance(column, sqlalchemy.Column)),
-             *(part for each in loaded for part in (*each.mapper.tables, each.secondary) if part is not None)]
-    return {table.name for part in parts for table in find_tables(part, check_columns=True)
-            if isinstance(table, sqlalchemy.TableClause)}
+    parts = [
+        *mapper.tables,
+        *(column for column in mapper.columns if not isinstance(column, sqlalchemy.Column)),
+        *(part for each in loaded for part in (*each.mapper.tables, each.secondary) if part is not None),
+    ]
+    return {
+        table.name
+        for part in parts
+        for table in find_tables(part, check_columns=True)
+        if isinstance(table, sqlalchemy.TableClause)
+    }
 
 
 def _on_session_connect(session: Session, _transaction: SessionTransaction, connection: sqlalchemy.Connection) -> None:

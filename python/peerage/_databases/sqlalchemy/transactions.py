@@ -141,8 +141,10 @@ class Tracked(Transaction):
     def snapshot(self) -> Moments | None:
         if (connection := self._connection()) is None or self._autocommits():
             return None
-        level = (connection.get_execution_options().get("isolation_level")
-                 or (connection.default_isolation_level, record_of(connection).level))
+        level = connection.get_execution_options().get("isolation_level") or (
+            connection.default_isolation_level,
+            record_of(connection).level,
+        )
         return self.began if self.reads_snapshot or is_snapshot(level) else None
 
     def has_written(self) -> bool:
@@ -203,7 +205,7 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
     connection = context.root_connection
     try:
         record = record_of(connection)
-    except NotImplementedError:     # SQLAlchemy is initializing the dialect, on a special connection that has no `info`
+    except NotImplementedError:  # SQLAlchemy is initializing the dialect, on a special connection that has no `info`
         return note_query(None)
     statement = given if isinstance(given, str) else text_of(given, connection.connection.driver_connection)
     record.has_own_begin |= begins(statement)
@@ -227,7 +229,8 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
         record.level = None
     if transaction.writes and ends(statement, by_commit=True) and has_autocommit_on(connection):
         context.post_exec = functools.partial(  # type: ignore[method-assign]
-            _after_own_commit, context.post_exec, transaction, connection)
+            _after_own_commit, context.post_exec, transaction, connection
+        )
         transaction.read_status()
 
 
@@ -284,8 +287,14 @@ def _wrap_ends(dialect: Dialect) -> None:
         vars(dialect.do_commit)["_peerage_wraps"] = True
 
 
-def _end_by(dialect: Dialect, end: Callable[..., None], is_commit: bool, connection: Connection | PoolProxiedConnection,
-            *args: object, **kwargs: object) -> None:
+def _end_by(
+    dialect: Dialect,
+    end: Callable[..., None],
+    is_commit: bool,
+    connection: Connection | PoolProxiedConnection,
+    *args: object,
+    **kwargs: object,
+) -> None:
     """Call the dialect's own method for a commit or rollback, and then end our records of the transaction."""
     record, ending, is_sent, has_succeeded, is_known = None, None, False, False, True
     try:
@@ -316,8 +325,9 @@ def _end_by(dialect: Dialect, end: Callable[..., None], is_commit: bool, connect
                 raise
 
 
-def _end_records(record: ConnectionRecord, ending: Tracked | None, is_commit: bool, has_succeeded: bool,
-                 is_known: bool) -> None:
+def _end_records(
+    record: ConnectionRecord, ending: Tracked | None, is_commit: bool, has_succeeded: bool, is_known: bool
+) -> None:
     """End the records of a transaction. A second call does what an interruption has kept the first from doing."""
     # An async task may be cancelled while it waits for the invalidation of its tables. Its transaction still ends then.
     try:
@@ -415,8 +425,11 @@ def enter_open() -> None:
 @guarded
 def transactions_in(given: object) -> list[Tracked]:
     found: list[Any] = [reference() for reference in sessions.sessions_in(given)]
-    records = [record_of_session(each) if isinstance(each, Session) else each.info.get(KEY) for each in found
-               if isinstance(each, Session) or not (each.closed or each.invalidated)]
+    records = [
+        record_of_session(each) if isinstance(each, Session) else each.info.get(KEY)
+        for each in found
+        if isinstance(each, Session) or not (each.closed or each.invalidated)
+    ]
     return [record.transaction for record in records if record and record.transaction]
 
 

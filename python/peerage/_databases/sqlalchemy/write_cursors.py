@@ -13,8 +13,8 @@ from ..sql.restrictions import only_adds_comments
 
 class Replacement(NamedTuple):
     original: str
-    text: str       # what is sent in place of `original`
-    finish: Callable[[Any], Any]    # gets the driver's cursor afterwards, and returns the cursor to show
+    text: str  # what is sent in place of `original`
+    finish: Callable[[Any], Any]  # gets the driver's cursor afterwards, and returns the cursor to show
 
 
 class WriteCursor:

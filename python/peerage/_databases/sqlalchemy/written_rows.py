@@ -24,8 +24,8 @@ from .key_lookups import counts_all_rows, lookup_for
 from .statements import From, conditions_of, conjuncts_of, guard, occurrence_of, sent_for
 from .write_cursors import Replacement, WriteCursor
 
-FIRST_BATCH = "_peerage_insert"     # the attribute in which an execution context keeps the `Insert` of its first batch
-RESULT = "_setup_result_proxy"      # the method that an execution context runs after its last statement
+FIRST_BATCH = "_peerage_insert"  # the attribute in which an execution context keeps the `Insert` of its first batch
+RESULT = "_setup_result_proxy"  # the method that an execution context runs after its last statement
 
 _PLACEHOLDER = re.compile(r"%\((\w+)\)s(?:::(?:INTEGER|BIGINT|SMALLINT|UUID))?")
 
@@ -35,8 +35,8 @@ class Write(NamedTuple):
 
     table: TableClause
     where: From
-    conditions: int     # how many the top level of its WHERE has, of any kind
-    may_add_nothing: bool       # whether it is an INSERT with ON CONFLICT
+    conditions: int  # how many the top level of its WHERE has, of any kind
+    may_add_nothing: bool  # whether it is an INSERT with ON CONFLICT
     # For each column that is set, the name of its bound parameter in each row of VALUES. None stands for an expression.
     assigned: dict[str, list[str | None]]
 
@@ -50,8 +50,13 @@ def write_of(statement: Any, rows: Sequence[Sequence[Any]]) -> Write | None:
             return None
         assigned.setdefault(column.name, []).append(found[1] if (found := _PLACEHOLDER.fullmatch(text or "")) else None)
     conjuncts = list(conjuncts_of(getattr(statement, "_where_criteria", ())))
-    return Write(table, From(plain_name(table.name), conditions_of(table, conjuncts)), len(conjuncts),
-                 getattr(statement, "_post_values_clause", None) is not None, assigned)
+    return Write(
+        table,
+        From(plain_name(table.name), conditions_of(table, conjuncts)),
+        len(conjuncts),
+        getattr(statement, "_post_values_clause", None) is not None,
+        assigned,
+    )
 
 
 def _given(context: Any, write: Write) -> Iterator[tuple[str, Iterator[object]]]:

@@ -20,7 +20,7 @@ from ...usage import Usage
 from ..sql.clock import loads_session, reads_clock
 from ..sql.transaction_effects import READ, effect_of
 
-PARAMETERS_MAX = 1000       # the most parameters of one query that are looked at
+PARAMETERS_MAX = 1000  # the most parameters of one query that are looked at
 # A timestamp has a round distance from now if that distance is a multiple of a day, an hour, 15 minutes or a minute.
 DISTANCES_S = 86_400, 3600, 900, 60
 # After n runs, a function counts as using the clock if the chance that its timestamps matched by coincidence is below
@@ -52,7 +52,7 @@ class ClockUse:
     def __init__(self) -> None:
         self._began = time.time()
         self._is_certain = False
-        self._times = 0                     # the number of timestamps among the parameters of the run's queries
+        self._times = 0  # the number of timestamps among the parameters of the run's queries
         # This pair describes the parameter that most likely comes from the clock: the probability that it has a round
         # distance from now by mere chance, and its timestamp.
         self._likest = 1.0, 0.0
@@ -73,7 +73,7 @@ class ClockUse:
         now = time.time()
         window = now - self._began
         self._times += len(stamps)
-        for stamp in stamps if window > 0 else ():    # if a test has frozen the clock, `window` is 0 and proves nothing
+        for stamp in stamps if window > 0 else ():  # if a test has frozen the clock, `window` is 0 and proves nothing
             self._is_certain |= self._began <= stamp <= now
             if distance := next((each for each in DISTANCES_S if (now - stamp) % each <= window), 0):
                 self._likest = min(self._likest, (window / distance, stamp))

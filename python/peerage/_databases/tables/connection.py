@@ -44,12 +44,14 @@ from ..transactions.transaction import Transaction
 from . import run_reads
 from .invalidation import NO_WRITES, Writes
 
-Handle = TypeVar("Handle")      # the library's own object for a connection
+Handle = TypeVar("Handle")  # the library's own object for a connection
 
-POLL_S = 0.005      # how often a waiting thread checks whether another one has finished reading the catalog
+POLL_S = 0.005  # how often a waiting thread checks whether another one has finished reading the catalog
 
-_WITHOUT_CATALOG = {Kind.DYNAMIC: ANYTHING._replace(cause="a statement is a TRUNCATE or an EXECUTE"),
-                    Kind.DEFINITION: REDEFINITION}
+_WITHOUT_CATALOG = {
+    Kind.DYNAMIC: ANYTHING._replace(cause="a statement is a TRUNCATE or an EXECUTE"),
+    Kind.DEFINITION: REDEFINITION,
+}
 _MYSQL = "mysql", "mariadb"
 _SHADOWING = REDEFINITION._replace(cause="a temporary table has the name of another table. Rename it")
 _UNKNOWN_QUERY = Touched(frozenset({ALL}))
@@ -60,8 +62,8 @@ _PUT_OFF = Touched(frozenset({ALL}), lock=Lock.IMPLICIT)
 class State(enum.Enum):
     """Says how peerage will learn that a connection's transaction has ended."""
 
-    IDLE = enum.auto()      # no transaction is known, so after a write, the driver is asked whether one is open
-    MANAGED = enum.auto()   # Django or SQLAlchemy will report the commit or rollback
+    IDLE = enum.auto()  # no transaction is known, so after a write, the driver is asked whether one is open
+    MANAGED = enum.auto()  # Django or SQLAlchemy will report the commit or rollback
     # The application has begun the transaction by itself, so the library won't report its end. Once it has written, the
     # driver is asked after each statement whether it is still open.
     MANUAL = enum.auto()
@@ -74,14 +76,14 @@ class Connection(Generic[Handle]):
         self.database, self.writes = database, NO_WRITES
         self.slices = None if database.options.slices is None else database.options.slices.for_connection(database)
         self._state, self._locks = State.IDLE, ConnectionLocks()
-        self._checked: Transaction | None = None        # the transaction whose isolation level `_locks` knows
-        self._begun: Moments | None = None      # when the application's own BEGIN opened the transaction, if it did
-        self._transaction: Transaction | None = None        # the transaction to which `writes` were reported
-        self._last = NOTHING                    # the tables of the current statement
-        self._sent_at = 0.0                     # when the current statement was sent; `after` needs that after an error
+        self._checked: Transaction | None = None  # the transaction whose isolation level `_locks` knows
+        self._begun: Moments | None = None  # when the application's own BEGIN opened the transaction, if it did
+        self._transaction: Transaction | None = None  # the transaction to which `writes` were reported
+        self._last = NOTHING  # the tables of the current statement
+        self._sent_at = 0.0  # when the current statement was sent; `after` needs that after an error
         # In a two-phase commit, this has the name and the writes of the transaction that the connection prepared last.
         self._prepared = "", NO_WRITES
-        self._retry_at = 0.0                    # after a failure, this connection does not read the catalog before then
+        self._retry_at = 0.0  # after a failure, this connection does not read the catalog before then
         # Whether the server is a replica, with the `Reading` that was current when it was asked.
         self._server: tuple[Reading, bool] | None = None
 
@@ -161,9 +163,14 @@ class Connection(Generic[Handle]):
         """Return the tables of a statement, and report those that it reads to the running cached function."""
         reads = run_reads.note_statement()
         try:
-            if not self.writes.tables and self.database.site.has_yet_to_join and (
+            if (
+                not self.writes.tables
+                and self.database.site.has_yet_to_join
+                and (
                     (self.database.options.skipped is None and effects.is_plain_write(text))
-                    or self._look_up(connection, text, transaction).writes):
+                    or self._look_up(connection, text, transaction).writes
+                )
+            ):
                 # Join the other workers before the first write, so that this process is told of later migrations.
                 self.wait_for(self.database.site.join)
                 self.writes = NO_WRITES
@@ -193,8 +200,9 @@ class Connection(Generic[Handle]):
             reads.sample.note_query(tables, query, self.driver(connection).database)
         return tables
 
-    def _look_up(self, connection: Handle, text: str, transaction: Transaction | None, *,
-                 has_run: bool = False) -> Touched:
+    def _look_up(
+        self, connection: Handle, text: str, transaction: Transaction | None, *, has_run: bool = False
+    ) -> Touched:
         """Return the tables of a statement, and read the catalog first if that is due."""
         database, redefines = self.database, self.writes.redefines
         reading = None if redefines else database.current()
@@ -219,8 +227,9 @@ class Connection(Generic[Handle]):
             return self._dated(reading.touched_by(text, kind), reading.moment)
         return _without_catalog(text, kind, database.reading)
 
-    def _look_up_temporary(self, connection: Handle, text: str, transaction: Transaction | None, *,
-                           has_run: bool) -> Touched | None:
+    def _look_up_temporary(
+        self, connection: Handle, text: str, transaction: Transaction | None, *, has_run: bool
+    ) -> Touched | None:
         """Return the tables of DDL that concerns only temporary tables, or None if it may be a migration."""
         if (ddl := temporary_ddl_in(text, self.driver(connection).database)) is None:
             return None
@@ -287,8 +296,14 @@ class Connection(Generic[Handle]):
                 return None
         return self._server[1]
 
-    def _tell(self, reads: run_reads.Reads, connection: Handle, text: str, tables: frozenset[str],
-              transaction: Transaction | None) -> None:
+    def _tell(
+        self,
+        reads: run_reads.Reads,
+        connection: Handle,
+        text: str,
+        tables: frozenset[str],
+        transaction: Transaction | None,
+    ) -> None:
         """Make the running function's result depend on the tables of a query, or else keep it from being shared."""
         reading = self.database.reading
         if self.database.site.node.native is not reads.node:
@@ -305,7 +320,7 @@ class Connection(Generic[Handle]):
                 reads.writers.add(transaction)
         elif self.is_in_test(connection):
             reads.add(tables, are_whole=self.slices is None)
-        else:       # the library knows no transaction, but the application may have sent BEGIN itself
+        else:  # the library knows no transaction, but the application may have sent BEGIN itself
             reads.add(tables, self._begun, are_whole=self.slices is None)
             if self.writes.tables:
                 reads.run.withhold()
@@ -343,7 +358,7 @@ class Connection(Generic[Handle]):
             self.check_level(connection, transaction)
         if last.lock and transaction is not None and transaction.isolates:
             locks.note_lock(last.lock, transaction)
-            if last.has_calls and (last.writes or last.lock < Lock.EXPLICIT):       # a routine may write in a SELECT
+            if last.has_calls and (last.writes or last.lock < Lock.EXPLICIT):  # a routine may write in a SELECT
                 transaction.note_write()
         return bool(last.lock) and (transaction is None or self._state is not State.MANAGED)
 
@@ -379,8 +394,9 @@ class Connection(Generic[Handle]):
     # -- after a statement -------------------------------------------------------------------------
 
     @guarded
-    def after(self, connection: Handle, text: str, transaction: Transaction | None,
-              error: BaseException | None) -> None:
+    def after(
+        self, connection: Handle, text: str, transaction: Transaction | None, error: BaseException | None
+    ) -> None:
         """Invalidate the writes that a statement has committed. Call it also if the statement has failed."""
         if self._last is _PUT_OFF:
             self._last = ANYTHING if error else self._look_up(connection, text, transaction, has_run=True)
@@ -475,8 +491,10 @@ class Connection(Generic[Handle]):
 
 
 def _foreign_commit() -> Touched:
-    warn_once("The commit of a transaction that another connection has prepared invalidates all results with "
-              "tables=True, because its writes are unknown")
+    warn_once(
+        "The commit of a transaction that another connection has prepared invalidates all results with "
+        "tables=True, because its writes are unknown"
+    )
     return Touched(writes=frozenset({ALL}))
 
 

@@ -48,8 +48,8 @@ class Member(Protocol):
 
     native: Node
     settings: dict[str, Any]
-    enabled: bool   # false if the process runs alone, without other workers
-    life: int       # counts how often `native` was restarted, as after a fork
+    enabled: bool  # false if the process runs alone, without other workers
+    life: int  # counts how often `native` was restarted, as after a fork
 
     @property
     def is_running(self) -> bool: ...
@@ -65,7 +65,7 @@ class Member(Protocol):
 
 class Writes(NamedTuple):
     tables: frozenset[str] = frozenset()
-    redefines: bool = False         # the transaction may have changed the schema
+    redefines: bool = False  # the transaction may have changed the schema
     # The node's logical time at which the catalog was read that gave these tables. If the schema has changed since, a
     # new trigger may have written others.
     known_at: int | None = None
@@ -83,7 +83,7 @@ NO_WRITES, ANY_WRITES = Writes(), Writes(frozenset({ALL}), redefines=True)
 # A sender carries out an invalidation through a node, and blocks until the workers have confirmed it.
 Sender = Callable[[Change], Outcome]
 
-sites: dict[Member, Site] = {}        # one Site for each node for which a database is watched
+sites: dict[Member, Site] = {}  # one Site for each node for which a database is watched
 
 
 def name_of(table: str) -> bytes:
@@ -124,15 +124,15 @@ class Site:
         self.node, self.sender = node, sender
         self.announcements = Announcements(node, sender, self._owed_tables)
         self.databases: weakref.WeakSet[Database] = weakref.WeakSet()
-        self.slices: SiteSlices | None = None       # set once one of these databases is tracked by row
-        self._owed: list[Writes] = []       # the invalidations that `catch_up` has yet to send
+        self.slices: SiteSlices | None = None  # set once one of these databases is tracked by row
+        self._owed: list[Writes] = []  # the invalidations that `catch_up` has yet to send
         # The server may still commit these writes, although their client has stopped waiting. Each maps to the time
         # when the client gave up, and to the time at which its tables are next invalidated again.
         self._unknown: dict[Writes, tuple[float, float]] = {}
         # `catch_up` notices a lost worker by a change of this pair: the node's counts of restarts and of lost workers.
         self._lost = node.life, 0
         self._splits = SplitWatch(node.settings.get("split_ttl", 0))
-        self._is_failing = False    # true after a failed invalidation, so that a series of failures is logged once
+        self._is_failing = False  # true after a failed invalidation, so that a series of failures is logged once
 
     def catalogs(self) -> list[Catalog]:
         """Return the last catalog that was read of each database."""
@@ -180,7 +180,7 @@ class Site:
                 self._is_failing = True
                 log.warning("The tables of a commit were not invalidated, so old results may stay: %s", error)
             return False
-        except BaseException:       # the wait was interrupted, as by gevent's Timeout, so try again in the background
+        except BaseException:  # the wait was interrupted, as by gevent's Timeout, so try again in the background
             self.invalidate_soon(writes)
             raise
         return True
@@ -216,8 +216,10 @@ class Site:
         if self._splits.is_expiry_due(stats):
             self.invalidate_soon(Writes(frozenset({ALL})))
         if lost != self._lost and lost[1]:
-            warn_once("A worker has vanished, perhaps between a commit and its invalidation, so all results with "
-                      "tables=True were invalidated")
+            warn_once(
+                "A worker has vanished, perhaps between a commit and its invalidation, so all results with "
+                "tables=True were invalidated"
+            )
             self.invalidate_soon(ANY_WRITES)
         self._lost, now = lost, time.monotonic()
         for writes, (ended, due) in list(self._unknown.items()):

@@ -32,10 +32,14 @@ def check(terms: Terms) -> None:
     number = next(_runs)
     if (number <= FIRST_RUNS or number.bit_count() == 1) and _serves_asgi():
         _has_reported = True
-        report(terms.usage, (
-            f"{terms.function_name} can't follow the writes of its own request: it has tables=True, and the ASGI "
-            "application lacks the middleware Transactions. Until the commit, a route may get a result from before its "
-            "dependency's write. Add Transactions from peerage.integrations.sqlalchemy"))
+        report(
+            terms.usage,
+            (
+                f"{terms.function_name} can't follow the writes of its own request: it has tables=True, and the ASGI "
+                "application lacks the middleware Transactions. Until the commit, a route may get a result from before its "
+                "dependency's write. Add Transactions from peerage.integrations.sqlalchemy"
+            ),
+        )
 
 
 def _serves_asgi() -> bool:

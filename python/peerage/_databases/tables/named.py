@@ -22,9 +22,9 @@ QUESTION_BYTES_MAX = 1000
 class Named(NamedTuple):
     """Holds what a list of typed names stands for."""
 
-    tables: frozenset[str]      # it is ALL if a name is unknown, because any table may have been meant
-    unknown: list[str]          # each with the nearest right name
-    is_checked: bool = True     # false if no process has read a catalog
+    tables: frozenset[str]  # it is ALL if a name is unknown, because any table may have been meant
+    unknown: list[str]  # each with the nearest right name
+    is_checked: bool = True  # false if no process has read a catalog
 
     @property
     def warning(self) -> str:
@@ -40,19 +40,28 @@ def find(node: Member, tables: Iterable[str]) -> Named:
     """Look names up in this process's catalogs, or else in those of the workers. Raise ValueError for a pattern."""
     given = checks.table_names("tables", tables)
     if patterns := [name for name in given if not set(name).isdisjoint("*?[")]:
-        raise ValueError(f"invalidate_tables takes names, and no pattern such as {checks.shown(patterns[0])}; "
-                         "name each table, or none to invalidate all")
+        raise ValueError(
+            f"invalidate_tables takes names, and no pattern such as {checks.shown(patterns[0])}; "
+            "name each table, or none to invalidate all"
+        )
     found, unknown, is_checked = {HIDDEN}, [], True
-    own = [reading.catalog for site in list(sites.values()) for database in list(site.databases)
-           if (reading := database.current()) is not None]
+    own = [
+        reading.catalog
+        for site in list(sites.values())
+        for database in list(site.databases)
+        if (reading := database.current()) is not None
+    ]
     for batch in _batches(given):
         answers = [_look_up(batch, own)] if own else []
         # One catalog that knows all names is enough, so only an unknown name waits for a frozen worker.
         for one_is_enough in True, False:
             if any(all(each.tables for each in answer) for answer in answers):
                 break
-            told = [each for asker in list(sites) or [node]
-                    for each in _ask_workers(asker, batch, one_is_enough=one_is_enough)]
+            told = [
+                each
+                for asker in list(sites) or [node]
+                for each in _ask_workers(asker, batch, one_is_enough=one_is_enough)
+            ]
             if not told:
                 break
             answers += told
@@ -73,19 +82,21 @@ def _batches(names: Sequence[str]) -> list[Sequence[str]]:
 
 def _look_up(names: Iterable[str], catalogs: Sequence[Catalog]) -> list[_Answer]:
     found = {name: sorted(typed_names.meaning_of(name, catalogs).tables) for name in names}
-    return [_Answer(tables, None if tables else typed_names.nearest_table(name, catalogs))
-            for name, tables in found.items()]
+    return [
+        _Answer(tables, None if tables else typed_names.nearest_table(name, catalogs)) for name, tables in found.items()
+    ]
 
 
 def _ask_workers(node: Member, names: Sequence[str], *, one_is_enough: bool) -> list[list[_Answer]]:
     """Return the answers of the other workers that have read a catalog. It blocks for up to PEER_TIMEOUT."""
-    if len(listed := json.dumps(names)) >= QUESTION_BYTES_MAX:      # no table has such a long name
+    if len(listed := json.dumps(names)) >= QUESTION_BYTES_MAX:  # no table has such a long name
         return [[_Answer([], None)]]
     with contextlib.suppress(Error):
         if node.enabled:
             node.ready()
             _, *others = greenlets.run_blocking(
-                functools.partial(node.native.inquire, f"{QUESTION} {listed}", b"", True, one_is_enough))
+                functools.partial(node.native.inquire, f"{QUESTION} {listed}", b"", True, one_is_enough)
+            )
             return [[_Answer(*each) for each in json.loads(said)] for _, said in others if said]
     return []
 

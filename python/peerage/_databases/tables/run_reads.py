@@ -32,7 +32,8 @@ LABELS_MAX = 256
 
 HOW_TO_WATCH = (
     'With Django, set PEERAGE_WATCH_TABLES = True, and add "peerage.integrations.django" to INSTALLED_APPS. '
-    "With SQLAlchemy, call peerage.integrations.sqlalchemy.watch_tables(engine) where the engine is made")
+    "With SQLAlchemy, call peerage.integrations.sqlalchemy.watch_tables(engine) where the engine is made"
+)
 UNWATCHED = f"it reads a database whose writes are not watched. {HOW_TO_WATCH}"
 OTHER_PEERS = "it reads a database that is watched for other Peers. Pass those of its cache to watch_tables as peers="
 REPLICA = "it reads a replica, which may lag behind an invalidation. Let it read the primary"
@@ -41,8 +42,8 @@ UNREADABLE = "the catalog of its database can't be read. The log has the cause"
 UNFOLLOWED = "its database library is too old, or a patch for it has failed, so its queries can't be seen"
 
 _ALL_NAME = name_of(ALL)
-_adapted: set[str] = set()      # the libraries whose adapter has been loaded, or could not be
-wanted: set[str] = set()        # the libraries whose databases the application has asked to watch
+_adapted: set[str] = set()  # the libraries whose adapter has been loaded, or could not be
+wanted: set[str] = set()  # the libraries whose databases the application has asked to watch
 
 
 def adapt() -> bool:
@@ -59,8 +60,12 @@ def adapt() -> bool:
 
 def _may_miss_queries() -> bool:
     """Return whether some queries may go unseen, because a patch has failed or a watched library is too old."""
-    return any(f"{name}.tables" in failures or f"{name}.transactions" in failures
-               or (name in wanted and libraries.BY_NAME[name].tables is None) for name in list(_adapted))
+    return any(
+        f"{name}.tables" in failures
+        or f"{name}.transactions" in failures
+        or (name in wanted and libraries.BY_NAME[name].tables is None)
+        for name in list(_adapted)
+    )
 
 
 def current() -> Reads | None:
@@ -94,7 +99,7 @@ class Reads:
             raise RuntimeError(f"{run.terms.function_name} has tables=True, but no database is watched. {HOW_TO_WATCH}")
         self.node, self.run, self._skipped = node, run, matcher_of(run.terms.skip_tables)
         self._tables: set[str] = set()
-        self._written: frozenset[str] = frozenset()     # the tables that the run itself has written
+        self._written: frozenset[str] = frozenset()  # the tables that the run itself has written
         # The INSERTs of a flush that ends with one of these rows are the caller's (locks/own_results.py).
         self.callers_rows: list[object] = []
         self.writers, self.unfollowed = Writers(), unfollowed.Unfollowed(run.terms)
@@ -102,8 +107,14 @@ class Reads:
         adapt()
         if libraries.SQLALCHEMY in wanted:
             middleware.check(run.terms)
-        self.slices = next((site.slices.for_run(self._skipped) for site in list(sites.values())
-                            if site.slices is not None and site.node.native is node), None)
+        self.slices = next(
+            (
+                site.slices.for_run(self._skipped)
+                for site in list(sites.values())
+                if site.slices is not None and site.node.native is node
+            ),
+            None,
+        )
         run.add_mark(SCHEMA if self.slices is None else ROWS_SCHEMA, SCHEMA)
         run.add_mark(_ALL_NAME, _ALL_NAME)
 
@@ -149,12 +160,18 @@ class Reads:
 
     def behind(self, names: Iterable[str]) -> frozenset[str] | None:
         """Resolve the table names of models, which may name views, to real tables. Return None if one is unknown."""
-        readings = [reading for site in list(sites.values()) if site.node.native is self.node
-                    for database in list(site.databases) if (reading := database.current()) is not None]
+        readings = [
+            reading
+            for site in list(sites.values())
+            if site.node.native is self.node
+            for database in list(site.databases)
+            if (reading := database.current()) is not None
+        ]
         tables: frozenset[str] = frozenset()
         for name in set(names):
-            found = [reading.behind(form) for form in names_for(name)
-                     for reading in readings if reading.catalog.knows(form)]
+            found = [
+                reading.behind(form) for form in names_for(name) for reading in readings if reading.catalog.knows(form)
+            ]
             if not found:
                 return None
             tables = tables.union(*found)
@@ -188,7 +205,7 @@ class Reads:
             unfollowed.note_tables(usage)
         for table in self._written & self._tables & usage.tables:
             usage.note(OWN_WRITE + shown(table))
-        if adapt():     # the function has just imported a database library, so its first queries went unseen
+        if adapt():  # the function has just imported a database library, so its first queries went unseen
             self.run.withhold()
         if _may_miss_queries():
             self.run.refuse(UNFOLLOWED)

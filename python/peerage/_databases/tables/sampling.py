@@ -17,10 +17,10 @@ from .call_sites import place_of_query
 if TYPE_CHECKING:
     from ..slices.queries import Query
 
-FIRST_RUNS = 64     # all of these are sampled
-SAMPLE_EVERY = 31   # a prime, so that the samples don't fall in step with a pattern of the application
-QUERIES_MAX = 256   # of one run
-SITES_MAX = 512     # of one function
+FIRST_RUNS = 64  # all of these are sampled
+SAMPLE_EVERY = 31  # a prime, so that the samples don't fall in step with a pattern of the application
+QUERIES_MAX = 256  # of one run
+SITES_MAX = 512  # of one function
 
 ROWS_ARE_OFF, NO_POSTGRESQL = "rows are not followed", "rows can be followed only on PostgreSQL"
 _CURES_WITHOUT_ROWS = {WHOLE + ROWS_ARE_OFF: "follow_rows", WHOLE + NO_POSTGRESQL: ""}
@@ -60,7 +60,7 @@ class Sample:
                     by_table.setdefault(table, set()).add((place, reads))
         for table, found in by_table.items():
             whole = {(place, reads) for place, reads in found if reads.startswith(WHOLE)}
-            if not whole and followed[table].startswith(WHOLE):      # the queries have read too much together
+            if not whole and followed[table].startswith(WHOLE):  # the queries have read too much together
                 whole = {(place, followed[table]) for place, _ in found}
             for place, reads in whole or found:
                 site = QuerySite(place, shown(table), shown(reads), _cure_of(reads) or "")

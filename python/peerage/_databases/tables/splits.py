@@ -13,8 +13,8 @@ from collections.abc import Mapping
 
 log = logging.getLogger("peerage")
 
-TICK_S = 1.0        # the longest time between two calls of `is_expiry_due`
-WARNING_S = 10.0    # hosts that start together miss each other for less than this
+TICK_S = 1.0  # the longest time between two calls of `is_expiry_due`
+WARNING_S = 10.0  # hosts that start together miss each other for less than this
 
 
 class SplitWatch:
@@ -23,7 +23,7 @@ class SplitWatch:
     def __init__(self, ttl: float) -> None:
         self._ttl = ttl
         self._returns = 0.0
-        self._period: int | None = None     # the period of the last expiry, or None while no host is lost
+        self._period: int | None = None  # the period of the last expiry, or None while no host is lost
         self._warn_at: float | None = None  # None while no host is lost, and infinite after the warning
 
     def has_host_returned(self, stats: Mapping[str, float]) -> bool:
@@ -50,8 +50,13 @@ class SplitWatch:
             return
         self._warn_at = math.inf
         if self._ttl:
-            log.warning("A host is missing, so results with tables=True last at most %g s (PEER_SPLIT_TTL) until it "
-                        "returns or is taken out of PEERS", self._ttl)
+            log.warning(
+                "A host is missing, so results with tables=True last at most %g s (PEER_SPLIT_TTL) until it "
+                "returns or is taken out of PEERS",
+                self._ttl,
+            )
         else:
-            log.warning("A host is missing. If it still writes to the database, results with tables=True stay old "
-                        "until their ttl ends. PEER_SPLIT_TTL=5 would limit that to 5 s")
+            log.warning(
+                "A host is missing. If it still writes to the database, results with tables=True stay old "
+                "until their ttl ends. PEER_SPLIT_TTL=5 would limit that to 5 s"
+            )

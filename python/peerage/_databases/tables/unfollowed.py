@@ -21,8 +21,8 @@ from ...terms import Terms
 from ...usage import Usage, shown
 from .clock import ClockUse
 
-SHORT_TTL_MS = 60_000       # a result with at most this ttl gets no warning, as it can't stay outdated for long
-KEYS_MAX = 1000             # the most cache keys that are remembered for one run
+SHORT_TTL_MS = 60_000  # a result with at most this ttl gets no warning, as it can't stay outdated for long
+KEYS_MAX = 1000  # the most cache keys that are remembered for one run
 
 # A warning names the code that has asked for a cached value. These packages only pass such a call on, so their frames
 # are skipped.
@@ -40,7 +40,7 @@ class Unfollowed:
     def __init__(self, terms: Terms) -> None:
         self._terms = terms
         self.clock = None if "clock" in terms.acknowledge else ClockUse()
-        self._readers: dict[bytes, str] = {}        # for each cache key, the name of the function that has read it
+        self._readers: dict[bytes, str] = {}  # for each cache key, the name of the function that has read it
         self._written: set[bytes] = set()
 
     def note_values(self, keys: Iterable[bytes]) -> None:
@@ -58,17 +58,25 @@ class Unfollowed:
             return
         name = self._terms.function_name
         if self.clock is not None and self.clock.is_evident(self._terms.usage):
-            report(self._terms.usage, (
-                f"{name} can't follow the clock: it has tables=True, and a query of it uses the present time. No write "
-                "ends such a result, so it may be late by its whole ttl. Pass the time, rounded, as an argument, or "
-                'use a ttl of at most a minute. If that is harmless, pass acknowledge=["clock"]'))
+            report(
+                self._terms.usage,
+                (
+                    f"{name} can't follow the clock: it has tables=True, and a query of it uses the present time. No write "
+                    "ends such a result, so it may be late by its whole ttl. Pass the time, rounded, as an argument, or "
+                    'use a ttl of at most a minute. If that is harmless, pass acknowledge=["clock"]'
+                ),
+            )
         # The warning names the code that has read a key, and never the key, because that may be a secret session id.
         for reader in {reader for key, reader in self._readers.copy().items() if key not in self._written}:
-            report(self._terms.usage, (
-                f"{name} can't follow a cached value: it has tables=True, and {reader} gets a value for it from an "
-                "older cache. Neither a write to that value's tables nor its delete ends the result, so it may be late "
-                "by its whole ttl. Cache that value with tables=True too, pass it as an argument, or use a ttl of at "
-                'most a minute. If that is harmless, pass acknowledge=["cache"]'))
+            report(
+                self._terms.usage,
+                (
+                    f"{name} can't follow a cached value: it has tables=True, and {reader} gets a value for it from an "
+                    "older cache. Neither a write to that value's tables nor its delete ends the result, so it may be late "
+                    "by its whole ttl. Cache that value with tables=True too, pass it as an argument, or use a ttl of at "
+                    'most a minute. If that is harmless, pass acknowledge=["cache"]'
+                ),
+            )
 
 
 def report(usage: Usage, line: str, *, logs: bool = True) -> None:
@@ -99,7 +107,8 @@ def note_unwatched_write(tables: frozenset[str], writer: str) -> None:
         f"Results with tables=True{named} can't follow another engine: {writer} has written to the table "
         f"{shown(min(tables))} through an engine that is not watched, so they may be late by their whole ttl. Call "
         "watch_tables for that engine too, or name the table in skip_tables of the watched one. If that is harmless, "
-        'give the engine execution_options={"peerage_unwatched": True}')
+        'give the engine execution_options={"peerage_unwatched": True}'
+    )
     warn_once(line)
     for usage in readers:
         report(usage, line, logs=False)

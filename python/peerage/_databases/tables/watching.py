@@ -21,8 +21,9 @@ if TYPE_CHECKING:
     from ..slices.fleet import SiteSlices
 
 
-def watch(library: str, node: Member, sender: Sender, skip_tables: Iterable[str], engine: object = None, *,
-          rows: bool = False) -> None:
+def watch(
+    library: str, node: Member, sender: Sender, skip_tables: Iterable[str], engine: object = None, *, rows: bool = False
+) -> None:
     """Watch the databases of a library that the program has imported. With `rows`, track single rows too."""
     patterns = checks.table_names("skip_tables", skip_tables)
     site = site_of(node, sender)

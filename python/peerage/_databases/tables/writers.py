@@ -27,8 +27,19 @@ class Writers(set[Transaction]):
         holders = {writer for writer in list(self) if writer.is_open()}
         if holders and items[0].value_type != PASS_TYPE:
             result = HeldResult(
-                node, terms, place, {bytes(item.key or place[0]): item for item in items}, share, holders, read={},
-                has_queried=True, has_used_objects=False, sessions=frozenset(), number=self._number, moment=0,
-                is_refreshed=False)
+                node,
+                terms,
+                place,
+                {bytes(item.key or place[0]): item for item in items},
+                share,
+                holders,
+                read={},
+                has_queried=True,
+                has_used_objects=False,
+                sessions=frozenset(),
+                number=self._number,
+                moment=0,
+                is_refreshed=False,
+            )
             for holder in holders:
                 holder.keep(result, is_dependent=True)

@@ -30,8 +30,8 @@ from .transaction import RequestScope, Transaction, entered, invalidating, numbe
 # that the option `stale` hides no error that has undone a write.
 followed: set[str] = set()
 
-_is_testing = False         # true once the program has called `peerage.testing.clean`
-_has_middleware = False     # true once the program has made the ASGI middleware `Transactions`
+_is_testing = False  # true once the program has called `peerage.testing.clean`
+_has_middleware = False  # true once the program has made the ASGI middleware `Transactions`
 
 
 def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> set[Transaction]:

@@ -32,7 +32,7 @@ class WorstCase(Transaction):
         return {}
 
     def enter(self) -> None:
-        self.invalidated.clear()        # this transaction never ends, so the dict would grow without limit
+        self.invalidated.clear()  # this transaction never ends, so the dict would grow without limit
         super().enter()
 
     def note_invalidation(self, invalidation: PastInvalidation) -> None:

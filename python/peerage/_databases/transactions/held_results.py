@@ -26,34 +26,37 @@ class HeldResult:
     node: Node
     terms: Terms
     place: Place
-    items: dict[bytes, Item]        # the packed values by their keys; the first is that of the call itself
-    share: Share | None             # stores the result for all callers; None if it must never be shared
-    holders: set[Transaction]       # the transactions that have yet to commit
+    items: dict[bytes, Item]  # the packed values by their keys; the first is that of the call itself
+    share: Share | None  # stores the result for all callers; None if it must never be shared
+    holders: set[Transaction]  # the transactions that have yet to commit
     read: Reads
     has_queried: bool
-    has_used_objects: bool          # the run has used a session's objects, which may have unflushed changes
+    has_used_objects: bool  # the run has used a session's objects, which may have unflushed changes
     # The sessions among the call's arguments; a call with other sessions can't use the result.
     sessions: frozenset[object]
-    number: int                     # when the run began, as a value of the counter `transaction.numbers`
-    moment: int                     # the node's logical time up to which the result is known not to be invalidated
-    is_refreshed: bool              # a `refresh` made the result, and has yet to invalidate the key's older result
+    number: int  # when the run began, as a value of the counter `transaction.numbers`
+    moment: int  # the node's logical time up to which the result is known not to be invalidated
+    is_refreshed: bool  # a `refresh` made the result, and has yet to invalidate the key's older result
     made: float = dataclasses.field(default_factory=time.monotonic)
-    is_void: bool = False           # a rollback to a savepoint has undone writes that the run may have read
+    is_void: bool = False  # a rollback to a savepoint has undone writes that the run may have read
     # The result may be used only while each of these functions returns True.
     conditions: list[Callable[[], bool]] = dataclasses.field(default_factory=list)
 
     def _aged(self) -> list[Item]:
         """Return the items with the TTL that they have left."""
         age_ms = int((time.monotonic() - self.made) * 1000)
-        return [item._replace(ttl_ms=item.ttl_ms - age_ms) if item.ttl_ms < FOREVER_MS else item
-                for item in self.items.values()]
+        return [
+            item._replace(ttl_ms=item.ttl_ms - age_ms) if item.ttl_ms < FOREVER_MS else item
+            for item in self.items.values()
+        ]
 
     def _is_usable(self, by: Transaction, place: Place) -> bool:
         item = self.items[place[0]]
         if self.is_void or item.ttl_ms <= (time.monotonic() - self.made) * 1000:
             return False
         return all(holds() for holds in self.conditions) and all(
-            by.invalidated.get(name, 0) < self.number for name, _ in places_of(self.terms, place, item.tags))
+            by.invalidated.get(name, 0) < self.number for name, _ in places_of(self.terms, place, item.tags)
+        )
 
     def recall(self, by: Transaction, place: Place) -> Hit | BaseException | None:
         """Return the cached value or exception, or None if it is no longer valid.
@@ -68,7 +71,7 @@ class HeldResult:
                 answer: Hit | BaseException | None = errors.rebuild(item.content)
             else:
                 answer = Hit((decode(item.value_type, item.content, self.terms.pickle), "local", 0, False))
-        except expected(Exception):       # if the value can't be decoded, the function runs again
+        except expected(Exception):  # if the value can't be decoded, the function runs again
             return None
         if len(self.items) == 1:
             # The next check covers only the time from now on. A node forgets old invalidations, and would then have to

@@ -13,7 +13,7 @@ from ...terms import Terms
 
 log = logging.getLogger("peerage")
 
-EVERYTHING = b""        # in a list of invalidated names, this one stands for all results
+EVERYTHING = b""  # in a list of invalidated names, this one stands for all results
 
 
 class PastInvalidation(NamedTuple):
@@ -21,7 +21,7 @@ class PastInvalidation(NamedTuple):
     changes: list[Change]
     # Whether the transaction must bypass the cache for all functions until it ends, or only for the deleted keys.
     is_wide: bool
-    number: int         # a serial number, which is greater for later invalidations
+    number: int  # a serial number, which is greater for later invalidations
 
 
 def places_of(terms: Terms, place: Place, tags: bytes) -> list[Place]:

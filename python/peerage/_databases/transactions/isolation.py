@@ -12,9 +12,9 @@ from ..._changes import Place
 from ..._native import Hit, Node
 from ...terms import DATABASE_LIBRARIES, Item, Terms
 
-ERROR = -1      # the `value_type` of an item that holds an exception, which the option `negative_ttl` caches
+ERROR = -1  # the `value_type` of an item that holds an exception, which the option `negative_ttl` caches
 
-Share = Callable[[Place, list[Item]], None]     # a function that stores a result for all callers after the commit
+Share = Callable[[Place, list[Item]], None]  # a function that stores a result for all callers after the commit
 
 
 class Calls(NamedTuple):
@@ -23,7 +23,7 @@ class Calls(NamedTuple):
     terms: Terms
     places: Mapping[Hashable, Place]
     tags: Callable[[Hashable], Sequence[str]]
-    given: object       # the function and its arguments, which are searched for database sessions
+    given: object  # the function and its arguments, which are searched for database sessions
     is_refresh: bool = False
 
     def tagged(self, key: Hashable) -> bytes:
@@ -56,8 +56,12 @@ class Isolation(contextlib.nullcontext[None]):
         """Whether the results must be packed for a transaction to keep, even if the cache won't store them."""
         return False
 
-    def hold(self, made: Mapping[Hashable, list[Item]], loads: Mapping[Hashable, int],
-             sharer: Callable[[Hashable], Share | None]) -> Collection[Hashable]:
+    def hold(
+        self,
+        made: Mapping[Hashable, list[Item]],
+        loads: Mapping[Hashable, int],
+        sharer: Callable[[Hashable], Share | None],
+    ) -> Collection[Hashable]:
         """Give the caller's transactions the results that other callers must not get yet, and return their keys."""
         return ()
 
@@ -81,7 +85,7 @@ def isolation_for(node: Node, calls: Calls) -> Isolation:
     return _watcher_class()(node, calls)
 
 
-@functools.cache        # the cache spares each miss the cost of the import statement
+@functools.cache  # the cache spares each miss the cost of the import statement
 def _watcher_class() -> Callable[[Node, Calls], Isolation]:
     from .run_watcher import Watcher
 

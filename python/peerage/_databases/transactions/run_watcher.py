@@ -28,7 +28,7 @@ class Watcher(Isolation):
         self._mine = [each for each in self._all if each.library in calls.terms.transactions and each.is_in_reach()]
         self._writers = {each for each in self._all if each.has_written()} if calls.terms.stale_ms else set()
         self._has_queried = self._has_used_objects = False
-        self._sessions: dict[str, frozenset[object]] = {}       # the sessions among the call's arguments, by library
+        self._sessions: dict[str, frozenset[object]] = {}  # the sessions among the call's arguments, by library
         self._read: Reads = {}
         # The run's result can't be shared with other callers until these transactions have committed.
         self._holders: set[Transaction] = set()
@@ -80,8 +80,11 @@ class Watcher(Isolation):
 
     def would_hold(self, key: Hashable) -> bool:
         place, tags = self._calls.places[key], self._calls.tagged(key)
-        found = [each for each in self._mine
-                 if each.has_changes() or self._is_outdated(each, each.memory() or each.snapshot(), place, tags, 0)]
+        found = [
+            each
+            for each in self._mine
+            if each.has_changes() or self._is_outdated(each, each.memory() or each.snapshot(), place, tags, 0)
+        ]
         self._holders.update(found)
         return bool(found)
 
@@ -119,8 +122,10 @@ class Watcher(Isolation):
     def warn_of_lock(self, sql: str) -> None:
         """Warn if a statement of the run takes a lock. With `tables=True`, such a run is not stored anyway."""
         if not self._terms.tables and lock_of(sql) is Lock.EXPLICIT:
-            warn_once(f"{self._terms.function_name} takes a database lock, which a hit skips. Take the lock outside of "
-                      "the cached function")
+            warn_once(
+                f"{self._terms.function_name} takes a database lock, which a hit skips. Take the lock outside of "
+                "the cached function"
+            )
 
     def note_reads(self, reads: Reads, *, has_queried: bool, has_used_objects: bool) -> None:
         """Add reads that the run has made without a query: through a kept result, or through a session's objects."""
@@ -142,14 +147,22 @@ class Watcher(Isolation):
     def oldest_moment(self) -> int | None:
         self._note_unseen_queries()
         reference, followed = weakref.ref(self._node), self._terms.transactions
-        return min((since.get(reference, 0) for each, since in self._read.copy().items()
-                    if since is not None and each.library in followed), default=None)
+        return min(
+            (
+                since.get(reference, 0)
+                for each, since in self._read.copy().items()
+                if since is not None and each.library in followed
+            ),
+            default=None,
+        )
 
     def may_hide_error(self, keys: Collection[Hashable]) -> bool:
         """Return False if a write of the caller can no longer commit, or if the caller has to see its own rows."""
         self._note_unseen_queries()
-        has_lost_write = any(each.is_lost() and (each in self._writers or each.has_written()) and self._is_callers(each)
-                             for each in {*self._all, *self._read})
+        has_lost_write = any(
+            each.is_lost() and (each in self._writers or each.has_written()) and self._is_callers(each)
+            for each in {*self._all, *self._read}
+        )
         return not (has_lost_write or (self._has_queried and self.bypassed(keys)))
 
     def _is_callers(self, transaction: Transaction) -> bool:
@@ -161,17 +174,24 @@ class Watcher(Isolation):
         is_useless = self._has_queried and self._runs_everything() and not self._calls.is_refresh
         return bool(self._read or self._holders) and not is_useless
 
-    def hold(self, made: Mapping[Hashable, list[Item]], loads: Mapping[Hashable, int],
-             sharer: Callable[[Hashable], Share | None]) -> Collection[Hashable]:
+    def hold(
+        self,
+        made: Mapping[Hashable, list[Item]],
+        loads: Mapping[Hashable, int],
+        sharer: Callable[[Hashable], Share | None],
+    ) -> Collection[Hashable]:
         self._note_unseen_queries()
         read = {each: since for each, since in self._read.copy().items() if each.library in self._terms.transactions}
         writers = {each for each in read if each.has_changes() and not each.has_committed and self._is_callers(each)}
         kept = []
-        self._sessions.clear()      # search the arguments again, because the run may have opened a session
+        self._sessions.clear()  # search the arguments again, because the run may have opened a session
         for key, items in made.items() if read or self._holders else ():
             place, load_id = self._calls.places[key], loads.get(key, 0)
-            outdated = {each for each, since in read.items()
-                        if items and self._is_outdated(each, since, place, items[0].tags, load_id)}
+            outdated = {
+                each
+                for each, since in read.items()
+                if items and self._is_outdated(each, since, place, items[0].tags, load_id)
+            }
             kind = items[0].value_type if items else None
             if load_id and (kind == PASS_TYPE or not (writers or outdated)):
                 continue
@@ -184,19 +204,34 @@ class Watcher(Isolation):
     def _remember(self, place: Place, items: list[Item], share: Share | None, holders: set[Transaction]) -> None:
         by_key = {bytes(item.key or place[0]): item for item in items}
         read = dict(self._read)
-        result = HeldResult(self._node, self._terms, place, by_key, share, holders, read, self._has_queried,
-                        self._has_used_objects, self._given_sessions(read), self._number, self._moment,
-                        self._calls.is_refresh)
+        result = HeldResult(
+            self._node,
+            self._terms,
+            place,
+            by_key,
+            share,
+            holders,
+            read,
+            self._has_queried,
+            self._has_used_objects,
+            self._given_sessions(read),
+            self._number,
+            self._moment,
+            self._calls.is_refresh,
+        )
         for holder in holders:
             if holder.is_open():
-                holder.enter()    # the run may have used this transaction in another thread, so add it to this context
+                holder.enter()  # the run may have used this transaction in another thread, so add it to this context
                 holder.keep(result, is_dependent=holder in self._read)
 
     def _is_outdated(self, reader: Transaction, since: Moments | None, place: Place, tags: bytes, load_id: int) -> bool:
         """Return whether somebody else has invalidated the call since the reader's rows were loaded."""
         if since is None:
             return False
-        if since is reader.began and reader.invalidated and any(
-                name in reader.invalidated for name, _ in places_of(self._terms, place, tags)):
+        if (
+            since is reader.began
+            and reader.invalidated
+            and any(name in reader.invalidated for name, _ in places_of(self._terms, place, tags))
+        ):
             since = since | reader.sole_invalidator_until
         return self._node.invalidated_since(*place, tags, since.get(weakref.ref(self._node), 0), load_id)

@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from .held_results import HeldResult
     from .run_watcher import Watcher
 
-RESULTS_MAX = 10_000            # the most results that one transaction keeps
-RESULT_BYTES_MAX = 64 << 20     # the most bytes of results that one transaction keeps, apart from the last result
+RESULTS_MAX = 10_000  # the most results that one transaction keeps
+RESULT_BYTES_MAX = 64 << 20  # the most bytes of results that one transaction keeps, apart from the last result
 # The process, and each request, remembers at most this many invalidations that were made outside of a transaction.
 UNCLAIMED_MAX = 1000
 
@@ -59,7 +59,7 @@ class RequestScope:
     """Holds the transactions and invalidations that the threads and tasks of one request have in common."""
 
     def __init__(self) -> None:
-        self.is_open = True     # false after the request has ended, for the sake of tasks that outlive it
+        self.is_open = True  # false after the request has ended, for the sake of tasks that outlive it
         self.transactions: list[Transaction] = []
         # These invalidations came before the request had written anything. The transaction that writes next takes them
         # over, and repeats them at its commit.
@@ -67,7 +67,7 @@ class RequestScope:
 
     def add(self, transaction: Transaction) -> None:
         for ended in [earlier for earlier in self.transactions if not earlier.is_open()]:
-            with contextlib.suppress(ValueError):       # another thread has removed it already
+            with contextlib.suppress(ValueError):  # another thread has removed it already
                 self.transactions.remove(ended)
         self.transactions.append(transaction)
 
@@ -86,18 +86,18 @@ class Transaction:
     # This counts the calls of `refresh` that are running in the transaction after it has written. The cached functions
     # that they call must bypass the cache.
     refreshes = 0
-    autocommitted = 0   # the serial number of this transaction's last write in autocommit mode
+    autocommitted = 0  # the serial number of this transaction's last write in autocommit mode
     last_statement = 0  # the serial number of this transaction's last statement, once it has written
-    tables: frozenset[str] = frozenset()        # the watched tables that this transaction has written
-    setbacks = 0        # counts the failed statements, and the rollbacks to a savepoint
+    tables: frozenset[str] = frozenset()  # the watched tables that this transaction has written
+    setbacks = 0  # counts the failed statements, and the rollbacks to a savepoint
     _has_changed_rows = False
-    _fate = Fate.INTACT     # what the last database error has done to the transaction's writes
+    _fate = Fate.INTACT  # what the last database error has done to the transaction's writes
 
     def __init__(self, *, isolates: bool = True) -> None:
         """Begin a transaction. If it `isolates`, others see its writes only after a commit; not so in a TestCase."""
         self.number, self.isolates = next(numbers), isolates
         self.began = moments()
-        self.writes = 0         # the number of writes that no rollback has undone
+        self.writes = 0  # the number of writes that no rollback has undone
         self.is_aborted = self.has_ended = self.has_committed = self.reads_snapshot = False
         # `note_failed_statement` uses this to undo the bookkeeping of a statement that has failed. It has `writes` and
         # `is_aborted` from before the statement and, if that was a rollback, the invalidations that were dropped.
@@ -201,7 +201,7 @@ class Transaction:
         self.tables = tables
         if tables:
             invalidating.add(self)
-            if not self.writes:     # the statement looked like a read, but it calls a stored routine that writes
+            if not self.writes:  # the statement looked like a read, but it calls a stored routine that writes
                 self.note_write()
         elif not self.bypasses_anything:
             invalidating.discard(self)
@@ -331,8 +331,9 @@ class Transaction:
         came before its last write need to be repeated."""
         if (self.writes or self.autocommitted) and unclaimed and unclaimed[-1].number > self.number:
             since_begin = [invalidation for invalidation in unclaimed.copy() if invalidation.number > self.number]
-            self.invalidations += [invalidation for invalidation in since_begin
-                                   if self.writes or invalidation.number < self.autocommitted]
+            self.invalidations += [
+                invalidation for invalidation in since_begin if self.writes or invalidation.number < self.autocommitted
+            ]
         if self.autocommitted and (request := present_request.get()) is not None:
             self.invalidations += [early for early in request.early.copy() if early.number < self.autocommitted]
 

@@ -22,17 +22,17 @@ from .versions import ATOMS, CURE, Version
 log = logging.getLogger("peerage")
 
 COLLECTIONS: tuple[Any, ...] = list, tuple, set, frozenset, deque
-SIBLINGS_MANY = 50      # a key that covers a row's siblings is reported if it has this many rows
+SIBLINGS_MANY = 50  # a key that covers a row's siblings is reported if it has this many rows
 
 
 class Objects(NamedTuple):
     """Lists the objects among a call's arguments that hold more than the key shows."""
 
-    declared: list[Any]                             # rows and other objects with `__cache_key__`
-    deferred: list[tuple[Any, frozenset[str]]]      # other rows, each with the columns that it has not loaded
-    left_out: list[Watch]                           # the prefetched collections that the key leaves out
-    opened: set[str]                                # the function's own set of those that its runs have opened
-    siblings: str                                   # says that the key covers many siblings of a row, or is empty
+    declared: list[Any]  # rows and other objects with `__cache_key__`
+    deferred: list[tuple[Any, frozenset[str]]]  # other rows, each with the columns that it has not loaded
+    left_out: list[Watch]  # the prefetched collections that the key leaves out
+    opened: set[str]  # the function's own set of those that its runs have opened
+    siblings: str  # says that the key covers many siblings of a row, or is empty
 
     @classmethod
     def among(
@@ -60,7 +60,8 @@ class Objects(NamedTuple):
                 if version.siblings and len(version.rows) >= SIBLINGS_MANY:
                     siblings = (
                         f"the key of a {type(found).__name__} covers all its siblings in {version.siblings}, so a loop "
-                        f"over them reads each row at each call. {CURE}")
+                        f"over them reads each row at each call. {CURE}"
+                    )
         deferred = [(row, lacking) for row in versioned.values() if (lacking := _model(row).unloaded(row))]
         watches = list(itertools.starmap(Watch, left_out.values()))
         holds_more = declared or deferred or watches or siblings
@@ -104,8 +105,11 @@ def _model(row: Any) -> Model:
 
 @functools.cache
 def _announce_context(name: str) -> None:
-    log.info("Rows of %s with equal fields share no results if they differ in their database, or if only one is saved "
-             "or has a session, because a function may load other data through each", name)
+    log.info(
+        "Rows of %s with equal fields share no results if they differ in their database, or if only one is saved "
+        "or has a session, because a function may load other data through each",
+        name,
+    )
 
 
 def _holds_none(key: Any) -> bool:
@@ -143,7 +147,7 @@ def search(
         elif model_of(cls) is not None:
             yield value
         elif has_members(cls):
-            with ignoring(RuntimeError):     # another thread is changing the collection
+            with ignoring(RuntimeError):  # another thread is changing the collection
                 members = list(itertools.islice(members_of(value), values_max))
         elif opens_proxies and may_be_proxy(cls):
             members = [unwrapped(value)]

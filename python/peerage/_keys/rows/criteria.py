@@ -16,10 +16,10 @@ from sqlalchemy.orm.util import LoaderCriteriaOption
 from ..._interruptions import expected
 from ..variants import UncachedError
 
-NO_LOAD = ("lazy", "noload")        # the strategy that leaves a relationship empty
+NO_LOAD = ("lazy", "noload")  # the strategy that leaves a relationship empty
 COMPILED_MAX = 1024
 
-_compiled: dict[Any, list[Any]] = {}        # by SQLAlchemy's cache key, which has all of a filter but its parameters
+_compiled: dict[Any, list[Any]] = {}  # by SQLAlchemy's cache key, which has all of a filter but its parameters
 
 
 def steering(state: Any) -> list[Any]:
@@ -30,7 +30,7 @@ def steering(state: Any) -> list[Any]:
             found.append(option)
         elif steps := getattr(option, "context", None):
             found += filter(_steers, steps.values() if isinstance(steps, dict) else steps)
-        else:       # in SQLAlchemy 1.4
+        else:  # in SQLAlchemy 1.4
             found += filter(_steers, getattr(option, "_to_bind", ()))
     # The loader of a lazy relationship has this query's own parameters, where an option may have an earlier query's.
     loaders = state.callables.values() if state.callables else ()
@@ -65,16 +65,17 @@ def _conditions_of(option: Any) -> dict[str, Any]:
     found = {}
     for mapper in option._all_mappers():
         condition = option.where_criteria
-        with contextlib.suppress(AttributeError):       # a lambda for a mixin may not fit each of its classes
+        with contextlib.suppress(AttributeError):  # a lambda for a mixin may not fit each of its classes
             found[mapper.class_.__qualname__] = (
-                condition._resolve_with_args(mapper.entity) if option.deferred_where_criteria else condition)
+                condition._resolve_with_args(mapper.entity) if option.deferred_where_criteria else condition
+            )
     return found
 
 
 def _filter(part: Any, conditions: Callable[[], dict[str, Any]]) -> list[Any]:
     """Return the SQL and the parameters of an option or an expression. Each kind of filter is compiled only once."""
     key = part._generate_cache_key()
-    if key is None:     # it has a construct that SQLAlchemy can't cache either
+    if key is None:  # it has a construct that SQLAlchemy can't cache either
         return _compile(conditions(), set())
     if (compiled := _compiled.get(key.key)) is None:
         if len(_compiled) >= COMPILED_MAX:
@@ -89,7 +90,7 @@ def _compile(conditions: dict[str, Any], variable: set[str]) -> list[Any]:
     for name in sorted(conditions):
         try:
             sql = conditions[name].compile()
-        except expected(Exception):       # the application has taught only its own database to compile a construct
+        except expected(Exception):  # the application has taught only its own database to compile a construct
             raise UncachedError("a filter that can't be compiled") from None
         found += name, str(sql), [each.effective_value for each in sql.bind_names if each.key not in variable]
     return found

@@ -36,7 +36,7 @@ class _OfDjango(Model):
         if issubclass(cls, FieldFile):
             if not value._committed:
                 raise UncachedError("a file that is not saved")
-            return value.name       # the row held this name before the field was read
+            return value.name  # the row held this name before the field was read
         return NotImplemented
 
 
@@ -67,16 +67,16 @@ class _DjangoModel(_OfDjango):
             if value is None:
                 value = held.get(name_in_root)
             try:
-                key.append(None if value is None else convert(value))       # Product(pk="7") is the row 7
-            except expected(Exception):       # the key is invalid, so no saved row has it
+                key.append(None if value is None else convert(value))  # Product(pk="7") is the row 7
+            except expected(Exception):  # the key is invalid, so no saved row has it
                 key.append(None)
         return key
 
     def loaded(self, row: Any) -> dict[str, Any]:
         held = super().loaded(row)
         state = held.pop("_state")
-        held.pop("_django_version", None)       # only a row that was pickled has this attribute
-        if not held.get(PREFETCHED, True):      # `refresh_from_db` leaves an empty dict here
+        held.pop("_django_version", None)  # only a row that was pickled has this attribute
+        if not held.get(PREFETCHED, True):  # `refresh_from_db` leaves an empty dict here
             del held[PREFETCHED]
         held[DATABASE], held[IS_NEW] = state.db, state.adding
         if related := state.__dict__.get("fields_cache"):
@@ -88,7 +88,7 @@ class _DjangoModel(_OfDjango):
 
     def related(self, row: Any) -> list[Any]:
         single = getattr(self.state(row), "__dict__", {}).get("fields_cache", {})
-        collections = list(dict.values(row.__dict__.get(PREFETCHED, {})))      # this read opens none (prefetches.py)
+        collections = list(dict.values(row.__dict__.get(PREFETCHED, {})))  # this read opens none (prefetches.py)
         prefetched = [getattr(rows, "_result_cache", None) or () for rows in collections]
         return [
             other for rows in (list(single.values()), *prefetched) for other in rows if isinstance(other, models.Model)

@@ -15,14 +15,14 @@ from ..arguments import field_names
 
 # Names the adapter of each library, by a module that is imported once the library can have rows.
 ADAPTERS = {"django.db.models.base": "django", "sqlalchemy.orm": "sqlalchemy"}
-DATABASE, IS_NEW = "(database)", "(is new)"     # entries of `Model.loaded`; no attribute has these names
-RELATED = "."       # begins the entry of a row that a foreign key of Django leads to
+DATABASE, IS_NEW = "(database)", "(is new)"  # entries of `Model.loaded`; no attribute has these names
+RELATED = "."  # begins the entry of a row that a foreign key of Django leads to
 
 
 class Model:
     """Describes one class of rows. Each database library has a subclass."""
 
-    has_related_fields = False      # true if the class is a record with a relationship among its fields
+    has_related_fields = False  # true if the class is a record with a relationship among its fields
 
     def __init__(self, cls: Any, table: str, columns: frozenset[str]) -> None:
         """Describe `cls`.
@@ -142,6 +142,6 @@ def behind(value: Any, *, evaluates: bool = True) -> Any:
     """
     while is_lazy(type(value)):
         if evaluates:
-            value.__class__     # noqa: B018  (evaluates it)
+            value.__class__  # noqa: B018  (evaluates it)
         value = vars(value)["_wrapped"]
     return value

@@ -43,7 +43,7 @@ class _Noting(dict[str, Any]):
 
     def __init__(self, collections: dict[str, Any]) -> None:
         super().__init__(collections)
-        self.last_reads: dict[str, object] = {}     # a new object for each read, since threads could lose a count
+        self.last_reads: dict[str, object] = {}  # a new object for each read, since threads could lose a count
 
     def _note(self, names: Iterable[str]) -> None:
         self.last_reads.update(dict.fromkeys(names, object()))

@@ -31,7 +31,7 @@ def unwrapped(value: Any) -> Any:
     try:
         # Every object has this method. The proxy hands out that of the object behind it, which is bound to that object.
         found = (value.__getattr__("__sizeof__") if hasattr(cls, "__getattr__") else value.__sizeof__).__self__
-    except AttributeError:      # a mock only pretends to have another class
+    except AttributeError:  # a mock only pretends to have another class
         return value
     if found is value or found.__class__ is not value.__class__:
         return value

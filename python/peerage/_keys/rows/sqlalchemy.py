@@ -22,11 +22,11 @@ from .models import DATABASE, IS_NEW, Model
 STATE = "_sa_instance_state"
 # SQLAlchemy and Pydantic keep their own data in these attributes. An association proxy only mirrors a relationship.
 BOOKKEEPING = STATE, "_AssociationProxy_", "__pydantic_fields_set__"
-OPTIONAL = "__pydantic_extra__", "__pydantic_private__"     # these are None in a new row, and absent in a loaded one
+OPTIONAL = "__pydantic_extra__", "__pydantic_private__"  # these are None in a new row, and absent in a loaded one
 SCHEMAS = "schema_translate_map"
-CRITERIA = "(criteria)"     # an entry of `Model.context`
+CRITERIA = "(criteria)"  # an entry of `Model.context`
 
-_addresses: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()       # the URL of each engine
+_addresses: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()  # the URL of each engine
 
 
 def model_of(cls: type) -> Model | None:
@@ -41,7 +41,7 @@ class _MappedModel(Model):
         root = mapper
         while root.inherits is not None and not root.concrete:
             root = root.inherits
-        table = getattr(root.local_table, "fullname", root.class_.__name__)     # a join has no name
+        table = getattr(root.local_table, "fullname", root.class_.__name__)  # a join has no name
         super().__init__(cls, str(table), frozenset(mapper.column_attrs.keys()))
         self._mapper = mapper
         self._key_names = [mapper.get_property_by_column(column).key for column in mapper.primary_key]
@@ -75,8 +75,10 @@ class _MappedModel(Model):
         held = row.__dict__
         state = held[STATE]
         key = state.key
-        found = {IS_NEW: key is None or state.was_deleted,
-                 DATABASE: [self._database(state), state.identity_token, *(key[1] if key else ())]}
+        found = {
+            IS_NEW: key is None or state.was_deleted,
+            DATABASE: [self._database(state), state.identity_token, *(key[1] if key else ())],
+        }
         if state.modified:
             if not state.committed_state.keys() <= held.keys():
                 raise UncachedError("an unflushed change of something that it has not loaded")
@@ -93,7 +95,7 @@ class _MappedModel(Model):
 
     def unloaded(self, row: Any) -> frozenset[str]:
         lacking = super().unloaded(row)
-        if self.has_related_fields and self.would_flush(row):       # otherwise the key has loaded these fields
+        if self.has_related_fields and self.would_flush(row):  # otherwise the key has loaded these fields
             return lacking.union(name for name in self._mapped_fields if name not in row.__dict__)
         return lacking
 
@@ -121,7 +123,7 @@ class _MappedModel(Model):
         A session that has its own `get_bind` may take turns among replicas, so each further call would skew it. It is
         not asked if the row can only have come through the one connection of its transaction.
         """
-        connections = getattr(session.get_transaction(), "_connections", None)      # by connection, and by its engine
+        connections = getattr(session.get_transaction(), "_connections", None)  # by connection, and by its engine
         if not connections:
             return session.get_bind(self._mapper)
         if type(session).get_bind is not Session.get_bind and session.expire_on_commit and type(state.runid) is int:
@@ -159,7 +161,7 @@ class _MappedModel(Model):
             return []
         lacking = [name for name in self._mapped_fields if name not in held]
         if lacking and (_is_on_event_loop(state) or self.would_flush(row)):
-            for name in lacking:        # a query would fail, or write rows that the caller may not have filled in yet
+            for name in lacking:  # a query would fail, or write rows that the caller may not have filled in yet
                 with contextlib.suppress(InvalidRequestError):
                     attributes.get_history(row, name, base.PASSIVE_NO_FETCH)
             return [name for name in lacking if name not in held]
@@ -174,8 +176,10 @@ class _MappedModel(Model):
 
 def _is_on_event_loop(state: Any) -> bool:
     """Return whether the row's session is async and the caller is outside its `run_sync`, where a query would fail."""
-    return getattr(state, "async_session", None) is not None and not getattr(sys.modules.get(
-        "sqlalchemy.util.concurrency"), "in_greenlet", bool)()
+    return (
+        getattr(state, "async_session", None) is not None
+        and not getattr(sys.modules.get("sqlalchemy.util.concurrency"), "in_greenlet", bool)()
+    )
 
 
 def _can_read(row: Any, name: str) -> bool:

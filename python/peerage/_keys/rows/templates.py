@@ -64,5 +64,5 @@ def has_own_key(row: Any) -> bool:
 def is_spelt_by_primary_key(row: Any) -> bool:
     """Return whether an f-string of the row seems to show only its primary key, so that no edit changes the text."""
     model: Any = model_of(type(row))
-    by_default = getattr(type(row).__str__, "__module__", "") == "django.db.models.base"     # "Product object (7)"
+    by_default = getattr(type(row).__str__, "__module__", "") == "django.db.models.base"  # "Product object (7)"
     return by_default or [format(row)] == list(map(str, model.primary_key(row)))

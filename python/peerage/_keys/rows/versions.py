@@ -23,10 +23,10 @@ from ..variants import UncachedError
 from .models import DATABASE, IS_NEW, RELATED, Model, model_of
 from .prefetches import PREFETCHED, choose
 
-RELATED_MAX = 1000          # the most related rows that one row may hold, directly or not
-VALUES_MAX = 1 << 18        # the most values in a row's collections and other objects
-OBJECT_VALUES = 16          # reading one object takes as long as reading this many values
-ATOMS = frozenset({*SCALARS, *WRITTEN})     # `encode` writes values of these types as they are
+RELATED_MAX = 1000  # the most related rows that one row may hold, directly or not
+VALUES_MAX = 1 << 18  # the most values in a row's collections and other objects
+OBJECT_VALUES = 16  # reading one object takes as long as reading this many values
+ATOMS = frozenset({*SCALARS, *WRITTEN})  # `encode` writes values of these types as they are
 CURE = "Pass its id instead, or give its class a __cache_key__()"
 NO_CLASSES: dict[type, Any] = {}
 
@@ -41,12 +41,12 @@ class Version:
 
     def __init__(self, row: Any, model: Model, opened: Container[str]) -> None:
         self.rows, self._opened = [row], opened
-        self.siblings = ""                                  # names a collection of a related row that holds this row
-        self._behind: set[int] = set()                      # the ids of the rows that a foreign key has led to
-        self._numbers = {id(row): 0}                        # by id: the position of each row in `rows`
-        self._others: dict[int, tuple[int, Any]] = {}       # by id: each other object's number, and the object
+        self.siblings = ""  # names a collection of a related row that holds this row
+        self._behind: set[int] = set()  # the ids of the rows that a foreign key has led to
+        self._numbers = {id(row): 0}  # by id: the position of each row in `rows`
+        self._others: dict[int, tuple[int, Any]] = {}  # by id: each other object's number, and the object
         self._values = 0
-        self._model, self._name = model, ""                 # these name the attribute that is being read
+        self._model, self._name = model, ""  # these name the attribute that is being read
 
     def digest(self, *, of_context: bool = False) -> bytes:
         """Return the row's version, or a unique digest (`variants.unknown`) if calls with it must share no result.
@@ -78,15 +78,19 @@ class Version:
         That is enough for a caller that needs only `rows`, `siblings` and `left_out`.
         """
         if not self._model.is_expired(self.rows[0]):
-            with ignoring(Exception):        # `digest` has met this error already, and handled it
+            with ignoring(Exception):  # `digest` has met this error already, and handled it
                 for row in self.rows:
                     self._read_row(row, False)
 
     def left_out(self) -> list[tuple[Any, str, str]]:
         """Return the row, the table and the name of each prefetched collection that `digest` has left out."""
         parents: list[Any] = [(row, model_of(type(row))) for row in self.rows if id(row) in self._behind]
-        return [(row, model.table, name) for row, model in parents for name in list(vars(row).get(PREFETCHED, ()))
-                if f"{model.table}.{name}" not in self._opened]
+        return [
+            (row, model.table, name)
+            for row, model in parents
+            for name in list(vars(row).get(PREFETCHED, ()))
+            if f"{model.table}.{name}" not in self._opened
+        ]
 
     def _place(self) -> str:
         owner = self._model.cls.__name__
@@ -103,8 +107,10 @@ class Version:
         names = sorted(held)
         values = list(map(held.get, names))
         if not ATOMS.issuperset(map(type, values)):
-            values = [value if type(value) in ATOMS else self._read_attribute(name, value)
-                      for name, value in zip(names, values, strict=True)]
+            values = [
+                value if type(value) in ATOMS else self._read_attribute(name, value)
+                for name, value in zip(names, values, strict=True)
+            ]
         return [model.name, "\0".join(names), values]
 
     def _read_attribute(self, name: str, value: Any) -> Any:
@@ -168,7 +174,7 @@ def usual_context_digest(row: Any, model: Model) -> bytes:
     Without a database, a row that has only columns is the same whether it was loaded or constructed."""
     try:
         context = model.context(row)
-    except expected(Exception):       # a Version words the reason
+    except expected(Exception):  # a Version words the reason
         return b""
     values = [context[IS_NEW], *context[DATABASE]]
     if values[1] is None and values[2] is None and model.has_only_columns(row):
@@ -203,7 +209,7 @@ def _parts_of(value: Any) -> list[Any]:
         return [module_name(value), value.__qualname__]
     if hasattr(cls, "__cache_key__"):
         return [cls, value.__cache_key__()]
-    if cls is memoryview:       # psycopg2 returns binary columns like this
+    if cls is memoryview:  # psycopg2 returns binary columns like this
         return [cls, value.tobytes()]
     if cls is FunctionType:
         variables = [cell.cell_contents for cell in value.__closure__ or ()]
@@ -218,7 +224,7 @@ def _parts_of(value: Any) -> list[Any]:
 def _pickled(value: Any) -> list[Any]:
     reduce = copyreg.dispatch_table.get(type(value))
     found = reduce(value) if reduce else value.__reduce_ex__(4)
-    if isinstance(found, str):      # pickle refers to this object by its global name
+    if isinstance(found, str):  # pickle refers to this object by its global name
         return [getattr(value, "__module__", None), found]
     make, arguments, state, members, items = (*found, None, None, None)[:5]
     if type(state) is dict and all(type(name) is str for name in state):

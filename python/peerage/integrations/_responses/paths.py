@@ -32,7 +32,7 @@ from ...terms import Loaded
 from ..asgi import Scope
 from .stored import key_of, path_of
 
-RENDER_S = 300      # a first rendering that takes longer is not stored
+RENDER_S = 300  # a first rendering that takes longer is not stored
 
 
 class PathNotes:
@@ -40,8 +40,10 @@ class PathNotes:
 
     def __init__(self, cache: Cache) -> None:
         self._cache = cache
-        self._starts = (_integration_api.note_key(cache, b"rendered\n", copies=False),
-                        _integration_api.note_key(cache, b"stored\n"))
+        self._starts = (
+            _integration_api.note_key(cache, b"rendered\n", copies=False),
+            _integration_api.note_key(cache, b"stored\n"),
+        )
 
     def _stored(self, scope: Scope) -> Key:
         return _integration_api.note_key(self._cache, b"stored\n" + path_of(scope).encode(errors="surrogatepass"))
@@ -86,8 +88,10 @@ class PathNotes:
 
     async def is_known(self, scope: Scope) -> bool:
         key = self._known(scope)
-        return (_integration_api.local_hit(self._cache, key) is not MISS
-                or await _integration_api.apeek(self._cache, key, RESULT) is not MISS)
+        return (
+            _integration_api.local_hit(self._cache, key) is not MISS
+            or await _integration_api.apeek(self._cache, key, RESULT) is not MISS
+        )
 
     async def _keep(self, key: Key, seconds: float, tags: tuple[str, ...]) -> None:
         """Make the note last for at least `seconds`. It gets twice that, so that the next response finds enough."""
@@ -100,7 +104,7 @@ class PathNotes:
 
     def keys(self, scope: Scope) -> list[bytes]:
         """Return the keys of `rendered` and `stored`, in the order in which a write looks for them."""
-        if len(path := path_of(scope).encode(errors="surrogatepass")) >= 512:       # it may have to be shortened
+        if len(path := path_of(scope).encode(errors="surrogatepass")) >= 512:  # it may have to be shortened
             return [self._rendered(scope), self._stored(scope)]
         return [self._starts[0] + path, self._starts[1] + path]
 

@@ -20,7 +20,7 @@ from .._http_caching import (
 from ..asgi import Message, Scope
 
 KEY_STARTS = b"http\n", b"https\n"
-ALL_PAGES = "all pages"     # a tag of each response. Its other tags are paths
+ALL_PAGES = "all pages"  # a tag of each response. Its other tags are paths
 # A 304 repeats all headers but these, so that the client's copy gets those of the latest rendering (RFC 9111, 3.2).
 OF_BODY = {b"content-length", b"content-type", b"content-encoding", b"transfer-encoding"}
 # No request has this header, so each goes on to the key of its own headers, in all releases.
@@ -56,8 +56,10 @@ class Response(NamedTuple):
         age = stored_s + (stated_age(headers) if b"age" in dict(headers) else 0)
         if status == 200 and not CONDITIONS.isdisjoint(dict(asked)) and is_unmodified(asked, headers):
             status, headers, body = 304, [header for header in headers if header[0] not in OF_BODY], b""
-        return ({"type": "http.response.start", "status": status, "headers": with_age(headers, age)},
-                {"type": "http.response.body", "body": body})
+        return (
+            {"type": "http.response.start", "status": status, "headers": with_age(headers, age)},
+            {"type": "http.response.body", "body": body},
+        )
 
 
 def key_of(cache: Cache, scope: Scope, varied: Headers) -> Key:
@@ -68,11 +70,15 @@ def raw_key(scope: Scope, varied: Headers) -> bytes:
     path = scope.get("raw_path") or _quoted(scope["path"])
     # None of these can have a line break, so no host passes for the beginning of a path.
     key = b"%s\n%s\n%s?%s" % (
-        scope.get("scheme", "http").encode(), value_of(scope["headers"], b"host"), path, scope["query_string"])
+        scope.get("scheme", "http").encode(),
+        value_of(scope["headers"], b"host"),
+        path,
+        scope["query_string"],
+    )
     for pair in varied:
         key += b"\n%s: %s" % pair
     unquoted = unquote(path) if b"%" in path else path.decode(errors="replace")
-    if scope.get("root_path") or unquoted != scope["path"]:     # mounted, or rewritten by middleware
+    if scope.get("root_path") or unquoted != scope["path"]:  # mounted, or rewritten by middleware
         key += b"\n%s %s" % (_quoted(scope.get("root_path", "")), _quoted(scope["path"]))
     return key
 

@@ -21,7 +21,7 @@ from .._http_caching import Headers, stated_lifetime
 from ..asgi import Message, Scope, Send
 from .stored import key_of
 
-UNCACHED = 8        # answers in a row, after which a URL takes the short way
+UNCACHED = 8  # answers in a row, after which a URL takes the short way
 URLS_MAX = 16384
 FOR_GOOD = -1
 
@@ -49,7 +49,7 @@ class UncachedUrls:
 
     def __init__(self, cache: Cache, is_personal: Callable[[Scope], bool]) -> None:
         self.cache, self.is_personal = cache, is_personal
-        self.streaks: dict[int, int] = {}       # by `url_of`
+        self.streaks: dict[int, int] = {}  # by `url_of`
 
     def note(self, url: int, is_uncached: bool) -> None:
         """Note whether a URL's response on the long way was uncached."""
@@ -75,7 +75,7 @@ class ShortWay:
 
     async def send(self, message: Message) -> None:
         if message["type"] == "http.response.start":
-            if type(headers := message.get("headers", ())) is not list:     # any iterable is allowed
+            if type(headers := message.get("headers", ())) is not list:  # any iterable is allowed
                 message = {**message, "headers": (headers := list(headers))}
             if asks_to_be_stored(headers) and self:
                 message = {**message, "headers": [*headers, (b"vary", b"*")]}

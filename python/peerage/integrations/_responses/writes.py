@@ -20,10 +20,10 @@ from ..asgi import Application, Message, Receive, Scope, Send
 from .paths import PathNotes
 from .stored import ALL_PAGES, key_of, path_of, raw_key
 
-LOOKUP_S = 0.05     # a lookup that takes longer may wait for a page that is being rendered
-NOTES_S = 1.0       # if the notes take longer, their owner may have failed
+LOOKUP_S = 0.05  # a lookup that takes longer may wait for a page that is being rendered
+NOTES_S = 1.0  # if the notes take longer, their owner may have failed
 
-_finishing: set[asyncio.Task[None]] = set()     # an event loop keeps no task alive
+_finishing: set[asyncio.Task[None]] = set()  # an event loop keeps no task alive
 
 
 class Writes:
@@ -42,7 +42,7 @@ class Write:
 
     def __init__(self, of: Writes, scope: Scope, send: Send, is_ignored: bool) -> None:
         self._of, self._scope, self._send, self._is_ignored = of, scope, send, is_ignored
-        self._asked = dict(scope)       # as it came: routers change it
+        self._asked = dict(scope)  # as it came: routers change it
         self._loop = asyncio.get_running_loop()
         self._invalidated = _integration_api.Invalidations(of.cache, of.of_paths)
 
@@ -55,7 +55,7 @@ class Write:
                 await self._repeat()
                 raise
             await self._repeat()
-        except asyncio.CancelledError:      # some servers do that when the client leaves
+        except asyncio.CancelledError:  # some servers do that when the client leaves
             _finishing.add(task := asyncio.create_task(self._repeat()))
             task.add_done_callback(_finishing.discard)
             raise
@@ -83,7 +83,7 @@ class Write:
         keys = notes.keys(asked)
         for url in urls:
             keys.append(_integration_api.full_key(cache, raw_key(url, [])))
-        if await _integration_api.are_absent(cache, keys, LOOKUP_S, self._loop):       # most paths have no responses
+        if await _integration_api.are_absent(cache, keys, LOOKUP_S, self._loop):  # most paths have no responses
             return
         with contextlib.suppress(Error):
             if await notes.note_write(asked, NOTES_S) or await self._has_unnoted(urls):

@@ -11,7 +11,7 @@ from ... import _native
 from ...bus import REASONS
 from .mailbox import wake
 
-ARRIVALS = b"\0arrivals"        # the topic on which the engine reports arrivals (include/peerage.h)
+ARRIVALS = b"\0arrivals"  # the topic on which the engine reports arrivals (include/peerage.h)
 
 
 class Arrivals:

@@ -25,7 +25,7 @@ class Memberships:
         if known := self.own.get((group, channel)):
             _, by_group, by_channel = known
             by_group.update(about)
-        else:       # no channel has a name like these keys
+        else:  # no channel has a name like these keys
             by_group = self._presence.here(f"{group}!", channel, about=about)
             by_channel = self._presence.here(f"!{channel}", group)
             by_group._begin()

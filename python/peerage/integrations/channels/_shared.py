@@ -28,7 +28,7 @@ log = logging.getLogger("peerage")
 FORWARD_S = 0.5
 KEEP_UP_S = 0.1
 POLL_S = 0.002
-PATIENCE_S = 1.0        # how long a call waits for other processes; a process of protocol 1 never answers
+PATIENCE_S = 1.0  # how long a call waits for other processes; a process of protocol 1 never answers
 
 
 class SharedChannels:
@@ -37,7 +37,7 @@ class SharedChannels:
     def __init__(self, layer: PeerageChannelLayer) -> None:
         self._layer, self._readers, self._process = layer, layer._readers, layer._process
         self._lock = threading.Lock()
-        self._unread: set[str] = set()      # channels with messages that wait for a reader
+        self._unread: set[str] = set()  # channels with messages that wait for a reader
         self._is_keeping_up = False
         self.restart()
 
@@ -102,7 +102,7 @@ class SharedChannels:
                     raise ChannelFull(channel)
                 is_first = not self._unread
                 self._unread.add(channel)
-                if is_first:        # the event loop of a sync view ends with its call, so this needs a thread
+                if is_first:  # the event loop of a sync view ends with its call, so this needs a thread
                     start_apart(threading.Thread(target=self._forward, name="peerage-channels", daemon=True))
 
     def _send_away(self, channel: str, content: bytes) -> bool:
@@ -120,9 +120,9 @@ class SharedChannels:
                 for channel in list(self._unread):
                     try:
                         self._forward_from(channel)
-                    except _native.ClosedError:         # the peer layer may start again
+                    except _native.ClosedError:  # the peer layer may start again
                         pass
-                    except _native.Error as error:      # such as a fleet with too many members
+                    except _native.Error as error:  # such as a fleet with too many members
                         log.error("a message to the channel %s is lost: %s", channel, error)
 
     def _forward_from(self, channel: str) -> None:
@@ -158,7 +158,7 @@ class SharedChannels:
         while (holders := self._memberships.holders(group, channel).keys()) and time.monotonic() < end:
             for process in {*holders, *self._readers.keys(channel)} - told:
                 self._layer._tell(process, "discard", channel, group)
-            told = set(holders)     # a new reader may adopt it meanwhile
+            told = set(holders)  # a new reader may adopt it meanwhile
             await asyncio.sleep(POLL_S)
 
     def group_send(self, group: str, content: bytes) -> None:

@@ -24,7 +24,7 @@ from ._arrivals import Arrivals
 
 log = logging.getLogger("peerage")
 
-CATCH_UP_RUNS_MAX = 100     # a busy publisher must not hold up the caller for ever
+CATCH_UP_RUNS_MAX = 100  # a busy publisher must not hold up the caller for ever
 
 
 class Topics:
@@ -39,7 +39,7 @@ class Topics:
         self._inbox.keep_order()
         self.arrivals = Arrivals(bus._node.native, self._inbox)
         self._has_heard_loss = False
-        self._lock = threading.RLock()      # one thread delivers at a time, and its callbacks may subscribe
+        self._lock = threading.RLock()  # one thread delivers at a time, and its callbacks may subscribe
         self._loops: list[asyncio.AbstractEventLoop] = []
         self._open: dict[str, tuple[_native.Subscription, Future[None]]] = {}
 
@@ -93,15 +93,21 @@ class Topics:
         with self._lock:
             if topic not in self._open:
                 begun: Future[None] = Future()
-                begun.set_running_or_notify_cancel()        # so no waiter cancels it for the others
+                begun.set_running_or_notify_cancel()  # so no waiter cancels it for the others
                 joiner = Joiner()
                 take, hear = partial(_take, joiner, receive, miss), partial(self._hear, topic, begun, joiner, miss)
                 self._open[topic] = self._inbox.subscribe(self._bus._topic(topic), take, hear), begun
             return self._open[topic][1]
 
     def _hear(
-        self, topic: str, begun: Future[None], joiner: Joiner, miss: Callable[[], None], kind: str, argument: Any,
-    ) -> None:  # fmt: skip
+        self,
+        topic: str,
+        begun: Future[None],
+        joiner: Joiner,
+        miss: Callable[[], None],
+        kind: str,
+        argument: Any,
+    ) -> None:
         if kind == "subscribed" and not begun.done():
             begun.set_result(None)
         elif kind == "failed":
@@ -113,7 +119,7 @@ class Topics:
                 self.unsubscribe(topic)
             elif REASONS[argument] == "slow":
                 log.warning("the channel layer has lost messages to %s: its event loop was too busy", topic)
-            elif REASONS[argument] == "worker" and topic != self._own:      # each topic hears of it, at its own time
+            elif REASONS[argument] == "worker" and topic != self._own:  # each topic hears of it, at its own time
                 return
             miss()
 
@@ -131,7 +137,7 @@ class Topics:
                 self.unsubscribe(topic)
             self.arrivals.close()
             for loop in self._loops:
-                with contextlib.suppress(RuntimeError):     # the loop is closed
+                with contextlib.suppress(RuntimeError):  # the loop is closed
                     loop.call_soon_threadsafe(loop.remove_reader, self._inbox.fileno())
             self._loops = []
 

@@ -28,13 +28,14 @@ def increment(cache: Cache, name: str, delta: Any, initial: int | None) -> Any:
         try:
             return cache.incr(name, delta, initial=initial)
         except _native.NumberError:
-            pass        # the stored value may be a float
+            pass  # the stored value may be a float
     _check_number("delta", delta)
     deadline = time.monotonic() + PATIENCE_S
     while (total := _compare_and_add(cache, name, delta, initial)) is None:
         if time.monotonic() > deadline:
             raise _native.UnreachableError(
-                f"{name!r} was not incremented: others kept changing it. Try again, or count in integers")
+                f"{name!r} was not incremented: others kept changing it. Try again, or count in integers"
+            )
         time.sleep(random.uniform(0, BACKOFF_S))
     return total
 

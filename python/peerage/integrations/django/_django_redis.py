@@ -35,8 +35,8 @@ class DjangoRedisMethods(BaseCache):
 
     def _pattern(self, pattern: str, version: int | None, prefix: str | None = None) -> str:
         if isinstance(pattern, (str, bytes)):
-            checked(pattern)        # before the key function copies it
-        if prefix is None and type(self).make_key is not BaseCache.make_key:        # it may add a tenant
+            checked(pattern)  # before the key function copies it
+        if prefix is None and type(self).make_key is not BaseCache.make_key:  # it may add a tenant
             before, found, after = str(self.make_key("\0", version)).partition("\0")
             if found:
                 return f"{escape(before)}{pattern}{escape(after)}"
@@ -46,7 +46,7 @@ class DjangoRedisMethods(BaseCache):
     def iter_keys(
         self, search: str, itersize: int | None = None, client: Any = None, version: int | None = None
     ) -> Iterator[str]:
-        before, _, after = self.make_key("\0", version).partition("\0")     # what the key function adds
+        before, _, after = self.make_key("\0", version).partition("\0")  # what the key function adds
         for name in self._cache.iter_keys(self._pattern(search, version)):
             if not isinstance(name, str):
                 warn_once("A key above 1,024 bytes is not listed, because only its hash is stored")
@@ -59,9 +59,13 @@ class DjangoRedisMethods(BaseCache):
         return list(dict.fromkeys(self.iter_keys(search, version=version)))
 
     def delete_pattern(
-        self, pattern: str, version: int | None = None, prefix: str | None = None, client: Any = None,
+        self,
+        pattern: str,
+        version: int | None = None,
+        prefix: str | None = None,
+        client: Any = None,
         itersize: int | None = None,
-    ) -> int:  # fmt: skip
+    ) -> int:
         pattern = self._pattern(pattern, version, prefix)
         self._locks.release_matching(pattern)
         return self._cache.delete_pattern(pattern) + (delete_pages(pattern, self.make_key) if self._has_pages else 0)
@@ -104,10 +108,23 @@ class DjangoRedisMethods(BaseCache):
         return new
 
     def lock(
-        self, key: Any, version: int | None = None, timeout: float | None = None, sleep: float = 0.1,
-        blocking: bool = True, blocking_timeout: float | None = None, client: Any = None, thread_local: bool = True,
-    ) -> Lock:  # fmt: skip
+        self,
+        key: Any,
+        version: int | None = None,
+        timeout: float | None = None,
+        sleep: float = 0.1,
+        blocking: bool = True,
+        blocking_timeout: float | None = None,
+        client: Any = None,
+        thread_local: bool = True,
+    ) -> Lock:
         from ._lock import Lock  # imported late, because it imports redis-py, which is slow
 
-        return Lock(self._cache, self.make_and_validate_key(key, version), timeout=timeout, blocking=blocking,
-                    blocking_timeout=blocking_timeout, thread_local=thread_local)  # fmt: skip
+        return Lock(
+            self._cache,
+            self.make_and_validate_key(key, version),
+            timeout=timeout,
+            blocking=blocking,
+            blocking_timeout=blocking_timeout,
+            thread_local=thread_local,
+        )

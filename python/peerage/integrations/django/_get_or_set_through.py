@@ -35,8 +35,8 @@ class Filling:
 
     def __init__(self, name: str, default: Default) -> None:
         self.name, self._default = name, default
-        self.value: Any = MISS      # what the function has returned, if this caller has run it
-        self.result: Loaded[Any] = Loaded(None, ttl=0)      # stores nothing, unless an `add` of the name arrives
+        self.value: Any = MISS  # what the function has returned, if this caller has run it
+        self.result: Loaded[Any] = Loaded(None, ttl=0)  # stores nothing, unless an `add` of the name arrives
 
     @contextlib.contextmanager
     def taking_add(self) -> Iterator[None]:
@@ -51,7 +51,7 @@ class Filling:
         try:
             yield
         except RecursiveLoadError:
-            if self._default.has_run:       # the cycle is in a call that the function has made
+            if self._default.has_run:  # the cycle is in a call that the function has made
                 raise
 
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-PROBE = "peerage"       # the key by which a backend is asked for its tenant
+PROBE = "peerage"  # the key by which a backend is asked for its tenant
 KEY_ATTRIBUTES = "make_key", "make_and_validate_key", "key_func", "key_prefix", "version"
 STORING = "set", "add", "set_many", "get_or_set"
 
@@ -30,7 +30,7 @@ STORING = "set", "add", "set_many", "get_or_set"
 _reading: ContextVar[tuple[str | None, list[str]] | None] = ContextVar("peerage.django.reading", default=None)
 # While `through` runs: what the writes of PeerageCache have answered.
 _answers: ContextVar[list[bool] | None] = ContextVar("peerage.django.answers", default=None)
-_is_thread_free = functools.lru_cache(is_thread_free)       # Django makes a backend for each thread and each task
+_is_thread_free = functools.lru_cache(is_thread_free)  # Django makes a backend for each thread and each task
 
 
 class _Reached(BaseException):
@@ -47,7 +47,8 @@ def has_fixed_keys(backend: BaseCache) -> bool:
     """Return whether the backend's keys are the same on each thread that works for a task."""
     cls: type = type(backend)
     return not (overrides_keys(cls) or is_lazy(backend.key_prefix) or is_lazy(backend.version)) and (
-        type(backend.key_func) is FunctionType and _is_thread_free(backend.key_func))
+        type(backend.key_func) is FunctionType and _is_thread_free(backend.key_func)
+    )
 
 
 def member_of(cls: type, name: str) -> Any:
@@ -65,7 +66,8 @@ def overrides(cls: type, base: type, verb: str) -> bool:
 def may_add_tenant_in_verbs(cls: type, base: type) -> bool:
     """Return whether a subclass overrides both `get` and a verb that stores. One alone can't keep tenants apart."""
     return overrides(cls, base, "get") and any(
-        overrides(cls, base, verb) for name in STORING for verb in (name, f"a{name}"))
+        overrides(cls, base, verb) for name in STORING for verb in (name, f"a{name}")
+    )
 
 
 def names_read(backend: BaseCache, key: Any, version: int | None = None) -> list[str]:
@@ -89,8 +91,10 @@ def noting_names(stops_at: str | None = None) -> Iterator[list[str]]:
 
 def given(timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> dict[str, Any]:
     """Return those of these arguments that are no defaults, because a subclass's override may not take the others."""
-    return {**({} if timeout is DEFAULT_TIMEOUT else {"timeout": timeout}),
-            **({} if version is None else {"version": version})}
+    return {
+        **({} if timeout is DEFAULT_TIMEOUT else {"timeout": timeout}),
+        **({} if version is None else {"version": version}),
+    }
 
 
 def note_read(name: str) -> None:
@@ -111,7 +115,7 @@ def changes_keys_in_get(backend: BaseCache, key: Any = PROBE) -> bool:
     """Return whether a subclass's `get` looks up another name for this key than `make_key` gives."""
     try:
         return names_read(backend, key)[-1:] != [str(backend.make_key(key))]
-    except expected(Exception):       # it needs a tenant, and there is none here
+    except expected(Exception):  # it needs a tenant, and there is none here
         return True
 
 
@@ -139,8 +143,10 @@ def through(backend: PeerageCache, verb: str, key: Any, *args: Any, **kwargs: An
     except expected(Exception) as error:
         if not overrides(type(backend), backend._direct, verb) or changes_keys_in_get(backend, key):
             raise
-        warn_once(f"{type(backend).__qualname__}.{verb}() has raised {type(error).__name__} when another method of the "
-                  "cache called it, so that method has passed it by")
+        warn_once(
+            f"{type(backend).__qualname__}.{verb}() has raised {type(error).__name__} when another method of the "
+            "cache called it, so that method has passed it by"
+        )
     finally:
         _answers.reset(token)
     return direct(backend, key, *args, **kwargs)

@@ -41,16 +41,25 @@ _get_default_zone_name = timezone.get_default_timezone_name
 _of_translation, _of_language, _of_zone = vars(translation), vars(trans_real), vars(timezone)
 # The functions to which Django's `get_language` and `get_current_timezone_name` delegate. Each is None if the
 # application has replaced a function on that path before this import.
-_REAL_LANGUAGE = (trans_real.get_language if "_trans" in _of_translation and all(_is_own(module, "get_language")
-                  for module in (translation, trans_real)) else None)
-_REAL_ZONE = (timezone.get_current_timezone if all(_is_own(timezone, name) for name in (
-    "get_current_timezone", "get_current_timezone_name", "get_default_timezone_name")) else None)
+_REAL_LANGUAGE = (
+    trans_real.get_language
+    if "_trans" in _of_translation and all(_is_own(module, "get_language") for module in (translation, trans_real))
+    else None
+)
+_REAL_ZONE = (
+    timezone.get_current_timezone
+    if all(
+        _is_own(timezone, name)
+        for name in ("get_current_timezone", "get_current_timezone_name", "get_default_timezone_name")
+    )
+    else None
+)
 
 
 def language() -> str | None:
     if _REAL_LANGUAGE is None or _of_translation["_trans"].get_language is not _REAL_LANGUAGE:
         return _get_language()
-    active: Any = _of_language.get("_active")        # Django replaces `_active` when settings change
+    active: Any = _of_language.get("_active")  # Django replaces `_active` when settings change
     if type(active) is _LOCAL and type(storage := active._storage) is _STORAGE and storage._data.get(None) is None:
         default: str = settings.LANGUAGE_CODE
         return default
@@ -59,7 +68,11 @@ def language() -> str | None:
 
 def zone_name() -> str:
     active: Any = _of_zone.get("_active")
-    if (type(active) is _LOCAL and type(storage := active._storage) is _STORAGE and storage._data.get(None) is None
-            and _of_zone["get_current_timezone"] is _REAL_ZONE):
+    if (
+        type(active) is _LOCAL
+        and type(storage := active._storage) is _STORAGE
+        and storage._data.get(None) is None
+        and _of_zone["get_current_timezone"] is _REAL_ZONE
+    ):
         return _get_default_zone_name()
     return _get_zone_name()

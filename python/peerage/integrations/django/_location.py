@@ -12,19 +12,34 @@ from ..._config.location import without_password
 from ..._warnings import warn_once
 from .._spelling import nearest, warn_of_misspelt
 
-EMPTY: tuple[Any, ...] = None, "", (), [], {}       # an option with such a value has no effect
-OF_DJANGO = {"MAX_ENTRIES", "CULL_FREQUENCY"}       # accepted silently: PEER_CACHE_BYTES bounds the memory instead
-OF_DJANGO_LOWER = {"timeout", "max_entries", "cull_frequency"}      # Django also reads these keys, beside OPTIONS
+EMPTY: tuple[Any, ...] = None, "", (), [], {}  # an option with such a value has no effect
+OF_DJANGO = {"MAX_ENTRIES", "CULL_FREQUENCY"}  # accepted silently: PEER_CACHE_BYTES bounds the memory instead
+OF_DJANGO_LOWER = {"timeout", "max_entries", "cull_frequency"}  # Django also reads these keys, beside OPTIONS
 # The keys of an entry in CACHES.
 OF_ENTRY = "BACKEND", "LOCATION", "OPTIONS", "TIMEOUT", "KEY_PREFIX", "KEY_FUNCTION", "REVERSE_KEY_FUNCTION", "VERSION"
-OF_DJANGO_BACKEND = {"db", "pool_class"}        # Django's own Redis backend also has django-redis's, in lower case
+OF_DJANGO_BACKEND = {"db", "pool_class"}  # Django's own Redis backend also has django-redis's, in lower case
 # The OPTIONS of django-redis, which an entry may keep.
 OF_DJANGO_REDIS = {
-    "CLIENT_CLASS", "CLOSE_CONNECTION", "COMPRESSOR", "CONNECTION_FACTORY", "CONNECTION_POOL_CLASS",
-    "CONNECTION_POOL_KWARGS", "IGNORE_EXCEPTIONS", "PARSER_CLASS", "PASSWORD", "PICKLE_VERSION", "REDIS_CLIENT_CLASS",
-    "REDIS_CLIENT_KWARGS", "REPLICA_READ_ONLY", "SENTINELS", "SENTINEL_KWARGS", "SERIALIZER", "SOCKET_CONNECT_TIMEOUT",
-    "SOCKET_TIMEOUT", "USERNAME",
-}  # fmt: skip
+    "CLIENT_CLASS",
+    "CLOSE_CONNECTION",
+    "COMPRESSOR",
+    "CONNECTION_FACTORY",
+    "CONNECTION_POOL_CLASS",
+    "CONNECTION_POOL_KWARGS",
+    "IGNORE_EXCEPTIONS",
+    "PARSER_CLASS",
+    "PASSWORD",
+    "PICKLE_VERSION",
+    "REDIS_CLIENT_CLASS",
+    "REDIS_CLIENT_KWARGS",
+    "REPLICA_READ_ONLY",
+    "SENTINELS",
+    "SENTINEL_KWARGS",
+    "SERIALIZER",
+    "SOCKET_CONNECT_TIMEOUT",
+    "SOCKET_TIMEOUT",
+    "USERNAME",
+}
 
 
 def cache_name(location: Any, entry: Mapping[str, Any]) -> str:
@@ -33,14 +48,16 @@ def cache_name(location: Any, entry: Mapping[str, Any]) -> str:
     The name is part of every key, and operators see it, so it never contains a password.
     """
     if isinstance(location, (list, tuple)) and location and "://" in str(location[0]):
-        location = location[0]      # the primary; its replicas may change
+        location = location[0]  # the primary; its replicas may change
     if not isinstance(location, str):
-        raise ImproperlyConfigured(f"CACHES: the LOCATION of a PeerageCache is a name, not a {checks.kind(location)}; "
-                                   'pass a text such as "sessions", or remove it')
+        raise ImproperlyConfigured(
+            f"CACHES: the LOCATION of a PeerageCache is a name, not a {checks.kind(location)}; "
+            'pass a text such as "sessions", or remove it'
+        )
     options = entry.get("OPTIONS", {})
     warn_of_misspelt("an entry of CACHES", [name for name in entry if name not in OF_DJANGO_LOWER], OF_ENTRY)
     _check_options(options, has_server="://" in location)
-    database = f"?db={options['db']}" if "db" in options else ""        # an option of Django's Redis backend
+    database = f"?db={options['db']}" if "db" in options else ""  # an option of Django's Redis backend
     return f"django.{without_password(location)}{database}" if location else "django"
 
 
@@ -49,7 +66,8 @@ def _check_options(options: Mapping[str, Any], *, has_server: bool) -> None:
     if not has_server and (unknown := ignored - OF_DJANGO_REDIS):
         raise ImproperlyConfigured(
             f"CACHES: PeerageCache takes no OPTIONS, but got {_listed(unknown)}. Its settings stand in the "
-            "environment, such as PEER_CACHE_BYTES")
+            "environment, such as PEER_CACHE_BYTES"
+        )
     if ignored:
         warn_once(f"CACHES: PeerageCache connects to no server, and ignores the OPTIONS {_listed(ignored)}")
 

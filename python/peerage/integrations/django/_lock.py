@@ -23,7 +23,7 @@ from ...leases.keeper import Claim, Keeper
 from ...leases.lease import LeaseTimeout
 from ._open_locks import open_locks
 
-try:        # applications catch redis-py's exceptions
+try:  # applications catch redis-py's exceptions
     from redis.exceptions import LockError, LockNotOwnedError
 except ImportError:
     if not TYPE_CHECKING:
@@ -36,7 +36,7 @@ except ImportError:
 
 
 MARKER = b"peerage lock "
-RELEASE_S = 1.0         # the longest wait for the arbiter to confirm a release
+RELEASE_S = 1.0  # the longest wait for the arbiter to confirm a release
 
 
 class Grant(NamedTuple):
@@ -64,26 +64,36 @@ class Lock:
     """A lock that all workers share, with the methods of redis-py's Lock."""
 
     def __init__(
-        self, cache: Cache, name: str, *, timeout: float | None, blocking: bool, blocking_timeout: float | None,
+        self,
+        cache: Cache,
+        name: str,
+        *,
+        timeout: float | None,
+        blocking: bool,
+        blocking_timeout: float | None,
         thread_local: bool,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._cache, self.name, self.blocking, self.blocking_timeout = cache, name, blocking, blocking_timeout
         self.timeout = checks.duration("timeout", timeout) if timeout else None
         self._local: Any = threading.local() if thread_local else types.SimpleNamespace()
 
     def __enter__(self) -> Lock:
         if not self._acquire(self.blocking_timeout if self.blocking else 0):
-            raise LockError(f"the lock {self.name!r} was not acquired in time; try again, or wait longer by "
-                            "blocking_timeout")
+            raise LockError(
+                f"the lock {self.name!r} was not acquired in time; try again, or wait longer by blocking_timeout"
+            )
         return self
 
     def __exit__(self, *error: object) -> None:
         self.release()
 
     def acquire(
-        self, sleep: float | None = None, blocking: bool | None = None, blocking_timeout: float | None = None,
+        self,
+        sleep: float | None = None,
+        blocking: bool | None = None,
+        blocking_timeout: float | None = None,
         token: str | bytes | None = None,
-    ) -> bool:  # fmt: skip
+    ) -> bool:
         """Take the lock, and return whether that succeeded. `sleep` and `token` are accepted but have no effect."""
         waits = self.blocking if blocking is None else blocking
         limit = self.blocking_timeout if blocking_timeout is None else blocking_timeout
@@ -135,7 +145,7 @@ class Lock:
         self._check(grant)
         left = 0 if replace_ttl else grant.claim.ends_at - boot_time()
         self._expire_in(grant, left + checks.duration("additional_time", additional_time))
-        self._check(grant)      # the lock may have expired in between
+        self._check(grant)  # the lock may have expired in between
         return True
 
     def reacquire(self) -> bool:
@@ -153,8 +163,10 @@ class Lock:
     def _grant(self) -> Grant:
         grant: Grant | None = getattr(self._local, "grant", None)
         if grant is None:
-            raise LockError(f"the lock {self.name!r} has not been acquired; call acquire() first, on this thread "
-                            "unless the lock has thread_local=False")
+            raise LockError(
+                f"the lock {self.name!r} has not been acquired; call acquire() first, on this thread "
+                "unless the lock has thread_local=False"
+            )
         return grant
 
     def _check(self, grant: Grant) -> None:

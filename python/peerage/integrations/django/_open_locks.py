@@ -24,7 +24,7 @@ class OpenLocks:
     """
 
     def __init__(self) -> None:
-        self.held: WeakValueDictionary[str, Claim] = WeakValueDictionary()      # also those held by a `with`
+        self.held: WeakValueDictionary[str, Claim] = WeakValueDictionary()  # also those held by a `with`
         self._claims: WeakValueDictionary[str, Claim] = WeakValueDictionary()
         self._origins: WeakKeyDictionary[Claim, tuple[str, Keeper]] = WeakKeyDictionary()
 

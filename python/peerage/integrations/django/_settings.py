@@ -22,4 +22,4 @@ def check_settings() -> None:
             warn_once(f'peerage ignores {name} until you add "{APPLICATION}" to INSTALLED_APPS')
 
 
-check_settings_once = functools.cache(check_settings)       # Django makes a backend for each thread and task
+check_settings_once = functools.cache(check_settings)  # Django makes a backend for each thread and task

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from .backend import PeerageCache
 
 VERBS = frozenset({*TWINS, *THROUGH})
-INHERITED, WRAPPED, WRITTEN = range(3)      # how much of a verb is the subclass's own
+INHERITED, WRAPPED, WRITTEN = range(3)  # how much of a verb is the subclass's own
 
 
 class _Entry(NamedTuple):
@@ -29,7 +29,7 @@ class _Entry(NamedTuple):
 
     backend: object
     verb: str
-    keys: object        # those of the call, if a wrapper of the subclass may add the tenant to them, and else None
+    keys: object  # those of the call, if a wrapper of the subclass may add the tenant to them, and else None
 
 
 # The backend whose `get`, `set`, `add` or `delete` is running. The sync verbs that it calls take no detour.
@@ -79,9 +79,11 @@ def route(backend: PeerageCache, base: type) -> None:
 def _rank(cls: type, base: type, name: str) -> int:
     if (member := member_of(cls, name)) is member_of(base, name) or member is _originals[name]:
         return INHERITED
-    def is_override(layer: object) -> bool:     # it may have taken its docstring by `functools.wraps`
+
+    def is_override(layer: object) -> bool:  # it may have taken its docstring by `functools.wraps`
         names = layer.__code__.co_names if type(layer) is FunctionType else ()
         return name in names and ("super" in names or any(each.__name__ in names for each in cls.__mro__[:-1]))
+
     inner, of_base = (inspect.unwrap(getattr(each, name), stop=is_override) for each in (cls, base))
     return WRAPPED if inner is of_base and inner is not getattr(cls, name) else WRITTEN
 
@@ -130,6 +132,7 @@ def _noting_override(name: str) -> Verb:
 
 def _entered_as(value: _Entry | None, verb: Verb, is_async: bool) -> Verb:
     """Return a verb that runs with this value of `_entering`."""
+
     def call(*args: Any, **kwargs: Any) -> Any:
         token = _entering.set(value)
         try:

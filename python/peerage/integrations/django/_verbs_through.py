@@ -29,13 +29,14 @@ if TYPE_CHECKING:
     from .backend import PeerageCache
 
 Verb = Callable[..., Any]
-BASIC = "get", "set", "add", "delete"        # the other verbs go through these
+BASIC = "get", "set", "add", "delete"  # the other verbs go through these
 TWINS = *BASIC, "touch", "incr", "get_many", "set_many", "delete_many", "clear"
-WITHOUT_ANSWER = "set", "delete_many"       # their async twins return None
+WITHOUT_ANSWER = "set", "delete_many"  # their async twins return None
 
 
 def _twin_of(name: str) -> Verb:
     """Return an async verb that calls its sync twin: on the request's thread, unless only the loop knows a tenant."""
+
     async def call(backend: PeerageCache, *args: Any, **kwargs: Any) -> Any:
         verb = functools.partial(through, backend, name) if name in BASIC else getattr(backend, name)
         answer = await run(backend, functools.partial(verb, *args, **kwargs))
@@ -80,7 +81,11 @@ def _stores_under_own_names(backend: PeerageCache) -> bool:
 
 
 def _incr(
-    backend: PeerageCache, key: Any, delta: Any = 1, version: int | None = None, client: Any = None,
+    backend: PeerageCache,
+    key: Any,
+    delta: Any = 1,
+    version: int | None = None,
+    client: Any = None,
     ignore_key_check: bool = False,
 ) -> Any:
     """Add to the value that `get` finds. Django would `get` and `set` it, which is not atomic."""

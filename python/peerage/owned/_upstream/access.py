@@ -42,8 +42,13 @@ def _restrict(path: Path, uid: int) -> bool:
     """Let only the owner and this user open a file. Return False if the system has no POSIX ACLs there."""
     if not hasattr(os, "setxattr"):
         return False
-    entries = [(OWNER, READ_WRITE, NO_ID), (USER, READ_WRITE, uid), (GROUP, 0, NO_ID), (MASK, READ_WRITE, NO_ID),
-               (OTHERS, 0, NO_ID)]
+    entries = [
+        (OWNER, READ_WRITE, NO_ID),
+        (USER, READ_WRITE, uid),
+        (GROUP, 0, NO_ID),
+        (MASK, READ_WRITE, NO_ID),
+        (OTHERS, 0, NO_ID),
+    ]
     acl = struct.pack("<I", ACL_VERSION) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
     try:
         os.setxattr(path, ACL_ATTRIBUTE, acl, follow_symlinks=False)

@@ -33,13 +33,19 @@ class HolderClient(Framed):
         try:
             await asyncio.get_running_loop().create_unix_connection(lambda: self, path)
         except PermissionError as error:
-            raise PermissionError(error.errno, f"this worker's user may not use the holder at {path}; name that user "
-                                  "in the holder's --serve-user, and let it enter the socket's directory") from None
+            raise PermissionError(
+                error.errno,
+                f"this worker's user may not use the holder at {path}; name that user "
+                "in the holder's --serve-user, and let it enter the socket's directory",
+            ) from None
         if not self.is_trusted(uid):
             found = f"the holder at {path} belongs to another user ({self.other_uid})"
             self.transport.abort()
-            raise PermissionError(f"{found}; run it as this worker's user, or name its user in PEER_HOLDER_USER"
-                                  if uid is None else f"{found} than PEER_HOLDER_USER ({uid}); correct one of the two")
+            raise PermissionError(
+                f"{found}; run it as this worker's user, or name its user in PEER_HOLDER_USER"
+                if uid is None
+                else f"{found} than PEER_HOLDER_USER ({uid}); correct one of the two"
+            )
         self.send_fields(kind, version=VERSION, **fields)
 
     def frame_received(self, kind: FrameKind, body: bytes) -> None:
@@ -103,7 +109,7 @@ class UpstreamReader(asyncio.StreamReader):
     """
 
     _buffer: bytearray
-    _tail = b"\n"       # the last bytes received: the buffer's, and at least one before them
+    _tail = b"\n"  # the last bytes received: the buffer's, and at least one before them
 
     def feed_data(self, data: Any) -> None:
         self._tail = self._tail[-len(self._buffer) - 1 :] + data
@@ -124,7 +130,7 @@ class Attachment(HolderClient, asyncio.Transport):
         asyncio.Transport.__init__(self)
         self._is_moving = is_moving
         self._is_closing = self._is_detaching = False
-        self._late: list[bytes] = []        # what arrived after the application's last read
+        self._late: list[bytes] = []  # what arrived after the application's last read
         self.reader = UpstreamReader()
         self._stream = asyncio.StreamReaderProtocol(self.reader)
         self._stream.connection_made(self)

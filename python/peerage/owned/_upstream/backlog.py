@@ -6,9 +6,9 @@ from __future__ import annotations
 class Backlog:
     def __init__(self) -> None:
         self.data = bytearray()
-        self.mid_line = False       # a worker has got the beginning of the first line
-        self.torn = False           # that worker has crashed, so the rest of the line is useless
-        self._line_at = 0           # where the incomplete line begins
+        self.mid_line = False  # a worker has got the beginning of the first line
+        self.torn = False  # that worker has crashed, so the rest of the line is useless
+        self._line_at = 0  # where the incomplete line begins
         self._searched = 0
 
     def take(self) -> bytes:

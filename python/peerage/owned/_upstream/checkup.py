@@ -13,8 +13,11 @@ def finding(path: str, uid: int | None) -> tuple[str, str, str]:
     try:
         asyncio.run(_list_nothing(HolderAddress(path, uid)))
     except (FileNotFoundError, ConnectionRefusedError):
-        return ("fault", f"no holder listens at {path}, so upstream connections end with their workers",
-                "Start `peerage hold`, or correct PEER_HOLDER (docs/UPSTREAM.md)")
+        return (
+            "fault",
+            f"no holder listens at {path}, so upstream connections end with their workers",
+            "Start `peerage hold`, or correct PEER_HOLDER (docs/UPSTREAM.md)",
+        )
     except PermissionError as error:
         return "note", f"the holder was not checked: {error.strerror or error}", "Run the doctor as the workers' user"
     except OSError as error:

@@ -37,7 +37,7 @@ def close_soon(transport: asyncio.Transport) -> None:
 
 
 def _abort_unflushed(transport: asyncio.Transport) -> None:
-    with contextlib.suppress(AttributeError):       # asyncio raises it if the transport has closed meanwhile
+    with contextlib.suppress(AttributeError):  # asyncio raises it if the transport has closed meanwhile
         transport.abort()
 
 
@@ -52,14 +52,14 @@ class HeldConnection(asyncio.Protocol):
         self.keepalive: tuple[bytes, bytes] | None = None
         self.gap = False
         self.was_opened = False
-        self.was_used = False       # it has reached an application, so it can be resumed
+        self.was_used = False  # it has reached an application, so it can be resumed
         self.is_closed = False
-        self.reason: str | None = None      # why the holder closed this connection, or, until its first use, the last
+        self.reason: str | None = None  # why the holder closed this connection, or, until its first use, the last
         self._server: asyncio.Transport | None = None
         self._server_is_full = False
         self._wrote_mid_line = False
         self._backlog = Backlog()
-        self._unread: bytearray | None = None       # the bytes that a detaching worker gives back
+        self._unread: bytearray | None = None  # the bytes that a detaching worker gives back
         self._counted_bytes = 0
         self._expiry: asyncio.TimerHandle | None = None
 

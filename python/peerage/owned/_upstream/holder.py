@@ -27,12 +27,12 @@ from .target import Endpoint
 log = logging.getLogger("peerage")
 
 REQUEST_S = 30.0
-CLOSED_MAX = 10_000         # closed connections whose epoch and reason are remembered
+CLOSED_MAX = 10_000  # closed connections whose epoch and reason are remembered
 NAME_CHARS_MAX = 2048
 ACCEPT_QUEUE = 4096
 OPEN_MAX = 10_240
 
-Name = tuple[str, str, str]     # the group of owned names, the name, and the connection's key
+Name = tuple[str, str, str]  # the group of owned names, the name, and the connection's key
 
 
 class HeldConnections:
@@ -94,8 +94,11 @@ class WorkerConnection(Framed):
         self._deadline = asyncio.get_running_loop().call_later(REQUEST_S, self.fail, "protocol", "no request came")
         if not self.is_trusted(self._served_uid):
             served = "its own user" if self._served_uid is None else f"the user {self._served_uid}"
-            self.fail("user", f"the holder serves only {served}, and this worker has another ({self.other_uid}); "
-                              "name the worker's user in the holder's --serve-user")
+            self.fail(
+                "user",
+                f"the holder serves only {served}, and this worker has another ({self.other_uid}); "
+                "name the worker's user in the holder's --serve-user",
+            )
 
     def eof_received(self) -> None:
         self.fail("protocol", "the request has ended too early")
@@ -241,10 +244,11 @@ async def hold(path: str, budget: Budget, served_uid: int | None) -> None:
     loop, holder, stop = asyncio.get_running_loop(), HeldConnections(budget), asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    signal.signal(signal.SIGHUP, signal.SIG_IGN)        # a HUP may be meant for the workers of the same process group
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # a HUP may be meant for the workers of the same process group
     with _listener(Path(path), served_uid) as listener:
-        server = await loop.create_unix_server(lambda: WorkerConnection(holder, served_uid), sock=listener,
-                                               backlog=ACCEPT_QUEUE)
+        server = await loop.create_unix_server(
+            lambda: WorkerConnection(holder, served_uid), sock=listener, backlog=ACCEPT_QUEUE
+        )
         log.info("holding connections at %s, protocol version %d", path, VERSION)
         await stop.wait()
         server.close()

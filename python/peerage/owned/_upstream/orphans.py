@@ -50,7 +50,7 @@ class Orphans:
     async def _sweep(self) -> bool:
         """Close the orphaned connections, and return whether another connection still waits for a worker."""
         board, waits = self._placement.board, False
-        with contextlib.suppress(OSError, ClosedError):     # `Owned.upstream` reports trouble with the holder
+        with contextlib.suppress(OSError, ClosedError):  # `Owned.upstream` reports trouble with the holder
             announced = board.upstream_epochs()
             for body in await self._ask(FrameKind.LIST):
                 held = fields_of(body, name=str, key=str, epoch=int, attached=bool)

@@ -33,10 +33,10 @@ from .target import Endpoint
 log = logging.getLogger("peerage")
 
 FILE_NAME = "connection-rates-1"
-RECORD = struct.Struct("<8sd")      # a hash of the server, and the boot_time() of its last connection
-INTERVAL_S_MAX = 3600.0             # an older record delays nobody, so another server may take its place
+RECORD = struct.Struct("<8sd")  # a hash of the server, and the boot_time() of its last connection
+INTERVAL_S_MAX = 3600.0  # an older record delays nobody, so another server may take its place
 LOCK_RETRY_S = 0.002
-LOCK_WAIT_S = 1.0                   # a worker that keeps the lock for longer has stalled, and the others do without it
+LOCK_WAIT_S = 1.0  # a worker that keeps the lock for longer has stalled, and the others do without it
 
 
 def interval_of(rate: object) -> float | None:
@@ -47,8 +47,9 @@ def interval_of(rate: object) -> float | None:
         raise TypeError(f"rate has the type {type(rate).__name__}; pass the number of new connections a second")
     per_second = cast(float, rate)
     if not 1 / INTERVAL_S_MAX <= per_second < math.inf:
-        raise ValueError(f"rate is {checks.shown(rate)}; pass a finite number of new connections a second, "
-                         "at least 1 / 3600")
+        raise ValueError(
+            f"rate is {checks.shown(rate)}; pass a finite number of new connections a second, at least 1 / 3600"
+        )
     return float(1 / per_second)
 
 
@@ -66,7 +67,7 @@ class RateFile:
 
     def close(self) -> None:
         with contextlib.suppress(OSError):
-            fcntl.flock(self._fd, fcntl.LOCK_UN)        # another thread may have forked, and the child has a copy
+            fcntl.flock(self._fd, fcntl.LOCK_UN)  # another thread may have forked, and the child has a copy
         os.close(self._fd)
 
     def try_lock(self) -> bool:
@@ -99,7 +100,7 @@ class Rates:
 
     def __init__(self, state_dir: str | None) -> None:
         self._state_dir = state_dir
-        self._queues: WeakValueDictionary[bytes, asyncio.Lock] = WeakValueDictionary()      # while somebody waits
+        self._queues: WeakValueDictionary[bytes, asyncio.Lock] = WeakValueDictionary()  # while somebody waits
         self._has_warned = False
 
     async def wait(self, target: Endpoint, interval_s: float, check: Callable[[], None]) -> None:

@@ -89,5 +89,5 @@ def _context(cafile: str | None, certfile: str | None, keyfile: str | None, _tim
     """Make a TLS context. It is shared until a file changes, because reading the system's authorities is slow."""
     context = ssl.create_default_context(cafile=cafile)
     if certfile:
-        context.load_cert_chain(certfile, keyfile, password="")     # never prompt
+        context.load_cert_chain(certfile, keyfile, password="")  # never prompt
     return context

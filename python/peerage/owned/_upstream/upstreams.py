@@ -21,10 +21,10 @@ from .target import Endpoint
 
 log = logging.getLogger("peerage")
 
-PACE_S = 0.02           # the pause between two new connections of a worker, without `rate` and `pace`
-HOLDER_START_S = 2.0    # how long a worker waits for a holder that is starting or restarting
+PACE_S = 0.02  # the pause between two new connections of a worker, without `rate` and `pace`
+HOLDER_START_S = 2.0  # how long a worker waits for a holder that is starting or restarting
 RETRY_S = 0.1
-OPEN_S = 300.0          # how long the holder may take to connect: longer than the kernel tries two addresses
+OPEN_S = 300.0  # how long the holder may take to connect: longer than the kernel tries two addresses
 
 Pace = Callable[[], Awaitable[object]]
 
@@ -74,7 +74,7 @@ class Upstreams:
         self._address = HolderAddress(path, settings.get("holder_user")) if path else None
         self._rates = Rates(settings.get("state_dir"))
         self._pacing = asyncio.Lock()
-        self._missed_at = math.inf      # since when the holder does not listen
+        self._missed_at = math.inf  # since when the holder does not listen
         self._has_warned = False
         self.orphans = Orphans(placement, self._address, self._group) if self._address else None
 
@@ -88,8 +88,15 @@ class Upstreams:
         def is_moving() -> bool:
             return (work.is_cancelled or is_interrupted) and not placement.is_removed(name)
 
-        holder = await self._attach(is_moving, name=name, key=key, epoch=work.epoch, ping=keepalive[0],
-                                    pong=keepalive[1], **dataclasses.asdict(target))
+        holder = await self._attach(
+            is_moving,
+            name=name,
+            key=key,
+            epoch=work.epoch,
+            ping=keepalive[0],
+            pong=keepalive[1],
+            **dataclasses.asdict(target),
+        )
         if holder is None:
             placement.board.announce_upstream(name, key, work.epoch)
             await self._wait_for_turn(target, pacing, lambda: None)
@@ -130,8 +137,9 @@ class Upstreams:
             await asyncio.sleep(RETRY_S)
         if not self._has_warned:
             self._has_warned = True
-            log.warning("No holder listens at %s: new connections are direct, and end with this worker",
-                        self._address.path)
+            log.warning(
+                "No holder listens at %s: new connections are direct, and end with this worker", self._address.path
+            )
         return None
 
     async def _wait_for_turn(self, target: Endpoint, pacing: Pacing, check: Callable[[], None]) -> None:

@@ -22,8 +22,18 @@ from .werkzeug import Werkzeug
 
 # A server comes before those that may run inside its workers, because the first timeout that is stated counts.
 SERVERS: tuple[ServerAdapter, ...] = (
-    Gunicorn(), Uwsgi(), ModWsgi(), Granian(), Uvicorn(), Hypercorn(), Aiohttp(), Daphne(), Waitress(), Werkzeug(),
-    Runserver(), Celery(),
+    Gunicorn(),
+    Uwsgi(),
+    ModWsgi(),
+    Granian(),
+    Uvicorn(),
+    Hypercorn(),
+    Aiohttp(),
+    Daphne(),
+    Waitress(),
+    Werkzeug(),
+    Runserver(),
+    Celery(),
 )
 _EMBEDDING = [server for server in SERVERS if isinstance(server, EmbeddingAdapter)]
 

@@ -30,7 +30,8 @@ from .base import (
 MASTER, WORKER = ("granian.server.mp", "serve"), ("granian.server.mp", "wrapped")
 UNKNOWN_TIMEOUT = (
     "granian does not tell a spawned worker its kill timeout, so a scheduled run gets 30 s to finish. "
-    "To change that, set --workers-kill-timeout or GRANIAN_WORKERS_KILL_TIMEOUT")
+    "To change that, set --workers-kill-timeout or GRANIAN_WORKERS_KILL_TIMEOUT"
+)
 
 
 def _worker(frame: FrameType) -> ServerProcess:
@@ -46,15 +47,20 @@ class Granian(ServerAdapter):
     loop_package = script_module = "granian"
 
     def grace(self, frames: Frames) -> Grace | None:
-        if MASTER in frames:        # a forked worker has inherited the master's stack
+        if MASTER in frames:  # a forked worker has inherited the master's stack
             return grace_before_kill(local(frames[MASTER], "self", "workers_kill_timeout"))
         if WORKER not in frames:
             return None
         timeout = kill_timeout()
         return grace_before_kill(timeout)._replace(advice="" if timeout else UNKNOWN_TIMEOUT)
 
-    def patch_exit(self, frames: Frames, shutdown: ShutdownListener, close: Callable[[], None],
-                   aclose: Callable[[], Awaitable[None]]) -> None:
+    def patch_exit(
+        self,
+        frames: Frames,
+        shutdown: ShutdownListener,
+        close: Callable[[], None],
+        aclose: Callable[[], Awaitable[None]],
+    ) -> None:
         if "granian" in sys.modules:
             _close_with_process(close, os.getpid())
 
@@ -80,5 +86,6 @@ def kill_timeout() -> object:
     except (ImportError, AttributeError):
         return None
     context = command.make_context(
-        "granian", sys.argv[1:], auto_envvar_prefix="GRANIAN", resilient_parsing=True, ignore_unknown_options=True)
+        "granian", sys.argv[1:], auto_envvar_prefix="GRANIAN", resilient_parsing=True, ignore_unknown_options=True
+    )
     return context.params.get("workers_kill_timeout")

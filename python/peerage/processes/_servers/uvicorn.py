@@ -49,8 +49,13 @@ class Uvicorn(ServerAdapter):
         frame = frames.get(RUN) or frames.get(SERVE)
         return grace_for_requests(local(frame, "self", "config", "timeout_graceful_shutdown")) if frame else None
 
-    def patch_exit(self, frames: Frames, shutdown: ShutdownListener, close: Callable[[], None],
-                   aclose: Callable[[], Awaitable[None]]) -> None:
+    def patch_exit(
+        self,
+        frames: Frames,
+        shutdown: ShutdownListener,
+        close: Callable[[], None],
+        aclose: Callable[[], Awaitable[None]],
+    ) -> None:
         if "uvicorn.server" in sys.modules:
             _close_after_shutdown(shutdown, aclose)
 
@@ -61,7 +66,7 @@ def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Await
         @functools.wraps(own_shutdown)
         async def shut_down(server: Any, *args: Any, **kwargs: Any) -> None:
             shutdown.is_forced = lambda: getattr(server, "force_exit", False)
-            with install("uvicorn.shutdown") as patch:      # the configuration chooses the class of the lifespan
+            with install("uvicorn.shutdown") as patch:  # the configuration chooses the class of the lifespan
                 patch.wrap(server.lifespan, "shutdown", after_scheduled_runs)
             with shutdown.ending():
                 await own_shutdown(server, *args, **kwargs)

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from ... import _native
 
-JOURNAL_OFF, JOURNAL_WHOLE, JOURNAL_FILLING = range(3)      # enum journal_state
+JOURNAL_OFF, JOURNAL_WHOLE, JOURNAL_FILLING = range(3)  # enum journal_state
 
 
 class Custody(NamedTuple):

@@ -18,8 +18,8 @@ from ... import _native, greenlets
 from .._servers import SERVERS
 from .._servers.base import Heartbeat
 
-KEPT_S_MAX = 600.0      # a restore or a close that takes longer counts as hanging
-PROGRESS_S = 10.0       # so does a recovery that makes no progress for this long
+KEPT_S_MAX = 600.0  # a restore or a close that takes longer counts as hanging
+PROGRESS_S = 10.0  # so does a recovery that makes no progress for this long
 
 
 class HeartbeatKeeper:
@@ -27,16 +27,16 @@ class HeartbeatKeeper:
 
     def __init__(self, native: _native.Node) -> None:
         self._native = native
-        self._stop: greenlets.Wakeup | None = None      # ends the running thread
-        self._deadlines: list[float] = []       # one for each open `kept` block
-        self._percent: float | None = None      # of the running recovery
-        self._progressed = -math.inf        # when that last changed
+        self._stop: greenlets.Wakeup | None = None  # ends the running thread
+        self._deadlines: list[float] = []  # one for each open `kept` block
+        self._percent: float | None = None  # of the running recovery
+        self._progressed = -math.inf  # when that last changed
 
     def start(self, on_poll: Callable[[Heartbeat], float]) -> None:
         """Start the thread, unless it runs. At each poll it calls `on_poll`, which returns the time until the next."""
         heartbeat = next(filter(None, (server.heartbeat() for server in SERVERS)), None)
         if heartbeat and not self._stop:
-            with contextlib.suppress(RuntimeError):     # no more threads
+            with contextlib.suppress(RuntimeError):  # no more threads
                 greenlets.start_thread("heartbeat", self._run, heartbeat, on_poll, stop := greenlets.Wakeup())
                 self._stop = stop
 

@@ -18,7 +18,7 @@ from .snapshot_files import HOSTS, SPARES, SnapshotFiles
 
 log = logging.getLogger("peerage")
 
-START_WAIT_S = 20.0     # how long a fleet waits for its hosts, as in the engine
+START_WAIT_S = 20.0  # how long a fleet waits for its hosts, as in the engine
 
 
 class HostFiles:
@@ -26,16 +26,16 @@ class HostFiles:
 
     def __init__(self, native: _native.Node, files: SnapshotFiles, seeks_hosts: bool) -> None:
         self._native, self._files, self._seeks_hosts = native, files, seeks_hosts
-        self._list_ends: float | None = None        # when the list that this worker has read is of no more use
+        self._list_ends: float | None = None  # when the list that this worker has read is of no more use
 
     def read_hosts(self) -> None:
         """Read the list of hosts. Call it before the node reads snapshots or starts."""
-        with contextlib.suppress(OSError):      # whoever opens the snapshots reports it
+        with contextlib.suppress(OSError):  # whoever opens the snapshots reports it
             for path in self._files.find(HOSTS):
                 self._list_ends = time.monotonic() + START_WAIT_S
                 if self._seeks_hosts:
                     with path.open("rb") as file:
-                        self._native.restore(file.fileno(), False, False)       # without it, nothing is awaited
+                        self._native.restore(file.fileno(), False, False)  # without it, nothing is awaited
 
     def claim_spares(self) -> None:
         """Read the spares of this host's former workers, and remove their files. Call it before the node starts."""

@@ -18,7 +18,7 @@ from ... import _native
 from ...keys import Names
 from .snapshot_files import SnapshotFiles, digest, places_of
 
-CODES = Names("peerage once", copies=False).prefix + b"=left "      # the prefix of one-time codes' keys
+CODES = Names("peerage once", copies=False).prefix + b"=left "  # the prefix of one-time codes' keys
 
 
 def has_stored_entries(settings: Mapping[str, Any]) -> bool:
@@ -78,11 +78,17 @@ class JournalFolder:
                 self._files.touch(self.sentinel(master))
                 self._files.make_inside(self.path)
         except OSError:
-            if not self._files.is_durable:      # else the engine reports it, and begins once there is a folder
+            if not self._files.is_durable:  # else the engine reports it, and begins once there is a folder
                 raise
         return True
 
     def open(self, native: _native.Node, master: str) -> None:
         sentinel = os.fsencode(self.sentinel(master).absolute()) if master else None
-        native.open_journal(os.fsencode(self.path.absolute()), sentinel, f"*.*.{self._tag}.journal".encode(),
-                            self._files.is_durable, self._is_wanted, CODES)
+        native.open_journal(
+            os.fsencode(self.path.absolute()),
+            sentinel,
+            f"*.*.{self._tag}.journal".encode(),
+            self._files.is_durable,
+            self._is_wanted,
+            CODES,
+        )

@@ -13,7 +13,7 @@ from ... import _native
 from .. import _told_stats
 from .snapshot_files import SnapshotFiles
 
-GRANTED, APART = 1, 3       # values of the statistic `state_dir`
+GRANTED, APART = 1, 3  # values of the statistic `state_dir`
 NAMED_MAX = 8
 
 
@@ -28,8 +28,11 @@ def find_mixed_workers(native: _native.Node) -> str | None:
     told: dict[str, Mapping[str, Any]] = {native.address(): native.stats()}
     told |= {address: _told_stats.read(said)[1] for address, said in native.inquire("counters", b"", True) if said}
     # Release 0.3.0 tells it only by its journal.
-    has = {address: stats.get("state_dir", stats.get("journal_durable")) for address, stats in told.items()
-           if address in workers and ("state_dir" in stats or stats.get("journal_state"))}
+    has = {
+        address: stats.get("state_dir", stats.get("journal_durable"))
+        for address, stats in told.items()
+        if address in workers and ("state_dir" in stats or stats.get("journal_state"))
+    }
     lacking = sorted(address for address in has if not has[address])
     if len(lacking) in (0, len(has)):
         return None
@@ -42,9 +45,9 @@ class Card(NamedTuple):
 
     node_id: int
     boot: str
-    address: str        # empty until the node has started
+    address: str  # empty until the node has started
     is_guest: bool
-    is_apart: bool      # the node can't join the others that use the directory
+    is_apart: bool  # the node can't join the others that use the directory
 
 
 class Roster:

@@ -28,7 +28,7 @@ from .snapshot_files import POLL_S, SnapshotFiles, digest
 log = logging.getLogger("peerage")
 
 DEFAULT_PORT = 7946
-LOCK_WAIT_S = 2.0       # the longest wait for a lock, because the process that holds it may be suspended
+LOCK_WAIT_S = 2.0  # the longest wait for a lock, because the process that holds it may be suspended
 
 _of_process: weakref.WeakSet[ApplicationSite] = weakref.WeakSet()
 
@@ -37,8 +37,8 @@ class SiteClaim(NamedTuple):
     """Holds the three parts of a claim's file name."""
 
     port: str
-    secret: str     # a digest
-    use: str        # "in" or "out"
+    secret: str  # a digest
+    use: str  # "in" or "out"
 
 
 class ApplicationSite:
@@ -72,8 +72,11 @@ class ApplicationSite:
                 self.close_files()
                 raise
         if not self._is_in:
-            log.warning("Another application uses PEER_STATE_DIR (%s), so this one goes on without it, and a stop "
-                        "loses its set values. Give each its own directory or PEER_LABEL", self._files.folder)
+            log.warning(
+                "Another application uses PEER_STATE_DIR (%s), so this one goes on without it, and a stop "
+                "loses its set values. Give each its own directory or PEER_LABEL",
+                self._files.folder,
+            )
         return self._is_in
 
     def _may_use(self, living: list[SiteClaim]) -> bool:

@@ -36,12 +36,12 @@ ANY_MASTER = "any"
 SNAPSHOT, HOSTS, SPARES = ".snapshot", ".hosts", ".spares"
 WITNESS = "witness."
 SUFFIXES = SNAPSHOT, HOSTS, SPARES, ".partial", ".journal", ".rejected"
-WAIT_S = 20.0           # the longest wait for another process's lock; servers commonly kill a worker after 30 s
+WAIT_S = 20.0  # the longest wait for another process's lock; servers commonly kill a worker after 30 s
 POLL_S = 0.005
-ABANDONED_S = 600.0     # the age at which a partial file counts as abandoned
-REVOKED_S = 2           # the modification time of a file that could not be set aside
+ABANDONED_S = 600.0  # the age at which a partial file counts as abandoned
+REVOKED_S = 2  # the modification time of a file that could not be set aside
 
-Opened = dict[Path, int]        # the descriptor of each open file
+Opened = dict[Path, int]  # the descriptor of each open file
 
 
 def places_of(settings: Mapping[str, Any], master_pid: int) -> list[SnapshotFiles]:
@@ -99,7 +99,7 @@ class SnapshotFiles:
         return [path for path in self.find(".partial", ".snapshot", ".journal") if not _is_sentinel(path)]
 
     def has_snapshots(self) -> bool:
-        with contextlib.suppress(OSError):      # whoever opens them reports it
+        with contextlib.suppress(OSError):  # whoever opens them reports it
             return any(path.suffix == ".snapshot" for path in self.pending())
         return False
 
@@ -122,7 +122,7 @@ class SnapshotFiles:
 
     def _is_abandoned(self, path: Path) -> bool:
         fleet, master = path.name.split(".")[:2]
-        if not self.is_durable:     # no wait for this fleet's files, or a restarted container would restore them
+        if not self.is_durable:  # no wait for this fleet's files, or a restarted container would restore them
             return has_ended(master, patience_s=0) if fleet in self._fleets else has_ended(master)
         with contextlib.suppress(FileNotFoundError):
             if master == ANY_MASTER and path.suffix == ".partial":
@@ -199,7 +199,7 @@ class SnapshotFiles:
             raise PermissionError(f"{self.folder.parent} is open to other users")
         self.folder.mkdir(0o700, exist_ok=True)
         for made in missing if self.is_durable else ():
-            with contextlib.suppress(PermissionError):      # a parent may be writable, but not readable
+            with contextlib.suppress(PermissionError):  # a parent may be writable, but not readable
                 _sync_folder(made.parent)
 
     @contextlib.contextmanager
@@ -254,7 +254,7 @@ class SnapshotFiles:
             if not _is_sentinel(path):
                 try:
                     path.replace(path.with_suffix(".rejected"))
-                except PermissionError:     # its owner may still set the time
+                except PermissionError:  # its owner may still set the time
                     os.utime(path, (REVOKED_S, REVOKED_S), follow_symlinks=False)
                     raise
         if self.is_durable:
@@ -287,7 +287,7 @@ def _is_sentinel(path: Path) -> bool:
 
 @contextlib.contextmanager
 def _locked(path: Path, exclusively: bool) -> Iterator[int]:
-    fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW)       # a file that can't be changed can't be used up
+    fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW)  # a file that can't be changed can't be used up
     try:
         fcntl.flock(fd, (fcntl.LOCK_EX if exclusively else fcntl.LOCK_SH) | fcntl.LOCK_NB)
         if not exclusively:

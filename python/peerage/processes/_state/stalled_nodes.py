@@ -22,7 +22,7 @@ from ... import _native
 from .sites import DEFAULT_PORT
 from .successors import PORT_RANGE
 
-GREETING_S = 0.5        # a running node greets a new connection within this time
+GREETING_S = 0.5  # a running node greets a new connection within this time
 # A worker whose stall ends meets a guest within this time, because the guest's requests are already queued for it.
 MEETING_S = 0.1
 
@@ -38,14 +38,15 @@ class StalledNodes:
         self._native, self._ports = native, range(first, first + settings.get("port_range", PORT_RANGE))
         self._has_unix_sockets: bool = settings.get("unix_sockets", True)
         self._stalled: set[int] = set()
-        self._greeted: dict[int, float] = {}        # by port: when the node there first greeted
+        self._greeted: dict[int, float] = {}  # by port: when the node there first greeted
 
     def exist(self) -> bool:
         """Return whether a stalled node was found, and has neither joined nor ended since. May block for GREETING_S."""
         host = self._native.address().rpartition(":")[0]
         members = {member.address for member in self._native.members()}
-        unmet = {port: path for port, path in self._list().items()
-                 if port in self._ports and f"{host}:{port}" not in members}
+        unmet = {
+            port: path for port, path in self._list().items() if port in self._ports and f"{host}:{port}" not in members
+        }
         self._stalled &= unmet.keys()
         for port, path in () if self._stalled else unmet.items():
             if _is_silent(path, (host.strip("[]"), port)):

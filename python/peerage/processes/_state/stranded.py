@@ -22,10 +22,10 @@ from .stalled_nodes import StalledNodes
 
 log = logging.getLogger("peerage")
 
-PATIENCE_S = 6.0        # how long after its start a guest waits. At 5 s, that would coincide with a try to join
-HANDOFF_S = 5.0         # how long it waits for the handoff, once a worker has answered
+PATIENCE_S = 6.0  # how long after its start a guest waits. At 5 s, that would coincide with a try to join
+HANDOFF_S = 5.0  # how long it waits for the handoff, once a worker has answered
 POLL_S = 0.02
-LOOK_S = 1.0            # a guest that writes while no worker runs looks for stalled nodes this often
+LOOK_S = 1.0  # a guest that writes while no worker runs looks for stalled nodes this often
 
 
 def misses_hosts(native: _native.Node) -> bool:

@@ -28,13 +28,13 @@ from .._shutdown import shutdown
 from .custody import JOURNAL_WHOLE, Custody
 from .heartbeat_keeper import KEPT_S_MAX
 
-LARGE_SETS = 50_000         # below both sizes a recovery takes a fraction of a second, less than a worker's boot
+LARGE_SETS = 50_000  # below both sizes a recovery takes a fraction of a second, less than a worker's boot
 LARGE_BYTES = 256 << 20
-RECENT_S = 60.0             # a successor has started at most so long ago: this worker's last requests came in between
-BOOT_S_MAX = 30.0           # a successor that has not joined by this age is not waited for
-UNDECLARED_S = 3.0          # a new worker has this long after its start to show that it is a worker
+RECENT_S = 60.0  # a successor has started at most so long ago: this worker's last requests came in between
+BOOT_S_MAX = 30.0  # a successor that has not joined by this age is not waited for
+UNDECLARED_S = 3.0  # a new worker has this long after its start to show that it is a worker
 POLL_S = 0.1
-PORT_RANGE = 16             # the default of PEER_PORT_RANGE
+PORT_RANGE = 16  # the default of PEER_PORT_RANGE
 
 
 class Successors:
@@ -44,7 +44,7 @@ class Successors:
         self._native, self._master_pid = native, master_pid
         self._ports: int = settings.get("port_range", PORT_RANGE)
         self._since = _uptime()
-        self._others: set[str] = set()      # the pids that are no successors, so that each poll need not read them all
+        self._others: set[str] = set()  # the pids that are no successors, so that each poll need not read them all
 
     def hand_off(self) -> None:
         """If the cache is large and this worker is being replaced, wait for the successors that boot, and then hand off
@@ -66,8 +66,9 @@ class Successors:
         host = self._native.address().rpartition(":")[0] + ":"
         local = [member for member in self._native.members() if member.address.startswith(host)]
         since_ms = (time.time() - max(ages, default=0)) * 1000
-        joined = sum(member.started_ms >= since_ms and not (member.self or member.guest or member.observer)
-                     for member in local)
+        joined = sum(
+            member.started_ms >= since_ms and not (member.self or member.guest or member.observer) for member in local
+        )
         return 0 < len(ages) - joined <= self._ports - len(local)
 
     def _may_be_worker(self, pid: int, age_s: float) -> bool:
@@ -81,10 +82,10 @@ class Successors:
     def _ages(self, age_s_max: float) -> dict[int, float]:
         """Map the pid of each living new child of the master to its age in seconds, if that is below `age_s_max`."""
         ages: dict[int, float] = {}
-        with contextlib.suppress(OSError):      # without /proc there are none
+        with contextlib.suppress(OSError):  # without /proc there are none
             now, ticks_per_s = _uptime(), os.sysconf("SC_CLK_TCK")
             for pid in set(filter(str.isdecimal, os.listdir("/proc"))) - self._others:
-                with contextlib.suppress(OSError, IndexError):      # it has just ended
+                with contextlib.suppress(OSError, IndexError):  # it has just ended
                     fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
                     started = int(fields[19]) / ticks_per_s
                     if int(fields[1]) != self._master_pid or fields[0] == b"Z" or started <= self._since:

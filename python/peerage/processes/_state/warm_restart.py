@@ -38,9 +38,9 @@ from .successors import Successors
 
 log = logging.getLogger("peerage")
 
-DRAIN_S_MAX = 5.0               # the longest handoff, as in the engine, unless it goes to successors
-TAKEOVER_S = 3.0                # the wait until a worker that has claimed the snapshots owns their keys
-FILLING_S = 10.0                # the wait until the journal has what a guest has restored
+DRAIN_S_MAX = 5.0  # the longest handoff, as in the engine, unless it goes to successors
+TAKEOVER_S = 3.0  # the wait until a worker that has claimed the snapshots owns their keys
+FILLING_S = 10.0  # the wait until the journal has what a guest has restored
 POLL_S = 0.005
 STEP_BACK_POLL_S = 0.05
 
@@ -52,8 +52,8 @@ class State(enum.Enum):
 
     STOPPED = enum.auto()
     RUNNING = enum.auto()
-    LOCKED_OUT = enum.auto()        # the guest could not read the snapshots, so it must not spoil them with its own
-    STEPPED_BACK = enum.auto()      # the worker claims no snapshot, which would die with it
+    LOCKED_OUT = enum.auto()  # the guest could not read the snapshots, so it must not spoil them with its own
+    STEPPED_BACK = enum.auto()  # the worker claims no snapshot, which would die with it
 
 
 class WarmRestart:
@@ -66,13 +66,13 @@ class WarmRestart:
         self._warn_once = functools.cache(log.warning)
         self._borrowed: set[Path] = set()
         self._journal: JournalFolder | None = None
-        self._master = ""       # the master with which the journal lives
+        self._master = ""  # the master with which the journal lives
         self._roster = Roster(settings)
         self._site: ApplicationSite | None = None
         self._keeper = HeartbeatKeeper(native)
-        self._step_back: StepBack | None = None     # while the state is STEPPED_BACK
-        self._successors: Successors | None = None      # of a worker that has a master
-        self._host_files: HostFiles | None = None       # of a worker that can save files
+        self._step_back: StepBack | None = None  # while the state is STEPPED_BACK
+        self._successors: Successors | None = None  # of a worker that has a master
+        self._host_files: HostFiles | None = None  # of a worker that can save files
         self.stranded: StrandedWrites | None = None
 
     @property
@@ -104,12 +104,15 @@ class WarmRestart:
                 self._journal = folder
         except OSError as error:
             if not self._role.is_guest:
-                self._warn_once("The journal in %s can't be written (%s): a crash of all workers would lose the "
-                                "set values", files.folder, error.strerror or str(error))
+                self._warn_once(
+                    "The journal in %s can't be written (%s): a crash of all workers would lose the set values",
+                    files.folder,
+                    error.strerror or str(error),
+                )
 
     def may_recover(self) -> bool:
         """Return whether this host has a journal of the fleet, which a start may have to read."""
-        with contextlib.suppress(OSError):      # the start reports it
+        with contextlib.suppress(OSError):  # the start reports it
             return any(JournalFolder(files, self._settings).has_files for files in self._places())
         return False
 
@@ -202,7 +205,7 @@ class WarmRestart:
 
     def catch_up(self) -> None:
         """Renew this node's files, and restore the snapshots that members have left since the last call."""
-        if self._is_stopped():      # the callback thread must not wait for `close`
+        if self._is_stopped():  # the callback thread must not wait for `close`
             return
         with self._lock:
             if self._state is not State.STOPPED and (places := self._places()):
@@ -222,7 +225,7 @@ class WarmRestart:
             try:
                 with self._claimed(files):
                     pass
-            except OSError:     # descriptors are short, so the next `catch_up` tries again
+            except OSError:  # descriptors are short, so the next `catch_up` tries again
                 return
         self._epoch = epoch
         self._native.caught_up(epoch)
@@ -309,7 +312,7 @@ class WarmRestart:
         try:
             if self.stranded and self._role.is_guest and drain_ms and self._state is not State.STOPPED:
                 self.stranded.await_handoff()
-        finally:        # also if a signal ends that wait
+        finally:  # also if a signal ends that wait
             try:
                 with self._keeper.kept():
                     self._close(drain_ms)
@@ -334,7 +337,7 @@ class WarmRestart:
                 if self._successors and state is State.RUNNING and drain_ms >= DRAIN_S_MAX * 1000:
                     self._successors.hand_off()
                 until = time.monotonic() + min(drain_ms / 1000, DRAIN_S_MAX)
-                is_kept = self._native.drain(_ms_left(until))       # by others, or by the journal
+                is_kept = self._native.drain(_ms_left(until))  # by others, or by the journal
                 if may_lose:
                     warn_if_last(self._native, places[0])
                 if is_kept:
@@ -371,7 +374,7 @@ class WarmRestart:
                     created.append((files, stack.enter_context(files.created())))
                 except OSError as error:
                     problems.append(f"{files.folder}: {error}")
-            if self._native.drain(_ms_left(until)):     # a worker that joined before the file existed won't wait for it
+            if self._native.drain(_ms_left(until)):  # a worker that joined before the file existed won't wait for it
                 return
             self._native.close(0)
             for files, partial in created:
@@ -382,8 +385,11 @@ class WarmRestart:
                     problems.append(f"{files.folder}: {error}")
                     continue
                 if problems:
-                    log.warning("The snapshot went to %s, where it outlives only a reload. It does not fit into %s",
-                                files.folder, problems[0])
+                    log.warning(
+                        "The snapshot went to %s, where it outlives only a reload. It does not fit into %s",
+                        files.folder,
+                        problems[0],
+                    )
                 return
         log.warning("No snapshot was written, so this worker's entries are lost: %s", "; ".join(problems))
 

@@ -60,9 +60,13 @@ def looks_anonymous(request: Any, user: Any) -> bool:
 
 
 def _is_anonymous(request: Any) -> bool:
-    return (not has_credentials(request) and not has_session(request)
-            and _is_anonymous_user(getattr(request, "user", None))
-            and getattr(request, "auth", None) is None and not len(getattr(request, "_messages", ())))
+    return (
+        not has_credentials(request)
+        and not has_session(request)
+        and _is_anonymous_user(getattr(request, "user", None))
+        and getattr(request, "auth", None) is None
+        and not len(getattr(request, "_messages", ()))
+    )
 
 
 async def _ais_anonymous(request: Any) -> bool:
@@ -97,13 +101,14 @@ def marked(response: Any, is_private: bool = False, vary: Sequence[str] = ("Cook
     if isinstance(response, HttpResponseBase):
         patch_vary_headers(response, tuple(vary))
         if is_private:
-            patch_cache_control(response, private=True, s_maxage=0)     # an outer `public=True` removes `private`
+            patch_cache_control(response, private=True, s_maxage=0)  # an outer `public=True` removes `private`
     return response
 
 
 def _report_given_session(view: Callable[..., Any], request: Any) -> None:
     """Report it if middleware has created a session for a visitor who came without one."""
     if getattr(getattr(request, "session", None), "modified", False) and (
-            settings.SESSION_COOKIE_NAME not in request.COOKIES):
+        settings.SESSION_COOKIE_NAME not in request.COOKIES
+    ):
         with contextlib.suppress(Error):
             Reports(at_route(name_of(view), request) if is_generic(view) else name_of(view)).gave_session()

@@ -59,7 +59,7 @@ def function_identity(function: object, holder: object) -> str | None:
         return f"{module_name(function)}.{function.__qualname__}"
     held = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values(), *vars(function).values()]
     for variable, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-        with contextlib.suppress(ValueError):       # the variable is not assigned yet
+        with contextlib.suppress(ValueError):  # the variable is not assigned yet
             held.append(_used_part(cell.cell_contents, function.__code__, variable))
     source = _code_identity(module_name(function), function.__code__)
     return _readable_digest([source, *(None if part is holder else part for part in held)]) if held else source

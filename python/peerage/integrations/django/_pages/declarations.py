@@ -27,18 +27,20 @@ ADDRESS = frozenset({"REMOTE_ADDR", "REMOTE_HOST", "REMOTE_PORT", "HTTP_X_FORWAR
 class PageDeclaration(NamedTuple):
     """The checked options of `cache_page` that say what a page depends on, and who may share it."""
 
-    vary: tuple[Function, ...] | None       # None: nothing is declared, so the safety net searches
+    vary: tuple[Function, ...] | None  # None: nothing is declared, so the safety net searches
     ignored: frozenset[str]
-    is_anonymous: bool = False              # only visitors without a login, a session or a message ask the cache
-    is_client: bool = False                 # only clients that have passed REST framework's checks ask the cache
+    is_anonymous: bool = False  # only visitors without a login, a session or a message ask the cache
+    is_client: bool = False  # only clients that have passed REST framework's checks ask the cache
 
     @classmethod
     def of(cls, vary: Vary | None, ignore: Iterable[str], anonymous: bool = False) -> PageDeclaration:
         ignored = frozenset(checks.several("names to ignore", ignore))
         for name in ignored:
             if not isinstance(name, str):
-                raise TypeError(f"ignore has an item of type {checks.kind(name)}; pass keys of request.META, "
-                                'such as "REMOTE_ADDR", or attributes of the request')
+                raise TypeError(
+                    f"ignore has an item of type {checks.kind(name)}; pass keys of request.META, "
+                    'such as "REMOTE_ADDR", or attributes of the request'
+                )
         ignored |= ADDRESS if "REMOTE_ADDR" in ignored else frozenset()
         if vary is None:
             return cls(None, ignored, anonymous)
@@ -64,12 +66,16 @@ class PageDeclaration(NamedTuple):
 
     def results(self, request: Any) -> list[Any]:
         """Call each function of `vary` with the request, and return the results."""
-        return [async_to_sync(function)(request) if iscoroutinefunction(function) else function(request)
-                for function in self.vary or ()]
+        return [
+            async_to_sync(function)(request) if iscoroutinefunction(function) else function(request)
+            for function in self.vary or ()
+        ]
 
     async def aresults(self, request: Any) -> list[Any]:
-        return [await (function(request) if iscoroutinefunction(function) else _on_both_threads(function, request))
-                for function in self.vary or ()]
+        return [
+            await (function(request) if iscoroutinefunction(function) else _on_both_threads(function, request))
+            for function in self.vary or ()
+        ]
 
 
 async def _on_both_threads(function: Function, request: Any) -> list[Any]:

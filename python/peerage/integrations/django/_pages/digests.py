@@ -18,8 +18,8 @@ from ....key_values import Writer
 from .classes import class_identity, contents_of_class
 
 # These markers are returned when a value has no digest.
-OPAQUE = "?"                # the object has no key. A `public` response declares that it does not change the page
-UNREAD = "!"                # the object has a value, but to read it would run the application's code, or cost too much
+OPAQUE = "?"  # the object has no key. A `public` response declares that it does not change the page
+UNREAD = "!"  # the object has a value, but to read it would run the application's code, or cost too much
 
 SHORT_TEXT = 512
 
@@ -61,7 +61,7 @@ def _identity(value: Any, evaluates: bool) -> Any:
         return value.db, query, *_classes_beside_sql(value)
     if isinstance(value, Promise) or value.__class__.__name__ == "AnonymousUser":
         return value.__class__.__name__, str(value)
-    return value._wrapped if isinstance(value, LazyObject) else value       # `isinstance` has evaluated it
+    return value._wrapped if isinstance(value, LazyObject) else value  # `isinstance` has evaluated it
 
 
 def _classes_beside_sql(rows: QuerySet[Model]) -> list[str]:

@@ -1,5 +1,4 @@
-"""Decides for how long the workers keep a page, and for how long browsers and CDNs do, which no invalidation reaches.
-"""
+"""Decides for how long the workers keep a page, and for how long browsers and CDNs do, which no invalidation reaches."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from asgiref.sync import iscoroutinefunction
 
 from ..._ignored_query import IgnoredQuery
 
-URIS = "RAW_URI", "REQUEST_URI"     # where servers repeat the query in META
+URIS = "RAW_URI", "REQUEST_URI"  # where servers repeat the query in META
 
 
 def without_query(view: Callable[..., Any], ignored: IgnoredQuery) -> Callable[..., Any]:
@@ -34,8 +34,9 @@ def _hidden(request: Any, ignored: IgnoredQuery) -> Iterator[None]:
 
     They are restored afterwards, because middleware needs them for its logs and redirects.
     """
-    plain = getattr(request, "_request", request)       # REST framework wraps Django's
+    plain = getattr(request, "_request", request)  # REST framework wraps Django's
     with contextlib.ExitStack() as restore:
+
         def replace(holder: dict[str, Any], name: str, value: Any) -> None:
             restore.callback(holder.__setitem__, name, holder[name])
             holder[name] = value
@@ -47,11 +48,11 @@ def _hidden(request: Any, ignored: IgnoredQuery) -> Iterator[None]:
             path, _, query = meta.get(name, "").partition("?")
             if query:
                 replace(meta, name, f"{path}?{kept}" if (kept := ignored.removed_from(query)) else path)
-        if query := scope.get("query_string"):      # Django's AsyncClient passes a str
+        if query := scope.get("query_string"):  # Django's AsyncClient passes a str
             remove = ignored.removed_from if isinstance(query, str) else ignored.removed_from_bytes
             replace(scope, "query_string", remove(query))
         if "GET" not in vars(plain):
-            restore.callback(vars(plain).pop, "GET", None)      # Django parses it at the first look
+            restore.callback(vars(plain).pop, "GET", None)  # Django parses it at the first look
         elif any(map(ignored.matches, plain.GET)):
             replace(vars(plain), "GET", _without(plain.GET, ignored))
         yield

@@ -31,19 +31,19 @@ MAY_BE_ABSENT = {"request": ("user", "auth", "session"), "api": ("auth", "succes
 class InputKind(enum.IntEnum):
     """Says how the value of an input is found."""
 
-    HEADER = enum.auto()                # the text of a request header
-    ATTRIBUTE = enum.auto()             # a digest of one key or attribute of the source
-    CLASS = enum.auto()                 # a digest of the class of one attribute
-    WHOLE_SOURCE = enum.auto()          # a digest of all inputs in the source
-    ALL_HEADERS = enum.auto()           # a digest of META, which stands for the headers in the ASGI scope
+    HEADER = enum.auto()  # the text of a request header
+    ATTRIBUTE = enum.auto()  # a digest of one key or attribute of the source
+    CLASS = enum.auto()  # a digest of the class of one attribute
+    WHOLE_SOURCE = enum.auto()  # a digest of all inputs in the source
+    ALL_HEADERS = enum.auto()  # a digest of META, which stands for the headers in the ASGI scope
     META_WITHOUT_ADDRESS = enum.auto()  # a digest of META, without the client's address
-    CLIENT_HOST = enum.auto()           # a digest of the client's address in the ASGI scope, without the port
-    VIEW_ARGS = enum.auto()             # a digest of the view's positional arguments that are not from the URL
-    VIEW_KWARGS = enum.auto()           # a digest of the view's keyword arguments that are not from the URL
-    CONTEXT = enum.auto()               # a digest of the thread-locals and context variables
-    HAS_COOKIE = enum.auto()            # whether the request has a cookie of that name
-    HAS_IDENTITY = enum.auto()          # whether the request has an attribute of MAY_BE_ABSENT
-    IS_KNOWN_VISITOR = enum.auto()      # whether the visitor has a session, a login or a token
+    CLIENT_HOST = enum.auto()  # a digest of the client's address in the ASGI scope, without the port
+    VIEW_ARGS = enum.auto()  # a digest of the view's positional arguments that are not from the URL
+    VIEW_KWARGS = enum.auto()  # a digest of the view's keyword arguments that are not from the URL
+    CONTEXT = enum.auto()  # a digest of the thread-locals and context variables
+    HAS_COOKIE = enum.auto()  # whether the request has a cookie of that name
+    HAS_IDENTITY = enum.auto()  # whether the request has an attribute of MAY_BE_ABSENT
+    IS_KNOWN_VISITOR = enum.auto()  # whether the visitor has a session, a login or a token
 
 
 _KINDS_BY_NAME = {
@@ -60,10 +60,10 @@ _KINDS_BY_NAME = {
 class InputName(NamedTuple):
     """The parsed name of one input."""
 
-    text: str           # the name as it is stored
+    text: str  # the name as it is stored
     kind: InputKind
-    source: str         # "meta", "scope", "cookie", "request", "api", "view", "user" or "session"; or a header's name
-    attribute: str      # the key or attribute in the source; empty for a header
+    source: str  # "meta", "scope", "cookie", "request", "api", "view", "user" or "session"; or a header's name
+    attribute: str  # the key or attribute in the source; empty for a header
     meta_key: str = ""  # the key of a header in `request.META`
 
 

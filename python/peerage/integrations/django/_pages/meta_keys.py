@@ -13,19 +13,49 @@ from __future__ import annotations
 from ..._read_headers import TRACING
 
 CSRF_SECRET = "CSRF_COOKIE"
-CSRF_FLAG = "CSRF_COOKIE_NEEDS_UPDATE"      # set whenever a token is made
+CSRF_FLAG = "CSRF_COOKIE_NEEDS_UPDATE"  # set whenever a token is made
 # These follow from the URL, are the same for all requests that ask the cache, or are hidden from the view.
-NEVER_INPUTS = frozenset({
-    "REQUEST_METHOD", "REQUEST_URI", "RAW_URI", "SCRIPT_NAME", "PATH_INFO", "QUERY_STRING", "CONTENT_LENGTH", CSRF_FLAG,
-    "HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE", "HTTP_IF_RANGE",
-    "wsgi.version", "wsgi.url_scheme", "wsgi.input", "wsgi.input_terminated", "wsgi.errors", "wsgi.file_wrapper",
-    "wsgi.multithread", "wsgi.multiprocess", "wsgi.run_once"})
+NEVER_INPUTS = frozenset(
+    {
+        "REQUEST_METHOD",
+        "REQUEST_URI",
+        "RAW_URI",
+        "SCRIPT_NAME",
+        "PATH_INFO",
+        "QUERY_STRING",
+        "CONTENT_LENGTH",
+        CSRF_FLAG,
+        "HTTP_IF_MATCH",
+        "HTTP_IF_NONE_MATCH",
+        "HTTP_IF_MODIFIED_SINCE",
+        "HTTP_IF_UNMODIFIED_SINCE",
+        "HTTP_IF_RANGE",
+        "wsgi.version",
+        "wsgi.url_scheme",
+        "wsgi.input",
+        "wsgi.input_terminated",
+        "wsgi.errors",
+        "wsgi.file_wrapper",
+        "wsgi.multithread",
+        "wsgi.multiprocess",
+        "wsgi.run_once",
+    }
+)
 OF_TRACING = frozenset(f"HTTP_{name.upper().replace('-', '_')}" for name in TRACING)
-REQUEST_IDS = OF_TRACING | {"UNIQUE_ID", "REQUEST_ID"}      # views read these for their logs
+REQUEST_IDS = OF_TRACING | {"UNIQUE_ID", "REQUEST_ID"}  # views read these for their logs
 # The prefixes of the keys that servers and Django put into META for each request. Keys with a dot are theirs too.
 OF_SERVERS = (
-    "SERVER_", "REQUEST_", "PATH_", "SCRIPT_", "CONTENT_LENGTH", "QUERY_STRING", "RAW_URI", "CSRF_", "HTTP_IF_",
-    "UNIQUE_ID")
+    "SERVER_",
+    "REQUEST_",
+    "PATH_",
+    "SCRIPT_",
+    "CONTENT_LENGTH",
+    "QUERY_STRING",
+    "RAW_URI",
+    "CSRF_",
+    "HTTP_IF_",
+    "UNIQUE_ID",
+)
 
 
 def counts_by_name(key: str) -> bool:

@@ -15,7 +15,7 @@ from ...._values.modules import is_of_application
 from .meta_keys import CSRF_SECRET
 from .templates import rendering_template
 
-ALL = "*"       # is recorded when a view lists all names, because its page may then depend on any, even an absent one
+ALL = "*"  # is recorded when a view lists all names, because its page may then depend on any, even an absent one
 
 
 def unwatched(meta: Any) -> dict[str, Any]:
@@ -62,19 +62,31 @@ class WatchedDict(dict[str, Any]):
     def _note_all(self) -> None:
         raise NotImplementedError
 
-    __getitem__, __contains__, __delitem__, get, pop, setdefault = map(_reading_one, (
-        dict.__getitem__, dict.__contains__, dict.__delitem__, dict.get, dict.pop, dict.setdefault))
-    __iter__, __reversed__, __len__, __repr__, __eq__, __ne__, __or__, __ror__ = map(_reading_all, (
-        dict.__iter__, dict.__reversed__, dict.__len__, dict.__repr__, dict.__eq__, dict.__ne__, dict.__or__,
-        dict.__ror__))
-    keys, items, values, copy, popitem = map(_reading_all, (
-        dict.keys, dict.items, dict.values, dict.copy, dict.popitem))
+    __getitem__, __contains__, __delitem__, get, pop, setdefault = map(
+        _reading_one, (dict.__getitem__, dict.__contains__, dict.__delitem__, dict.get, dict.pop, dict.setdefault)
+    )
+    __iter__, __reversed__, __len__, __repr__, __eq__, __ne__, __or__, __ror__ = map(
+        _reading_all,
+        (
+            dict.__iter__,
+            dict.__reversed__,
+            dict.__len__,
+            dict.__repr__,
+            dict.__eq__,
+            dict.__ne__,
+            dict.__or__,
+            dict.__ror__,
+        ),
+    )
+    keys, items, values, copy, popitem = map(
+        _reading_all, (dict.keys, dict.items, dict.values, dict.copy, dict.popitem)
+    )
 
 
 class Meta(WatchedDict):
     """Replaces `request.META` or the ASGI scope, and adds each key that is read to the set `read`."""
 
-    csrf_template = ""      # the first template that has asked for a CSRF token
+    csrf_template = ""  # the first template that has asked for a CSRF token
     # Whether the view has listed META itself. `ALL in read` can't tell that, because a listing of `request.headers`
     # records ALL too, although it reads only the headers.
     is_listed = False
@@ -86,7 +98,7 @@ class Meta(WatchedDict):
     def _note(self, name: Any) -> None:
         self._read.add(str(name))
         self.is_listed |= name == ALL
-        if name == CSRF_SECRET and not self.csrf_template:        # Django's `get_token` looks for it first
+        if name == CSRF_SECRET and not self.csrf_template:  # Django's `get_token` looks for it first
             self.csrf_template = rendering_template()
 
     def _note_all(self) -> None:
@@ -135,7 +147,7 @@ def noting_attributes(holder: Any, read: set[str], is_strict: bool = False) -> I
     """
     cls: type = type(holder)
     if type(cls) is not type or any("__init_subclass__" in vars(base) for base in cls.__mro__[:-1]):
-        read.update(vars(holder))       # a subclass might be refused or registered, so all count as read
+        read.update(vars(holder))  # a subclass might be refused or registered, so all count as read
         if is_strict:
             read.add(ALL)
         yield
@@ -154,6 +166,7 @@ def noting_attributes(holder: Any, read: set[str], is_strict: bool = False) -> I
 @functools.lru_cache(maxsize=1024)
 def _noting_class(cls: Any) -> Any:
     """Return a subclass of `cls` that records reads of attributes, and passes for `cls`."""
+
     def read(holder: Any, name: str) -> Any:
         if (names := object.__getattribute__(holder, "__dict__").get("_peerage_read")) is not None:
             # Django's own code uses `__dict__` for cached properties.

@@ -49,10 +49,14 @@ class Inspection:
     get without a cache, and no proxies.
     """
 
-    _shown: Shown       # set by `note_reads`
+    _shown: Shown  # set by `note_reads`
 
     def __init__(
-        self, request: Any, run: functools.partial[Any], declared: PageDeclaration, inputs: PageInputs,
+        self,
+        request: Any,
+        run: functools.partial[Any],
+        declared: PageDeclaration,
+        inputs: PageInputs,
         is_survey: bool = False,
     ) -> None:
         self._request, self._view, self._declared, self._inputs = request, run.func, declared, inputs
@@ -72,7 +76,10 @@ class Inspection:
         """Collect the inputs that the view has read in `names_read`. Call this method after the view has returned."""
         self._shown = Shown(response)
         self.names_read = [
-            *self._inputs.names_read(), *self._inputs.names_shown(self._shown), *self._watch.missed_cookies()]
+            *self._inputs.names_read(),
+            *self._inputs.names_shown(self._shown),
+            *self._watch.missed_cookies(),
+        ]
         self._inputs.report_to_outer(self.names_read)
         if self._says_public(response):
             self.names_read = without_address(self.names_read)
@@ -84,17 +91,25 @@ class Inspection:
         """
         names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
         if is_behind_checks(self._request) and not hasattr(response, "accepted_renderer"):
-            names.append("accept")      # its view adds this to `Vary` later
-        of_visitor = self._of_visitor(response, names)      # first, since the checks below may read the user
-        found = [*_of_response(response), *self._of_csrf_secret(names), *self._watch.personal_parts(
-            response, self._shown, self._inputs.csrf_template, self._inputs.has_read(TO_NONCE))]
+            names.append("accept")  # its view adds this to `Vary` later
+        of_visitor = self._of_visitor(response, names)  # first, since the checks below may read the user
+        found = [
+            *_of_response(response),
+            *self._of_csrf_secret(names),
+            *self._watch.personal_parts(
+                response, self._shown, self._inputs.csrf_template, self._inputs.has_read(TO_NONCE)
+            ),
+        ]
         read = self._inputs.values(self.names_read)
         if self._says_public(response):
             names += _classes_of_keyless(read)
         found += self._drop_keyless(read, (UNREAD,) if self._says_public(response) else (UNREAD, OPAQUE))
         if self._declared.vary is None and not self._says_public(response):
-            found += [Obstacle(f"they depend on the thread-local or context variable {name!r}, {_lack(value)}", DECLARE)
-                      for name, value in self._inputs.context if value in (OPAQUE, UNREAD)]
+            found += [
+                Obstacle(f"they depend on the thread-local or context variable {name!r}, {_lack(value)}", DECLARE)
+                for name, value in self._inputs.context
+                if value in (OPAQUE, UNREAD)
+            ]
             names.append(CONTEXT)
         found += of_visitor
         if not found:
@@ -115,8 +130,11 @@ class Inspection:
 
         If only anonymous visitors may share the page, this adds VISITOR to `names`, the page's inputs.
         """
-        has_looked = self._watch.has_looked or self._inputs.has_read_visitor() or (
-            not self._watch.wraps and self._inputs.has_read(TO_VISITOR))
+        has_looked = (
+            self._watch.has_looked
+            or self._inputs.has_read_visitor()
+            or (not self._watch.wraps and self._inputs.has_read(TO_VISITOR))
+        )
         if self._declared.is_client:
             if has_looked or self._inputs.has_read(IDENTITY):
                 return [READS_CLIENT]
@@ -142,7 +160,7 @@ class Inspection:
         A page that varies on the cookies reaches no other visitor, so it has no such obstacle. The secret is then added
         to `names`, the list of the page's inputs.
         """
-        if self._watch.has_made_token:      # `personal_parts` reports that obstacle
+        if self._watch.has_made_token:  # `personal_parts` reports that obstacle
             return []
         if not (self._inputs.has_asked_for_secret() or self._watch.shows_secret(self._shown)):
             return []
@@ -154,8 +172,10 @@ class Inspection:
 
     def _of_authentication(self, has_looked: bool) -> Obstacle:
         if not is_behind_checks(self._request):
-            return Obstacle("the view authenticates or checks permissions by itself",
-                            "Put cache_page behind the checks, in REST framework on the method")
+            return Obstacle(
+                "the view authenticates or checks permissions by itself",
+                "Put cache_page behind the checks, in REST framework on the method",
+            )
         if has_looked or self._inputs.has_read(IDENTITY):
             return READS_CLIENT
         fix = "Pass tokens=True" if is_client(self._request) else CACHE_DATA
@@ -165,13 +185,17 @@ class Inspection:
         """Return the obstacles for a request in which the view or middleware has read the user or the session."""
         if not has_looked:
             return self._of_middleware(may_be_anonymous)
-        if may_be_anonymous:        # anonymous=True also covers what middleware reads
-            fix = ("Pass anonymous=True to share the page among visitors who have neither, or serve the personal part "
-                    "by another request")
+        if may_be_anonymous:  # anonymous=True also covers what middleware reads
+            fix = (
+                "Pass anonymous=True to share the page among visitors who have neither, or serve the personal part "
+                "by another request"
+            )
             return [Obstacle(READS_VISITOR, fix)] + [CALLS_AUSER] * self._calls_auser()
         if self._watch.had_written:
-            own = Obstacle(f"{READS_VISITOR}, and middleware has written to the session",
-                           f"{WRITE_LESS}, or serve the personal part by another request")
+            own = Obstacle(
+                f"{READS_VISITOR}, and middleware has written to the session",
+                f"{WRITE_LESS}, or serve the personal part by another request",
+            )
         elif self._watch.has_written:
             own = self._of_session_write()
         else:
@@ -183,8 +207,10 @@ class Inspection:
         if self._watch.had_written or self._watch.has_user_written:
             return Obstacle("middleware writes to the session when request.user is read", WRITE_LESS)
         if lazy := " or ".join(f"request.{name}" for name in self._watch.lazy_loaded()):
-            return Obstacle(f"the view writes to the session, or middleware does when the view reads {lazy}",
-                            f"{WRITE_LESS}, or serve the personal part by another request")
+            return Obstacle(
+                f"the view writes to the session, or middleware does when the view reads {lazy}",
+                f"{WRITE_LESS}, or serve the personal part by another request",
+            )
         return Obstacle("the view writes to the session", SPLIT)
 
     def _of_middleware(self, may_be_anonymous: bool) -> list[Obstacle]:
@@ -202,7 +228,7 @@ class Inspection:
         """Remove the inputs that have no key from `read`. Each is an obstacle, unless `vary` reads it too."""
         lacking = {name: read.pop(name) for name, value in list(read.items()) if value in unusable}
         covered = self._inputs.read_by_vary() if lacking and self._declared.vary else set()
-        covered |= {name.replace("request ", "api ") for name in covered}       # REST framework passes reads on
+        covered |= {name.replace("request ", "api ") for name in covered}  # REST framework passes reads on
         if not (names := [name for name in lacking if name not in covered]):
             return []
         attributes = list(dict.fromkeys(parse_name(name).attribute for name in names))
@@ -218,8 +244,11 @@ def _lack(value: str | None) -> str:
 def _classes_of_keyless(read: dict[str, str | None]) -> list[str]:
     """Return an input name for the class of each attribute of the request whose value has no key."""
     keyless = [parse_name(name) for name, value in read.items() if value == OPAQUE]
-    return [name.text + OF_CLASS for name in keyless
-            if name.kind is InputKind.ATTRIBUTE and name.source in ("request", "api")]
+    return [
+        name.text + OF_CLASS
+        for name in keyless
+        if name.kind is InputKind.ATTRIBUTE and name.source in ("request", "api")
+    ]
 
 
 def _of_response(response: Any) -> Iterator[Obstacle]:
@@ -229,8 +258,11 @@ def _of_response(response: Any) -> Iterator[Obstacle]:
         yield Obstacle("the response is a stream", "Return an HttpResponse")
     if response.cookies:
         yield Obstacle("the view sets a cookie", ABOVE)
-    if has_vary_header(response, "*") or (get_max_age(response) == 0 and not proxies_only_s(response)) or any(
-            word in control for word in ("private", "no-cache", "no-store", "s-maxage=0")):
+    if (
+        has_vary_header(response, "*")
+        or (get_max_age(response) == 0 and not proxies_only_s(response))
+        or any(word in control for word in ("private", "no-cache", "no-store", "s-maxage=0"))
+    ):
         yield Obstacle("the response's Cache-Control or Vary forbids it", "Remove that header, or cache_page")
     for name, value in attributes_of(response).items() if has_body(response) else ():
         try:

@@ -22,7 +22,7 @@ def delete_pages(pattern: str, make_key: Callable[[str], str]) -> int:
     glob = Glob(pattern)
     start = make_key(f"{START}\0").partition("\0")[0].encode()
     if not (start.startswith(glob.prefix) or glob.prefix.startswith(start)):
-        return 0        # most patterns need no second search
+        return 0  # most patterns need no second search
 
     def matches(key: bytes) -> bool:
         found = _PREFIX_AND_URL.match(key.decode(errors="replace"))

@@ -15,8 +15,12 @@ from .input_names import ALL_BUT_ADDRESS, ALL_META, CONTEXT, SCOPE_CLIENT, Input
 DECLARE = "Declare what they depend on by cache_page(vary=...) or PEERAGE_PAGE_VARY; vary=() if on nothing"
 SPLIT = "Serve the personal part by another request, or remove cache_page"
 CACHE_DATA = "Cache the view's data with @cached instead"
-NAMES = {ALL_META: "all of request.META", ALL_BUT_ADDRESS: "all of request.META", SCOPE_CLIENT: "the client's address",
-         "meta REMOTE_ADDR": "the client's address"}
+NAMES = {
+    ALL_META: "all of request.META",
+    ALL_BUT_ADDRESS: "all of request.META",
+    SCOPE_CLIENT: "the client's address",
+    "meta REMOTE_ADDR": "the client's address",
+}
 
 
 class Obstacle(NamedTuple):
@@ -44,7 +48,7 @@ def is_generic(view: Callable[..., Any]) -> bool:
 
 def at_route(name: str, request: Any) -> str:
     """Return the name of a generic view, together with the route by which this request has come to it."""
-    route = getattr(getattr(request, "resolver_match", None), "route", None)       # an application's own match has none
+    route = getattr(getattr(request, "resolver_match", None), "route", None)  # an application's own match has none
     return f"{name}{AT_ROUTE}{route.removeprefix('^').removesuffix('$')}" if isinstance(route, str) else name
 
 
@@ -87,8 +91,14 @@ class Reports:
     def gave_session(self) -> None:
         """Count a new visitor to whom middleware has given a session, and log a streak of them."""
         if self._detector.keeps_missing(self.name):
-            self.unstored([Obstacle("middleware writes to the session of each new visitor, so nobody is anonymous",
-                                    "Let it write only when there is something to keep")])
+            self.unstored(
+                [
+                    Obstacle(
+                        "middleware writes to the session of each new visitor, so nobody is anonymous",
+                        "Let it write only when there is something to keep",
+                    )
+                ]
+            )
 
     def stored(self, mismatched: list[str], context: list[tuple[str, str]]) -> None:
         """Count a stored page, and log the probable cause after a streak of pages without a hit.
@@ -98,8 +108,10 @@ class Reports:
         """
         if not mismatched:
             if self._detector.keeps_missing(self.name, self.url):
-                self._report(f"cache_page keeps storing pages of {self.name} that nobody hits: vary or an argument "
-                             "differs for each request, or they expire first. Check both, and the timeout")
+                self._report(
+                    f"cache_page keeps storing pages of {self.name} that nobody hits: vary or an argument "
+                    "differs for each request, or they expire first. Check both, and the timeout"
+                )
             return
         last = _last_context(self.name)
         changed = sorted({name for name, _ in last.symmetric_difference(context)})

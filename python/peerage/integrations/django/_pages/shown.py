@@ -15,7 +15,7 @@ from django.utils.html import escape, escapejs
 
 from ...._interruptions import ignoring
 
-TEXTS = str, bytes, UUID        # the classes whose values can be searched for
+TEXTS = str, bytes, UUID  # the classes whose values can be searched for
 # A text with fewer bytes counts only as a whole word, because it may occur inside another word by chance.
 SHORT = 8
 MASKED_TOKEN = re.compile(rb"(?<![a-zA-Z0-9])[a-zA-Z0-9]{64}(?![a-zA-Z0-9])")
@@ -38,14 +38,16 @@ class Shown:
 
     def has(self, value: object) -> bool:
         """Return whether the response has this text, also if it is escaped for HTML, JavaScript, JSON or a URL."""
-        if not issubclass(type(value), TEXTS):      # `isinstance` would evaluate a lazy object
+        if not issubclass(type(value), TEXTS):  # `isinstance` would evaluate a lazy object
             return False
         text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
         return bool(text) and any(map(self._has_bytes, _spellings(text)))
 
     def _has_bytes(self, wanted: bytes) -> bool:
-        return any(wanted in part and (len(wanted) >= SHORT or re.search(rb"(?<!\w)%s(?!\w)" % re.escape(wanted), part))
-                   for part in self._parts)
+        return any(
+            wanted in part and (len(wanted) >= SHORT or re.search(rb"(?<!\w)%s(?!\w)" % re.escape(wanted), part))
+            for part in self._parts
+        )
 
     def has_token_of(self, secret: object) -> bool:
         """Return whether the response has a CSRF token that was made of this secret."""

@@ -19,8 +19,18 @@ ATTRIBUTES = "response attributes"
 SIGNPOST = "page signpost"
 # The attributes of a response that are not stored as attributes, because the fields of `Page` cover them.
 OF_RESPONSES = {
-    "headers", "cookies", "closed", "status_code", "text", "_container", "_charset", "_reason_phrase", "_handler_class",
-    "_resource_closers", "_closable_objects"}
+    "headers",
+    "cookies",
+    "closed",
+    "status_code",
+    "text",
+    "_container",
+    "_charset",
+    "_reason_phrase",
+    "_handler_class",
+    "_resource_closers",
+    "_closable_objects",
+}
 OF_RENDERING = {"using", "_is_rendered", "data", "exception", "content_type", "accepted_media_type"}
 
 
@@ -31,8 +41,8 @@ class Page(NamedTuple):
     reason: str
     headers: dict[str, str]
     body: bytes
-    varies: dict[str, Any]      # the request headers and other inputs that it varies on
-    made: int                   # seconds since 1970
+    varies: dict[str, Any]  # the request headers and other inputs that it varies on
+    made: int  # seconds since 1970
 
     @classmethod
     def of(cls, response: Any, varies: dict[str, Any], without: set[str]) -> Page:
@@ -69,8 +79,11 @@ def attributes_of(response: Any) -> dict[str, Any]:
     cls: Any = type(response)
     is_rendered = hasattr(cls, "render")
     held = response.__getstate__() if is_rendered and hasattr(cls, "rendering_attrs") else vars(response)
-    found = {name: value for name, value in (_of_class(cls) | held).items()
-             if name not in OF_RESPONSES and not (is_rendered and name in OF_RENDERING)}
+    found = {
+        name: value
+        for name, value in (_of_class(cls) | held).items()
+        if name not in OF_RESPONSES and not (is_rendered and name in OF_RENDERING)
+    }
     return found | ({"_charset": charset} if (charset := vars(response).get("_charset")) else {})
 
 
@@ -78,5 +91,9 @@ def attributes_of(response: Any) -> dict[str, Any]:
 def _of_class(cls: Any) -> dict[str, Any]:
     """Return the plain class attributes that an application's subclass of a response adds."""
     return {
-        name: value for base in reversed(cls.__mro__) if not base.__module__.startswith(("django.", "rest_framework."))
-        for name, value in vars(base).items() if not name.startswith("__") and type(value) in (bool, int, str, dict)}
+        name: value
+        for base in reversed(cls.__mro__)
+        if not base.__module__.startswith(("django.", "rest_framework."))
+        for name, value in vars(base).items()
+        if not name.startswith("__") and type(value) in (bool, int, str, dict)
+    }

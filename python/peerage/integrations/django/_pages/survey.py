@@ -23,11 +23,14 @@ from .tokens import is_for_browser
 CREDENTIALS = Obstacle("the request has an Authorization, an X-Api-Key or a REMOTE_USER", CACHE_DATA)
 NEEDS_TOKENS = Obstacle(CREDENTIALS.reason, "Pass tokens=True to share the page among clients that pass the checks")
 BEFORE_CHECKS = Obstacle(
-    CREDENTIALS.reason, "If all clients get the same page, put cache_page(tokens=True) on the method, where it runs "
-    "after the checks. Otherwise cache the view's data with @cached")
+    CREDENTIALS.reason,
+    "If all clients get the same page, put cache_page(tokens=True) on the method, where it runs "
+    "after the checks. Otherwise cache the view's data with @cached",
+)
 KEYLESS_ARGUMENT = Obstacle(
     "they depend on an argument that does not come from the URL, which has no __cache_key__()",
-    "Give it one, or put cache_page above the decorator that adds it")
+    "Give it one, or put cache_page above the decorator that adds it",
+)
 KEYLESS_VARY = Obstacle("vary returns an object that has no key", "Return plain values, such as its id")
 
 
@@ -38,7 +41,7 @@ class Survey:
     """
 
     def __init__(self, request: Any, run: functools.partial[Any], declared: PageDeclaration, known: Obstacle) -> None:
-        if known is NEEDS_TOKENS:       # look for the obstacles that would remain with tokens=True
+        if known is NEEDS_TOKENS:  # look for the obstacles that would remain with tokens=True
             declared = declared.for_clients()
         self._request, self._run, self._declared = request, run, declared
         self._inputs = PageInputs(request, run, declared)
@@ -61,7 +64,7 @@ class Survey:
         self.is_complete = isinstance(response, HttpResponseBase) and response.status_code == 200
         if not self.is_complete:
             return
-        with ignoring(Exception):        # only the log needs this, and `vary` may fail for such a request
+        with ignoring(Exception):  # only the log needs this, and `vary` may fail for such a request
             self._inspection.note_reads(response)
             self.found += self._inspection.obstacles(response)
             if self._inputs.arguments() in (OPAQUE, UNREAD):

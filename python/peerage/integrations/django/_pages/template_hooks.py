@@ -19,7 +19,7 @@ from ...._interruptions import expected
 from ...._warnings import warn_once
 from .inputs import OF_FRAMEWORKS
 
-DEPTH = 5       # how far the search for iterators follows the items and attributes of a context
+DEPTH = 5  # how far the search for iterators follows the items and attributes of a context
 
 
 def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
@@ -31,9 +31,11 @@ def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
     hooks = "" if getattr(response, "is_rendered", False) else _with_hooks(tuple(settings.MIDDLEWARE or ()))
     if not hooks:
         return response.render()
-    warn_once(f"cache_page renders the response of {view} before process_template_response of {hooks} runs, so that "
-              "hook can't change the page. If the page needs it, use a context processor in its place, or remove "
-              "cache_page. Otherwise call the response's render() in the view")
+    warn_once(
+        f"cache_page renders the response of {view} before process_template_response of {hooks} runs, so that "
+        "hook can't change the page. If the page needs it, use a context processor in its place, or remove "
+        "cache_page. Otherwise call the response's render() in the view"
+    )
     try:
         return response.render()
     except expected(Exception) as error:
@@ -70,7 +72,7 @@ def _may_be_used_up(part: Any) -> bool:
 
 def _parts_of_context(response: SimpleTemplateResponse) -> list[object]:
     """List the objects that a template can reach, without running code of the application."""
-    level = [vars(response).get(name) for name in ("context_data", "data", "_request")]     # REST framework has `data`
+    level = [vars(response).get(name) for name in ("context_data", "data", "_request")]  # REST framework has `data`
     parts: list[object] = [*level]
     seen: set[int] = set()
     for _ in range(DEPTH):
@@ -101,7 +103,7 @@ def _attributes_of(holder: object) -> dict[str, object]:
     for members in map(vars, type(holder).__mro__):
         for name, member in list(members.items()) if members.get("__slots__") else ():
             if type(member) is MemberDescriptorType:
-                with contextlib.suppress(AttributeError):       # the slot is empty
+                with contextlib.suppress(AttributeError):  # the slot is empty
                     found[name] = member.__get__(holder)
     return found
 
@@ -111,7 +113,7 @@ def _with_hooks(middleware: tuple[str, ...]) -> str:
     """Return the names of the middleware classes that have a template hook."""
     found = []
     for path in middleware:
-        with contextlib.suppress(ImportError):      # Django reports that when it serves a request
+        with contextlib.suppress(ImportError):  # Django reports that when it serves a request
             if hasattr(import_string(path), "process_template_response"):
                 found.append(path)
     return " and ".join(found)

@@ -20,12 +20,18 @@ from .visitors import has_credentials
 
 # The inputs that tell who the client is. A GET has no body, so whatever `request.data` holds comes from the checks.
 IDENTITY = {
-    *(f"{kind} {name}" for kind in ("request", "api") for name in (
-        "user", "_user", "auser", "_cached_user", "_acached_user", "auth", "_auth", "session", "*")),
-    *(f"api {name}" for name in (
-        "successful_authenticator", "_authenticator", "authenticators", "_full_data", "__dict__")),
+    *(
+        f"{kind} {name}"
+        for kind in ("request", "api")
+        for name in ("user", "_user", "auser", "_cached_user", "_acached_user", "auth", "_auth", "session", "*")
+    ),
+    *(
+        f"api {name}"
+        for name in ("successful_authenticator", "_authenticator", "authenticators", "_full_data", "__dict__")
+    ),
     *(f"meta {name}" for name in ("HTTP_AUTHORIZATION", "HTTP_X_API_KEY", "REMOTE_USER", "*")),
-    "scope headers", "scope *",
+    "scope headers",
+    "scope *",
 }
 VARY = "Authorization", "Cookie"
 
@@ -75,7 +81,8 @@ def is_for_browser(request: Any) -> bool:
 def is_client(request: Any) -> bool:
     """Return whether the request has credentials of any kind, and has passed REST framework's checks."""
     return is_behind_checks(request) and (
-        has_credentials(request) or getattr(request, "successful_authenticator", None) is not None)
+        has_credentials(request) or getattr(request, "successful_authenticator", None) is not None
+    )
 
 
 def for_clients(of_clients: Callable[..., Any], of_others: Callable[..., Any]) -> Callable[..., Any]:

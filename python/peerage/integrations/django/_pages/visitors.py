@@ -21,9 +21,11 @@ from .shown import TEXTS, Shown
 OPEN_PERMISSIONS = {"rest_framework.permissions.AllowAny", "rest_framework.permissions.IsAuthenticatedOrReadOnly"}
 # The authenticators that read only `request.user`, which is watched, or `Authorization`, which bypasses the cache.
 VISIBLE_AUTHENTICATORS = {
-    "rest_framework.authentication.BasicAuthentication", "rest_framework.authentication.SessionAuthentication",
-    "rest_framework.authentication.TokenAuthentication", "rest_framework_simplejwt.authentication.JWTAuthentication",
-}  # fmt: skip
+    "rest_framework.authentication.BasicAuthentication",
+    "rest_framework.authentication.SessionAuthentication",
+    "rest_framework.authentication.TokenAuthentication",
+    "rest_framework_simplejwt.authentication.JWTAuthentication",
+}
 
 
 class _Cookies(WatchedDict):
@@ -55,12 +57,12 @@ class Watch:
     def __init__(self, request: Any, view: Callable[..., Any], is_declared: bool, wraps: bool) -> None:
         self._request, self._view, self._is_declared, self.wraps = request, view, is_declared, wraps
         self._has_looked = self.has_called_auser = False
-        self._of_middleware: set[str] = set()       # the flags that were set before the view ran
-        self._of_view: set[str] = set()             # the flags that were set while it ran
+        self._of_middleware: set[str] = set()  # the flags that were set before the view ran
+        self._of_view: set[str] = set()  # the flags that were set while it ran
         self._session = getattr(request, "session", None)
-        self._plain = getattr(request, "_request", request)     # REST framework wraps Django's
-        self.had_written = self.has_written     # to the session, by middleware before the view ran
-        self.has_user_written = False           # by the middleware that loads the user when the view first reads it
+        self._plain = getattr(request, "_request", request)  # REST framework wraps Django's
+        self.had_written = self.has_written  # to the session, by middleware before the view ran
+        self.has_user_written = False  # by the middleware that loads the user when the view first reads it
         self._lazy = {name: value for name, value in vars(self._plain).items() if is_pending(value)}
         if wraps:
             self._wrap_visitor()
@@ -86,14 +88,15 @@ class Watch:
 
         def raised() -> set[str]:
             return {flag for flag, holder in holders.items() if getattr(holder, flag, False)} | (
-                {CSRF_FLAG} if meta.get(CSRF_FLAG) else set())
+                {CSRF_FLAG} if meta.get(CSRF_FLAG) else set()
+            )
 
         def set_flags(value: bool) -> None:
             for flag in self._of_middleware:
                 if flag == CSRF_FLAG:
                     meta[flag] = value
                 else:
-                    with contextlib.suppress(AttributeError):       # the flag stays set, and counts as the view's
+                    with contextlib.suppress(AttributeError):  # the flag stays set, and counts as the view's
                         setattr(holders[flag], flag, value)
 
         self._of_middleware = raised()
@@ -107,7 +110,7 @@ class Watch:
     def _look(self, found: Any) -> Any:
         self._has_looked = True
         if found is self._lazy.get("user") and not self.has_written:
-            unwrapped(self._lazy.pop("user"))       # the view is about to load it anyway
+            unwrapped(self._lazy.pop("user"))  # the view is about to load it anyway
             self.has_user_written = self.has_written
         return found
 
@@ -151,13 +154,18 @@ class Watch:
         return shown.has(secret) or (CSRF_FLAG in self._of_middleware and shown.has_token_of(secret))
 
     def personal_parts(
-        self, response: Any, shown: Shown, csrf_template: str, has_read_nonce: bool,
+        self,
+        response: Any,
+        shown: Shown,
+        csrf_template: str,
+        has_read_nonce: bool,
     ) -> Iterator[Obstacle]:
         """Yield an obstacle for each personal part of the page other than the user and the session."""
         messages = getattr(self._request, "_messages", None)
         if self._cookies.was_read and not has_vary_header(response, "Cookie"):
-            yield Obstacle("the view reads a cookie",
-                           "Put vary_on_cookie below cache_page, for a page for each set of cookies")
+            yield Obstacle(
+                "the view reads a cookie", "Put vary_on_cookie below cache_page, for a page for each set of cookies"
+            )
         if self.has_made_token:
             where = f" in the template {csrf_template}" if csrf_template else ""
             yield Obstacle(f"the view makes a CSRF token{where}", SPLIT)
@@ -177,10 +185,16 @@ class Watch:
         """
         if getattr(self._plain, "_csp_nonce", None) and not self._had_nonce:
             return True
-        nonces = {name: _held_by(value) for name, value in (vars(self._plain) | vars(self._request)).items()
-                  if "nonce" in name.lower()}
-        if (nonce := nonces.get("csp_nonce")) is not None and nonce is not empty and (
-                self._was_nonce_lazy or (was_read and not issubclass(type(nonce), TEXTS))):
+        nonces = {
+            name: _held_by(value)
+            for name, value in (vars(self._plain) | vars(self._request)).items()
+            if "nonce" in name.lower()
+        }
+        if (
+            (nonce := nonces.get("csp_nonce")) is not None
+            and nonce is not empty
+            and (self._was_nonce_lazy or (was_read and not issubclass(type(nonce), TEXTS)))
+        ):
             return True
         return any(map(shown.has, nonces.values()))
 
@@ -191,7 +205,7 @@ class Watch:
         and permitted.
         """
         request = self._request
-        if getattr(request, "auth", None):      # also in Django Ninja
+        if getattr(request, "auth", None):  # also in Django Ninja
             return True
         if request is not self._plain and hasattr(request, "authenticators"):
             # A method of REST framework: its checks run before the cache. But a user of None can't be watched.
@@ -207,12 +221,16 @@ class Watch:
         try:
             api = getattr(response, "renderer_context", {}).get("view") or view.cls(**view.initkwargs)
             own_checks = [
-                name for name in ("initial", "check_permissions", "perform_authentication")
+                name
+                for name in ("initial", "check_permissions", "perform_authentication")
                 if getattr(type(api), name).__module__ != "rest_framework.views"
-            ]  # fmt: skip
-            return not own_checks and _are_among(api.get_permissions(), OPEN_PERMISSIONS) and _are_among(
-                api.get_authenticators(), VISIBLE_AUTHENTICATORS)
-        except AttributeError:      # no view of REST framework, or one that needs its request to say
+            ]
+            return (
+                not own_checks
+                and _are_among(api.get_permissions(), OPEN_PERMISSIONS)
+                and _are_among(api.get_authenticators(), VISIBLE_AUTHENTICATORS)
+            )
+        except AttributeError:  # no view of REST framework, or one that needs its request to say
             return False
 
 
