@@ -19,7 +19,9 @@ TIME_EVERY = 61  # a prime, so that the timed calls don't fall in step with a pa
 TIMINGS_MIN = 5  # the first call may import modules, start the node and dial other workers
 # The time of a run includes about this much for reading the clock and for the cold caches of the CPU. The first runs
 # also find the interpreter cold. Without this allowance, a function that does nothing would seem to be worth caching.
-CLOCK_S, COLD_S, COLD_RUNS = 2e-6, 5e-6, 8
+CLOCK_S = 2e-6
+COLD_S = 5e-6
+COLD_RUNS = 8
 
 Timing = tuple[float, int]  # the seconds for each key of a call, and the number of its keys
 
@@ -38,7 +40,8 @@ class CallCosts:
 
     def time_call(self) -> TimedCall | None:
         """Count a call, and begin to time it if that is due. The caller must then `end` it."""
-        self._calls = calls = self._calls + 1
+        calls = self._calls + 1
+        self._calls = calls
         return None if calls % TIME_EVERY and calls > KEPT else TimedCall(self)
 
     def add_timing(self, timing: Timing, *, is_miss: bool) -> None:
@@ -62,9 +65,11 @@ class TimedCall:
     """Times one call, apart from the work of its function."""
 
     def __init__(self, costs: CallCosts) -> None:
-        self._costs, self._token = costs, timed_call.set(self)
+        self._costs = costs
+        self._token = timed_call.set(self)
         self._work: list[tuple[float, float]] = []  # when each piece of the function's work ended, and its seconds
-        self._began, self._has_ended = perf_counter(), False
+        self._began = perf_counter()
+        self._has_ended = False
 
     def note_work(self, costs: CallCosts, seconds: float) -> None:
         """Note that a function has worked until now. That includes the runs of its recursive calls."""

@@ -23,7 +23,8 @@ class _Logged:
     """Remembers which exceptions of one class and place were logged lately, and how many were left out."""
 
     def __init__(self, since: float) -> None:
-        self.since, self.left_out = since, 0
+        self.since = since
+        self.left_out = 0
         self.texts: set[int] = set()  # the hashes of the logged texts
 
 
@@ -39,12 +40,14 @@ class Repeats:
     def admit(self, error: BaseException) -> int | None:
         """Return how many of its class and place were left out before this exception, or None to leave it out."""
         places = [(frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__)]
-        kind, now = (type(error).__qualname__, *places), time.monotonic()
+        kind = (type(error).__qualname__, *places)
+        now = time.monotonic()
         if kind not in self._kinds and not self._make_room(now):
             return None
         logged = self._kinds.setdefault(kind, _Logged(now))
         if now >= logged.since + REPEAT_S:
-            logged.since, logged.texts = now, set()
+            logged.since = now
+            logged.texts = set()
         if len(logged.texts) >= TEXTS_MAX or (text := _hash_of_texts(error)) in logged.texts:
             logged.left_out += 1
             return None
@@ -88,7 +91,8 @@ def escape_record(record: logging.LogRecord) -> bool:
     except expected(Exception):  # the handler reports that, and the caller goes on
         return True
     if not message.isprintable():
-        record.msg, record.args = printable(message), ()
+        record.msg = printable(message)
+        record.args = ()
     return True
 
 

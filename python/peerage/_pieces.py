@@ -52,7 +52,8 @@ PIECE_BYTES = 1 << 20  # it arrives well within PEER_TIMEOUT, and the pieces spr
 GRACE_MS = 10_000  # for the time between the first piece and the manifest
 READS_MAX = 3  # attempts to read a value that is replaced during each of them
 FORMAT = 1
-BYTES, PLAIN = encode(b"", False)[0], errors.PLAIN
+BYTES = encode(b"", False)[0]
+PLAIN = errors.PLAIN
 
 
 class Pieces(NamedTuple):
@@ -149,7 +150,8 @@ def _write(node: Node, change: Change) -> Any:
         return False, 0
     free_dropped(node, node.take_manifests())
     cache = re.split(b"[=:/]", place[0], maxsplit=1)[0]
-    old, new = _pieces_at(node, place), Pieces.new(cache, item, place[1])
+    old = _pieces_at(node, place)
+    new = Pieces.new(cache, item, place[1])
     try:
         answers = [node.change(name, b"", Verb.SET, 0, piece) for name, piece in new.cut(cache, item)]
     except BaseException:
@@ -172,7 +174,8 @@ def _has_value(node: Node, place: Place) -> bool:
 
 def write_large(node: Node, change: Change, done: Outcome) -> Change:
     """Set the large values of a batch, and return the rest of it. After a TooBigError nothing has changed."""
-    places, items = change.places, change.items
+    places = change.places
+    items = change.items
     large = {at: item for at, item in enumerate(items) if len(item.content) > WHOLE_BYTES_MAX}
     for item in large.values():
         check_room(node, item)

@@ -45,11 +45,13 @@ class Polls:
     """Holds the polled databases of one node, and the stores that their pollers share."""
 
     def __init__(self, node: Node) -> None:
-        self.node, self._cache = node, Cache(node, "peerage.polls", FORMAT, (), False, {})
+        self.node = node
+        self._cache = Cache(node, "peerage.polls", FORMAT, (), False, {})
         self._databases: dict[str, Any] = node.figures.polled
         self._local: weakref.WeakValueDictionary[tuple[int, str], LocalStore] = weakref.WeakValueDictionary()
         # The values of `node.life` at the last tick, and when the pollers were last stopped.
-        self._life = self.left_life = -1
+        self._life = -1
+        self.left_life = self._life
 
     def add(self, source: Source, choice: Choice) -> None:
         self._databases.setdefault(_key_of(source.name, choice), PolledDatabase(self, source, choice))
@@ -59,7 +61,8 @@ class Polls:
 
         A process without peers must poll for itself, because the invalidations of another process would not reach it,
         even if the two share a Redis."""
-        node, key = self.node, _key_of(database, choice)
+        node = self.node
+        key = _key_of(database, choice)
         if node.enabled:
             return FleetStore(node, self._cache, key)
         return self._local.setdefault((node.life, key), LocalStore())
@@ -89,7 +92,10 @@ class PolledDatabase:
     """Keeps a poller running while this process should have one, and starts a new one after a fork or a restart."""
 
     def __init__(self, polls: Polls, source: Source, choice: Choice) -> None:
-        self._polls, self._node, self._source, self._choice = polls, polls.node, source, choice
+        self._polls = polls
+        self._node = polls.node
+        self._source = source
+        self._choice = choice
         self._resolved: tuple[list[Catalog], Choice] = [], choice
         self.is_retired = False
         self._poller: Poller | None = None
@@ -123,7 +129,9 @@ class PolledDatabase:
 
     def keep_polling(self) -> None:
         """Start a poller if this process should have one and has none."""
-        node, life, poller = self._node, self._node.life, self._own_poller()
+        node = self._node
+        life = self._node.life
+        poller = self._own_poller()
         if (poller and poller.is_alive) or not self._is_wanted(life):
             return
         with contextlib.suppress(Error, RuntimeError):  # RuntimeError: no thread can be started now
@@ -169,7 +177,9 @@ class FleetStore:
     """Keeps the turn and the snapshot in the fleet's cache, until the node leaves or restarts."""
 
     def __init__(self, node: Node, cache: Cache, prefix: str) -> None:
-        self._node, self._cache, self._prefix = node, cache, prefix
+        self._node = node
+        self._cache = cache
+        self._prefix = prefix
         self._life = node.life
 
     def get(self, key: str) -> str | None:

@@ -83,5 +83,6 @@ def _frame_text(entry: TracebackType) -> str:
     if text is None:
         if len(_frames) >= FRAMES_MAX:
             _frames.clear()
-        text = _frames[place] = "".join(traceback.format_tb(entry, limit=1))
+        text = "".join(traceback.format_tb(entry, limit=1))
+        _frames[place] = text
     return text

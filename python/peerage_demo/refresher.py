@@ -36,8 +36,14 @@ class Refresher:
         refresh: Callable[[str], Awaitable[object]],
         counts: dict[str, int],
     ) -> None:
-        self.peers, self.popularity, self.names = peers, popularity, list(names)
-        self.ttl, self.most, self.age, self.refresh, self.counts = ttl, most, age, refresh, counts
+        self.peers = peers
+        self.popularity = popularity
+        self.names = list(names)
+        self.ttl = ttl
+        self.most = most
+        self.age = age
+        self.refresh = refresh
+        self.counts = counts
         self._now: dict[str, int] = {}  # counts of the current window
         self._before: dict[str, int] = {}  # counts of the window before
         self._left = 0.0

@@ -92,7 +92,8 @@ def _add_stored(node: Node, name: str, meant: Meanings) -> None:
         if start
     }
     for cache, function in starts:
-        cache_name, function_name = _name_of(cache), _name_of(function or b"").removesuffix(MANY_END)
+        cache_name = _name_of(cache)
+        function_name = _name_of(function or b"").removesuffix(MANY_END)
         meant.names.update(filter(None, (cache_name, function_name)))
         if cache_name == name:
             meant.caches.add(cache)

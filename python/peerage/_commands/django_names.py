@@ -17,7 +17,9 @@ from .._listing.glob import escape
 from ..key_values import escaped
 
 DJANGO = b"(django."
-TAGGED, ID_BYTES = b"\2", 16  # docs/dev/PROTOCOL.md, "In Redis"
+# See "In Redis" in docs/dev/PROTOCOL.md.
+TAGGED = b"\2"
+ID_BYTES = 16
 
 # This Lua script moves one value to its new name, unless a read would find it outdated
 # (native/shell/redis/redis_scripts.h). ARGV holds the old value, the new value, its mark id, and the old cache's tag.
@@ -46,7 +48,10 @@ class DjangoNames:
     """Renames the Redis values of Django caches whose name contains a password."""
 
     def __init__(self, client: Any, prefix: str, label: str, secret: str) -> None:
-        self._client, self._prefix, self._label, self._secret = client, prefix, label, secret
+        self._client = client
+        self._prefix = prefix
+        self._label = label
+        self._secret = secret
         self._values = self._name("value") + b":"
         names = client.scan_iter(escape((self._values + DJANGO).decode()) + "*", 1000)
         caches = {self._split(name)[0] for name in names}

@@ -55,7 +55,8 @@ def _cells(worker: Worker, span: Callable[[float], str]) -> list[str]:
 
 def ask(peers: Peers, options: argparse.Namespace) -> Explanation:
     """Ask the workers about the typed words. Raise Unknown if they name neither a key nor a function, view or cache."""
-    node, name = peers._node, options.key
+    node = peers._node
+    name = options.key
     try:
         place = patterns.find(peers, options)[0]
     except Unknown as error:

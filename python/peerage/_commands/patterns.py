@@ -72,7 +72,8 @@ def _resolve(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], li
 
     Raise Unknown for an unknown cache, so that a misspelt name does not look like an empty cache.
     """
-    version, typed = options.cache_version or "", checked(options.pattern).decode(errors="surrogateescape")
+    version = options.cache_version or ""
+    typed = checked(options.pattern).decode(errors="surrogateescape")
     found = known.ask(peers._node, options.cache, typed)
     caches = _caches(peers, options, found.versions.get(version, False))
 

@@ -19,7 +19,8 @@ from .django_names import DjangoNames
 
 HEAD_BYTES = 16
 VERSION = b"\1"
-JSON, ERROR = 2, 4
+JSON = 2
+ERROR = 4
 UNSEALED = re.compile(rb"\x01[\0-\4]\0\0.{12}", re.DOTALL)
 
 # What can happen to a value, and the words that follow "N values" in the summary.
@@ -47,7 +48,8 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
 
     `given` holds the checked settings. Running the migration again is safe.
     """
-    url, secret = settings.show(given.get("redis_url")), settings.show(given.get("secret"))
+    url = settings.show(given.get("redis_url"))
+    secret = settings.show(given.get("secret"))
     if not secret:
         raise _native.SettingError("PEER_SECRET is not set; set it to the workers' secret")
     if not url:
@@ -56,7 +58,8 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
         import redis
     except ImportError:
         raise _native.SettingError("migrate needs the Redis client, which is missing: pip install redis") from None
-    start, label = given.get("redis_prefix", "peerage:v1"), given.get("label", "default")
+    start = given.get("redis_prefix", "peerage:v1")
+    label = given.get("label", "default")
     prefix = f"{start}:value:{label}:"
     counts: collections.Counter[str] = collections.Counter()
     try:
@@ -103,7 +106,8 @@ def _convert(secret: str, name: bytes, stored: bytes, trust_unsealed: bool) -> t
         return "unreadable", None
     if opened is None and not trust_unsealed:
         return "unsealed", None
-    value_type, value = clear[1], clear[HEAD_BYTES:]
+    value_type = clear[1]
+    value = clear[HEAD_BYTES:]
     if value_type == ERROR:  # a cached exception is left as it is, so its function runs again
         return "current", None
     try:

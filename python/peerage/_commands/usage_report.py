@@ -53,7 +53,8 @@ def _say_paragraph(lines: list[str], *, is_first: bool = False) -> None:
 
 def _show_cache(cache: str, rows: list[Row], *, is_first: bool) -> None:
     """Print the totals of a cache, a table of what it holds, and the advice for each row that has some."""
-    size, entries = sum(row["bytes"] for row in rows), sum(row["entries"] for row in rows)
+    size = sum(row["bytes"] for row in rows)
+    entries = sum(row["entries"] for row in rows)
     saved = sum(row["saved_seconds"] for row in rows)
     balance = f"{'cost' if saved < 0 else 'saved'} {_usage_text.duration(abs(saved))}"
     totals = f"The cache {cache} has {_usage_text.mib(size)} in {entries:,} entries, and has {balance}."

@@ -20,9 +20,11 @@ from typing import Any
 
 def warn(old: str, advice: str) -> None:
     """Issue a DeprecationWarning that points to the application's line, however many of our frames lie between."""
-    frame, level = inspect.currentframe(), 1
+    frame = inspect.currentframe()
+    level = 1
     while frame is not None and frame.f_globals.get("__name__", "").partition(".")[0] == "peerage":
-        frame, level = frame.f_back, level + 1
+        frame = frame.f_back
+        level = level + 1
     warnings.warn(f"peerage: {old} is deprecated; {advice}", DeprecationWarning, stacklevel=level)
 
 
@@ -30,7 +32,8 @@ class OldAttribute:
     """Provides a deprecated attribute that warns when it is read. Unlike a property, it lets a subclass set its own."""
 
     def __init__(self, successor: str, read: Callable[[Any], Any]) -> None:
-        self._successor, self._read = successor, read
+        self._successor = successor
+        self._read = read
 
     def __set_name__(self, owner: type, name: str) -> None:
         self._name = f"{owner.__name__}.{name}"

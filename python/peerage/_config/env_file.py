@@ -28,7 +28,8 @@ class EnvFileError(ValueError):
 def read(path: str) -> dict[str, str]:
     """Return the variables of the file. Raise EnvFileError or OSError if it can't be read."""
     text = _decode(path) + "\n"
-    variables, at = {}, 0
+    variables = {}
+    at = 0
     while at < len(text):
         if comment := _COMMENT.match(text, at):
             at = comment.end()

@@ -22,7 +22,8 @@ class TlsConnection(redis.SSLConnection):
     ) -> None:
         super().__init__(**options)
         self.check_hostname = ssl_check_hostname and self.cert_reqs != ssl.CERT_NONE
-        self.ssl_min_version, self.ssl_ciphers = ssl_min_version, ssl_ciphers
+        self.ssl_min_version = ssl_min_version
+        self.ssl_ciphers = ssl_ciphers
 
     def _connect(self) -> Any:
         if self.ssl_validate_ocsp or self.ssl_validate_ocsp_stapled:  # only redis-py can check OCSP
@@ -34,7 +35,8 @@ class TlsConnection(redis.SSLConnection):
 
     def _make_context(self) -> ssl.SSLContext:
         context = ssl.create_default_context()
-        context.check_hostname, context.verify_mode = self.check_hostname, self.cert_reqs
+        context.check_hostname = self.check_hostname
+        context.verify_mode = self.cert_reqs
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         if self.ca_certs or self.ca_path or self.ca_data:
             context.load_verify_locations(self.ca_certs, self.ca_path, self.ca_data)

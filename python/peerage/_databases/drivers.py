@@ -19,7 +19,10 @@ from typing import Any, NamedTuple, Protocol
 
 from .._interruptions import expected, ignoring, is_interruption
 
-LIBPQ_IDLE, LIBPQ_ACTIVE, LIBPQ_FAILED, LIBPQ_BROKEN = 0, 1, 3, 4
+LIBPQ_IDLE = 0
+LIBPQ_ACTIVE = 1
+LIBPQ_FAILED = 3
+LIBPQ_BROKEN = 4
 PG_TERMINATED = "57P"  # PostgreSQL's error codes with this prefix say that the server has ended the session
 # If a statement finds its connection lost within this time, the connection was closed before the statement was sent.
 CLOSED_BEFORE_S = 0.1
@@ -28,7 +31,8 @@ MARIADB_PROBE = "SELECT @@in_transaction"
 # MySQL has no variable that shows an open transaction, and some of its drivers hide the status flag. So this probe
 # assigns a setting its own value, which MySQL refuses inside a transaction.
 MYSQL_PROBE = "SET SESSION session_track_gtids = @@SESSION.session_track_gtids"
-ER_UNKNOWN_SYSTEM_VARIABLE, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1193, 1766
+ER_UNKNOWN_SYSTEM_VARIABLE = 1193
+ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1766
 
 _MYSQL_REPLICA = "SELECT CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF')"
 REPLICA_PROBES = {

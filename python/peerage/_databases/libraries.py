@@ -84,7 +84,9 @@ class Library(Generic[Record]):
     """Holds the adapters of one library. An adapter is None until it is loaded, and stays None if loading fails."""
 
     def __init__(self, name: str, title: str, oldest: tuple[int, int]) -> None:
-        self.name, self._title, self._oldest = name, title, oldest
+        self.name = name
+        self._title = title
+        self._oldest = oldest
         self.transactions: TransactionAdapter | None = None
         self.ages: AgeAdapter | None = None
         self.tables: TableAdapter[Record] | None = None

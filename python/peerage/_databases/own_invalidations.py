@@ -83,7 +83,8 @@ def end(begun: Pending) -> None:
         # If another task has added to the shared list, this one begins a list of its own.
         if number != notes.last_number:
             notes = Notes((), NOTES_MAX)
-        number = notes.last_number = number + 1
+        number = number + 1
+        notes.last_number = number
         mine.set((notes, number))
     notes.extend([(name, after[at], before[at], number) for at, (name, _) in enumerate(places)])
 
@@ -133,7 +134,8 @@ def sole_invalidator_until(node: Node, places: list[Place], since: int, own: tup
     If somebody else may have, return `since` itself."""
     if own is None:
         return since
-    names, versions = {name for name, _ in places}, node.last_invalidations(places)[:-1]
+    names = {name for name, _ in places}
+    versions = node.last_invalidations(places)[:-1]
     # `replaced` maps the version of each of the caller's own invalidations to the version before it. One map serves all
     # names, because the node may report the version of a channel for a key in that channel.
     replaced: dict[int, int] = {}

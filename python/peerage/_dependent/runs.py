@@ -78,7 +78,8 @@ class Run(Collector):
         """Add an inner call whose function has run in this process, with what it has returned."""
         ttl_ms = terms.ttl_ms if terms.ttl is None else to_ttl_ms(terms.ttl - terms.jitter)
         if isinstance(result, Loaded):
-            tags, ttl_ms = (*tags, *result.tags), ttl_ms if result.ttl is None else to_ttl_ms(result.ttl)
+            tags = (*tags, *result.tags)
+            ttl_ms = ttl_ms if result.ttl is None else to_ttl_ms(result.ttl)
             if not result.shared:
                 self.refuse(f"it uses a result of {terms.function_name} that is for one caller alone")
         self._note_call(node, terms, place, tags, ttl_ms)
@@ -127,15 +128,19 @@ class Uses:
     invalidation of what it has used, so the outer result would gain nothing by following that."""
 
     def __init__(self, node: Node, terms: Terms, outer: Run | None) -> None:
-        self._node, self._terms, self._outer = node, terms, outer
+        self._node = node
+        self._terms = terms
+        self._outer = outer
         self.header = NO_HEADER
         self.held = HeldHeader()  # the header of the current run, if a transaction holds its result back
         self._is_sealed = False
 
     def __enter__(self) -> None:
         if self._is_sealed:  # one call of `cached_many` may run its function several times
-            self.header, self.held = NO_HEADER, HeldHeader()
-        self.run, self._is_sealed = Run(self._node), False
+            self.header = NO_HEADER
+            self.held = HeldHeader()
+        self.run = Run(self._node)
+        self._is_sealed = False
         self.run.terms = self._terms
         if reason := threads.follow():
             self.run.refuse(reason)
@@ -167,7 +172,9 @@ class Uses:
         already, because of a transaction or an outdated argument. `keep` offers the results to the caller's
         transactions for reuse, and returns whether it has added them all to the outer run as their own.
         """
-        run, outer, self._is_sealed = self.run, self._outer, True
+        run = self.run
+        outer = self._outer
+        self._is_sealed = True
         if not self._terms.dependent:
             if is_withheld and outer is not None:
                 outer.withhold()

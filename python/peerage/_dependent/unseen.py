@@ -46,7 +46,8 @@ async def _watch(node: Node, terms: Terms, function: Callable[[], Awaitable[T]])
     threads.follow()
     run = Run(node)
     run.terms = terms
-    suspects = _watching[run] = set()
+    suspects = set()
+    _watching[run] = suspects
     token = collecting.set(run)
     try:
         return await function(), suspects

@@ -22,7 +22,8 @@ class Balance(NamedTuple):
         """Return the balance of a row. Without a run, nothing is known."""
         if not total["runs"]:
             return cls(0.0, 0.0, 0.0)
-        costs, hits = Costs.of(total), total["hits"]
+        costs = Costs.of(total)
+        hits = total["hits"]
         return cls(
             hits * costs.run,
             hits * costs.key + max(hits - total["fetched"], 0) * costs.copy + total["fetch_seconds"],
@@ -36,7 +37,9 @@ class Balance(NamedTuple):
 
 def describe_loss(total: WorkerRow) -> str:
     """Say that caching loses time and name the main cause, or return "" if it pays or the calls are too few."""
-    balance, costs, hits = Balance.of(total), Costs.of(total), total["hits"]
+    balance = Balance.of(total)
+    costs = Costs.of(total)
+    hits = total["hits"]
     # A caller that shares another's run saves no time, but it spares the database a run.
     spared = max(hits, total["requests"] - total["computed"]) * costs.run
     if total["requests"] < REQUESTS_MIN or balance.added_to_hits + balance.added_to_misses <= MARGIN * spared:
@@ -58,7 +61,8 @@ def describe_loss(total: WorkerRow) -> str:
 
 def describe_costly_hit(total: WorkerRow) -> str:
     """Say why a hit takes longer than a run, and what helps."""
-    costs, hits = Costs.of(total), total["hits"]
+    costs = Costs.of(total)
+    hits = total["hits"]
     _, part, cure = max(
         (costs.key, "its key", "pass smaller arguments, such as an id"),
         (costs.copy, "copying the result", "pass `readonly=True` if no caller changes the result"),

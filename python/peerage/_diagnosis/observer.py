@@ -29,8 +29,12 @@ class Observer:
     """Holds the samples of one function. `parameters` are those in its keys, in their order there."""
 
     def __init__(self, detector: Detector, usage: Usage, timings: Timings, parameters: Sequence[str]) -> None:
-        self._detector, self._usage, self._timings, self._samples = detector, usage, timings, Samples(parameters)
-        self._runs, self._sample_at = 0, 1
+        self._detector = detector
+        self._usage = usage
+        self._timings = timings
+        self._samples = Samples(parameters)
+        self._runs = 0
+        self._sample_at = 1
         self._callers: deque[tuple[weakref.ref[Usage], ...]] = deque(maxlen=CALLERS_KEPT)  # the nearest first
         usage.observer = self
         timings.time_hits(FIRST_TIMED)
@@ -111,7 +115,8 @@ class Observer:
         """Charge each request for a key and a copy."""
         keys, copies = self._timings.read()
         if len(keys) >= TIMINGS_MIN:
-            row["timed"] = requests = row["requests"]
+            requests = row["requests"]
+            row["timed"] = requests
             row["key_seconds"] = requests * _median(keys)
             row["copy_seconds"] = requests * _median(copies) if len(copies) >= TIMINGS_MIN else 0.0
 

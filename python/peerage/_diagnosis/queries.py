@@ -19,7 +19,8 @@ SHARE_MIN = 0.01
 def blame(total: WorkerRow) -> list[BlamedQuery]:
     """Return the queries whose tables have invalidated the most results, the worst first."""
     runs = _runs_by_site(total)
-    invalidations, misses = sum(total["outdated_by"].values()), sum(total["misses"].values())
+    invalidations = sum(total["outdated_by"].values())
+    misses = sum(total["misses"].values())
     shares: dict[QuerySite, float] = {}
     for source, count in total["outdated_by"].items() if misses else ():
         # A result counts as invalidated in each worker that has a copy, but misses only once.

@@ -20,7 +20,8 @@ class Samples:
     __slots__ = ("_hashes", "_marks", "_objects", "_parameters", "_plain", "_taken")
 
     def __init__(self, parameters: Sequence[str]) -> None:
-        self._parameters, self._taken = parameters, 0
+        self._parameters = parameters
+        self._taken = 0
         self._hashes = array("q")  # of each argument of each sample, the oldest first
         self._objects: set[str] = set()  # the parameters that have had an object or a collection,
         self._plain: set[str] = set()  # and those that have had another value
@@ -39,7 +40,8 @@ class Samples:
     def add(self, key_text: bytes) -> None:
         """Remember the arguments of a run. A call that does not fit the signature has no key to take apart."""
         self._taken += 1
-        width, parts = len(self._parameters), key_text.split(b"/")
+        width = len(self._parameters)
+        parts = key_text.split(b"/")
         if 0 < width <= len(parts):
             if self._taken <= SAMPLES_MIN or self._objects:
                 self._note_kinds(parts)
@@ -61,12 +63,15 @@ class Samples:
 
         An argument is *changing* if the first third of the samples and the last have no value in common. The gap
         between them lets a rounded time count too."""
-        hashes, marks, width = self._hashes[:], self._marks[:], len(self._parameters)
+        hashes = self._hashes[:]
+        marks = self._marks[:]
+        width = len(self._parameters)
         count = len(hashes) // width if width else 0
         if count < SAMPLES_MIN or not marks:
             return None
         columns = {name: hashes[at::width] for at, name in enumerate(self._parameters)}
-        third, middle = count // 3, len(marks) // 4 * 2
+        third = count // 3
+        middle = len(marks) // 4 * 2
         return Sampled(
             runs=count,
             parameters=width,

@@ -71,7 +71,8 @@ def _is_written_widely(total: WorkerRow, table: str) -> bool:
 
 def of_busy_table(total: WorkerRow, table: str, blamed: list[BlamedQuery]) -> str:
     """Return the advice for a function whose results are invalidated by other code's writes to this table."""
-    sentences, last_resort = [f"follow a write to a table, most often to `{table}`."], _of_not_following(total, table)
+    sentences = [f"follow a write to a table, most often to `{table}`."]
+    last_resort = _of_not_following(total, table)
     if table in total["polled"]:
         return f"{sentences[0]} {STOP_POLLING}"
     if query := next((query for query in blamed if query["table"] == table), None):

@@ -33,7 +33,8 @@ def export(source: SeriesSource, native: _native.Node) -> None:
         return
     from .series import METRICS
 
-    meter, collected = api.get_meter("peerage", _native.VERSION), _Collected(api, list(METRICS))
+    meter = api.get_meter("peerage", _native.VERSION)
+    collected = _Collected(api, list(METRICS))
     for name, metric in METRICS.items():
         make = meter.create_observable_counter if metric.is_counter else meter.create_observable_gauge
         make(f"peerage.function.{name}", [functools.partial(collected.observe, name)], description=metric.help)
@@ -43,7 +44,8 @@ class _Collected:
     """Holds one reading of all nodes for all metrics of a collection, because a reading goes through every function."""
 
     def __init__(self, api: Any, metrics: list[str]) -> None:
-        self._api, self._metrics = api, metrics
+        self._api = api
+        self._metrics = metrics
         self._unread: dict[str, dict[tuple[str, str, str, str], float]] = {}
 
     def observe(self, metric: str, _options: object) -> list[Any]:
@@ -51,7 +53,8 @@ class _Collected:
         values = self._unread.pop(metric, None)
         if values is None:
             unread = _read_all(self._metrics)
-            values, self._unread = unread.pop(metric), unread
+            values = unread.pop(metric)
+            self._unread = unread
         return [self._api.Observation(value, _attributes(*labels)) for labels, value in values.items()]
 
 

@@ -47,7 +47,9 @@ class Readings:
     """Interprets the arguments that `invalidate`, `refresh` and the like get for one function."""
 
     def __init__(self, function: Callable[..., Any], signature: Signature, label: str) -> None:
-        self._function, self._signature, self.label = function, signature, label
+        self._function = function
+        self._signature = signature
+        self.label = label
         self._parameters = [p for p in signature.parameters if p.kind not in VARIABLE]
         self._positional = [p.name for p in self._parameters if p.kind in POSITIONAL]
         # This is the name of the class that defines the function, if the function is a method.
@@ -100,10 +102,8 @@ class Readings:
             self._warn(
                 self._positional[0],
                 "object",
-                (
-                    f"got no {self._class} for {self._positional[0]!r}, so another call may be meant. If a decorator "
-                    "stands above `cached`, put it below, or pass the object to invalidate, refresh, key and lookup"
-                ),
+                f"got no {self._class} for {self._positional[0]!r}, so another call may be meant. If a decorator "
+                "stands above `cached`, put it below, or pass the object to invalidate, refresh, key and lookup",
             )
 
     def check_class(self, args: tuple[Any, ...]) -> None:
@@ -111,17 +111,16 @@ class Readings:
         if not (args and self.ignores_object) or self._lacks_object(args, {}):
             return
         cls = args[0] if isinstance(args[0], type) else type(args[0])
-        self._first_class = first = self._first_class or cls
+        first = self._first_class or cls
+        self._first_class = first
         if cls is not first:
             name = self._positional[0]
             self._warn(
                 name,
                 "classes",
-                (
-                    f"ignores {name}, so {first.__qualname__} and {cls.__qualname__} share its results. If theirs differ, "
-                    f"don't ignore {name}"
-                    + (", and give the class a __cache_key__ that returns a constant" if name == "self" else "")
-                ),
+                f"ignores {name}, so {first.__qualname__} and {cls.__qualname__} share its results. If theirs differ, "
+                f"don't ignore {name}"
+                + (", and give the class a __cache_key__ that returns a constant" if name == "self" else ""),
             )
 
     def check_response(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
@@ -144,7 +143,8 @@ class Readings:
 
     def with_ignored(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
         """Return the call with a stand-in for each missing session or ignored argument, or None if it lacks none."""
-        omitted, ignored = self._omitted(args, kwargs), self._signature.ignored
+        omitted = self._omitted(args, kwargs)
+        ignored = self._signature.ignored
         lacking: dict[str, Any] = {p.name: None for p in omitted if p.default is p.empty and p.name in ignored}
         lacking |= {
             p.name: ANY_SESSION
@@ -206,7 +206,8 @@ class Readings:
     def _annotated(self) -> list[tuple[Parameter, int, tuple[type, ...]]]:
         """Return the parameters that are annotated as ids (int, str or UUID), each with its position and its
         classes."""
-        names, found = getattr(inspect.unwrap(self._function), "__globals__", {}), []
+        names = getattr(inspect.unwrap(self._function), "__globals__", {})
+        found = []
         for at, p in enumerate(self._parameters):
             if p.annotation is p.empty or p.name in self._signature.ignored:
                 continue

@@ -25,7 +25,8 @@ class ClassDecoration:
     """Follows what a class decorator does with one cached function. likeness.py reports who looks at it."""
 
     def __init__(self, definition: Any) -> None:
-        self._definition, self._class = definition, str((definition.class_body or {}).get("__qualname__"))
+        self._definition = definition
+        self._class = str((definition.class_body or {}).get("__qualname__"))
         self._name = ""  # its name in the class, once it may have been wrapped
         self._first_types: set[str] = set()  # the classes of the first arguments of its calls
         self._takes_second_object = False
@@ -48,7 +49,8 @@ class ClassDecoration:
     def expect_wrapper(self, name: str) -> None:
         """Prepare `invalidate` and the like for being copied, because the member has passed for a function."""
         if not self._name:
-            self._name, definition = name, self._definition
+            self._name = name
+            definition = self._definition
             for operation in set(METHODS_OF_A_CALL).intersection(definition.methods):
                 if vars(definition.cached).get(operation) == getattr(definition, operation):  # or it is mocked
                     setattr(definition.cached, operation, self._tolerant(operation))
@@ -146,7 +148,8 @@ class ClassDecoration:
 
     def _may_come_first(self, value: object) -> bool:
         """Return whether the first parameter takes such a value, to judge by its class, annotation or past calls."""
-        annotation, name = self._definition.signature.parameters[0].annotation, type(value).__qualname__
+        annotation = self._definition.signature.parameters[0].annotation
+        name = type(value).__qualname__
         return value is None or self._is_object(value) or annotation in (type(value), name) or name in self._first_types
 
     def _is_object(self, value: object) -> bool:

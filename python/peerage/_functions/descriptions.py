@@ -134,7 +134,8 @@ def _read(hint: Any, names: dict[str, Any], is_early: bool) -> _Description:
 
 def _name(hint: Any, named: list[Any]) -> str:
     """Return the text of a type hint, and append the classes in it to `named`."""
-    origin, arguments = typing.get_origin(hint), typing.get_args(hint)
+    origin = typing.get_origin(hint)
+    arguments = typing.get_args(hint)
     if origin in UNIONS or origin is typing.Literal:  # sorted, as `typing` may reuse one in another order
         return "|".join(sorted(_name(argument, named) for argument in arguments))
     if origin is not None:

@@ -75,7 +75,8 @@ def _is_method(cached: Any, asker: FrameType | None) -> bool:
     Below another decorator, such as `property`, it turns out to be no member when the class body ends."""
     if (definition := vars(cached).get("definition")) is None or not definition.signature.parameters:
         return False
-    is_method, body = bool(definition.signature.parameter_names[:1] == ["self"]), definition.class_body
+    is_method = bool(definition.signature.parameter_names[:1] == ["self"])
+    body = definition.class_body
     if body is not None and body is running_class_body():
         # Pydantic's `computed_field` asks `ismethoddescriptor`, and makes a property only if the answer is no.
         is_method &= not (asker and asker.f_back and asker.f_back.f_code is inspect.ismethoddescriptor.__code__)

@@ -29,7 +29,9 @@ class Replay:
     """Records what the function of a work returns. Make it before the first load."""
 
     def __init__(self, caller: Caller, work: Work) -> None:
-        self._caller, self._work, self._since = caller, work, moments()
+        self._caller = caller
+        self._work = work
+        self._since = moments()
         self._result: Any = MISS
         function = work.function
 
@@ -60,11 +62,13 @@ class Replay:
             restore(token)
 
     def _second_work(self) -> Work:
-        first, result = self._work, self._result
+        first = self._work
+        result = self._result
         if isinstance(result, Loaded):  # its further entries are stored, and may have been deleted since
             result = copy.copy(result)
             result.also = None
         function = functools.update_wrapper(lambda: result, first.function, updated=())
         work = Work(first.terms, function, tags=first.tags, place=first.place)
-        work.is_refresh, work.inputs = True, Inputs.as_old_as(self._since)
+        work.is_refresh = True
+        work.inputs = Inputs.as_old_as(self._since)
         return work

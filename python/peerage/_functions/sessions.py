@@ -38,7 +38,8 @@ class SessionOption:
     """Finds the session of each call of one function."""
 
     def __init__(self, named: Any, signature: Signature, terms: Terms, *, at_owner: bool) -> None:
-        self._named, self._called = named, terms.function_name
+        self._named = named
+        self._called = terms.function_name
         _check_terms(terms, self._called)
         if at_owner:
             raise ValueError(f"{self._called}: the caller's session is not at the owner; leave at_owner= out")
@@ -94,7 +95,8 @@ class Visit:
         if given is not None and not ages.is_session(given):
             raise TypeError(f"{called}: session= needs a session of SQLAlchemy, and got {checks.kind(given)}")
         self.session: Any = None if given is None else ages.behind(given, opens=True)
-        self._origin, self._since = Origin(self.session), moments()
+        self._origin = Origin(self.session)
+        self._since = moments()
         self._has_run = False  # the function has returned for this caller
 
     def join(self, value: Any) -> tuple[Any] | None:
@@ -114,7 +116,8 @@ class Visit:
 
     async def load(self, caller: Caller, work: Work, flags: int = LOADS) -> Hit:
         """Get a call's result, as `single.load` does. If the rows of another run can't join, run the function."""
-        function, is_async = work.function, caller.is_async
+        function = work.function
+        is_async = caller.is_async
         work.function = self.watched(function, is_async=is_async)
         try:
             with self.storing():

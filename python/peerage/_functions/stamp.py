@@ -33,8 +33,12 @@ class Stamp:
         is_private: bool,
         terms: Terms,
     ) -> None:
-        self._node, self._start, self._function, self._declared = node, prefix + b":", function, declared
-        self.is_defined, self._terms = is_private, terms
+        self._node = node
+        self._start = prefix + b":"
+        self._function = function
+        self._declared = declared
+        self.is_defined = is_private
+        self._terms = terms
         self._has_warned = False
 
     def digest(self) -> int | None:
@@ -48,7 +52,8 @@ class Stamp:
         """
         if self._declared and earlier._declared and _code(self._function) is _code(earlier._function):
             pairs = zip(self._declared, earlier._declared, strict=True)
-            self._declared = earlier._declared = [now if now == before else COMPUTED for now, before in pairs]
+            self._declared = [now if now == before else COMPUTED for now, before in pairs]
+            earlier._declared = self._declared
 
     def define(self, *, is_early: bool = False) -> None:
         """Register the definition with the node, unless that is done.

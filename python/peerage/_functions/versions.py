@@ -61,11 +61,14 @@ class Versions:
     """
 
     def __init__(self, node: Node, prefix: bytes, *, is_private: bool = False) -> None:
-        self._node, self.prefix, self.is_private = node, prefix, is_private
+        self._node = node
+        self.prefix = prefix
+        self.is_private = is_private
         self._plain = without_versions(prefix)
         self._key = bytes(_NAMES.key(self._plain))
         self._places: list[list[bytes]] = []  # the list as last read, used while it is unavailable
-        self._due, self._node_life = 0.0, -1  # a restarted node may join another fleet
+        self._due = 0.0
+        self._node_life = -1  # a restarted node may join another fleet
         self._is_new = True
         self._is_late = False  # results may have been stored while this version was not listed
         self._catching_up_life = -1  # the value of `node.life` when the running `_catch_up` began, or -1
@@ -101,7 +104,8 @@ class Versions:
         self._node_life = self._node.life
 
     def _try_to_enlist(self) -> bool:
-        node, hit = self._node, self._find(waits=False)
+        node = self._node
+        hit = self._find(waits=False)
         places = self._read(hit)
         is_missing = not any(self.prefix in place for place in places)
         if self._is_new or is_missing:

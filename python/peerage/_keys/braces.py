@@ -18,7 +18,8 @@ def shows_address(text: str) -> bool:
 def in_order(text: str) -> str:
     """Return the text with the members between each pair of braces sorted."""
     parts: list[str] = []
-    at = unclosed = 0
+    at = 0
+    unclosed = 0
     while (start := text.find("{", at)) >= 0 and unclosed < UNCLOSED_MAX:
         group, end = _group(text, start)
         unclosed += group == "{"

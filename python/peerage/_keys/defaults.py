@@ -35,7 +35,10 @@ class ProxyDefault:
     """The default of one parameter, with the proxies that it holds."""
 
     def __init__(self, called: str, name: str, value: Any, *, runs_here: bool) -> None:
-        self._called, self._name, self.value, self.proxies = called, name, value, _proxies_in(value)
+        self._called = called
+        self._name = name
+        self.value = value
+        self.proxies = _proxies_in(value)
         self._runs_here = runs_here  # another process would not know what an identity stands for
         self._first: _Seen | None = None
 
@@ -69,14 +72,16 @@ class ProxyDefault:
 
     def _identity(self) -> bytes:
         """Return a text for the objects behind the proxies as they are now, or b"" unless they are the first ones."""
-        objects, seen = list(map(unwrapped, self.proxies)), self._first
+        objects = list(map(unwrapped, self.proxies))
+        seen = self._first
         if not self._runs_here or any(map(operator.is_, objects, self.proxies)):
             return b""
         if seen is not None and not _are_same(objects, seen.objects):
             return b""
         members = [member for found in objects for member in members_of(found)]
         if seen is None or seen.pid != os.getpid() or not _are_same(members, seen.members):
-            seen = self._first = _Seen(objects, members, os.getpid(), b"default=" + secrets.token_hex(8).encode())
+            seen = _Seen(objects, members, os.getpid(), b"default=" + secrets.token_hex(8).encode())
+            self._first = seen
             warn_once(
                 f"{self._called}() has results of its own in each process, and each invalidation deletes them all, "
                 f"because the default of {self._name!r} is a proxy of an object without a key. If all such objects "
@@ -91,7 +96,9 @@ def _are_same(these: list[Any], those: list[Any]) -> bool:
 
 def _proxies_in(default: Any) -> list[Any]:
     """Return the proxies in a value, without evaluating them. A lazy object of Django never changes, so it is none."""
-    found, waiting, seen = [], [default], set()
+    found = []
+    waiting = [default]
+    seen = set()
     while waiting:
         cls: Any = type(value := waiting.pop())
         if id(value) in seen or is_lazy(cls):

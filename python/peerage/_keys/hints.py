@@ -48,7 +48,9 @@ def _check_plain(value: Any) -> None:
 
 class _Reader:
     def __init__(self, names: dict[str, Any], local: dict[str, Any], is_passive: bool) -> None:
-        self._names, self._local, self._is_passive = names, local, is_passive
+        self._names = names
+        self._local = local
+        self._is_passive = is_passive
 
     def own(self, hint: Any, module: str | None, *, is_text: bool) -> Any:
         """Return a copy of the hint whose forward references are evaluated by `read`.

@@ -38,7 +38,8 @@ def may_read(function: Callable[..., Any], name: str) -> bool:
 
 def _only_forwards(wrapper: FunctionType, inner: object) -> bool:
     """Return whether a wrapper does nothing with its arguments but call `inner(*args, **kwargs)`."""
-    code, calls = wrapper.__code__, 0
+    code = wrapper.__code__
+    calls = 0
     for variable, cell in zip(code.co_freevars, wrapper.__closure__ or (), strict=True):
         with contextlib.suppress(ValueError):  # the variable is not assigned yet
             if cell.cell_contents is inner:

@@ -132,7 +132,8 @@ def _supplied(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> froze
 
 def _passed(call: ast.Call, inner: str) -> list[str] | None:
     """Return the source of the positional arguments that this call passes to `inner`, or None for any other call."""
-    called, arguments = ast.unparse(call.func), list(map(ast.unparse, call.args))
+    called = ast.unparse(call.func)
+    arguments = list(map(ast.unparse, call.args))
     if called == inner:
         return arguments
     if called.rpartition(".")[2] in CALLERS and inner in arguments:

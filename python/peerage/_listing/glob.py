@@ -29,7 +29,8 @@ class Glob:
     """
 
     def __init__(self, pattern: str | bytes) -> None:
-        self.prefix, is_literal = b"", True
+        self.prefix = b""
+        is_literal = True
         runs: list[list[bytes]] = [[]]  # the expressions between the stars
         for token in _TOKEN.finditer(checked(pattern)):
             is_literal = is_literal and token["literal"] is not None

@@ -25,7 +25,8 @@ class Source(NamedTuple):
     node_id: int = 0  # a cursor is valid for one node, not for its successor at the address
 
 
-HERE, REDIS = Source(""), Source("redis")
+HERE = Source("")
+REDIS = Source("redis")
 
 
 class ListRequest(NamedTuple):
@@ -60,7 +61,9 @@ def read(node: Node, source: Source, request: ListRequest) -> Iterator[list[byte
     """Yield the full keys of one source, page by page. The listing ends early if the source leaves the fleet."""
     cursor = bytes(CURSOR_BYTES)
     while page := _fetch(node, source, request, cursor):
-        keys, at, end = [], 0, len(page) - CURSOR_BYTES
+        keys = []
+        at = 0
+        end = len(page) - CURSOR_BYTES
         while at < end:
             start = at + 2
             at = start + (page[at] << 8 | page[at + 1])

@@ -57,7 +57,8 @@ async def find_stale(caller: Caller, attempt: Attempt, places: Mapping[Hashable,
 async def _ask(
     caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place], request: Request
 ) -> dict[Hashable, Hit | Load | Failure]:
-    node, doubt = attempt.node, attempt.locks.doubt() if attempt.locks else None
+    node = attempt.node
+    doubt = attempt.locks.doubt() if attempt.locks else None
     found: dict[Hashable, Hit | Load | Failure] = {}
     origins: Any = _Origins()
     answers = await caller.ask_batch(attempt.terms, list(places.values()), request, attempt.claims, origins)

@@ -75,7 +75,8 @@ class Changes:
         from sqlalchemy.event.registry import _EventKey
 
         event = getattr(target.dispatch, name).for_modify(target.dispatch)
-        key, listeners = _EventKey(target, name, listener, target), event.listeners.copy()
+        key = _EventKey(target, name, listener, target)
+        listeners = event.listeners.copy()
         (key.prepend_to_list if is_first else key.append_to_list)(event, listeners)
         self.replace(event, "listeners", listeners)
 

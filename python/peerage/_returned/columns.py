@@ -12,7 +12,8 @@ from sqlalchemy.engine import Row, RowMapping
 from sqlalchemy.engine.result import SimpleResultMetaData
 
 NAME = "columns.1"  # is sent in place of a class's fingerprint; the number is the version of the format
-COLUMN_END, NAME_END = "\1", "\0"
+COLUMN_END = "\1"
+NAME_END = "\0"
 
 State = tuple[bool, str, tuple[Any, ...]]  # whether it is a mapping, the names of its columns, and its values
 

@@ -81,7 +81,8 @@ def _with_own_rows(value: Any, rows: list[Any], own: dict[int, tuple[Any, Any]])
     A row's state and collections are replaced with it, because their copies would attach themselves to the row."""
     replacements: dict[int, Any] = {}
     for cached, found in own.values():
-        replacements[id(cached)], replacements[id(cached._sa_instance_state)] = found, found._sa_instance_state
+        replacements[id(cached)] = found
+        replacements[id(cached._sa_instance_state)] = found._sa_instance_state
         replacements.update(
             {
                 id(part): vars(found)[name]

@@ -56,5 +56,6 @@ def has_lost_column(state: Any) -> bool:
     """Return whether a row may have lost a column: it lacks one, and its query may have selected that column."""
     if not lacking_columns(state):
         return False
-    first, query = watch(), state.runid
+    first = watch()
+    query = state.runid
     return first is None or type(query) is not int or query < first or KEY in vars(state)

@@ -88,7 +88,8 @@ class _Renewal:
 
     def _take(self, state: Any) -> None:
         """Take the unedited columns away. An edited row keeps its version, so that its flush notices a conflict."""
-        held, mapper = state.dict, state.mapper
+        held = state.dict
+        mapper = state.mapper
         self._composites = {each.key: held[each.key] for each in mapper.composites if each.key in held}
         names = self._pending.intersection(held).difference(state.committed_state)
         if state.modified and mapper.version_id_col is not None:
@@ -113,7 +114,8 @@ class _Renewal:
                 held[name] = old  # the caller may refer to this list or dict, and edit it later
         state.expired_attributes.difference_update(taken.keys() & held.keys())
         if state.runid is not self and self._pending:
-            state.runid, self._loader = self, context.runid
+            state.runid = self
+            self._loader = context.runid
 
     def keep_composites(self, state: Any) -> None:
         """Put back the composites that a query has replaced with equal ones, because the caller may still edit them."""

@@ -46,7 +46,8 @@ def _usual_names(mapper: Any) -> frozenset[str]:
 
 def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callable[[], bytes]) -> bytes | None:
     """Return what to store for a result with rows, or None if a hit could not behave as this run did."""
-    states, named = [row._sa_instance_state for row in rows_in(value)], origin.get()
+    states = [row._sa_instance_state for row in rows_in(value)]
+    named = origin.get()
     for state in states:
         if flaw := _flaw_of(state, named):
             warn_once(f"A result of {function_name} is not stored, because it holds a {state.class_.__name__} {flaw}")

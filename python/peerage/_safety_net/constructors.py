@@ -38,7 +38,9 @@ def opens(cls: Any, attribute: str) -> bool:
 def _names(cls: Any) -> frozenset[str]:
     """Return the names that the class's constructors and validators use, also through the methods that they call."""
     validators = getattr(getattr(cls, "__pydantic_decorators__", None), "model_validators", ())
-    found, pending, names = list(methods(cls)), [*CONSTRUCTORS, *validators], set()
+    found = list(methods(cls))
+    pending = [*CONSTRUCTORS, *validators]
+    names = set()
     while pending:
         if (name := pending.pop()) not in names:
             names.add(name)

@@ -85,12 +85,15 @@ class HeldReader:
     """Computes the digests of all records in one argument. An object that several records share is read only once."""
 
     def __init__(self, values_max: int, is_of_class: bool = False) -> None:
-        self.spent, self._values_max, self._is_of_class = 0, values_max, is_of_class
+        self.spent = 0
+        self._values_max = values_max
+        self._is_of_class = is_of_class
         self._open: dict[int, int] = {}  # by id: the depth of each object that encloses the current one
         self._reach = 0  # the least of these depths that the current object refers to
         self._done: dict[tuple[int, _Place], tuple[bytes, Any]] = {}
         self._variables: dict[type, dict[int, str]] = {}
-        self._failure = self._cost = ""
+        self._failure = ""
+        self._cost = ""
 
     def digest(self, record: Any, held: dict[str, Any]) -> bytes:
         """Return the digest of a record's extra attributes, or b"" if they hold only None and locks.
@@ -98,7 +101,8 @@ class HeldReader:
         Return a unique digest (`variants.unknown`) if calls with this record must share no result.
         """
         cls: Any = type(record)
-        name, advice = cls.__name__, f"Give {cls.__name__} a __cache_key__()"
+        name = cls.__name__
+        advice = f"Give {cls.__name__} a __cache_key__()"
         if self._failure:
             return variants.unknown(self._failure)
         before = self.spent
@@ -173,7 +177,8 @@ class HeldReader:
         # A reference to an enclosing object is relative to its depth. If the object has one, a serial number must tell
         # it apart where it appears again.
         elsewhere = found if self._reach >= len(self._open) else _hash([found, b"%d" % len(self._done)])
-        self._done[id(value), place], self._reach = (elsewhere, value), min(reach, self._reach)
+        self._done[id(value), place] = (elsewhere, value)
+        self._reach = min(reach, self._reach)
         return found
 
     def _variable(self, cls: Any, value: Any) -> str | None:
@@ -200,7 +205,8 @@ class HeldReader:
         if self.spent + _sizes.get(id(value), 0) > self._values_max:
             raise _TooLarge
         self._count(COST)
-        self._open[id(value)], before = len(self._open), self.spent
+        self._open[id(value)] = len(self._open)
+        before = self.spent
         cls: Any = type(value)
         try:
             return _hash([self._read(cls, place) if _needs_digest(cls) else _name(cls), *self._parts(value, place)])

@@ -114,7 +114,8 @@ def _is_generated(member: Any) -> bool:
     if type(method := _function_of(member)) is not FunctionType:
         return False
     method = inspect.unwrap(method)
-    file, scope = method.__code__.co_filename, method.__globals__
+    file = method.__code__.co_filename
+    scope = method.__globals__
     is_from_text = "__name__" not in scope or file != scope.get("__file__", file)  # as by `exec`
     return is_from_text or scope["__name__"].partition(".")[0] in FRAMEWORKS
 

@@ -170,9 +170,11 @@ def _of_connections() -> tuple[str, dict[str, Any]]:
 
     Middleware may choose a tenant's schema on a connection, as django-tenants does, or another database.
     """
-    settings, tenants = connections.settings.copy(), {}
+    settings = connections.settings.copy()
+    tenants = {}
     for connection in connections.all(initialized_only=True):
-        settings[connection.alias], held = connection.settings_dict, vars(connection)
+        settings[connection.alias] = connection.settings_dict
+        held = vars(connection)
         if "schema_name" in held or "tenant" in " ".join(held):
             tenants[f"tenant of {connection.alias}"] = held.get("schema_name") or {
                 name: value for name, value in held.items() if "tenant" in name

@@ -66,7 +66,8 @@ def _of_file(file: Any) -> Any:
     file.flush()
     if isinstance(buffer := getattr(file, "buffer", file), io.BytesIO):
         return buffer, file.tell()
-    status, position = os.fstat(file.fileno()), file.tell()
+    status = os.fstat(file.fileno())
+    position = file.tell()
     if status.st_size > FILE_BYTES_MAX:
         return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, position
     return os.pread(file.fileno(), status.st_size, 0), position, getattr(file, "encoding", None)
@@ -148,8 +149,10 @@ def _of_session_maker(maker: Any) -> Any:
 
 
 def _of_boto(client: Any) -> Any:
-    meta, login = client.meta, client._request_signer._credentials
-    handlers, pending = [], [("", meta.events._emitter._handlers._root)]
+    meta = client.meta
+    login = client._request_signer._credentials
+    handlers = []
+    pending = [("", meta.events._emitter._handlers._root)]
     while pending:
         event, node = pending.pop()
         handlers += [

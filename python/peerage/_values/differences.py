@@ -36,7 +36,8 @@ def find_difference(first: object, second: object) -> Pair | None:
     pairs = [Pair("result", first, second)]
     seen: dict[tuple[int, int, bool], Pair] = {}  # keeps the parts alive, so that no id is reused
     while pairs:
-        place, a, b, is_vouched_for = pair = pairs.pop()
+        pair = pairs.pop()
+        place, a, b, is_vouched_for = pair
         if a is b or seen.setdefault((id(a), id(b), is_vouched_for), pair) is not pair:
             continue
         is_vouched_for = is_vouched_for or _are_equal(a, b)
@@ -100,7 +101,8 @@ def _parts(a: Any, b: Any) -> Parts | None:
     if isinstance(a, DATA) or not (isinstance(a, type(b)) or isinstance(b, type(a))):
         return None
     if _is_a(a, "django.db.models", "QuerySet") or _is_a(a, "sqlalchemy.engine", "Row"):
-        a, b = list(a), list(b)
+        a = list(a)
+        b = list(b)
     if isinstance(a, (list, tuple)):
         return [(f"[{at}]", x, b[at]) for at, x in enumerate(a)] if len(a) == len(b) else None
     if not isinstance(a, (dict, set, frozenset)):
@@ -134,7 +136,8 @@ def _plain_content(value: object) -> list[str]:
 
 
 def _attributes(a: object, b: object) -> Parts | None:
-    ours, theirs = _state_of(a), _state_of(b)
+    ours = _state_of(a)
+    theirs = _state_of(b)
     if ours is None or theirs is None or ours.keys() != theirs.keys():
         return None
     return [(f".{name}" if name else "", ours[name], theirs[name]) for name in ours]

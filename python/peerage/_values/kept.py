@@ -64,7 +64,8 @@ def guards(builders: Any, classes: list[type]) -> tuple[Guard, ...]:
 
 def _guards_of_module(cls: type) -> Iterator[Guard]:
     """Yield guards that fail once the module of the class is reloaded or imported again."""
-    name, outermost = cls.__module__, cls.__qualname__.partition(".")[0]
+    name = cls.__module__
+    outermost = cls.__qualname__.partition(".")[0]
     module = sys.modules.get(name) if type(name) is str else None
     names = getattr(module, "__dict__", None)
     if type(names) is dict and isinstance(held := names.get(outermost), type):

@@ -73,7 +73,8 @@ def form_of(cls: type) -> Form | None:
 
 
 def pack(form: Form, value: Any) -> tuple[str, State]:
-    cls, contents = type(value), form.contents(value)
+    cls = type(value)
+    contents = form.contents(value)
     if form is AS_TEXT and str(cls(contents)) != contents:  # such as a URL with `preserve_empty_path`
         raise TypeError(
             f"a value of type {cls.__name__} can't be shared as it is: its text would change; "

@@ -9,7 +9,9 @@ import sys
 from types import ModuleType
 from typing import Any
 
-HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8  # bits of `type.__flags__`
+# Bits of `type.__flags__`.
+HEAP_TYPE = 1 << 9
+IMMUTABLE_TYPE = 1 << 8
 
 
 def module_name(named: Any) -> str:
@@ -21,7 +23,8 @@ def module_name(named: Any) -> str:
     if name not in ("__main__", "__mp_main__"):  # multiprocessing uses the second name in its children
         return name
     main = sys.modules.get(name)
-    spec, file = getattr(main, "__spec__", None), getattr(main, "__file__", None)
+    spec = getattr(main, "__spec__", None)
+    file = getattr(main, "__file__", None)
     if spec is not None:  # python -m app
         return str(spec.name)
     return pathlib.Path(file).stem if file else "__main__"
@@ -62,7 +65,8 @@ def is_of_application(name: str, package: str = "") -> bool:
     module = sys.modules.get(name)
     if type(module) is not ModuleType:
         return False
-    top, file = name.partition(".")[0], vars(module).get("__file__") or ""
+    top = name.partition(".")[0]
+    file = vars(module).get("__file__") or ""
     if top in ("django", "peerage") or file.startswith(os.path.dirname(os.__file__)) and "-packages" not in file:
         return False
     settings_package = os.environ.get("DJANGO_SETTINGS_MODULE", "").partition(".")[0]

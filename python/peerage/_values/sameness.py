@@ -17,7 +17,8 @@ def are_same(first: Any, other: Any) -> bool:
     pairs = [(first, other)]
     seen: dict[tuple[int, int], Any] = {}  # keeps the compared pairs alive, so that no id is reused
     while pairs:
-        a, b = pair = pairs.pop()
+        pair = pairs.pop()
+        a, b = pair
         if a is b or seen.setdefault((id(a), id(b)), pair) is not pair:
             continue
         if type(a) is not type(b):
@@ -29,7 +30,8 @@ def are_same(first: Any, other: Any) -> bool:
             if len(a) != len(b) or any(member not in b for member in a if _has_hash_of_value(member)):
                 return False
         else:
-            ours, theirs = _parts(a), _parts(b)
+            ours = _parts(a)
+            theirs = _parts(b)
             if len(ours) != len(theirs):
                 return False
             pairs.extend(zip(ours, theirs, strict=True))

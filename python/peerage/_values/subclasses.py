@@ -35,10 +35,12 @@ def pack(value: Any) -> tuple[str, State]:
     if isinstance(value, Enum):
         contents = value._name_ if value._name_ in cls.__members__ else (value._value_,)
     elif cls.__module__ in SENT_AS_PLAIN:
-        cls, contents = base, base(value)
+        cls = base
+        contents = base(value)
     else:
         base.__new__(cls)  # raises TypeError for a class in C that needs its own constructor
-        contents, attributes = CONTENTS[base](value), attributes_of(value)
+        contents = CONTENTS[base](value)
+        attributes = attributes_of(value)
         if isinstance(value, defaultdict) and value.default_factory in FACTORIES.values():
             attributes["default_factory"] = attributes["default_factory"].__name__
         elif isinstance(value, defaultdict) and (factory := getattr(value.default_factory, "__qualname__", None)):

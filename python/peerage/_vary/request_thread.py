@@ -38,7 +38,9 @@ T = TypeVar("T")
 log = logging.getLogger("peerage")
 
 SETTING = "PEERAGE_KEYS_NEED_THREAD"
-STEPS, STEP_S = 10, 0.1  # the wait for the thread; a stall of the event loop costs only one step
+# The wait for the thread has steps, so that a stall of the event loop costs only one.
+STEPS = 10
+STEP_S = 0.1
 CHOICES_MAX = 4096
 # The request's thread counts as having no tenant only if this many new threads give the same answer as it does.
 NEW_THREADS = 8
@@ -196,7 +198,9 @@ class KeySource:
             there = _tried(make)
             return there, None if there == here else _tried(probe)
 
-        here, probed_here = _tried(make), _tried(probe)  # another task may change the loop's tenant while this waits
+        # Ask now, because another task may change the loop's tenant while this one waits.
+        here = _tried(make)
+        probed_here = _tried(probe)
         answer = await ask(on_thread)
         if type(answer) is Failure and self._has_chosen_thread and here == await _without_tenant(make):
             if answer is Failure.BUSY:

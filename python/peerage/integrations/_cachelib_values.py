@@ -30,7 +30,8 @@ CLOCK_STEP_MS = 10  # the tolerance in comparing ages, because a local hit reads
 CLEAR_LAG_MS = 100  # no cleared value may seem younger than the clear
 STEM_LAG_MS = 2000  # the first value of a stem may not seem older than its marker
 OVERLAP_MS = 24 * 3600 * 1000
-STEM_BYTES, STEMS = 8, 1024
+STEM_BYTES = 8
+STEMS = 1024
 MARKERS = "cachelib-upgrade"
 FLASK_PREFIX = "flask_cache_"  # Flask-Caching's default
 
@@ -39,7 +40,8 @@ class Unprefixed:
     """Reads and deletes the values that one cache has under keys without a prefix."""
 
     def __init__(self, values: Cache) -> None:
-        self._values, self._markers = values, cache(MARKERS)
+        self._values = values
+        self._markers = cache(MARKERS)
 
     def note_plain_write(self, keys: Iterable[Any]) -> None:
         """Set the markers that say that these keys belong to a cache without a prefix.

@@ -25,7 +25,8 @@ def split(message: Any) -> Iterator[list[Any]]:
     The parts have equal sizes, so each is too large for a worker of protocol 1, which could not join them.
     """
     kind, packed = encode(message, False, None, MESSAGE_BYTES_MAX + ENVELOPE_BYTES)
-    name, size = secrets.token_bytes(16), len(packed)
+    name = secrets.token_bytes(16)
+    size = len(packed)
     count = -(-size // PART_BYTES_MAX)
     for at in range(count):
         yield [name, at, count, kind, packed[size * at // count : size * (at + 1) // count]]

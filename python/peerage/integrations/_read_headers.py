@@ -29,7 +29,8 @@ TRACING = (
     "x-amzn-trace-id",
 )
 # Two pseudo-headers: the list of a request's header names, and the client's address.
-ALL_NAMES, CLIENT = b":names", b":client"
+ALL_NAMES = b":names"
+CLIENT = b":client"
 
 NESTED_MAX = 8  # bounds the length of `_inside`, because a server may hand one request's context on to the next
 
@@ -153,7 +154,8 @@ class ReadHeaders:
         of_names = {"compared_with": self._names}
         for name, value in headers:
             if name not in without:
-                watched_name, watched_value = _Name(name), _Value(value)
+                watched_name = _Name(name)
+                watched_value = _Value(value)
                 watched_name.__dict__ = of_names
                 watched_value.__dict__ = {"name": name, "decoded": self._names}
                 made.append((watched_name, watched_value))

@@ -27,7 +27,8 @@ class Sender:
     """Publishes messages of any size on a bus. Call `wait` or `await_turn` before `publish`, for backpressure."""
 
     def __init__(self, bus: Bus) -> None:
-        self._bus, self._node = bus, bus._node
+        self._bus = bus
+        self._node = bus._node
         self._bytes = 0  # published since the last pause
         self._queues: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()  # by loop, while tasks wait
 
@@ -55,10 +56,12 @@ class Sender:
                     await asyncio.sleep(seconds)
 
     def _pauses(self) -> Iterator[float]:
-        least = end = math.inf
+        least = math.inf
+        end = math.inf
         while self._bytes >= TURN_BYTES:
             yield PAUSE_S
             if (backlog := self._node.native.message_backlog()) < least:
-                least, end = backlog, time.monotonic() + PATIENCE_S
+                least = backlog
+                end = time.monotonic() + PATIENCE_S
             if backlog <= BACKLOG_MAX or time.monotonic() >= end:
                 self._bytes = 0

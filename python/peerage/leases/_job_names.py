@@ -33,7 +33,8 @@ def is_same(job: Any, other: Any) -> bool:
 
     They do when a script is also imported as a module, or when a factory is called twice.
     """
-    first, second = _innermost(job), _innermost(other)
+    first = _innermost(job)
+    second = _innermost(other)
     if inspect.isfunction(first) and inspect.isfunction(second) and first.__globals__ is not second.__globals__:
         return _place(first) == _place(second)
     with ignoring(Exception):  # a cycle, an empty cell, or values that can't be compared

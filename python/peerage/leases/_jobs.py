@@ -82,7 +82,8 @@ def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held
         tasks[0].add_done_callback(lambda _: has_ended.set())
 
     loop.call_soon_threadsafe(begin)
-    ran_at, is_cut = time.monotonic(), False
+    ran_at = time.monotonic()
+    is_cut = False
     while not (tasks and tasks[0].done()):
         if loop.is_closed():
             raise RuntimeError("its event loop was closed")
@@ -104,7 +105,8 @@ def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held
 
 async def _await_while_held(pending: Awaitable[Any], held: Held) -> None:
     """Await a run, and cancel it as soon as its lease is lost."""
-    loop, task = asyncio.get_running_loop(), asyncio.current_task()
+    loop = asyncio.get_running_loop()
+    task = asyncio.current_task()
     timer: asyncio.TimerHandle
 
     def watch() -> None:

@@ -48,7 +48,8 @@ class LockFile:
     """An open lock file. A lease locks single bytes of it, and its header holds the last epoch."""
 
     def __init__(self, path: Path, flags: int) -> None:
-        self.path, self.is_writable = path, bool(flags & os.O_RDWR)
+        self.path = path
+        self.is_writable = bool(flags & os.O_RDWR)
         self._fd = _native.open_lock_file(str(path), flags)
         self._pid = os.getpid()
         self._taken: set[int] = set()  # the kernel lets a process lock twice

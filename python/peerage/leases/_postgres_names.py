@@ -15,7 +15,8 @@ from ._postgres_server import driver
 from .rules import Reply, Round
 
 FITS_BYTES = 2000  # a label and a name of this size always fit: an index entry has up to 2,704 bytes
-DIGEST, HEX = "\x01sha256 ", "\x01hex "
+DIGEST = "\x01sha256 "
+HEX = "\x01hex "
 T = TypeVar("T")
 
 
@@ -61,7 +62,8 @@ class StoredNames:
     """Translates the names and texts in one node's requests to their stored form, and those in the replies back."""
 
     def __init__(self, label: str) -> None:
-        self.fleet = self._label = label
+        self.fleet = label
+        self._label = label
         self._stored: dict[str, str] = {}  # the stored form of each name of the last round
         self._held: dict[str, str] = {}  # the stored form of each held name, where it differs
 
@@ -71,10 +73,11 @@ class StoredNames:
 
     def to_stored(self, connection: Any, round: Round) -> Round:
         self.fleet = stored_label(connection, self._label)
-        self._stored = stored = {
+        stored = {
             name: self._stored.get(name) or self._held.get(name) or stored_name(connection, self.fleet, name)
             for name in {*round.about(), *round.released, *round.records}
         }
+        self._stored = stored
         return round._replace(
             notes={
                 stored[name]: (epoch, _stored_text(connection, text)) for name, (epoch, text) in round.notes.items()

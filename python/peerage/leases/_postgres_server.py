@@ -75,7 +75,9 @@ class PostgresPool:
     """Lends connections to any thread, for one transaction of at most `timeout` seconds."""
 
     def __init__(self, server: PostgresServer, timeout: float) -> None:
-        self.url, self._server, self._timeout = server.url, server, timeout
+        self.url = server.url
+        self._server = server
+        self._timeout = timeout
         self._idle: deque[Any] = deque()
 
     def call(self, request: Callable[[Any], T]) -> T:

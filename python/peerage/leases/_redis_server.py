@@ -31,12 +31,15 @@ class RedisServer:
 
     def __init__(self, url: str, timeout: float, decodes: bool, pings: bool = False, keeps: str = LEASES) -> None:
         self._keeps = keeps
-        self.url, self.allows_info, self.has_run_id = ArbiterUrl(url), True, True
+        self.url = ArbiterUrl(url)
+        self.allows_info = True
+        self.has_run_id = True
         self.max_connections = 0  # the URL's limit. The caller keeps to it, because redis-py's pool would raise
         self._redis = _driver()
         from . import _redis_pool
 
-        self._pools, self._pings = _redis_pool, pings
+        self._pools = _redis_pool
+        self._pings = pings
         self._sentinels: _Sentinels | None = None
         self._cluster_nodes: list[Address] = []  # the nodes last seen; the one in the URL may be down
         self._cluster_error = "the URL must name one of its nodes by host and port"
@@ -100,9 +103,11 @@ class RedisServer:
 
         A former primary accepts writes until Sentinel reaches it, so waiting for an error is not enough.
         """
-        address, checked = self._sentinels.primary() if self._sentinels else None, self._checked
+        address = self._sentinels.primary() if self._sentinels else None
+        checked = self._checked
         if checked is None or checked[0] != address:
-            checked = self._checked = address, self._connect(address)
+            checked = address, self._connect(address)
+            self._checked = checked
         return checked[1]
 
     def _connect(self, address: Address | None) -> Any:
@@ -130,7 +135,9 @@ class RedisServer:
         if self._word_may_be_user and not _is_admitted(client):
             as_user = self._options | {"username": self._options["password"], "password": None}
             if _is_admitted(other := _make_client(as_user, address, self._pings)):
-                self._options, self._word_may_be_user, client = as_user, False, other
+                self._options = as_user
+                self._word_may_be_user = False
+                client = other
         return client
 
     def _connect_cluster(self) -> Any:
@@ -150,9 +157,11 @@ class RedisServer:
                 raise
             if self.allows_info:
                 log.info("PEER_ARBITER forbids INFO, so its eviction policy is unknown: it must not be allkeys-...")
-            self.allows_info = self.has_run_id = False
+            self.allows_info = False
+            self.has_run_id = False
             return True
-        self.allows_info, self.has_run_id = True, bool(found.get("run_id"))
+        self.allows_info = True
+        self.has_run_id = bool(found.get("run_id"))
         policy = found.get("maxmemory_policy", "")
         if policy.startswith("allkeys"):
             raise RefusedError(
@@ -189,16 +198,19 @@ class _Sentinels:
 
     def primary(self) -> Address:
         if time.monotonic() - self._asked_at > SENTINEL_S:
-            self._primary, self._asked_at = self._ask(), time.monotonic()
+            self._primary = self._ask()
+            self._asked_at = time.monotonic()
         return self._primary
 
     def _ask(self) -> Address:
-        clients, reason = self._clients, "it is not monitored"
+        clients = self._clients
+        reason = "it is not monitored"
         for at, client in enumerate(clients):
             try:
                 found = client.execute_command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", self._service)
             except (_driver().RedisError, OSError) as error:
-                found, reason = None, str(error)
+                found = None
+                reason = str(error)
             if found:
                 self._clients = clients[at:] + clients[:at]
                 return found[0], int(found[1])
@@ -206,7 +218,8 @@ class _Sentinels:
 
     def close(self) -> None:
         """Disconnect, and move the first Sentinel to the end of the list, because it may be out of date."""
-        clients, self._asked_at = self._clients, -math.inf
+        clients = self._clients
+        self._asked_at = -math.inf
         self._clients = clients[1:] + clients[:1]
         for client in clients:
             _disconnect(client)
@@ -250,8 +263,10 @@ def _make_cluster_client(options: dict[str, Any], known: list[Address], pings: b
     """
     from ._redis_pool import RedisPool
 
-    redis, options = _driver(), dict(options)
-    host, port = options.pop("host"), options.pop("port")
+    redis = _driver()
+    options = dict(options)
+    host = options.pop("host")
+    port = options.pop("port")
     del options["db"]  # a cluster has one
     own = {"connection_pool_class": functools.partial(RedisPool, pings, **options), "require_full_coverage": False}
     if redis.VERSION < (6,):  # later ones go by `retry`

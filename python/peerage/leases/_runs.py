@@ -42,8 +42,10 @@ class Runs:
 
     def __init__(self, keeper: Keeper, name: str, wall_time: Callable[[], float]) -> None:
         self._wall_time = wall_time
-        self.keeper, self.lease = keeper, f"every {name}"
-        self._last_name, self._since_name = f"every:last:1 {name}", f"every:since:1 {name}"
+        self.keeper = keeper
+        self.lease = f"every {name}"
+        self._last_name = f"every:last:1 {name}"
+        self._since_name = f"every:since:1 {name}"
         self._own: ScheduleRun | None = None
         self.begun = 0  # the last slot that anybody is known to have begun
         self._heard_at = time.monotonic()  # when `begun` last changed
@@ -99,7 +101,8 @@ class Runs:
             return None
         self.keeper.records.pop(self._last_name, None)
         self.keeper.read(self._last_name)
-        until, pause = time.monotonic() + READ_S, Wakeup()
+        until = time.monotonic() + READ_S
+        pause = Wakeup()
         while self._last_name not in self.keeper.records and time.monotonic() < until:
             pause.wait(0.002)
         last = self.last()

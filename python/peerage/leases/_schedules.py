@@ -41,7 +41,8 @@ F = TypeVar("F", bound=Callable[[], Any])
 
 class Schedules:
     def __init__(self, leases: Leases) -> None:
-        self._node, self._leases = leases.node, leases
+        self._node = leases.node
+        self._leases = leases
         self._plans: dict[str, Plan] = {}
         self._fresh: set[str] = set()  # names made since the node last closed; others may be replaced
         self._makers: dict[str, FrameType | None] = {}  # the call of the application that has made each

@@ -40,7 +40,8 @@ class Interval:
     """A timetable that is due at each multiple of `interval` since 1970, plus `offset`."""
 
     def __init__(self, interval: Seconds, offset: Seconds) -> None:
-        self._interval, self._offset = checks.duration("interval", interval), checks.duration("offset", offset)
+        self._interval = checks.duration("interval", interval)
+        self._offset = checks.duration("offset", offset)
         if self._interval < LEAST_S:
             raise ValueError(f"pass a longer interval: at least {LEAST_S:.0f} second, not {checks.shown(interval)}")
         self.text = f"every {_span(self._interval)}" + (f" + {_span(self._offset)}" if self._offset else "")
@@ -75,7 +76,9 @@ class Cron:
                 "pass five fields (minute, hour, day, month, weekday)"
             )
         fields[4] = re.sub(r"(?<!sun)-sun", "-7", fields[4], flags=re.IGNORECASE)  # cronsim reads `sun` as 0
-        self._times, self._expression, self._zone = CronSim, " ".join(fields), _zone(tz)
+        self._times = CronSim
+        self._expression = " ".join(fields)
+        self._zone = _zone(tz)
         self.text = f"{self._expression} {self._zone}"
         try:
             first = self.after(time.time())

@@ -15,7 +15,8 @@ class Turns:
     """
 
     def __init__(self, count: int, timeout: float) -> None:
-        self._free, self._timeout = threading.Semaphore(count), timeout
+        self._free = threading.Semaphore(count)
+        self._timeout = timeout
         self._answered_at = 0.0
 
     @contextlib.contextmanager

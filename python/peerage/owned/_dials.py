@@ -24,8 +24,10 @@ class Dials:
     """Queues the connection attempts (dials) to one worker. `patience` is the seconds that one attempt may take."""
 
     def __init__(self, patience: float) -> None:
-        self._patience, self._turns = patience, asyncio.Semaphore(DIALS_MAX)
-        self._opened_at = self._silent_at = -math.inf
+        self._patience = patience
+        self._turns = asyncio.Semaphore(DIALS_MAX)
+        self._opened_at = -math.inf
+        self._silent_at = -math.inf
 
     async def run(self, dial: Callable[[], Awaitable[T]]) -> T:
         """Wait for a turn, call `dial`, and return its connection.
@@ -54,7 +56,8 @@ class Deadline:
     the other worker."""
 
     def __init__(self, seconds: float, expire: Callable[[], None]) -> None:
-        self._seconds, self._expire = seconds, expire
+        self._seconds = seconds
+        self._expire = expire
         self._step(STEPS)
 
     def _step(self, left: int) -> None:

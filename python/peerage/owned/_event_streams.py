@@ -31,7 +31,9 @@ class EventStream:
     """
 
     def __init__(self, send: Send, stop: Callable[[], Any], *causes: Cause) -> None:
-        self._send, self._stop, self._causes = send, stop, causes
+        self._send = send
+        self._stop = stop
+        self._causes = causes
         self._ending: asyncio.Task[None] | None = None
 
     @property

@@ -26,12 +26,16 @@ class LoopWatch:
     """Detects that an event loop has been blocked for `patience` seconds. Create it on that loop's thread."""
 
     def __init__(self, title: str, patience: float) -> None:
-        self._title, self._patience, self._thread = title, patience, threading.get_ident()
+        self._title = title
+        self._patience = patience
+        self._thread = threading.get_ident()
         self.note_turn()
 
     def note_turn(self) -> None:
         """Record that the loop has just run."""
-        self._looked_at, self._blocked_s, self._has_told = time.monotonic(), 0.0, False
+        self._looked_at = time.monotonic()
+        self._blocked_s = 0.0
+        self._has_told = False
 
     def look(self, names: int) -> None:
         """Log the loop's stack, once, if the loop has been blocked for too long.

@@ -25,7 +25,8 @@ from ._stacks import local, place_of, search
 
 log = logging.getLogger("peerage")
 
-LOOK_S, LOOK_MAX_S = 0.5, 5.0
+LOOK_S = 0.5
+LOOK_MAX_S = 5.0
 WARN_S = 10.0  # a script has this time to start its server or its node
 # A script that has imported one of these modules may start a server later.
 WEB_MODULES = "starlette", *(server.script_module for server in SERVERS if server.script_module)
@@ -52,7 +53,9 @@ class Autostart:
     def __init__(
         self, nodes: Callable[[], list[Startable]], close: Callable[[], None], aclose: Callable[[], Awaitable[None]]
     ) -> None:
-        self._nodes, self._close, self._aclose = nodes, close, aclose
+        self._nodes = nodes
+        self._close = close
+        self._aclose = aclose
         self._pid = 0  # the process that has planned the start
         self._watcher: object = None  # a thread ends when this is no longer its token
         self._is_joining = False
@@ -82,14 +85,16 @@ class Autostart:
                 pass
 
     def _inherit(self) -> None:
-        self._watcher, self._is_joining = None, False
+        self._watcher = None
+        self._is_joining = False
         if self._pid == os.getppid() and recognise().kind == "master":  # the child still has the master's stack
             self._begin()
 
     def _begin(self) -> None:
         if not self._is_joining:
             self._lock = threading.Lock()  # a new lock is gevent's, if that has patched the process
-        token = self._watcher = object()
+        token = object()
+        self._watcher = token
         atexit.unregister(self.cancel)
         atexit.register(self.cancel)
         with contextlib.suppress(RuntimeError):  # no more threads; the first lookup still starts the node

@@ -37,7 +37,8 @@ class MemberLog:
     def note_change(self) -> None:
         others = self._look()
         if others != self._others:
-            self._others, self._settles_at = others, time.monotonic() + SETTLE_S
+            self._others = others
+            self._settles_at = time.monotonic() + SETTLE_S
 
     def _look(self) -> list[str]:
         """Return the addresses of the other workers, and note whether this node is a worker."""
@@ -49,7 +50,8 @@ class MemberLog:
         """List the other workers if they have stopped changing, and this is the host's first one."""
         if time.monotonic() < self._settles_at:
             return
-        self._settles_at, own = math.inf, self._native.address()
+        self._settles_at = math.inf
+        own = self._native.address()
         host = own.rpartition(":")[0] + ":"
         is_first_of_host = not any(other < own for other in self._others if other.startswith(host))
         if self._others != self._settled and is_first_of_host:
@@ -72,7 +74,8 @@ class MemberLog:
 
     def close(self) -> None:
         """Log that this worker leaves. Call it before the node does."""
-        self._others, self._settles_at = self._look(), math.inf
+        self._others = self._look()
+        self._settles_at = math.inf
         if self._others and self._is_worker:
             if self._settled is None:
                 self._list()

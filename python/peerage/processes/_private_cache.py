@@ -25,7 +25,8 @@ class PrivateCache:
     """
 
     def __init__(self, native: _native.Node, has_secret: bool) -> None:
-        self._native, self._is_command = native, is_command()
+        self._native = native
+        self._is_command = is_command()
         self._is_suspect = not (has_secret or recognise().kind != "other" or is_development() or is_test_run())
         self._is_watched = self._is_suspect
         if has_secret and not is_development():

@@ -60,7 +60,8 @@ def _of_stack(stack: list[FrameType]) -> Serving | None:
 
 
 def _is_past_startup(loop: asyncio.AbstractEventLoop) -> bool:
-    answers, answered = [], Wakeup()
+    answers = []
+    answered = Wakeup()
 
     def look() -> None:
         of_servers = [frame for frame in task_frames(loop) if package_of(frame) in ASYNC_SERVERS]

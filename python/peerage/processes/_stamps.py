@@ -17,7 +17,8 @@ class Stamps:
     """Gives the engine a digest of each *description*: plain data that is equal in all workers with the same code."""
 
     def __init__(self, native: Node, release: str) -> None:
-        self._native, self._release = native, release
+        self._native = native
+        self._release = release
         self._descriptions: dict[bytes, Any] = {}  # by the beginning of the keys
         self._digests: dict[bytes, int] = {}
         self.marks: set[bytes] = set()  # the names of the marks that drop all results and pages of these keys

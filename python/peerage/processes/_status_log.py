@@ -39,7 +39,8 @@ class StatusLog:
             while not stop.wait(LOOK_S):
                 self.look()
 
-        stop, thread = greenlets.Wakeup(), None
+        stop = greenlets.Wakeup()
+        thread = None
         with contextlib.suppress(RuntimeError):  # no more threads
             thread = greenlets.start_thread("status", run)
         try:
@@ -54,7 +55,8 @@ class StatusLog:
             self.look()
 
     def look(self) -> None:
-        now, stats = time.monotonic(), self._native.stats()
+        now = time.monotonic()
+        stats = self._native.stats()
         self._next_look = now + LOOK_S
         if stats["tags_forgotten"] and not self._has_logged_tags:
             self._has_logged_tags = True

@@ -8,7 +8,8 @@ import struct
 def read(said: bytes) -> tuple[str, dict[str, float]]:
     """Return the release and the statistics in a worker's STATS message (docs/dev/PROTOCOL.md)."""
     at = 1 + said[0]
-    release, numbers = said[1:at].decode(), {}
+    release = said[1:at].decode()
+    numbers = {}
     while at < len(said):
         end = at + 1 + said[at]
         (numbers[said[at + 1 : end].decode()],) = struct.unpack_from(">d", said, end)

@@ -28,7 +28,8 @@ class Speaker:
     """An IRC client that says numbered lines in the users' channel, and counts who joins or quits."""
 
     def __init__(self, server: Connection) -> None:
-        self._server, self._said = server, 0
+        self._server = server
+        self._said = 0
         self.joins: Counter[str] = Counter()
         self.quits = 0
 

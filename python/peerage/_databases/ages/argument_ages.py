@@ -70,7 +70,9 @@ class Inputs:
     needs_rows = False
 
     def __init__(self, objects: Objects | None, ignored: list[object], session: object = None) -> None:
-        self.objects, self._request, self._own = objects, requests.current(), own_invalidations.mine.get()
+        self.objects = objects
+        self._request = requests.current()
+        self._own = own_invalidations.mine.get()
         self._ages: dict[Age, str] = {}  # the age of each row and session, with the name of its class for the log
         self._rows: list[Any] = []  # the rows whose ages are in `_ages`
         self.loaded_rows: list[Any] = []  # with `needs_rows`, all rows that were loaded from the database
@@ -81,7 +83,8 @@ class Inputs:
             if type(value) not in ATOMS:
                 inside, is_whole = search(value, GLANCE_VALUES_MAX)
                 found += [each for each in inside if each is not value]
-                self._large += [value] * (not is_whole)
+                if not is_whole:
+                    self._large.append(value)
             found.append(value)
         self._add(found)
         if session is not None and (sessions := _sessions()) and sessions.has_rows(session):
@@ -118,7 +121,8 @@ class Inputs:
 
     def _add_rows(self, found: list[object], *, is_late: bool) -> None:
         """Record when these rows were loaded, and also the related rows that they hold, which may be older."""
-        given, seen = len(found), set(map(id, found))
+        given = len(found)
+        seen = set(map(id, found))
         for at, row in enumerate(found):
             model: Any = model_of(type(row))
             if (age := self._age_of(row, model, is_given=at < given, is_late=is_late)) is not None:
@@ -145,14 +149,16 @@ class Inputs:
             rows.date(type(row))
         if since is None:
             return None
-        made = rows.ages[state] = Age(since)
+        made = Age(since)
+        rows.ages[state] = made
         return made
 
     def _counts_as_old(self, row: object, *, is_late: bool) -> bool:
         """Return whether a saved row whose load was not recorded must count as loaded before recording began.
 
         Otherwise it counts as loaded when the request began."""
-        number, request = rows.dated.get(type(row)), self._request
+        number = rows.dated.get(type(row))
+        request = self._request
         if request is None and (number is None or not hasattr(type(row), "__cache_key__")):
             return True
         is_newly_dated = number is None or (request is not None and number > request.number)
@@ -206,12 +212,16 @@ class Inputs:
             key=lambda age: age.since.get(reference, 0),
         )
         if self._request and self._others and is_outdated(self._request.age.since.get(reference, 0)):
-            home, others, name = self._request.age, self._others, ""
+            home = self._request.age
+            others = self._others
+            name = ""
             if (sessions := _sessions()) and any(map(sessions.is_session, others)):
                 # Record the ages of sessions from now on, so that a later session need not count as old as its request.
                 sessions.watch_sessions()
         elif ages:
-            home, others, name = ages[0], None, self._ages[ages[0]]
+            home = ages[0]
+            others = None
+            name = self._ages[ages[0]]
         else:
             return
         home.add(place[0], Result(node, item, ages, others, time.monotonic(), moment))

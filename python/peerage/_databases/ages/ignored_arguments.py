@@ -25,7 +25,8 @@ def search(argument: object, values_max: int) -> tuple[list[Any], bool]:
     seen: dict[int, Any] = {}
     level = [argument]
     while level:
-        members, unread = [], _members_below(level, found, seen)
+        members = []
+        unread = _members_below(level, found, seen)
         with ignoring(RuntimeError):  # raised if another thread changes a collection meanwhile
             members = list(islice(unread, values_max + 1))
         values_max -= len(members)
@@ -36,7 +37,8 @@ def search(argument: object, values_max: int) -> tuple[list[Any], bool]:
 
 def _members_below(level: list[object], found: list[object], seen: dict[int, object]) -> Iterable[object]:
     """Add a level's rows and objects with `__cache_key__` to `found`, and return the members of its other values."""
-    kinds, plain = set(map(type, level)), cast(list[Any], level)
+    kinds = set(map(type, level))
+    plain = cast(list[Any], level)
     if kinds <= {tuple, list}:
         return chain.from_iterable(plain)
     if kinds == {dict}:

@@ -30,10 +30,12 @@ class RequestAge:
     __slots__ = ("_notes", "_outer", "age", "is_open", "number")
 
     def __enter__(self) -> None:
-        outer = self._outer = current()
+        outer = current()
+        self._outer = outer
         self.age: Age = Age(moments() if outer is None else outer.age.since)
         self.number: int = next(rows.numbers) if outer is None else outer.number
-        self.is_open, self._notes = True, own_invalidations.mine.get()
+        self.is_open = True
+        self._notes = own_invalidations.mine.get()
         _current.set(self)
         if outer is None:
             own_invalidations.begin_request()
@@ -81,7 +83,8 @@ def _begin_in_flask(*_: object, **__: object) -> None:
 
     The end can't simply close the current record: Flask may tear down a request that never started, or tear one down
     after the next has started."""
-    made = _of_flask[sys.modules["flask"].request._get_current_object()] = RequestAge()
+    made = RequestAge()
+    _of_flask[sys.modules["flask"].request._get_current_object()] = made
     made.__enter__()
 
 

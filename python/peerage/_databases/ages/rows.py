@@ -35,7 +35,8 @@ def watch(name: str) -> None:
     """Record the load times of rows for all of a library's classes with `__cache_key__`, also future ones."""
     with install(f"{name}.models"):
         library = libraries.BY_NAME[name]
-        library.ages = adapter = library.load("ages")
+        adapter = library.load("ages")
+        library.ages = adapter
         for cls in adapter.watch_classes():
             date_if_declared(cls)
 
@@ -63,7 +64,8 @@ def age_of(state: object) -> Age | None:
     found = ages.get(state)
     if found is None or isinstance(found, Age):
         return found
-    made = ages[state] = Age(found)
+    made = Age(found)
+    ages[state] = made
     return made
 
 

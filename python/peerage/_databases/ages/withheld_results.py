@@ -51,13 +51,17 @@ class Age:
 
     def add(self, key: bytes, result: Result) -> None:
         if self._bytes > BYTES_MAX:
-            self.results, self._bytes = {}, 0
+            self.results = {}
+            self._bytes = 0
         self._bytes += BYTES_OF_ENTRY + len(key) + len(result.item.content)
         self.results[key] = result
 
     def read(self, result: Result, terms: Terms, place: Place) -> Hit | None:
         """Return one of these results as a hit, unless it has expired or was invalidated."""
-        node, item, since, moment = result.node, result.item, result.moment, result.node.moment()
+        node = result.node
+        item = result.item
+        since = result.moment
+        moment = result.node.moment()
         if item.ttl_ms <= (time.monotonic() - result.made) * 1000:
             return None
         if node.invalidated_since(b"", b"", b"", since, 0) and node.invalidated_since(*place, item.tags, since, 0):

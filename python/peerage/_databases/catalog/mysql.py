@@ -19,7 +19,8 @@ QUERIES = (
     "SELECT DISTINCT 'view', table_name, NULLIF(REPLACE(view_definition, CONCAT('`', table_schema, '`.'), ''), '') "
     f"FROM information_schema.views WHERE table_schema {_OWN}",
     *(
-        f"SELECT DISTINCT 'on_{verb}', referenced_table_name, table_name FROM information_schema.referential_constraints "
+        f"SELECT DISTINCT 'on_{verb}', referenced_table_name, table_name "
+        "FROM information_schema.referential_constraints "
         f"WHERE {verb}_rule NOT IN ('RESTRICT', 'NO ACTION')"
         for verb in ("update", "delete")
     ),
@@ -35,7 +36,8 @@ ROUTINES = (
     "SELECT 'routine', routine_name, IF(routine_body = 'SQL', routine_definition, NULL), routine_type, "
     f"routine_schema, specific_name FROM information_schema.routines WHERE routine_schema {_OWN}"
 )
-ER_NO_SUCH_TABLE, ER_OPTION_PREVENTS_STATEMENT = 1146, 1290
+ER_NO_SUCH_TABLE = 1146
+ER_OPTION_PREVENTS_STATEMENT = 1290
 # From this version on, MariaDB lists the triggers of each table that the user may write, without the privilege TRIGGER.
 MARIADB_LISTS_ALL_TRIGGERS = 10, 11
 

@@ -104,7 +104,11 @@ def read_facts(rows: Rows) -> list[Fact]:
         if parent in relations and child in relations
     )
     for parent, child, on_update, on_delete in rows(KEYS):
-        kinds = ["reference", *["on_update"] * (on_update in ACTIONS), *["on_delete"] * (on_delete in ACTIONS)]
+        kinds = ["reference"]
+        if on_update in ACTIONS:
+            kinds.append("on_update")
+        if on_delete in ACTIONS:
+            kinds.append("on_delete")
         if parent in relations and child in relations:
             facts.update((kind, relations[parent], relations[child]) for kind in kinds)
     return list(facts)
@@ -115,7 +119,9 @@ def _add_routines(rows: Rows, listed: list[_Routine], facts: set[Fact]) -> dict[
 
     Return, by OID, each routine that is not written in C: its kind, its name, and VERBS if its parsed body writes."""
     of_extensions = {oid for (oid,) in rows(EXTENSION_ROUTINES)}
-    routines, declared, own = {}, set(), set()
+    routines = {}
+    declared = set()
+    own = set()
     for oid, name, is_volatile, _, is_in_c, takes_text, body, writes, _ in listed:
         if oid not in of_extensions:
             own.add(name)
@@ -135,7 +141,8 @@ def _add_routines(rows: Rows, listed: list[_Routine], facts: set[Fact]) -> dict[
 def _text_runners(listed: list[_Routine]) -> set[int]:
     """Return the OIDs of the routines that may use a string as SQL, by themselves or through other routines."""
     callers: dict[str, list[_Routine]] = {}  # by each word of their code
-    waiting, found = [], set()
+    waiting = []
+    found = set()
     for routine in listed:
         code = routine.body or routine.calls or ""
         is_opaque = (routine.takes_text and not routine.is_pure) if routine.is_in_c else routine.body is None

@@ -82,9 +82,13 @@ class Reading:
     """Holds one reading of the catalog, and caches the tables of each statement that was looked up in it."""
 
     def __init__(self, catalog: Catalog, moment: int, membership: int | None, skipped: Matcher) -> None:
-        self.catalog, self.moment, self.membership, self._skipped = catalog, moment, membership, skipped
+        self.catalog = catalog
+        self.moment = moment
+        self.membership = membership
+        self._skipped = skipped
         self.until = time.monotonic() + CATALOG_S
-        self.id, self.pid = os.urandom(16).hex(), os.getpid()
+        self.id = os.urandom(16).hex()
+        self.pid = os.getpid()
         self.keys: dict[str, Table] = {}  # the key columns of each table, if the database is tracked by row
         self.memo: dict[str, Touched] = {}
         # `plain` has the entries of `memo` that the fast path of `Connection.before` may use: queries that call no
@@ -109,7 +113,8 @@ class Reading:
                 self._outdated = set()
             self._characters += 0 if sql in self._outdated else len(sql) + 500
             self._characters += 0 if found in self._distinct else 64 * len(found.reads)
-            found = self.memo[sql] = self._distinct.setdefault(found, found)
+            found = self._distinct.setdefault(found, found)
+            self.memo[sql] = found
             if (kind is Kind.QUERY and not found.has_calls) or (found.writes and is_plain_write(sql)):
                 self.plain[sql] = found
         return found
@@ -150,10 +155,13 @@ class Database:
     """Holds the last reading of one database's catalog. Threads share it, and one of them reads for all."""
 
     def __init__(self, options: Options) -> None:
-        self.options, self.site = options, options.site
+        self.options = options
+        self.site = options.site
         self.reading: Reading | None = None
         self._failures = 0  # how many readings in a row have failed
-        self._retry_at = self._doubts_until = self._claimed_until = 0.0
+        self._retry_at = 0.0
+        self._doubts_until = 0.0
+        self._claimed_until = 0.0
         self._doubts = 0
         self._unknown: set[str] = set()  # names that the catalog lacks, and that must not cause another reading
         self._temporary: list[frozenset[Fact]] = []
@@ -175,14 +183,16 @@ class Database:
 
     def is_due(self, sql: str) -> bool:
         """Return whether the catalog should be read before this statement is looked up."""
-        reading, now = self.current(), time.monotonic()
+        reading = self.current()
+        now = time.monotonic()
         if now < self._retry_at:
             return False
         # While one thread renews an expired reading, `_claimed_until` lets the other threads go on using the old one.
         if reading is None or now > max(reading.until, self._claimed_until):
             return True
         if now > self._doubts_until:
-            self._doubts, self._doubts_until = 0, now + CATALOG_S
+            self._doubts = 0
+            self._doubts_until = now + CATALOG_S
         return self._doubts < DOUBTS_MAX and bool(self._unknown_in(sql, reading))
 
     def _unknown_in(self, sql: str, reading: Reading) -> list[str]:
@@ -195,7 +205,8 @@ class Database:
         if facts in self._temporary:
             return
         known = [facts, *self._temporary]
-        self._temporary, forgotten = known[:TEMPORARY_MAX], known[TEMPORARY_MAX:]
+        self._temporary = known[:TEMPORARY_MAX]
+        forgotten = known[TEMPORARY_MAX:]
         if (reading := self.reading) is not None:
             catalog = reading.catalog
             kept = catalog.facts.union(catalog.all_facts.difference(*forgotten), *self._temporary)
@@ -217,7 +228,8 @@ class Database:
         try:
             if (inherited := self._inherited()) is None:
                 return self._read(sql, driver, moment, how.is_in_transaction)
-            voucher, has_read = Voucher(self.site.node.native, inherited.id, CATALOG_S), False
+            voucher = Voucher(self.site.node.native, inherited.id, CATALOG_S)
+            has_read = False
             try:
                 how.wait_for(voucher.look_up)
                 if voucher.exists:
@@ -239,7 +251,8 @@ class Database:
         return reading if time.monotonic() < reading.until else None
 
     def _read(self, sql: str, driver: Driver, moment: int, is_in_transaction: bool) -> bool:
-        earlier, membership = self.current(), self.site.membership
+        earlier = self.current()
+        membership = self.site.membership
         self._doubts += 1
         try:
             catalog = Catalog(set(read_facts(driver, is_in_transaction=is_in_transaction)).union(*self._temporary))

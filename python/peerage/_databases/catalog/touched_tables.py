@@ -97,7 +97,8 @@ class Catalog:
         self._codes: dict[tuple[str, str, bool], list[Code]] = {}
         self._clocks: dict[tuple[str, str], bool] = {}
         self.dialect = next(iter(self._texts["dialect"]), "")
-        self.query_safe, self.may_lack_triggers = self._texts["query_safe"], bool(self._texts["hidden_triggers"])
+        self.query_safe = self._texts["query_safe"]
+        self.may_lack_triggers = bool(self._texts["hidden_triggers"])
         self.may_lack_tables = self.dialect == "mysql"
         self.schemas = self._texts["schema"]
         self.temporary = self.relations_in([TEMPORARY]) - self.relations_in(self.schemas.keys() - {TEMPORARY})
@@ -222,7 +223,8 @@ class _Walk:
     It visits each object once, and each table once for each kind of write."""
 
     def __init__(self, catalog: Catalog, skipped_views: frozenset[str], *, strings_are_code: bool) -> None:
-        self._catalog, self._strings_are_code = catalog, strings_are_code
+        self._catalog = catalog
+        self._strings_are_code = strings_are_code
         self._read = set(skipped_views)  # the walk does not enter what it has read already
         self._indirect: set[str] = set()
         self._checked: set[str] = set()  # the tables that the database reads to check foreign keys
@@ -230,7 +232,9 @@ class _Walk:
         self._visited: set[tuple[str, str, bool]] = set()
         self._steps: list[_Step] = []  # the definitions that the walk has yet to follow
         self._writes: list[_Write] = []
-        self._is_query = self._reads_all = self._reads_hidden = False
+        self._is_query = False
+        self._reads_all = False
+        self._reads_hidden = False
         self._causes: set[str] = set()  # the reasons why the statement counts as writing all tables
         self._lock = Lock.NONE
         self._temporary: list[TemporaryDDL] = []
@@ -288,8 +292,10 @@ class _Walk:
 
     def _next_step(self) -> _Step:
         """Take a step off the list. If its DDL concerns only temporary tables, it counts as a write to those."""
-        catalog, step = self._catalog, self._steps.pop()
-        code, ddl = step.code, step.code.temporary
+        catalog = self._catalog
+        step = self._steps.pop()
+        code = step.code
+        ddl = step.code.temporary
         if ddl is None or not (step.can_write and catalog.dialect and catalog.confirms(ddl)):
             return step
         if ddl.has_default and catalog.routines.among(code.words, code.calls):  # each INSERT may call that routine
@@ -310,7 +316,8 @@ class _Walk:
             self._visit("policy", name)
 
     def _follow_step(self, step: _Step) -> None:
-        catalog, code = self._catalog, step.code
+        catalog = self._catalog
+        code = step.code
         named = catalog.relations.among(code.words)
         if step.kind != "statement":
             self._indirect |= named
@@ -336,7 +343,8 @@ class _Walk:
             return
         self._written.add(write)
         self._lock = max(self._lock, Lock.IMPLICIT if write.updates else Lock.INSERT)
-        catalog, name = self._catalog, write.name
+        catalog = self._catalog
+        name = write.name
         self._note_read(name)
         self._visit("trigger", name)
         self._checked.update(catalog.linked("referent", name))

@@ -24,7 +24,9 @@ class Voucher:
     """Looks up or issues the voucher for one reading."""
 
     def __init__(self, node: Node, reading_id: str, ttl_s: float) -> None:
-        self._node, self._key, self._ttl_ms = node, b"%s/%s" % (SCHEMA, reading_id.encode()), int(ttl_s * 1000)
+        self._node = node
+        self._key = b"%s/%s" % (SCHEMA, reading_id.encode())
+        self._ttl_ms = int(ttl_s * 1000)
         self._answer: object = None
 
     def look_up(self) -> None:

@@ -9,4 +9,6 @@ LIBRARY: "Library[tables.WatchedConnection]" = BY_NAME[DJANGO]
 if TYPE_CHECKING:  # this assignment never runs, but makes mypy check each module against its protocol
     from . import ages, tables, transactions
 
-    LIBRARY.ages, LIBRARY.tables, LIBRARY.transactions = ages, tables, transactions
+    LIBRARY.ages = ages
+    LIBRARY.tables = tables
+    LIBRARY.transactions = transactions

@@ -88,7 +88,8 @@ def _renewing(refresh: Callable[..., object]) -> Callable[..., object]:
 
 def _in_snapshot(since: Moments, row: Model) -> Moments:
     """Return `since`, or the start of the snapshot of the row's connection if that is earlier."""
-    adapter, alias = LIBRARY.transactions, row._state.db
+    adapter = LIBRARY.transactions
+    alias = row._state.db
     return earliest(since, adapter.snapshot_of(connections[alias]) if adapter and alias else None)
 
 
@@ -96,7 +97,9 @@ def _dating(iterate: Iterate) -> Iterate:
     """Wrap a queryset's iterator, so that it records the time of its query for each row of a class in `rows.dated`."""
 
     def dated_rows(iterable: query.BaseIterable[Model], paths: list[Path]) -> Iterator[Model]:
-        began, since, ages = moments(), None, rows.ages
+        began = moments()
+        since = None
+        ages = rows.ages
         for row in iterate(iterable):
             # The database is taken from the first row. `queryset.db` would ask the routers again, and a router may name
             # another replica each time.
@@ -182,7 +185,9 @@ def _after_save(instance: Model, created: bool, update_fields: frozenset[str] | 
 
     That is not so if the object has annotations or prefetched rows. Before Django 6.0, a save does not read back the
     values of expressions and generated columns either."""
-    since, fields, held = _saves.pop(instance._state, None), instance._meta.concrete_fields, vars(instance)
+    since = _saves.pop(instance._state, None)
+    fields = instance._meta.concrete_fields
+    held = vars(instance)
     if not created and django.VERSION < (6, 0):
         if names := {field.attname for field in fields if getattr(field, "generated", False)} & held.keys():
             rows.generated[instance._state] = names

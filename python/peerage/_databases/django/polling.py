@@ -17,10 +17,12 @@ from ..polling.source import Connection, name_of
 class AliasSource:
     """Connects to the database that an alias names at startup, even if the site later points the alias elsewhere."""
 
-    is_ambiguous, user = False, weakref.ref(connections)
+    is_ambiguous = False
+    user = weakref.ref(connections)
 
     def __init__(self, alias: str) -> None:
-        self._alias, given = alias, connections.settings[alias]
+        self._alias = alias
+        given = connections.settings[alias]
         self._address = {key: given[key] for key in ("HOST", "PORT", "NAME")}
         options = given["OPTIONS"]
         self.name = name_of(

@@ -31,7 +31,8 @@ class Selects:
 
     def compile(self, compiler: Any, as_sql: Callable[[], Compiled]) -> Compiled:
         """Call a compiler's `as_sql`, and record the SELECT that it makes."""
-        outer, own = self._current, vars(compiler)
+        outer = self._current
+        own = vars(compiler)
         if "get_from_clause" in own or "compile" in own:
             return as_sql()
         compilation = _Compilation(compiler, outer.select if outer else None)
@@ -61,7 +62,8 @@ class _Compilation:
     """Watches one call of a compiler's `as_sql`, by standing in for two of the compiler's methods."""
 
     def __init__(self, compiler: Any, outer: Select | None) -> None:
-        self._compiler, self.select = compiler, Select(outer)
+        self._compiler = compiler
+        self.select = Select(outer)
         self.occurrences: dict[int, Occurrence] = {}
         self.subqueries: list[Select] = []
         # The FROM by alias. It stays empty for a UNION or a filter on a window function, which only wrap inner queries.
@@ -92,7 +94,8 @@ class _Compilation:
         return made
 
     def finish(self, text: str, first_number: int) -> None:
-        compiler, select = self._compiler, self.select
+        compiler = self._compiler
+        select = self.select
         select.text = text
         for number, (alias, source) in enumerate(self._sources.items(), first_number):
             name = source.table_name

@@ -27,7 +27,8 @@ class _Select(Statement):
         self.selects = Selects()
 
     def follow(self, slices: ConnectionSlices, text: str, send: Callable[[str], object], cursor: Any) -> object:
-        query, connection = None, self.compiler.connection
+        query = None
+        connection = self.compiler.connection
         with Overhead(), guard():
             if (query := slices.take_query(self._noted)) is not None:
                 query.explain(*self.selects.found_in(self._noted))

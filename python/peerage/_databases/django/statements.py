@@ -103,7 +103,8 @@ class Statement:
         self._noted = ""  # the SQL as the compiler made it, without added comments or RETURNING
 
     def run(self, execute_sql: Callable[[], object]) -> object:
-        compiler, wrappers = self.compiler, self.compiler.connection.execute_wrappers
+        compiler = self.compiler
+        wrappers = self.compiler.connection.execute_wrappers
         spies = self.spies()
         try:
             vars(compiler).update(spies)
@@ -127,7 +128,8 @@ class Statement:
     def __call__(
         self, execute: Callable[..., object], text: object, parameters: object, many: bool, context: dict[str, Any]
     ) -> object:
-        send, slices = functools.partial(_send, execute, parameters, many, context), None
+        send = functools.partial(_send, execute, parameters, many, context)
+        slices = None
         with guard():
             slices = self._slices_for(text, parameters, context["connection"])
         if slices is None:
@@ -139,7 +141,8 @@ class Statement:
         """Return the object to report to, or None if this is another statement or another wrapper has changed it."""
         if type(self._compiled) is not tuple or parameters is not self._compiled[1] or not isinstance(text, str):
             return None
-        self._noted, record = self._compiled[0], tables_of(connection)
+        record = tables_of(connection)
+        self._noted = self._compiled[0]
         return record.slices if record and restrictions.only_adds_comments(text, self._noted) else None
 
     def follow(self, slices: ConnectionSlices, text: str, send: Callable[[str], object], cursor: Any) -> object:

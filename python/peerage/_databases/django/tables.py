@@ -28,7 +28,8 @@ def watch(options: Options, _engine: None) -> None:
 
 
 class WatchedConnection(Connection[BaseDatabaseWrapper]):
-    driver, note_parameters = staticmethod(driver_of), staticmethod(run_reads.note_parameters)
+    driver = staticmethod(driver_of)
+    note_parameters = staticmethod(run_reads.note_parameters)
     is_set_serializable = staticmethod(is_set_serializable)
 
     def autocommits(self, connection: BaseDatabaseWrapper) -> bool:
@@ -50,7 +51,8 @@ class WatchedConnection(Connection[BaseDatabaseWrapper]):
             result = execute()
             if self.commits_after_fetch(connection, wrapper.cursor):
                 with connection.wrap_database_errors:
-                    result = wrapper.cursor = Fetched(wrapper.cursor)
+                    result = Fetched(wrapper.cursor)
+                    wrapper.cursor = result
         except BaseException as error:
             self.after(connection, sql, transaction, error)
             raise
@@ -76,7 +78,8 @@ def note_unwatched(_connection: BaseDatabaseWrapper, _text: str) -> None:
 def tables_of(row: object) -> list[str]:
     if not isinstance(row, Model):
         return []
-    held, meta = vars(row._state).get("fields_cache", {}), row._meta
+    held = vars(row._state).get("fields_cache", {})
+    meta = row._meta
     reverse = [
         each.related_model for each in meta.related_objects if each.one_to_one and each.get_accessor_name() in held
     ]

@@ -58,7 +58,9 @@ class _Atomic(Transaction):
     def __init__(self, connection: BaseDatabaseWrapper, depth: int) -> None:
         """Begin a transaction. `depth` counts the atomic blocks that a TestCase has put around it."""
         super().__init__(isolates=not depth)
-        self._connection, self._depth, self._thread = weakref.ref(connection), depth, threading.get_ident()
+        self._connection = weakref.ref(connection)
+        self._depth = depth
+        self._thread = threading.get_ident()
         self._block = connection.atomic_blocks[depth] if depth else None
 
     def is_open(self) -> bool:
@@ -192,7 +194,8 @@ class _ConnectionWatch:
         for record in self._open, self._tables:
             if record is not None:
                 record.end()
-        self._open = self._tables = None
+        self._open = None
+        self._tables = None
 
     def _switch_by(
         self, connection: BaseDatabaseWrapper, switch: Callable[..., None], /, *args: object, **kwargs: object
@@ -250,7 +253,10 @@ class _ConnectionWatch:
         **kwargs: object,
     ) -> None:
         """Call the connection's own `commit` or `rollback`, and then end our record of the transaction."""
-        ending, is_sent, has_succeeded, is_known = None, False, False, True
+        ending = None
+        is_sent = False
+        has_succeeded = False
+        is_known = True
         try:
             if commits and self._tables is not None and not connection.in_atomic_block:
                 self._tables.announce()
@@ -402,7 +408,9 @@ def enter_open() -> None:
             transaction.enter()
             # If the connection was not watched until now, assume that its transaction is old and has written.
             if earlier is None:
-                transaction.number, transaction.writes, transaction.has_statement = 0, 1, True
+                transaction.number = 0
+                transaction.writes = 1
+                transaction.has_statement = True
 
 
 keep_from_new_threads()

@@ -66,7 +66,8 @@ class ChangeStatement(Statement):
     def _take(self, slices: ConnectionSlices) -> Returning | None:
         query = self.compiler.query
         meta = query.get_meta().concrete_model._meta
-        name, assigned = plain_name(meta.db_table), [field.column for field, _, _ in getattr(query, "values", ())]
+        name = plain_name(meta.db_table)
+        assigned = [field.column for field, _, _ in getattr(query, "values", ())]
         # A DELETE moves its conditions into a subquery if they join, or use its own table. A row that another
         # transaction has just changed need not meet them any more.
         has_moved = not assigned and restrictions.count_mentions(self._noted, name) > 1

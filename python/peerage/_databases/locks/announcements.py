@@ -15,11 +15,13 @@ from ..._diagnosis.rows import TABLE_SOURCE
 from ..._native import Collector, Error, Node
 from ...keys import KEY_BYTES_MAX
 
-RENEW_S, VALID_S = 2.0, 10.0
+RENEW_S = 2.0
+VALID_S = 10.0
 SKEW_MAX_S = 30.0  # hosts whose clocks differ by more refuse to talk to each other
 MOMENTS_PER_S = 1000 << 20  # see VERSION_TIME_SHIFT in native/core/protocol/message.h
 
-PREFIX, CHANNEL = b"peerage.commits/", TABLE_SOURCE.removesuffix("/").encode()
+PREFIX = b"peerage.commits/"
+CHANNEL = TABLE_SOURCE.removesuffix("/").encode()
 # Each announcement includes this name. It is the label of a result's tables if they are too many to list.
 UNNAMED = ""
 
@@ -41,7 +43,9 @@ class Announcements:
 
     def __init__(self, node: Member, sender: Callable[[Change], object], owed: Callable[[], Iterable[str]]) -> None:
         """`owed` returns the tables whose invalidation has failed, or whose write the server may still commit."""
-        self._node, self._sender, self._owed = node, sender, owed
+        self._node = node
+        self._sender = sender
+        self._owed = owed
         self._reset()
 
     def _reset(self) -> None:
@@ -129,13 +133,15 @@ class Announcements:
 
     def _valid_since(self) -> int:
         """Return a moment that is at least VALID_S ago, even if the clock of versions has leapt since."""
-        now, moments = time.monotonic(), self._moments
+        now = time.monotonic()
+        moments = self._moments
         if not moments or now > moments[-1][0] + 0.5:
             moment = self._node.native.moment()
             # The first reading may come directly after a leap, which this very node may have caused.
             moments = moments or [(-math.inf, max(moment - int((VALID_S + SKEW_MAX_S) * MOMENTS_PER_S), 0))]
             expired = sum(at < now - VALID_S for at, _ in moments[1:])
-            moments = self._moments = [*moments[expired:], (time.monotonic(), moment)]
+            moments = [*moments[expired:], (time.monotonic(), moment)]
+            self._moments = moments
         return moments[0][1]
 
 

@@ -32,7 +32,9 @@ def locks_of(node: Node, calls: Calls) -> CallerLocks | None:
 
 class CallerLocks:
     def __init__(self, node: Node, calls: Calls, found: list[holders.Holder]) -> None:
-        self._node, self._calls, self._holders = node, calls, found
+        self._node = node
+        self._calls = calls
+        self._holders = found
         self._transactions = [each.transaction for each in found]
         self._state = [
             (each.transaction.number, each.waits, each.transaction.setbacks, each.is_serializable) for each in found
@@ -73,12 +75,16 @@ class CallerLocks:
 
     def recall(self, keys: Iterable[Hashable], written: frozenset[str], outer: Run | None) -> dict[Hashable, Hit]:
         """Return the results for these keys that the holders have computed, and that are still right for them."""
-        results, places, found = self._results(), self._calls.places, {}
+        results = self._results()
+        places = self._calls.places
+        found = {}
         kept = {key: result for key in keys if (result := results.get((self._node, places[key][0])))}
         if not kept:
             return {}
         unflushed = self._unflushed()
-        sessions, writes, changed = self._sessions(), None if unflushed else self._writes(), written | unflushed
+        sessions = self._sessions()
+        writes = None if unflushed else self._writes()
+        changed = written | unflushed
         for key, result in kept.items():
             is_changed = changed and (UNNAMED in result.tables or not changed.isdisjoint(result.tables))
             if is_changed or not unflushed <= result.unflushed:
@@ -102,7 +108,9 @@ class CallerLocks:
         """Keep the results of a run, unless the holders' state has changed in it. Return whether all were kept."""
         if after._state != self._state or run.lock_state not in (None, self._state):
             return False
-        results, tables, sessions = self._results(), tables_in(header.names), self._sessions()
+        results = self._results()
+        tables = tables_in(header.names)
+        sessions = self._sessions()
         moment = self._moment if run.oldest_moment is None else min(self._moment, run.oldest_moment)
         writes = self._writes() if run.has_unfollowed_reads else None
         values = {

@@ -22,7 +22,8 @@ class ConnectionLocks:
 
     def _holder(self, transaction: Transaction | None) -> Holder:
         if (holder := self._holders.get(transaction)) is None:
-            holder = self._holders[transaction] = hold(transaction or StandIn(self))
+            holder = hold(transaction or StandIn(self))
+            self._holders[transaction] = holder
         elif transaction is None:
             holder.transaction.enter()
         return holder

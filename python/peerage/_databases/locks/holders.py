@@ -53,7 +53,8 @@ def hold(transaction: Transaction) -> Holder:
     if (holder := holders.get(transaction)) is None:
         if len(holders) % PRUNE_EVERY == PRUNE_EVERY - 1:
             _prune()
-        holder = holders[transaction] = Holder(transaction)
+        holder = Holder(transaction)
+        holders[transaction] = holder
     return holder
 
 

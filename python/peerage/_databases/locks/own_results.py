@@ -52,7 +52,8 @@ class OwnResults(dict[tuple[Node, bytes], OwnResult]):
 
     def __init__(self, state: object) -> None:
         super().__init__()
-        self.state, self._bytes = state, 0
+        self.state = state
+        self._bytes = 0
 
     def keep(self, node: Node, key: bytes, result: OwnResult) -> None:
         if len(self) >= RESULTS_MAX or self._bytes > RESULT_BYTES_MAX:

@@ -27,7 +27,9 @@ class Choice:
     def resolved(self, catalogs: Sequence[Catalog]) -> Choice:
         """Return a copy that also understands the entries with a schema, quotes or the name of a view."""
         made = copy.copy(self)
-        made._by_entry, made._unknown, made._skipped = {}, {}, skipped_by(self.skipped, catalogs)
+        made._by_entry = {}
+        made._unknown = {}
+        made._skipped = skipped_by(self.skipped, catalogs)
         for entry in self.listed:
             if tables := meaning_of(entry, catalogs).tables:
                 made._by_entry[entry] = matcher_of((entry,), tables)

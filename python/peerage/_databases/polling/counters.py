@@ -135,8 +135,10 @@ class Counters:
     """Polls through one connection."""
 
     def __init__(self, connection: Connection, choice: Choice) -> None:
-        self._connection, self._choice = connection, choice
-        self._layout, self._catalog_version = Layout(choice, (), (), None), None
+        self._connection = connection
+        self._choice = choice
+        self._layout = Layout(choice, (), (), None)
+        self._catalog_version = None
         self._seconds = 0.0
         if getattr(connection, "autocommit", False):
             connection.autocommit = False
@@ -159,7 +161,8 @@ class Counters:
             choice = self._choice
             if choice.needs_catalog({name.casefold() for _, name, _ in tables or ()}):
                 choice = choice.resolved([Catalog(read_facts(self._rows))])
-            self._layout, self._catalog_version = Layout(choice, tables or (), links or (), definitions), version
+            self._layout = Layout(choice, tables or (), links or (), definitions)
+            self._catalog_version = version
         layout = self._layout
         [counts] = self._select(COUNTS.format(oids=layout.oids))
         # End the transaction, because within one, PostgreSQL keeps returning the same counters. A rollback would

@@ -54,15 +54,22 @@ class Poller:
     def __init__(
         self, site: Site, source: Source, choice: Choice, stores: Stores, address: str, is_wanted: Callable[[], bool]
     ) -> None:
-        self._site, self._source, self._choice = site, source, choice
-        self._address, self._is_wanted = address, is_wanted
-        self._stores, self._last = stores, LastSnapshot(stores.of_name)
+        self._site = site
+        self._source = source
+        self._choice = choice
+        self._address = address
+        self._is_wanted = is_wanted
+        self._stores = stores
+        self._last = LastSnapshot(stores.of_name)
         self._turn = Turn(LocalStore() if source.is_ambiguous else stores.of_name)
-        self.identity, self._identity_turn = "", Turn(LocalStore())  # these are set by a connection's first poll
+        # A connection's first poll sets these two.
+        self.identity = ""
+        self._identity_turn = Turn(LocalStore())
         self._status = Status(began_at=time.time())
         self._reader: Reader | None = None  # None unless this worker is the one that polls
         self._stuck: list[Reader] = []
-        self._wakeup, self._is_stopped = greenlets.Wakeup(), False
+        self._wakeup = greenlets.Wakeup()
+        self._is_stopped = False
         self._thread = greenlets.start_thread("poll", self._run)
 
     @property
@@ -116,7 +123,8 @@ class Poller:
         if len(self._stuck) >= STUCK_MAX:
             return Failure(TimeoutError(f"{STUCK_MAX} earlier connections still wait for the server"))
         try:
-            self._reader = reader = Reader(self._source, self._choice, self._wakeup)
+            reader = Reader(self._source, self._choice, self._wakeup)
+            self._reader = reader
         except RuntimeError as error:  # Python could not start the reader's thread
             return Failure(error)
         try:
@@ -144,7 +152,8 @@ class Poller:
         """Take the turn of the database that has answered. Return False if it is polled under another name."""
         self._identity_turn.give_up()
         store = self._stores.of_identity(identity)
-        self.identity, self._identity_turn = identity, Turn(store)
+        self.identity = identity
+        self._identity_turn = Turn(store)
         if is_taken := self._identity_turn.take(self._status, TURN_S):
             self._last.load(store)
         return is_taken
@@ -181,7 +190,8 @@ class Poller:
             )
 
     def _pause_after(self, failure: Failure) -> None:
-        error, status = failure.error, self._status
+        error = failure.error
+        status = self._status
         is_unfit = isinstance(error, Unfit)
         reason = str(error) if is_unfit else printable(" ".join(text_of(error).split()))[:300]
         status = status._replace(poller="", failure=reason, is_replica=isinstance(error, Replica))

@@ -25,7 +25,9 @@ class Reader:
     """Connects, and polls at each `ask`, until it is closed or a poll fails. It sets `answered` after each poll."""
 
     def __init__(self, source: Source, choice: Choice, answered: greenlets.Wakeup) -> None:
-        self._source, self._choice, self._answered = source, choice, answered
+        self._source = source
+        self._choice = choice
+        self._answered = answered
         self._asked = greenlets.Wakeup()
         self._is_closed = False
         self.answer: Poll | Failure | None = None  # None while a poll is under way

@@ -68,7 +68,8 @@ class Turn:
     """Takes, renews and gives up one process's right to poll a database."""
 
     def __init__(self, store: Store) -> None:
-        self._store, self._name = store, secrets.token_hex(8)
+        self._store = store
+        self._name = secrets.token_hex(8)
 
     def of_another(self) -> Status | None:
         """Return the status of the process that polls, or None if that is this process or nobody."""
@@ -111,7 +112,8 @@ class LastSnapshot:
 
         A snapshot with a new `epoch`, as after a restart of the server, is stored at once. If the next poller found the
         old epoch, it would invalidate all tables again."""
-        self.snapshot, age = snapshot, time.monotonic() - self._stored_at
+        self.snapshot = snapshot
+        age = time.monotonic() - self._stored_at
         if self._stored is None or self._stored.epoch != snapshot.epoch or age > REFRESH_S:
             self._save(snapshot)
         elif age > STORE_S:
@@ -126,4 +128,5 @@ class LastSnapshot:
         with contextlib.suppress(TooBigError):
             for store in self._stores:
                 store.set("snapshot", json.dumps(snapshot), SNAPSHOT_TTL_S)
-        self._stored, self._stored_at = snapshot, time.monotonic()
+        self._stored = snapshot
+        self._stored_at = time.monotonic()

@@ -24,7 +24,8 @@ class ConnectionSlices:
 
     def __init__(self, tables: Callable[[], Mapping[str, Table]], pauses: Pauses) -> None:
         """`tables` returns the database's tables by name, or an empty mapping while its schema is unknown."""
-        self._tables, self._pauses = tables, pauses
+        self._tables = tables
+        self._pauses = pauses
         self._written = Written()
         self._query: Query | None = None
         self._write: tuple[str, Touched] | None = None

@@ -72,7 +72,8 @@ def spread(
         and target.occurrence in tables
         and target.name in tables[target.occurrence].keys
     ]
-    offers, final = dict(own), dict[int, Cut]()
+    offers = dict(own)
+    final = dict[int, Cut]()
     while offers:
         best = min(offers, key=lambda number: _rank(offers[number]))
         final[best] = offers.pop(best)

@@ -122,7 +122,8 @@ def read_tables(rows: Rows) -> dict[str, Table]:
         if _PLAIN_NAME.fullmatch(column) and not is_generated:
             columns[oid].append((column, Key(is_uuid, position)))
     obstacles = {oid: f"it has {what}" for oid, what in sorted(rows(OBSTACLES))}
-    statistics, unique = read_statistics(rows), read_unique_keys(rows)
+    statistics = read_statistics(rows)
+    unique = read_unique_keys(rows)
     tables: dict[str, Table] = {}
     for oid, name, width, may_lock in rows(TABLES):
         obstacle = obstacles.get(oid, "" if _PLAIN_NAME.fullmatch(name) else "its name is no plain word")

@@ -77,7 +77,8 @@ class Lookup:
     """Holds the statement that finds the values of some joined columns."""
 
     def __init__(self, wanted: Collection[Joined], pauses: Pauses) -> None:
-        self._wanted, self._pauses = list(dict.fromkeys(wanted)), pauses
+        self._wanted = list(dict.fromkeys(wanted))
+        self._pauses = pauses
         self._columns = list(dict.fromkeys(each for joined in wanted for each in _chain(joined)))
         self._steps = list(dict.fromkeys(each.source for each in self._columns))
 
@@ -95,7 +96,8 @@ class Lookup:
 
     def _statement(self, placeholder: str) -> tuple[str, list[str]]:
         """Return the SQL and its parameters. Its row has each step's count, and then each wanted column's values."""
-        steps, parameters = [], []
+        steps = []
+        parameters = []
         for number, step in enumerate(self._steps):
             if isinstance(step.values, Joined):
                 values = f"peerage_values_{self._columns.index(step.values)}"
@@ -103,7 +105,8 @@ class Lookup:
             else:
                 parameters.append("{" + ",".join(step.values) + "}")
                 kind = _type_of(is_uuid=step.table.keys[step.column].is_uuid)
-                values, guards = f"CAST({placeholder.format(len(parameters))} AS text)::{kind}[]", []
+                values = f"CAST({placeholder.format(len(parameters))} AS text)::{kind}[]"
+                guards = []
             steps.append(self._step(number, values, guards))
         outputs = [f"peerage_count_{number}" for number in range(len(steps))]
         outputs += [
@@ -118,12 +121,15 @@ class Lookup:
         columns = {at: each for at, each in enumerate(self._columns) if each.source is step}
         if step.is_indexed:
             # Given an order and a limit that it can't foresee, the planner takes the index, however common a value is.
-            before, count = "", "count(*)"
+            before = ""
+            count = "count(*)"
             search = f'= ANY ({values}) ORDER BY "{step.column}" LIMIT (SELECT {ROWS_MAX + 1})'
         else:
-            is_small, name = f"peerage_small_{number}", step.spelling.replace("\\", "\\\\").replace("'", "''")
+            is_small = f"peerage_small_{number}"
+            name = step.spelling.replace("\\", "\\\\").replace("'", "''")
             before = f"(SELECT pg_relation_size(E'{name}') <= {SMALL_BYTES} AS {is_small}) size_{number}, "
-            count, guards = f"CASE WHEN {is_small} THEN count(*) END", [*guards, is_small]
+            count = f"CASE WHEN {is_small} THEN count(*) END"
+            guards = [*guards, is_small]
             search = f"IN (SELECT unnest({values}))"
         where = " AND ".join([*guards, f'"{step.column}" {search}'])
         selected = ", ".join(

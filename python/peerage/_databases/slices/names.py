@@ -21,7 +21,8 @@ from .keys import Table, Values
 
 # All workers together send at most this many different names in this many seconds. A node's record of invalidations
 # has room for 65,536 names and is cleaned up every 20 s. If it overflows, the node drops all results that depend on it.
-WINDOW_NAMES_MAX, WINDOW_S = 16_384, 10.0
+WINDOW_NAMES_MAX = 16_384
+WINDOW_S = 10.0
 
 
 def of_whole_table(table: str) -> str:
@@ -58,7 +59,8 @@ class Budget:
 
     def __init__(self, count_members: Callable[[], int]) -> None:
         self._count_members = count_members
-        self._until, self._left = 0.0, 0
+        self._until = 0.0
+        self._left = 0
         self._sent: dict[str, set[str]] = {}
 
     def allows(self, table: str, names: Collection[str]) -> bool:
@@ -66,7 +68,8 @@ class Budget:
 
         A table may use only as many names as remain free afterwards, so a busy table leaves room for the others."""
         if (now := time.monotonic()) > self._until:
-            self._until, self._sent = now + WINDOW_S, {}
+            self._until = now + WINDOW_S
+            self._sent = {}
             self._left = WINDOW_NAMES_MAX // max(self._count_members(), 1)
         sent = self._sent.setdefault(table, set())
         new = set(names) - sent

@@ -61,7 +61,9 @@ class Query:
     `found` is safe at any time. An adapter narrows it by `explain` before the statement, and by `look_up` after it."""
 
     def __init__(self, text: str, touched: Touched, setting: Setting) -> None:
-        self.text, self._touched, self._setting = text, touched, setting
+        self.text = text
+        self._touched = touched
+        self._setting = setting
         self.found: dict[str, list[Slices] | str] = dict.fromkeys(
             touched.reads, reasons.UNEXPLAINED if setting.tables else reasons.NO_ROWS
         )
@@ -117,7 +119,8 @@ class Query:
         """Settle a table whose occurrences all have a cut, or let it await the lookup."""
         joined = [cut.values for cut, _ in cuts if isinstance(cut.values, Joined)]
         if joined and not (reason := self._why_no_lookup(name, joined)):
-            self.found[name], self._waiting[name] = reasons.LOOKUP_FAILED, cuts
+            self.found[name] = reasons.LOOKUP_FAILED
+            self._waiting[name] = cuts
         else:
             self._settle(name, _slices_of(cuts, dict.fromkeys(joined, reason) if joined else {}))
 

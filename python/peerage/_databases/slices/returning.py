@@ -40,8 +40,11 @@ class Returning:
     """Holds the text that is sent in place of one statement, and reports what that has written."""
 
     def __init__(self, change: Change, text: str, *, has_one_condition: bool) -> None:
-        self._change, self.original, self.text = change, text, text
-        self._columns, self._earlier = change.unknown_columns(), change.overwritten_columns()
+        self._change = change
+        self.original = text
+        self.text = text
+        self._columns = change.unknown_columns()
+        self._earlier = change.overwritten_columns()
         self._is_by_primary = has_one_condition and change.table.primary in change.restricted
         clauses = clauses_of(text) if self._columns or self._earlier else None
         self._has_own_rows = bool(clauses and clauses.returned)
@@ -81,7 +84,8 @@ class Returning:
 
     def finish(self, cursor: Any, guard: Guard) -> Any:
         """Report the statement that a cursor has run. Return a cursor with the result of the original statement."""
-        count, arrays = cursor.rowcount, None
+        count = cursor.rowcount
+        arrays = None
         if self.text is not self.original:
             rows = cursor.fetchmany(VALUES_MAX + 1)
             arrays = [row[next(reversed(row))] if isinstance(row, dict) else row[-1] for row in rows]
@@ -110,7 +114,9 @@ class _OriginalResult:
 
     def __init__(self, statement: Returning, cursor: Any, count: int, fetched: Sequence[Any] | None) -> None:
         """`fetched` are the rows that were taken from the cursor, or None if the original statement returns none."""
-        self._statement, self._cursor, self.rowcount = statement, cursor, count
+        self._statement = statement
+        self._cursor = cursor
+        self.rowcount = count
         self.description = None if fetched is None else cursor.description[:-1]
         self._rows = _own_rows(cursor, fetched or ())
 

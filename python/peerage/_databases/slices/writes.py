@@ -62,7 +62,8 @@ class Insert:
     """Collects the values of the rows that one INSERT adds."""
 
     def __init__(self, target: Target) -> None:
-        self.table, self._target = target.table, target
+        self.table = target.table
+        self._target = target
         self._values: dict[str, Values] = {}
 
     def give(self, column: str, values: Iterable[object]) -> None:
@@ -87,7 +88,8 @@ class Change:
         """`assigned` are the columns that an UPDATE sets, and `columns` are all columns of the ORM's model.
 
         Only the model's columns are queried later, because a migration may have dropped any other column."""
-        self.table, self._target = target.table, target
+        self.table = target.table
+        self._target = target
         self._columns = [column for column in self.table.keys if column in columns]
         self._assigned = frozenset(map(plain_name, assigned))
         # The values with which the WHERE compares each column, up to one more than VALUES_MAX.

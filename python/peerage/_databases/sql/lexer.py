@@ -86,7 +86,9 @@ def _tokens(text: str, dialect: re.Pattern[str]) -> Iterator[_Token]:
     """Yield the strings, quoted names and comments of a text."""
     end = 0
     while found := dialect.search(text, end):
-        kind, token, (start, end) = found.lastgroup, found[0], found.span()
+        kind = found.lastgroup
+        token = found[0]
+        (start, end) = found.span()
         if kind == "name":
             yield start, end, '"', True
         elif kind in ("string", "setting_string"):
@@ -119,10 +121,12 @@ def _lower(text: str) -> str:
 
 def _lex(text: str, dialect: re.Pattern[str]) -> tuple[str, bool]:
     parts: list[str] = []
-    done, is_certain = 0, True
+    done = 0
+    is_certain = True
     for start, end, quote, is_token_certain in _tokens(text, dialect):
         parts += text[done:start], quote + "_" * (end - start - 2) + quote if quote else " " * (end - start)
-        done, is_certain = end, is_certain and is_token_certain
+        done = end
+        is_certain = is_certain and is_token_certain
     return _lower("".join(parts) + text[done:]), is_certain
 
 

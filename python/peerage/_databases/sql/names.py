@@ -62,7 +62,8 @@ def sources_of(sql: str, database: str = "") -> set[str]:
     Names of CTEs, functions and system tables are left out. So is a FROM that belongs to a function, as in EXTRACT."""
     # If the caller names no dialect, a text with a backtick is read as MySQL, which quotes names in that way.
     code, _ = lex(sql, database or ("mysql" if "`" in sql else ""))
-    names, has_query = set(), [False]  # for each open parenthesis, whether a statement has begun inside it
+    names = set()
+    has_query = [False]  # for each open parenthesis, whether a statement has begun inside it
     for clause in _CLAUSE.finditer(code):
         if clause[0] == "(":
             has_query.append(False)

@@ -70,7 +70,8 @@ _remembered_doubt_about = functools.lru_cache(maxsize=1000)(_doubt_about)
 
 def _has_inner_comment(text: str, code: str) -> bool:
     """Return whether a comment may hide a condition. A /* */ around the statement, as tracing tools add, is fine."""
-    first, last = len(code) - len(code.lstrip()), len(code.rstrip())
+    first = len(code) - len(code.lstrip())
+    last = len(code.rstrip())
     return any(
         code[found.start()] == " " and (found[0] == "--" or first < found.start() < last)
         for found in _COMMENT_START.finditer(text)

@@ -55,7 +55,8 @@ def split_off(text: str, code: str) -> tuple[TemporaryDDL | None, str]:
     """Return such DDL of a text, if it has any, and the code in which that DDL is blanked out."""
     if _LINK.search(code):
         return None, code
-    creations, rest = list(_CREATION.finditer(code)), _blanked(_CREATION, code)
+    creations = list(_CREATION.finditer(code))
+    rest = _blanked(_CREATION, code)
     listed = []
     for pattern in _REMOVAL, *_CHANGES:
         listed.append(

@@ -105,7 +105,8 @@ def must_follow_closely(sql: str, database: str = "") -> bool:
 
     Such a query would begin a transaction, after which PostgreSQL refuses SET TRANSACTION, and MySQL refuses many
     settings. It would also change the answer of a function such as FOUND_ROWS()."""
-    first, lowered = first_word(sql, database), sql.lower()
+    first = first_word(sql, database)
+    lowered = sql.lower()
     if first == "set":
         return database != "postgresql" or "transaction" in lowered or "begin" in lowered
     return first in ("begin", "start") or bool(_ABOUT_LAST_STATEMENT.search(lowered))

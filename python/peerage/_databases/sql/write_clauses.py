@@ -32,7 +32,8 @@ def clauses_of(text: str) -> Clauses | None:
 def _clauses_of(text: str) -> Clauses | None:
     if (start := _TARGET.match(text)) is None:
         return None
-    target, code = start[1], lex(text, "postgresql")[0]
+    target = start[1]
+    code = lex(text, "postgresql")[0]
     marks = list(_outer_marks(code, start.end()))
     places = {mark[0]: mark.start() for mark in marks}
     end = places.get("returning", len(text))

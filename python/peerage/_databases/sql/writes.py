@@ -91,7 +91,9 @@ def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_a
         return Code(words, calls, lock=lock_of(text, database))
     procedures = frozenset(name_at(text, call) for call in _PROCEDURE.finditer(code))
     code = _without_for(code)
-    verbs, targets, is_hidden = set(), set(), False
+    verbs = set()
+    targets = set()
+    is_hidden = False
     for verb in _VERB.finditer(code):
         verbs.add(verb[0])
         if target := _TARGET.match(code, verb.start()):

@@ -9,5 +9,7 @@ LIBRARY: "Library[tables.WatchedConnection]" = BY_NAME[SQLALCHEMY]
 if TYPE_CHECKING:  # these assignments never run, but make mypy check each module against its protocols
     from . import ages, tables, transactions
 
-    LIBRARY.ages, LIBRARY.tables, LIBRARY.transactions = ages, tables, transactions
+    LIBRARY.ages = ages
+    LIBRARY.tables = tables
+    LIBRARY.transactions = transactions
     _: SessionAdapter[Any] = ages

@@ -23,7 +23,9 @@ from ..moments import Moments, earliest, moments
 from . import LIBRARY
 from .sessions import SessionRecord, record_of_session
 
-STATEMENT, SINCE = "peerage_statement", "peerage_since"  # our keys in `QueryContext.attributes`
+# Our keys in `QueryContext.attributes`.
+STATEMENT = "peerage_statement"
+SINCE = "peerage_since"
 PATCHES = "sqlalchemy.rows", "sqlalchemy.sessions"
 
 
@@ -85,7 +87,8 @@ def _since(context: QueryContext | None) -> Moments | None:
     if notes is None or STATEMENT not in notes:
         return None
     if SINCE not in notes:  # compute the time at the query's first row, and reuse it for the others
-        (began, dialect), adapter = notes[STATEMENT], LIBRARY.transactions
+        (began, dialect) = notes[STATEMENT]
+        adapter = LIBRARY.transactions
         snapshot = adapter.snapshot_of(context.session) if context and adapter and dialect != "sqlite" else None
         notes[SINCE] = earliest(began, snapshot)
     found: Moments = notes[SINCE]
@@ -150,7 +153,8 @@ def _recording(connect: Callable[..., object]) -> Callable[..., object]:
             note_failure("sqlalchemy.sessions", error)
             return connect(session, *args, **kwargs)
         connection = connect(session, *args, **kwargs)
-        record.last_statement, record.dialect = now, getattr(getattr(connection, "dialect", None), "name", "")
+        record.last_statement = now
+        record.dialect = getattr(getattr(connection, "dialect", None), "name", "")
         return connection
 
     return connection_for_bind

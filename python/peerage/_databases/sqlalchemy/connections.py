@@ -57,7 +57,8 @@ def has_autocommit_on(connection: Connection) -> bool:
 def ask_for_level(connection: Connection, record: ConnectionRecord) -> None:
     """Ask the server for a connection's isolation level, because a `connect` listener may have changed it."""
     if "isolation_level" not in connection.get_execution_options():
-        dialect, driver = connection.dialect, connection.connection.dbapi_connection
+        dialect = connection.dialect
+        driver = connection.connection.dbapi_connection
         record.level = connection.default_isolation_level or ""
         if driver is not None and not is_snapshot(record.level) and dialect.name in ("postgresql", "mysql", "mariadb"):
             try:

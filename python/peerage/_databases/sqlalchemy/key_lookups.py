@@ -98,7 +98,8 @@ def counts_all_rows(context: Any) -> bool:
 
 def lookup_for(context: Any, change: Change, conditions: int) -> Lookup | None:
     """Return the lookup for a statement with so many conditions, or None if it needs none, or can have none."""
-    clauses, count = clauses_of(context.statement), len(context.compiled_parameters)
+    clauses = clauses_of(context.statement)
+    count = len(context.compiled_parameters)
     if not (clauses and change.unknown_columns() and context.dialect.paramstyle in PLACEHOLDERS) or count > VALUES_MAX:
         return None
     for key in sorted(change.table.unique):

@@ -75,7 +75,8 @@ class OtherEngine:
     """Checks the statements of one unwatched engine, and warns at its first write to a table that is watched."""
 
     def __init__(self, database: Database) -> None:
-        self.database, self._has_reported = database, False
+        self.database = database
+        self._has_reported = False
         self._harmless: set[str] = set()
         self._temporary: set[str] = set()  # the names of the temporary tables that this engine has made
 
@@ -95,7 +96,8 @@ class OtherEngine:
         """Return the tables that a statement writes, apart from temporary ones.
 
         If the watched engine has not read the catalog yet, the answer comes from the statement's text alone."""
-        kind, reading = kind_of(text), self.database.reading
+        kind = kind_of(text)
+        reading = self.database.reading
         if kind in (Kind.DEFINITION, Kind.DYNAMIC):
             return self._changed_by_definition(first_word(text), words_of(text.casefold()))
         if kind is Kind.CONTROL or effect_of(text) is READ:

@@ -30,8 +30,10 @@ class EngineSource:
             )
         while hasattr(engine, "_proxied"):  # a copy that `execution_options` has made keeps its original alive
             engine = engine._proxied
-        self.name, self._is_async = _name_of(engine), engine.dialect.is_async
-        self.is_ambiguous, self.user = engine.dialect in _numbers, weakref.ref(engine)
+        self.name = _name_of(engine)
+        self._is_async = engine.dialect.is_async
+        self.is_ambiguous = engine.dialect in _numbers
+        self.user = weakref.ref(engine)
         self._create = cast("Callable[[None], Connection]", engine.pool._invoke_creator)
 
     def is_under_test(self) -> bool:

@@ -79,7 +79,10 @@ class _Reader:
     def __init__(
         self, compiler: Any, select: Select, tables: list[tuple[From, str]], compiled: list[tuple[object, Select]]
     ) -> None:
-        self._compiler, self._select, self._tables, self._compiled = compiler, select, tables, compiled
+        self._compiler = compiler
+        self._select = select
+        self._tables = tables
+        self._compiled = compiled
         self._subqueries = [(made_from, each) for made_from, each in compiled if each.outer is select]
         self._trusts_joins = False
 
@@ -104,7 +107,8 @@ class _Reader:
         elif isinstance(source, selectable.Join):
             self._add_join(source, conjuncts)
         else:
-            found, sources = self._add_leaf(source, conjuncts), self._select.sources
+            found = self._add_leaf(source, conjuncts)
+            sources = self._select.sources
             if (alias := self._alias_of(source)) is None:  # raw SQL, which may hide the aliases of outer queries
                 self._select.outer = None
             else:
@@ -157,13 +161,15 @@ class _Reader:
     def _equalities(self, conjuncts: Sequence[Any]) -> Iterator[Equality]:
         for each in conjuncts:
             if isinstance(each, BinaryExpression) and each.operator is operators.eq and is_plain(each):
-                left, right = self._reference(each.left), self._reference(each.right)
+                left = self._reference(each.left)
+                right = self._reference(each.right)
                 if left and right:
                     yield left, right
 
     def _add_subquery_condition(self, condition: Any) -> None:
         if isinstance(condition, BinaryExpression) and condition.operator is operators.in_op:
-            column, inner = self._reference(condition.left), _made_from(condition.right, self._subqueries)
+            column = self._reference(condition.left)
+            inner = _made_from(condition.right, self._subqueries)
             if column and inner:
                 self._select.memberships.append((column, inner))
         elif isinstance(condition, UnaryExpression):

@@ -44,7 +44,8 @@ _known: WeakKeys[Session | Connection, _Serializable] = WeakKeys()
 def _note(subject: Session | Connection, *, is_serializable: bool) -> None:
     if is_serializable:
         holder = hold(_known.get(subject) or _known.setdefault(subject, _Serializable(subject)))
-        holder.is_serializable, holder.has_begun = True, False
+        holder.is_serializable = True
+        holder.has_begun = False
     elif _known and (earlier := _known.pop(subject, None)) is not None:
         release(earlier)
 

@@ -125,7 +125,8 @@ def unflushed_stay(session: Session, *, with_added: bool) -> Callable[[], bool]:
     The application can discard them without a rollback, for example with `Session.refresh`."""
     changed = [(row, _modified(row)) for row in (*(session.new if with_added else ()), *session.dirty)]
     # The reference is weak, so that a session which the application drops is collected and frees its connection.
-    deleted, reference = list(session.deleted), weakref.ref(session)
+    deleted = list(session.deleted)
+    reference = weakref.ref(session)
 
     def stay() -> bool:
         return (
@@ -145,7 +146,8 @@ def sessions_in(given: object) -> frozenset[weakref.ref[Any]]:
 
     The search runs no code of the application."""
     found: set[Any] = set()
-    level, seen = [given], {id(given)}
+    level = [given]
+    seen = {id(given)}
     for _ in range(SEARCH_DEPTH):
         below = []
         for holder in level:

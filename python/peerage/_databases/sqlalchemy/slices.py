@@ -83,7 +83,8 @@ def _noting_write(get_parameters: Callable[..., Any]) -> Callable[..., Any]:
 def _making_cursor(create: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(create)
     def create_cursor(context: Any, *args: object, **kwargs: object) -> object:
-        cursor, shape = create(context, *args, **kwargs), getattr(getattr(context, "compiled", None), SHAPE, None)
+        cursor = create(context, *args, **kwargs)
+        shape = getattr(getattr(context, "compiled", None), SHAPE, None)
         if shape is not None and shape.write is not None:
             with guard():
                 return cursor_for(context, shape.write, cursor)

@@ -57,7 +57,8 @@ def watch(options: Options, engine: Engine) -> None:
 
 
 class WatchedConnection(Connection[sqlalchemy.Connection]):
-    driver, autocommits = staticmethod(driver_of), staticmethod(has_autocommit_on)
+    driver = staticmethod(driver_of)
+    autocommits = staticmethod(has_autocommit_on)
 
     def __init__(self, database: Database, *, is_async: bool) -> None:
         super().__init__(database)
@@ -139,9 +140,11 @@ class _Statement:
     def __init__(
         self, record: WatchedConnection, context: DefaultExecutionContext, sql: str, transaction: Transaction | None
     ) -> None:
-        self._record, self._context = record, context
+        self._record = record
+        self._context = context
         self._post_exec: Callable[[], None] = context.post_exec
-        self._sql, self._transaction = sql, transaction
+        self._sql = sql
+        self._transaction = transaction
 
     def __call__(self) -> None:
         context = self._context
@@ -211,7 +214,8 @@ class Objects:
             self._add_all(session, reads)
 
     def note_attached(self, row: object) -> None:
-        self._attached, self._reader = self._attached | tables_of(row), None
+        self._attached = self._attached | tables_of(row)
+        self._reader = None
 
     def _begin_use(self, session: Session, reads: Reads) -> None:
         if self._reader is None or self._reader() is not reads:

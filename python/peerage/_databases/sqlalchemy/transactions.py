@@ -250,7 +250,8 @@ def _after_own_commit(post_exec: Callable[[], None], ended: Tracked, connection:
 
 
 def _on_error(context: ExceptionContext) -> None:
-    connection, error = context.connection, context.original_exception
+    connection = context.connection
+    error = context.original_exception
     if connection is None or connection.invalidated or (record := _existing_record(connection)) is None:
         return
     if record.tables is not None:
@@ -296,7 +297,11 @@ def _end_by(
     **kwargs: object,
 ) -> None:
     """Call the dialect's own method for a commit or rollback, and then end our records of the transaction."""
-    record, ending, is_sent, has_succeeded, is_known = None, None, False, False, True
+    record = None
+    ending = None
+    is_sent = False
+    has_succeeded = False
+    is_known = True
     try:
         if kwargs.get("recover") and is_commit and isinstance(connection, Connection):
             _note_recovery(connection)
@@ -380,7 +385,8 @@ def _after_end(ending: Tracked, is_commit: bool, has_succeeded: bool) -> None:
 def _on_session_begin(session: Session, transaction: SessionTransaction) -> None:
     earlier = (record := record_of_session(session)).transaction
     if transaction.parent is None:
-        begun = record.transaction = Tracked(session)
+        begun = Tracked(session)
+        record.transaction = begun
         if isinstance(earlier, _Idle):
             begun.loaded_since = earlier.memory() or begun.began
             earlier.end()
@@ -390,7 +396,8 @@ def _on_session_begin(session: Session, transaction: SessionTransaction) -> None
 
 
 def _on_session_connect(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
-    own, other = record_of_session(session).transaction, (record := record_of(connection)).transaction
+    own = record_of_session(session).transaction
+    other = (record := record_of(connection)).transaction
     if own is None or own is other:
         return
     if other is None or not other.is_open():
@@ -413,7 +420,8 @@ def _on_session_end(session: Session, transaction: SessionTransaction) -> None:
     if transaction.parent is None and (own := (record := record_of_session(session)).transaction) is not None:
         own.leave_session()
         if not session.expire_on_commit and len(session.identity_map):
-            idle = record.transaction = _Idle(session)
+            idle = _Idle(session)
+            record.transaction = idle
             idle.loaded_since = own.loaded_since
             idle.enter()
 

@@ -42,7 +42,8 @@ class Write(NamedTuple):
 
 
 def write_of(statement: Any, rows: Sequence[Sequence[Any]]) -> Write | None:
-    table, assigned = statement.table, dict[str, list[str | None]]()
+    table = statement.table
+    assigned = dict[str, list[str | None]]()
     if not isinstance(table, TableClause) or getattr(statement, "select", None) is not None:
         return None
     for column, _, text, *_ in (each for row in rows for each in row):
@@ -75,7 +76,8 @@ def explain_write(context: Any, write: Write, slices: ConnectionSlices, text: st
         if (insert := slices.take_insert(text, write.where.table)) is not None:
             _explain_insert(context, write, insert)
     else:
-        where, columns = occurrence_of(context, write.where), [column.name for column in write.table.columns]
+        where = occurrence_of(context, write.where)
+        columns = [column.name for column in write.table.columns]
         if (change := slices.take_change(text, where, columns, write.assigned)) is not None:
             _explain_change(context, write, change)
 

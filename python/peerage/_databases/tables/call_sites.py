@@ -25,7 +25,8 @@ def place_of_query(package: str, task: asyncio.Task[Any] | None) -> str:
     Code is the application's if it is not installed, or is in `package`, which is that of the cached function.
     `task` runs that function, and may be waiting for this thread."""
     for frame in _frames(task):
-        module, path = str(frame.f_globals.get("__name__")), frame.f_code.co_filename
+        module = str(frame.f_globals.get("__name__"))
+        path = frame.f_code.co_filename
         if module.startswith(_CALLS_FUNCTIONS):
             break
         if name := _name_in_application(module, path, package):
@@ -52,7 +53,8 @@ def _frames(task: asyncio.Task[Any] | None) -> Iterator[FrameType]:
 @functools.lru_cache(maxsize=4096)
 def _name_in_application(module: str, path: str, package: str) -> str:
     """Return a file's path from its top-level package on, or "" if it is a library's."""
-    top, parts = module.partition(".")[0], path.split(os.sep)
+    top = module.partition(".")[0]
+    parts = path.split(os.sep)
     is_installed = path.startswith((*_STANDARD_LIBRARY, "<")) or not _INSTALLED.isdisjoint(parts)
     if top in ("peerage", "django", "sqlalchemy") or (is_installed and top != package):
         return ""

@@ -88,7 +88,8 @@ class ClockUse:
         if chance * self._times >= 1:
             evidence.chance = 1.0
         elif stamp != evidence.last:
-            evidence.chance, evidence.last = evidence.chance * chance * self._times, stamp
+            evidence.chance = evidence.chance * chance * self._times
+            evidence.last = stamp
         return evidence.chance < CHANCE_MAX / evidence.runs**2
 
 

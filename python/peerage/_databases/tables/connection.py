@@ -73,9 +73,11 @@ class Connection(Generic[Handle]):
     """Holds the writes of one connection that are yet to be invalidated. Each library has a subclass."""
 
     def __init__(self, database: Database) -> None:
-        self.database, self.writes = database, NO_WRITES
+        self.database = database
+        self.writes = NO_WRITES
         self.slices = None if database.options.slices is None else database.options.slices.for_connection(database)
-        self._state, self._locks = State.IDLE, ConnectionLocks()
+        self._state = State.IDLE
+        self._locks = ConnectionLocks()
         self._checked: Transaction | None = None  # the transaction whose isolation level `_locks` knows
         self._begun: Moments | None = None  # when the application's own BEGIN opened the transaction, if it did
         self._transaction: Transaction | None = None  # the transaction to which `writes` were reported
@@ -137,7 +139,8 @@ class Connection(Generic[Handle]):
         # neither does a write to tables that the transaction has written already. The path does not check whether the
         # catalog is still current, because the commit does that.
         if collecting.get() is None and (reading := self.database.reading) and (known := reading.plain.get(text)):
-            state, written = self._state, self.writes.tables
+            state = self._state
+            written = self.writes.tables
             if known.writes:
                 needs_nothing = state is State.MANAGED and known.writes <= written
             else:
@@ -149,7 +152,8 @@ class Connection(Generic[Handle]):
                 self.note_reads(connection, known.reads, None)
                 return False
         with Overhead():
-            touched = self._last = self._examine(connection, text, transaction)
+            touched = self._examine(connection, text, transaction)
+            self._last = touched
         self._sent_at = time.monotonic()
         if touched.writes:
             self._note_writes(touched, transaction, text)
@@ -193,7 +197,8 @@ class Connection(Generic[Handle]):
 
     def _note_query(self, reads: run_reads.Reads, connection: Handle, text: str, touched: Touched) -> frozenset[str]:
         """Report a query's rows and its line to the run, and return the tables that count for the result."""
-        tables, query = reads.resolve_skipped(self.database, text, touched), None
+        tables = reads.resolve_skipped(self.database, text, touched)
+        query = None
         if self.slices is not None and reads.slices is not None:
             query = self.slices.note_query(text, touched, self.writes.tables, reads.slices)
         if reads.sample is not None:
@@ -204,7 +209,8 @@ class Connection(Generic[Handle]):
         self, connection: Handle, text: str, transaction: Transaction | None, *, has_run: bool = False
     ) -> Touched:
         """Return the tables of a statement, and read the catalog first if that is due."""
-        database, redefines = self.database, self.writes.redefines
+        database = self.database
+        redefines = self.writes.redefines
         reading = None if redefines else database.current()
         if reading is not None and (found := reading.memo.get(text)) is not None and time.monotonic() <= reading.until:
             return self._dated(found, reading.moment)
@@ -261,7 +267,9 @@ class Connection(Generic[Handle]):
         """Read the catalog, or wait for the thread that is reading it.
 
         Do nothing if this connection's transaction has failed, or began before the last change of the schema."""
-        database, site, is_inside = self.database, self.database.site, driver.is_inside()
+        database = self.database
+        site = self.database.site
+        is_inside = driver.is_inside()
         moment = site.node.native.moment()
         if is_inside and (began := transaction.began if transaction else self._begun) is not None:
             moment = began.get(weakref.ref(site.node.native), 0)
@@ -351,7 +359,8 @@ class Connection(Generic[Handle]):
     @guarded
     def _note_locks(self, connection: Handle, text: str, transaction: Transaction | None) -> bool:
         """Note what a statement locks or sets. Return whether `after` must find out if a transaction keeps its lock."""
-        last, locks = self._last, self._locks
+        last = self._last
+        locks = self._locks
         if (last.lock is Lock.EXPLICIT or locks.has_table_lock) and self.driver(connection).database in _MYSQL:
             locks.note_mysql_statement(text)
         if last.lock is not Lock.INSERT and locks.note_setting(text):

@@ -31,7 +31,8 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("peerage")
 
-PREFIX, SCHEMA = TABLE_SOURCE.encode(), SCHEMA_SOURCE.encode()
+PREFIX = TABLE_SOURCE.encode()
+SCHEMA = SCHEMA_SOURCE.encode()
 CHANNEL = PREFIX.removesuffix(b"/")
 # Every result depends on SCHEMA, so that a migration invalidates it. In a process that tracks single rows, results
 # depend on this name instead (slices/fleet.py).
@@ -78,7 +79,8 @@ class Writes(NamedTuple):
         return self.redefines or not self.slices or any(self.slices.get(table, True) for table in self.tables)
 
 
-NO_WRITES, ANY_WRITES = Writes(), Writes(frozenset({ALL}), redefines=True)
+NO_WRITES = Writes()
+ANY_WRITES = Writes(frozenset({ALL}), redefines=True)
 
 # A sender carries out an invalidation through a node, and blocks until the workers have confirmed it.
 Sender = Callable[[Change], Outcome]
@@ -105,7 +107,8 @@ def send(sender: Sender, writes: Writes) -> Report:
     """Invalidate tables, and block until the workers have confirmed it."""
     if writes.redefines:
         return sender(Change(Verb.DELETE_CHANNEL, [*_SCHEMA_PLACES, (ROWS_SCHEMA, MARKS)])).report
-    tables, slices = frozenset({ALL}) if ALL in writes.tables else writes.tables, writes.slices or {}
+    tables = frozenset({ALL}) if ALL in writes.tables else writes.tables
+    slices = writes.slices or {}
     names = [name_of(name) for table in tables for name in slices.get(table, [table])]
     if any(map(slices.get, tables)):
         # A long list travels in parts. The name of a whole table must not arrive before those of its rows, because a
@@ -121,7 +124,8 @@ class Site:
     """Invalidates the tables of the databases that are watched for one node."""
 
     def __init__(self, node: Member, sender: Sender) -> None:
-        self.node, self.sender = node, sender
+        self.node = node
+        self.sender = sender
         self.announcements = Announcements(node, sender, self._owed_tables)
         self.databases: weakref.WeakSet[Database] = weakref.WeakSet()
         self.slices: SiteSlices | None = None  # set once one of these databases is tracked by row
@@ -221,7 +225,8 @@ class Site:
                 "tables=True were invalidated"
             )
             self.invalidate_soon(ANY_WRITES)
-        self._lost, now = lost, time.monotonic()
+        now = time.monotonic()
+        self._lost = lost
         for writes, (ended, due) in list(self._unknown.items()):
             if now >= due:
                 self.invalidate_soon(writes)

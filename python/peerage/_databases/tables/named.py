@@ -44,7 +44,9 @@ def find(node: Member, tables: Iterable[str]) -> Named:
             f"invalidate_tables takes names, and no pattern such as {checks.shown(patterns[0])}; "
             "name each table, or none to invalidate all"
         )
-    found, unknown, is_checked = {HIDDEN}, [], True
+    found = {HIDDEN}
+    unknown = []
+    is_checked = True
     own = [
         reading.catalog
         for site in list(sites.values())

@@ -97,12 +97,15 @@ class Reads:
     def __init__(self, node: Node, run: Run) -> None:
         if not sites:
             raise RuntimeError(f"{run.terms.function_name} has tables=True, but no database is watched. {HOW_TO_WATCH}")
-        self.node, self.run, self._skipped = node, run, matcher_of(run.terms.skip_tables)
+        self.node = node
+        self.run = run
+        self._skipped = matcher_of(run.terms.skip_tables)
         self._tables: set[str] = set()
         self._written: frozenset[str] = frozenset()  # the tables that the run itself has written
         # The INSERTs of a flush that ends with one of these rows are the caller's (locks/own_results.py).
         self.callers_rows: list[object] = []
-        self.writers, self.unfollowed = Writers(), unfollowed.Unfollowed(run.terms)
+        self.writers = Writers()
+        self.unfollowed = unfollowed.Unfollowed(run.terms)
         self.sample = sampling.sample_of(run.terms.usage)
         adapt()
         if libraries.SQLALCHEMY in wanted:
@@ -123,7 +126,8 @@ class Reads:
         if not (self.run.terms.skip_tables or database.options.skip_tables):
             return touched.reads
         skips = skipping.skipped_in(database, self.run.terms.skip_tables)
-        self._skipped, behind_views = skips.tables, skips.behind_views(text) if touched.indirect else frozenset()
+        self._skipped = skips.tables
+        behind_views = skips.behind_views(text) if touched.indirect else frozenset()
         if self.slices is not None:
             self.slices.progress.skipped = self._skipped
         self.run.has_unfollowed_reads |= bool(behind_views)

@@ -22,7 +22,8 @@ SAMPLE_EVERY = 31  # a prime, so that the samples don't fall in step with a patt
 QUERIES_MAX = 256  # of one run
 SITES_MAX = 512  # of one function
 
-ROWS_ARE_OFF, NO_POSTGRESQL = "rows are not followed", "rows can be followed only on PostgreSQL"
+ROWS_ARE_OFF = "rows are not followed"
+NO_POSTGRESQL = "rows can be followed only on PostgreSQL"
 _CURES_WITHOUT_ROWS = {WHOLE + ROWS_ARE_OFF: "follow_rows", WHOLE + NO_POSTGRESQL: ""}
 
 
@@ -38,7 +39,8 @@ class Sample:
     """Holds the queries of one run, which stands for `runs` runs."""
 
     def __init__(self, usage: Usage, runs: int) -> None:
-        self._runs, self._name = runs, usage.function or Subject.of(usage.tally).name or usage.cache
+        self._runs = runs
+        self._name = usage.function or Subject.of(usage.tally).name or usage.cache
         # The result of a dependent caller is invalidated by these queries too.
         self._usages = {usage, *(caller for caller in usages_running() if caller.is_dependent)}
         self._task = asyncio.current_task() if asyncio._get_running_loop() else None

@@ -17,7 +17,9 @@ class Skips:
     """Holds what one function skips: tables in all its queries, and views only where a query reads through them."""
 
     def __init__(self, tables: typed_names.Matcher, views: frozenset[str], catalog: Catalog | None) -> None:
-        self.tables, self._views, self.catalog = tables, views, catalog
+        self.tables = tables
+        self._views = views
+        self.catalog = catalog
         self._behind: dict[str, frozenset[str]] = {}
 
     def behind_views(self, text: str) -> frozenset[str]:

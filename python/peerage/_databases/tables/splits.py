@@ -40,7 +40,8 @@ class SplitWatch:
             self._warn()
             self._period = int(time.time() / max(self._ttl - TICK_S, TICK_S / 2)) if self._ttl else None
         else:
-            self._period = self._warn_at = None
+            self._period = None
+            self._warn_at = None
         return self._period != before
 
     def _warn(self) -> None:

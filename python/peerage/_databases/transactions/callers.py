@@ -50,7 +50,8 @@ def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> set[Transa
 @contextlib.contextmanager
 def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool = True) -> Iterator[None]:
     """Make the caller's transactions repeat the block's invalidation at their commit."""
-    invalidation, mine = PastInvalidation(node, changes, is_wide, next(numbers)), []
+    invalidation = PastInvalidation(node, changes, is_wide, next(numbers))
+    mine = []
     if any(change.places for change in changes):
         libraries.watch()
         mine = all_open(terms.transactions)

@@ -14,11 +14,13 @@ from .transaction import Transaction, invalidating
 
 
 class WorstCase(Transaction):
-    bypasses_anything = runs_everything = True
+    bypasses_anything = True
+    runs_everything = True
 
     def __init__(self, library: str) -> None:
         super().__init__()
-        self.library, self.writes = library, 1
+        self.library = library
+        self.writes = 1
         invalidating.add(self)
 
     def is_open(self) -> bool:

@@ -62,7 +62,8 @@ class HeldResult:
         """Return the cached value or exception, or None if it is no longer valid.
 
         The cached functions that are running around this call are told which transactions the result has read."""
-        item, moment = self.items[place[0]], self.node.moment()
+        item = self.items[place[0]]
+        moment = self.node.moment()
         is_held = self._is_usable(by, place) and all(holder.is_open() for holder in self.holders)
         if not is_held or self.node.invalidated_since(*place, item.tags, self.moment, 0):
             return None

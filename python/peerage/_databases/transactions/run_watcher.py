@@ -22,12 +22,16 @@ from .transaction import Reads, Transaction, invalidating, latest, numbers, watc
 
 class Watcher(Isolation):
     def __init__(self, node: Node, calls: Calls) -> None:
-        self._node, self._calls, self._terms = node, calls, calls.terms
-        self._is_first_watch, self._number = libraries.watch(), next(numbers)
+        self._node = node
+        self._calls = calls
+        self._terms = calls.terms
+        self._is_first_watch = libraries.watch()
+        self._number = next(numbers)
         self._all = all_open(libraries.ALL)
         self._mine = [each for each in self._all if each.library in calls.terms.transactions and each.is_in_reach()]
         self._writers = {each for each in self._all if each.has_written()} if calls.terms.stale_ms else set()
-        self._has_queried = self._has_used_objects = False
+        self._has_queried = False
+        self._has_used_objects = False
         self._sessions: dict[str, frozenset[object]] = {}  # the sessions among the call's arguments, by library
         self._read: Reads = {}
         # The run's result can't be shared with other callers until these transactions have committed.
@@ -79,7 +83,8 @@ class Watcher(Isolation):
         return bool(found)
 
     def would_hold(self, key: Hashable) -> bool:
-        place, tags = self._calls.places[key], self._calls.tagged(key)
+        place = self._calls.places[key]
+        tags = self._calls.tagged(key)
         found = [
             each
             for each in self._mine
@@ -146,7 +151,8 @@ class Watcher(Isolation):
 
     def oldest_moment(self) -> int | None:
         self._note_unseen_queries()
-        reference, followed = weakref.ref(self._node), self._terms.transactions
+        reference = weakref.ref(self._node)
+        followed = self._terms.transactions
         return min(
             (
                 since.get(reference, 0)
@@ -186,7 +192,8 @@ class Watcher(Isolation):
         kept = []
         self._sessions.clear()  # search the arguments again, because the run may have opened a session
         for key, items in made.items() if read or self._holders else ():
-            place, load_id = self._calls.places[key], loads.get(key, 0)
+            place = self._calls.places[key]
+            load_id = loads.get(key, 0)
             outdated = {
                 each
                 for each, since in read.items()

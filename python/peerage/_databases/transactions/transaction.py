@@ -95,10 +95,14 @@ class Transaction:
 
     def __init__(self, *, isolates: bool = True) -> None:
         """Begin a transaction. If it `isolates`, others see its writes only after a commit; not so in a TestCase."""
-        self.number, self.isolates = next(numbers), isolates
+        self.number = next(numbers)
+        self.isolates = isolates
         self.began = moments()
         self.writes = 0  # the number of writes that no rollback has undone
-        self.is_aborted = self.has_ended = self.has_committed = self.reads_snapshot = False
+        self.is_aborted = False
+        self.has_ended = False
+        self.has_committed = False
+        self.reads_snapshot = False
         # `note_failed_statement` uses this to undo the bookkeeping of a statement that has failed. It has `writes` and
         # `is_aborted` from before the statement and, if that was a rollback, the invalidations that were dropped.
         self._before: tuple[int, bool, list[PastInvalidation] | None] = 0, False, None

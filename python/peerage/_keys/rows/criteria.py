@@ -48,10 +48,12 @@ def described(part: Any) -> Any:
     if isinstance(part, LoaderCriteriaOption):
         return [part.include_aliases, _filter(part, lambda: _conditions_of(part))]
     if hasattr(part, "extra_criteria"):
-        place, conditions = [part.key], part.extra_criteria
+        place = [part.key]
+        conditions = part.extra_criteria
         conditions = conditions if isinstance(conditions, tuple) else [conditions]
     else:
-        place, conditions = [*map(_name_of, getattr(part.path, "path", part.path)), part.strategy], part._extra_criteria
+        place = [*map(_name_of, getattr(part.path, "path", part.path)), part.strategy]
+        conditions = part._extra_criteria
     return [place, [_filter(each, lambda each=each: {"": each}) for each in conditions]]  # type: ignore[misc]
 
 
@@ -80,7 +82,8 @@ def _filter(part: Any, conditions: Callable[[], dict[str, Any]]) -> list[Any]:
     if (compiled := _compiled.get(key.key)) is None:
         if len(_compiled) >= COMPILED_MAX:
             _compiled.clear()
-        compiled = _compiled[key.key] = _compile(conditions(), {parameter.key for parameter in key.bindparams})
+        compiled = _compile(conditions(), {parameter.key for parameter in key.bindparams})
+        _compiled[key.key] = compiled
     return [compiled, [parameter.effective_value for parameter in key.bindparams]]
 
 

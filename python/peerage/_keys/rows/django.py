@@ -53,7 +53,8 @@ class _DjangoModel(_OfDjango):
 
         A proxy, or a child with its parent's primary key, counts as the parent's row.
         """
-        own = root = cls._meta.concrete_model._meta
+        own = cls._meta.concrete_model._meta
+        root = own
         while root.pk.remote_field is not None and root.pk.remote_field.parent_link:
             root = root.pk.remote_field.model._meta.concrete_model._meta
         super().__init__(cls, root.db_table, frozenset(field.attname for field in own.concrete_fields))
@@ -61,7 +62,8 @@ class _DjangoModel(_OfDjango):
         self._key_fields = [(field.attname, of_root.attname, field.to_python) for field, of_root in fields]
 
     def primary_key(self, row: Any) -> list[Any]:
-        held, key = row.__dict__, []
+        held = row.__dict__
+        key = []
         for name, name_in_root, convert in self._key_fields:
             value = held.get(name)
             if value is None:
@@ -78,7 +80,8 @@ class _DjangoModel(_OfDjango):
         held.pop("_django_version", None)  # only a row that was pickled has this attribute
         if not held.get(PREFETCHED, True):  # `refresh_from_db` leaves an empty dict here
             del held[PREFETCHED]
-        held[DATABASE], held[IS_NEW] = state.db, state.adding
+        held[DATABASE] = state.db
+        held[IS_NEW] = state.adding
         if related := state.__dict__.get("fields_cache"):
             held.update({RELATED + name: other for name, other in related.items()})
         return held

@@ -15,7 +15,9 @@ from ..arguments import field_names
 
 # Names the adapter of each library, by a module that is imported once the library can have rows.
 ADAPTERS = {"django.db.models.base": "django", "sqlalchemy.orm": "sqlalchemy"}
-DATABASE, IS_NEW = "(database)", "(is new)"  # entries of `Model.loaded`; no attribute has these names
+# Entries of `Model.loaded`. No attribute has these names.
+DATABASE = "(database)"
+IS_NEW = "(is new)"
 RELATED = "."  # begins the entry of a row that a foreign key of Django leads to
 
 
@@ -29,7 +31,9 @@ class Model:
 
         `table` is the same for all classes that show the same rows. `columns` are attribute names.
         """
-        self.cls, self.table, self.columns = cls, table, columns
+        self.cls = cls
+        self.table = table
+        self.columns = columns
         self.name = f"{module_name(cls)}.{cls.__qualname__} {table}"
         self.is_record = hasattr(cls, "model_extra") or field_names(cls) is not None
         self._has_slots = bool(slots_of(cls))

@@ -25,11 +25,15 @@ class Watch:
     """Tells whether anybody opens one collection of a row from now on."""
 
     def __init__(self, row: Any, table: str, name: str) -> None:
-        self._held, self._name, self.full_name = vars(row), name, f"{table}.{name}"
+        self._held = vars(row)
+        self._name = name
+        self.full_name = f"{table}.{name}"
         collections = self._held.get(PREFETCHED, {})
         if type(collections) is not _Noting:
-            collections = self._held[PREFETCHED] = _Noting(collections)
-        self._collections, self._last_read = collections, collections.last_reads.get(name)
+            collections = _Noting(collections)
+            self._held[PREFETCHED] = collections
+        self._collections = collections
+        self._last_read = collections.last_reads.get(name)
 
     def was_opened(self) -> bool:
         is_replaced = self._held.get(PREFETCHED) is not self._collections

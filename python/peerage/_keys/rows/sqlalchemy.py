@@ -111,10 +111,12 @@ class _MappedModel(Model):
             bind = self._bind(session, state)
         except expected(Exception):  # the session is unbound, or has shards, which the row's identity token tells apart
             return None
-        engine, options = bind.engine, getattr(session, "execution_options", None)
+        engine = bind.engine
+        options = getattr(session, "execution_options", None)
         schemas = (options if options and SCHEMAS in options else bind.get_execution_options()).get(SCHEMAS)
         if (address := _addresses.get(engine)) is None:
-            address = _addresses[engine] = engine.url.render_as_string(hide_password=True).partition("://")[2]
+            address = engine.url.render_as_string(hide_password=True).partition("://")[2]
+            _addresses[engine] = address
         return f"{address} {sorted(map(str, schemas.items()))}" if schemas else address
 
     def _bind(self, session: Any, state: Any) -> Any:
@@ -156,7 +158,8 @@ class _MappedModel(Model):
         return bool(getattr(self.state(row), "expired", False))
 
     def load_fields(self, row: Any) -> list[str]:
-        held, state = row.__dict__, self.state(row)
+        held = row.__dict__
+        state = self.state(row)
         if state is None or state.key is None:
             return []
         lacking = [name for name in self._mapped_fields if name not in held]

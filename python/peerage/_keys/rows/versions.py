@@ -40,13 +40,16 @@ class Version:
     __slots__ = ("_behind", "_model", "_name", "_numbers", "_opened", "_others", "_values", "rows", "siblings")
 
     def __init__(self, row: Any, model: Model, opened: Container[str]) -> None:
-        self.rows, self._opened = [row], opened
+        self.rows = [row]
+        self._opened = opened
         self.siblings = ""  # names a collection of a related row that holds this row
         self._behind: set[int] = set()  # the ids of the rows that a foreign key has led to
         self._numbers = {id(row): 0}  # by id: the position of each row in `rows`
         self._others: dict[int, tuple[int, Any]] = {}  # by id: each other object's number, and the object
         self._values = 0
-        self._model, self._name = model, ""  # these name the attribute that is being read
+        # These two name the attribute that is being read.
+        self._model = model
+        self._name = ""
 
     def digest(self, *, of_context: bool = False) -> bytes:
         """Return the row's version, or a unique digest (`variants.unknown`) if calls with it must share no result.
@@ -98,7 +101,8 @@ class Version:
 
     def _read_row(self, row: Any, only_context: bool) -> list[Any]:
         model: Any = model_of(type(row))
-        self._model, self._name = model, ""
+        self._model = model
+        self._name = ""
         held = model.context(row) if only_context else model.loaded(row)
         if PREFETCHED in held:
             collections = held[PREFETCHED]

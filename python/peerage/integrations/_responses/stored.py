@@ -55,7 +55,9 @@ class Response(NamedTuple):
         status, headers, body, _ = self
         age = stored_s + (stated_age(headers) if b"age" in dict(headers) else 0)
         if status == 200 and not CONDITIONS.isdisjoint(dict(asked)) and is_unmodified(asked, headers):
-            status, headers, body = 304, [header for header in headers if header[0] not in OF_BODY], b""
+            status = 304
+            headers = [header for header in headers if header[0] not in OF_BODY]
+            body = b""
         return (
             {"type": "http.response.start", "status": status, "headers": with_age(headers, age)},
             {"type": "http.response.body", "body": body},

@@ -48,7 +48,8 @@ class UncachedUrls:
     passes by the cache anyway."""
 
     def __init__(self, cache: Cache, is_personal: Callable[[Scope], bool]) -> None:
-        self.cache, self.is_personal = cache, is_personal
+        self.cache = cache
+        self.is_personal = is_personal
         self.streaks: dict[int, int] = {}  # by `url_of`
 
     def note(self, url: int, is_uncached: bool) -> None:
@@ -68,7 +69,9 @@ class ShortWay:
     __slots__ = ("_asked", "_of", "_send")
 
     def __init__(self, of: UncachedUrls, scope: Scope, send: Send) -> None:
-        self._of, self._asked, self._send = of, dict(scope), send
+        self._of = of
+        self._asked = dict(scope)
+        self._send = send
 
     def __bool__(self) -> bool:
         return not self._of.is_personal(self._asked)

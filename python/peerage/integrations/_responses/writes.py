@@ -30,7 +30,8 @@ class Writes:
     """The state that all writes of one `ResponseCache` share."""
 
     def __init__(self, cache: Cache, notes: PathNotes) -> None:
-        self.cache, self.notes = cache, notes
+        self.cache = cache
+        self.notes = notes
         # Only paths are repeated: other tags may belong to values that the application has set after invalidating them.
         self.of_paths = _integration_api.tags_from(cache, "/")
 
@@ -41,7 +42,10 @@ class Write:
     _deletes_path = False
 
     def __init__(self, of: Writes, scope: Scope, send: Send, is_ignored: bool) -> None:
-        self._of, self._scope, self._send, self._is_ignored = of, scope, send, is_ignored
+        self._of = of
+        self._scope = scope
+        self._send = send
+        self._is_ignored = is_ignored
         self._asked = dict(scope)  # as it came: routers change it
         self._loop = asyncio.get_running_loop()
         self._invalidated = _integration_api.Invalidations(of.cache, of.of_paths)
@@ -78,7 +82,9 @@ class Write:
         """Delete the responses of the request's path, if the write has succeeded."""
         if not self._deletes_path:
             return
-        cache, notes, asked = self._of.cache, self._of.notes, self._asked
+        cache = self._of.cache
+        notes = self._of.notes
+        asked = self._asked
         urls = ({**asked, "query_string": b""}, asked) if asked["query_string"] else (asked,)
         keys = notes.keys(asked)
         for url in urls:

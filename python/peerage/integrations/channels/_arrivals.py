@@ -21,7 +21,8 @@ class Arrivals:
     """
 
     def __init__(self, node: _native.Node, inbox: _native.Inbox) -> None:
-        self._node, self._is_closed = node, False
+        self._node = node
+        self._is_closed = False
         self._lock = threading.Lock()
         self._tickets: dict[asyncio.Future[None], int] = {}
         self._subscription = inbox.subscribe(ARRIVALS, self._hear, self._hear_other)

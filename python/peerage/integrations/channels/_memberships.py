@@ -17,7 +17,9 @@ class Memberships:
     """Announces the memberships of one process, and looks up those of all. Times are seconds since 1970."""
 
     def __init__(self, presence: Presence, process: str, expiry: float | None) -> None:
-        self._presence, self._process, self._expiry = presence, process, expiry
+        self._presence = presence
+        self._process = process
+        self._expiry = expiry
         self.own: dict[tuple[str, str], tuple[float, Here, Here]] = {}
 
     def announce(self, group: str, channel: str, added: float) -> None:

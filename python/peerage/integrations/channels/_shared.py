@@ -35,7 +35,9 @@ class SharedChannels:
     """Reads and sends to the shared channels of one layer in one process."""
 
     def __init__(self, layer: PeerageChannelLayer) -> None:
-        self._layer, self._readers, self._process = layer, layer._readers, layer._process
+        self._layer = layer
+        self._readers = layer._readers
+        self._process = layer._process
         self._lock = threading.Lock()
         self._unread: set[str] = set()  # channels with messages that wait for a reader
         self._is_keeping_up = False

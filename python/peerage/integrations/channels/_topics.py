@@ -34,7 +34,9 @@ class Topics:
     """
 
     def __init__(self, bus: Bus, own: str) -> None:
-        self._bus, self._inboxes, self._own = bus, bus._node.inboxes, own
+        self._bus = bus
+        self._inboxes = bus._node.inboxes
+        self._own = own
         self._inbox = _native.Inbox(bus._node.native)
         self._inbox.keep_order()
         self.arrivals = Arrivals(bus._node.native, self._inbox)
@@ -95,7 +97,8 @@ class Topics:
                 begun: Future[None] = Future()
                 begun.set_running_or_notify_cancel()  # so no waiter cancels it for the others
                 joiner = Joiner()
-                take, hear = partial(_take, joiner, receive, miss), partial(self._hear, topic, begun, joiner, miss)
+                take = partial(_take, joiner, receive, miss)
+                hear = partial(self._hear, topic, begun, joiner, miss)
                 self._open[topic] = self._inbox.subscribe(self._bus._topic(topic), take, hear), begun
             return self._open[topic][1]
 

@@ -34,7 +34,8 @@ class Filling:
     """One caller's attempt to fill a missing key."""
 
     def __init__(self, name: str, default: Default) -> None:
-        self.name, self._default = name, default
+        self.name = name
+        self._default = default
         self.value: Any = MISS  # what the function has returned, if this caller has run it
         self.result: Loaded[Any] = Loaded(None, ttl=0)  # stores nothing, unless an `add` of the name arrives
 

@@ -36,9 +36,12 @@ def _is_own(module: ModuleType, name: str) -> bool:
 
 
 _LOCAL, _STORAGE = Context().run(_known_classes)
-_get_language, _get_zone_name = translation.get_language, timezone.get_current_timezone_name
+_get_language = translation.get_language
+_get_zone_name = timezone.get_current_timezone_name
 _get_default_zone_name = timezone.get_default_timezone_name
-_of_translation, _of_language, _of_zone = vars(translation), vars(trans_real), vars(timezone)
+_of_translation = vars(translation)
+_of_language = vars(trans_real)
+_of_zone = vars(timezone)
 # The functions to which Django's `get_language` and `get_current_timezone_name` delegate. Each is None if the
 # application has replaced a function on that path before this import.
 _REAL_LANGUAGE = (

@@ -73,7 +73,10 @@ class Lock:
         blocking_timeout: float | None,
         thread_local: bool,
     ) -> None:
-        self._cache, self.name, self.blocking, self.blocking_timeout = cache, name, blocking, blocking_timeout
+        self._cache = cache
+        self.name = name
+        self.blocking = blocking
+        self.blocking_timeout = blocking_timeout
         self.timeout = checks.duration("timeout", timeout) if timeout else None
         self._local: Any = threading.local() if thread_local else types.SimpleNamespace()
 

@@ -17,9 +17,15 @@ from pathlib import Path
 log = logging.getLogger("peerage")
 
 # From <linux/posix_acl.h> and <linux/posix_acl_xattr.h>.
-ACL_ATTRIBUTE, ACL_VERSION = "system.posix_acl_access", 2
-OWNER, USER, GROUP, MASK, OTHERS = 0x01, 0x02, 0x04, 0x10, 0x20
-READ_WRITE, NO_ID = 6, 0xFFFFFFFF
+ACL_ATTRIBUTE = "system.posix_acl_access"
+ACL_VERSION = 2
+OWNER = 0x01
+USER = 0x02
+GROUP = 0x04
+MASK = 0x10
+OTHERS = 0x20
+READ_WRITE = 6
+NO_ID = 0xFFFFFFFF
 
 
 def bind_for(listener: socket.socket, path: Path, served_uid: int | None) -> None:

@@ -129,7 +129,8 @@ class Attachment(HolderClient, asyncio.Transport):
         HolderClient.__init__(self)
         asyncio.Transport.__init__(self)
         self._is_moving = is_moving
-        self._is_closing = self._is_detaching = False
+        self._is_closing = False
+        self._is_detaching = False
         self._late: list[bytes] = []  # what arrived after the application's last read
         self.reader = UpstreamReader()
         self._stream = asyncio.StreamReaderProtocol(self.reader)
@@ -166,7 +167,8 @@ class Attachment(HolderClient, asyncio.Transport):
     def _stop_stream(self, detaches: bool) -> None:
         if self._is_closing:
             return
-        self._is_closing, self._is_detaching = True, detaches
+        self._is_closing = True
+        self._is_detaching = detaches
         if detaches:
             self._unread = self.reader.take_unread()
         self.send(FrameKind.DETACH if detaches else FrameKind.CLOSE)

@@ -14,7 +14,8 @@ class Backlog:
     def take(self) -> bytes:
         data = bytes(self.data)
         self.data.clear()
-        self._line_at = self._searched = 0
+        self._line_at = 0
+        self._searched = 0
         if data:
             self.mid_line = not data.endswith(b"\n")
         return data
@@ -26,7 +27,8 @@ class Backlog:
         """
         if self.torn:
             _, end, data = data.partition(b"\n")
-            self.torn = self.mid_line = not end
+            self.torn = not end
+            self.mid_line = not end
         self.data += data
 
     def answer(self, request: bytes, response: bytes) -> bytes:

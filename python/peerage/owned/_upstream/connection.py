@@ -45,7 +45,9 @@ class HeldConnection(asyncio.Protocol):
     """A connection to a server that the holder keeps open while workers attach and detach."""
 
     def __init__(self, target: Endpoint, budget: Budget, closed: Callable[[HeldConnection], None]) -> None:
-        self.target, self._budget, self._closed = target, budget, closed
+        self.target = target
+        self._budget = budget
+        self._closed = closed
         self.worker: Framed | None = None
         self.epoch = 0
         self.state = b"null"
@@ -69,7 +71,8 @@ class HeldConnection(asyncio.Protocol):
         if self.worker is None:
             transport.close()
             return
-        self._server, self.was_opened = cast(asyncio.Transport, transport), True
+        self._server = cast(asyncio.Transport, transport)
+        self.was_opened = True
         self.worker.send(FrameKind.OPEN)
 
     def data_received(self, data: bytes) -> None:
@@ -109,7 +112,8 @@ class HeldConnection(asyncio.Protocol):
 
     def _count(self) -> None:
         """Update the budget's used bytes, and close this connection if a limit is exceeded."""
-        size, budget = len(self._backlog.data) + len(self._unread or b""), self._budget
+        size = len(self._backlog.data) + len(self._unread or b"")
+        budget = self._budget
         budget.used_bytes += size - self._counted_bytes
         self._counted_bytes = size
         if size > budget.buffer_bytes or budget.used_bytes > budget.total_bytes:
@@ -130,7 +134,9 @@ class HeldConnection(asyncio.Protocol):
 
         If a worker stops before this, the next worker is told of both instead.
         """
-        self.was_used, self.gap, self.reason = True, False, None
+        self.was_used = True
+        self.gap = False
+        self.reason = None
 
     def write(self, data: bytes) -> None:
         if data and self._server and not self._server.is_closing():
@@ -155,13 +161,16 @@ class HeldConnection(asyncio.Protocol):
     def lose_worker(self) -> None:
         """Detach a worker that has crashed or was fenced. Nobody knows how much it has read, so there is a gap."""
         self.gap = True
-        mid_line, unsent = self._backlog.mid_line, self._backlog.take()
-        self._backlog.mid_line, self._backlog.torn = mid_line, mid_line and self.keepalive is not None
+        mid_line = self._backlog.mid_line
+        unsent = self._backlog.take()
+        self._backlog.mid_line = mid_line
+        self._backlog.torn = mid_line and self.keepalive is not None
         self._backlog.append(unsent)
         self._wait_for_worker()
 
     def _wait_for_worker(self) -> None:
-        self.worker = self._unread = None
+        self.worker = None
+        self._unread = None
         if not self.was_used:
             self.close(self.reason)
             return
@@ -172,7 +181,8 @@ class HeldConnection(asyncio.Protocol):
     def close(self, reason: str | None) -> None:
         if self.is_closed:
             return
-        self.is_closed, self.reason = True, reason
+        self.is_closed = True
+        self.reason = reason
         worker, self.worker = self.worker, None
         if worker and reason:
             worker.fail("closed", f"the holder has closed the connection: {reason}")
@@ -180,6 +190,8 @@ class HeldConnection(asyncio.Protocol):
             self._expiry.cancel()
         if self._server:
             close_soon(self._server)
-        self._backlog, self._unread, self.state = Backlog(), None, b"null"
+        self._backlog = Backlog()
+        self._unread = None
+        self.state = b"null"
         self._count()
         self._closed(self)

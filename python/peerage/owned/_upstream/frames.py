@@ -17,7 +17,9 @@ from typing import Any, cast
 VERSION = 1
 HEAD = struct.Struct(">BI")
 BODY_BYTES_MAX = 256 * 1024
-SOL_LOCAL, LOCAL_PEERCRED = 0, 1  # of <sys/un.h> on macOS
+# From <sys/un.h> on macOS.
+SOL_LOCAL = 0
+LOCAL_PEERCRED = 1
 
 
 class FrameKind(enum.IntEnum):
@@ -56,9 +58,11 @@ def fields_of(body: bytes, **types: Any) -> dict[str, Any]:
 def peer_uid(connection: socket.socket) -> int | None:
     """Return the id of the user at the other end of a Unix socket, or None if the system does not say."""
     if hasattr(socket, "SO_PEERCRED"):
-        level, option = socket.SOL_SOCKET, socket.SO_PEERCRED  # struct ucred: pid, uid, ...
+        level = socket.SOL_SOCKET
+        option = socket.SO_PEERCRED  # struct ucred: pid, uid, ...
     else:
-        level, option = SOL_LOCAL, LOCAL_PEERCRED  # struct xucred: version, uid, ...
+        level = SOL_LOCAL
+        option = LOCAL_PEERCRED  # struct xucred: version, uid, ...
     try:
         return int(struct.unpack_from("II", connection.getsockopt(level, option, 128))[1])
     except OSError:

@@ -58,7 +58,8 @@ class HeldConnections:
         if held and held.target.route != target.route:
             held.close("changed")
         if held is None or held.is_closed:
-            held = self.open[name] = HeldConnection(target, self._budget, functools.partial(self._remember, name))
+            held = HeldConnection(target, self._budget, functools.partial(self._remember, name))
+            self.open[name] = held
             held.reason = self._closed.pop(name, (0, None))[1]
         held.epoch = epoch
         worker.send(FrameKind.STATE, held.state)
@@ -85,7 +86,8 @@ class WorkerConnection(Framed):
 
     def __init__(self, holder: HeldConnections, served_uid: int | None) -> None:
         super().__init__()
-        self._holder, self._served_uid = holder, served_uid
+        self._holder = holder
+        self._served_uid = served_uid
         self._held: HeldConnection | None = None
         self._opening: asyncio.Task[None] | None = None
 
@@ -241,7 +243,9 @@ def _allow_descriptors() -> None:
 async def hold(path: str, budget: Budget, served_uid: int | None) -> None:
     """Serve one user's workers at the Unix socket `path`, until SIGTERM or SIGINT. None stands for its own user."""
     _allow_descriptors()
-    loop, holder, stop = asyncio.get_running_loop(), HeldConnections(budget), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    holder = HeldConnections(budget)
+    stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     signal.signal(signal.SIGHUP, signal.SIG_IGN)  # a HUP may be meant for the workers of the same process group

@@ -24,7 +24,9 @@ class Orphans:
     """Periodically tells the holder to close the connections of names that were removed or have left this host."""
 
     def __init__(self, placement: Placement, address: HolderAddress, group: str) -> None:
-        self._placement, self._address, self._group = placement, address, group
+        self._placement = placement
+        self._address = address
+        self._group = group
         self._task = placement.loop.create_task(self._watch())
         placement.task.add_done_callback(lambda _: self._task.cancel())
 
@@ -49,7 +51,8 @@ class Orphans:
 
     async def _sweep(self) -> bool:
         """Close the orphaned connections, and return whether another connection still waits for a worker."""
-        board, waits = self._placement.board, False
+        board = self._placement.board
+        waits = False
         with contextlib.suppress(OSError, ClosedError):  # `Owned.upstream` reports trouble with the holder
             announced = board.upstream_epochs()
             for body in await self._ask(FrameKind.LIST):

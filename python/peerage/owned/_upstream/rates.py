@@ -132,7 +132,8 @@ class Rates:
         Raise OSError if no file can be used.
         """
         with contextlib.ExitStack() as stack:
-            files, errors = [], []
+            files = []
+            errors = []
             for folder, must_be_private in self._folders():
                 try:
                     file = stack.enter_context(contextlib.closing(RateFile(folder, must_be_private)))

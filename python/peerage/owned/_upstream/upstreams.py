@@ -48,9 +48,12 @@ class Upstream:
     - `held`: `peerage hold` has the connection. False for a direct one."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, holder: Attachment | None) -> None:
-        self.reader, self.writer, self._holder = reader, writer, holder
+        self.reader = reader
+        self.writer = writer
+        self._holder = holder
         self.held = holder is not None
-        self.resumed = self.gap = False
+        self.resumed = False
+        self.gap = False
         self.state: Any = None
         self.reason: str | None = None
 
@@ -69,7 +72,8 @@ class Upstreams:
     """Opens the connections of one set of owned names in this worker."""
 
     def __init__(self, placement: Placement, settings: Mapping[str, Any], title: str) -> None:
-        self._placement, self._group = placement, f"{settings.get('label', 'default')}/{title}"
+        self._placement = placement
+        self._group = f"{settings.get('label', 'default')}/{title}"
         path = settings.get("holder")
         self._address = HolderAddress(path, settings.get("holder_user")) if path else None
         self._rates = Rates(settings.get("state_dir"))
@@ -83,7 +87,8 @@ class Upstreams:
         self, name: str, key: str, target: Endpoint, keepalive: tuple[str, str], pacing: Pacing
     ) -> AsyncIterator[Upstream]:
         placement = self._placement
-        work, is_interrupted = placement.works[name], False
+        work = placement.works[name]
+        is_interrupted = False
 
         def is_moving() -> bool:
             return (work.is_cancelled or is_interrupted) and not placement.is_removed(name)
@@ -108,7 +113,9 @@ class Upstreams:
         try:
             upstream.state = json.loads(await holder.answer(FrameKind.STATE))
             said = fields_of(await holder.answer(FrameKind.ATTACHED), resumed=bool, gap=bool, reason=str | None)
-            upstream.resumed, upstream.gap, upstream.reason = said["resumed"], said["gap"], said["reason"]
+            upstream.resumed = said["resumed"]
+            upstream.gap = said["gap"]
+            upstream.reason = said["reason"]
             placement.board.announce_upstream(name, key, work.epoch)
             if not upstream.resumed:
                 await self._wait_for_turn(target, pacing, holder.check)
@@ -125,11 +132,13 @@ class Upstreams:
     async def _attach(self, is_moving: Callable[[], bool], **fields: Any) -> Attachment | None:
         if not self._address:
             return None
-        holder, loop = Attachment(is_moving), self._placement.loop
+        holder = Attachment(is_moving)
+        loop = self._placement.loop
         while True:
             with contextlib.suppress(FileNotFoundError, ConnectionRefusedError):
                 await holder.request(self._address, FrameKind.ATTACH, group=self._group, **fields)
-                self._missed_at, self._has_warned = math.inf, False
+                self._missed_at = math.inf
+                self._has_warned = False
                 return holder
             self._missed_at = min(self._missed_at, loop.time())
             if loop.time() > self._missed_at + HOLDER_START_S:

@@ -11,7 +11,8 @@ RUN_APP = "aiohttp.web", "run_app"
 class Aiohttp(ServerAdapter):
     markers = {RUN_APP: only_worker}
     lifespan = "setup", "startup", "shutdown", "cleanup"
-    loop_package, script_module = "aiohttp", "aiohttp.web"
+    loop_package = "aiohttp"
+    script_module = "aiohttp.web"
 
     def grace(self, frames: Frames) -> Grace | None:
         return grace_for_requests(local(frames[RUN_APP], "shutdown_timeout")) if RUN_APP in frames else None

@@ -27,7 +27,8 @@ from .base import (
     patch_lifespan,
 )
 
-MASTER, WORKER = ("granian.server.mp", "serve"), ("granian.server.mp", "wrapped")
+MASTER = ("granian.server.mp", "serve")
+WORKER = ("granian.server.mp", "wrapped")
 UNKNOWN_TIMEOUT = (
     "granian does not tell a spawned worker its kill timeout, so a scheduled run gets 30 s to finish. "
     "To change that, set --workers-kill-timeout or GRANIAN_WORKERS_KILL_TIMEOUT"
@@ -44,7 +45,8 @@ class Granian(ServerAdapter):
     accepting = (("granian.server.mp", "_spawn_wsgi_worker"),)
     loading = ("load_target",)
     lifespan = "startup", "shutdown"
-    loop_package = script_module = "granian"
+    loop_package = "granian"
+    script_module = "granian"
 
     def grace(self, frames: Frames) -> Grace | None:
         if MASTER in frames:  # a forked worker has inherited the master's stack

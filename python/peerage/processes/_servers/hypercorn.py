@@ -35,7 +35,8 @@ class Hypercorn(ServerAdapter):
     markers = {**dict.fromkeys(WORKERS, _worker), ("hypercorn.run", "run"): _main_process}
     awaited = {SERVE: _worker}
     lifespan = "wait_for_startup", "wait_for_shutdown"
-    loop_package = script_module = "hypercorn"
+    loop_package = "hypercorn"
+    script_module = "hypercorn"
 
     def grace(self, frames: Frames) -> Grace | None:
         frame = next((frames[location] for location in (SERVE, *WORKERS) if location in frames), None)

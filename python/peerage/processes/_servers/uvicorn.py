@@ -28,7 +28,8 @@ from .base import (
     reloader,
 )
 
-RUN, SERVE = ("uvicorn.server", "run"), ("uvicorn.server", "serve")
+RUN = ("uvicorn.server", "run")
+SERVE = ("uvicorn.server", "serve")
 
 
 def _worker(frame: FrameType) -> ServerProcess:
@@ -43,7 +44,8 @@ class Uvicorn(ServerAdapter):
     }
     awaited = {SERVE: _worker}
     lifespan = "startup", "shutdown"
-    loop_package = script_module = "uvicorn"
+    loop_package = "uvicorn"
+    script_module = "uvicorn"
 
     def grace(self, frames: Frames) -> Grace | None:
         frame = frames.get(RUN) or frames.get(SERVE)

@@ -67,5 +67,6 @@ class HeartbeatKeeper:
         stats = self._native.stats()
         percent = stats["journal_recovery_percent"] if stats["journal_recovering"] else None
         if percent != self._percent:
-            self._percent, self._progressed = percent, now
+            self._percent = percent
+            self._progressed = now
         return bool(stats["reads_waiting"]) or (percent is not None and now < self._progressed + PROGRESS_S)

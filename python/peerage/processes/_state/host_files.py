@@ -25,7 +25,9 @@ class HostFiles:
     """Manages one node's part of these files. The methods block, and log the faults of the disk."""
 
     def __init__(self, native: _native.Node, files: SnapshotFiles, seeks_hosts: bool) -> None:
-        self._native, self._files, self._seeks_hosts = native, files, seeks_hosts
+        self._native = native
+        self._files = files
+        self._seeks_hosts = seeks_hosts
         self._list_ends: float | None = None  # when the list that this worker has read is of no more use
 
     def read_hosts(self) -> None:

@@ -42,7 +42,8 @@ class JournalFolder:
     """Manages the journal's folder and its sentinels. The methods raise OSError."""
 
     def __init__(self, files: SnapshotFiles, settings: Mapping[str, Any]) -> None:
-        self._files, self._is_wanted = files, settings.get("journal", True)
+        self._files = files
+        self._is_wanted = settings.get("journal", True)
         self._tag = files.fleet if files.is_durable else self._find_tag(settings)
         self.path = files.folder / f"{self._tag}.journals"
 

@@ -13,7 +13,9 @@ from ... import _native
 from .. import _told_stats
 from .snapshot_files import SnapshotFiles
 
-GRANTED, APART = 1, 3  # values of the statistic `state_dir`
+# Values of the statistic `state_dir`.
+GRANTED = 1
+APART = 3
 NAMED_MAX = 8
 
 

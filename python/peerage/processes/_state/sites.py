@@ -47,7 +47,8 @@ class ApplicationSite:
     It ignores a directory that can't be used, because the journal reports that."""
 
     def __init__(self, settings: Mapping[str, Any], is_guest: bool) -> None:
-        self._files, self._is_guest = SnapshotFiles(settings, 0), is_guest
+        self._files = SnapshotFiles(settings, 0)
+        self._is_guest = is_guest
         self._folder = (self._files.folder / f"{self._files.fleet}.sites").absolute()
         self._port = str(settings.get("port", DEFAULT_PORT))
         self._secrets = {digest(secret.strip().lower()) for secret in show(settings["secret"]).split(",")}

@@ -33,7 +33,9 @@ from .._masters import has_ended, identity, is_private_folder
 from .._servers import SERVERS
 
 ANY_MASTER = "any"
-SNAPSHOT, HOSTS, SPARES = ".snapshot", ".hosts", ".spares"
+SNAPSHOT = ".snapshot"
+HOSTS = ".hosts"
+SPARES = ".spares"
 WITNESS = "witness."
 SUFFIXES = SNAPSHOT, HOSTS, SPARES, ".partial", ".journal", ".rejected"
 WAIT_S = 20.0  # the longest wait for another process's lock; servers commonly kill a worker after 30 s
@@ -54,7 +56,10 @@ class PartialSnapshot:
     """A snapshot that is being written."""
 
     def __init__(self, path: Path, final: Path, fd: int, is_durable: bool) -> None:
-        self._path, self._final, self.fd, self._is_durable = path, final, fd, is_durable
+        self._path = path
+        self._final = final
+        self.fd = fd
+        self._is_durable = is_durable
 
     def complete(self) -> Path:
         """Give the file its final name, by which readers find it, and return that."""
@@ -77,10 +82,13 @@ class SnapshotFiles:
         self._master_pid = master_pid
         self.is_durable = "state_dir" in settings
         if self.is_durable:
-            self.folder, self.master, self._fleets = Path(settings["state_dir"]), ANY_MASTER, [digest(label)]
+            self.folder = Path(settings["state_dir"])
+            self.master = ANY_MASTER
+            self._fleets = [digest(label)]
         else:
             # All of a user's applications share this folder, and may have the same label.
-            self.folder, self.master = Path(f"/tmp/peerage-{os.geteuid()}/snapshots"), identity(master_pid)
+            self.folder = Path(f"/tmp/peerage-{os.geteuid()}/snapshots")
+            self.master = identity(master_pid)
             self._fleets = [digest(f"{label}\0{secret.lower()}") for secret in show(settings["secret"]).split(",")]
         self.fleet = self._fleets[0]
 

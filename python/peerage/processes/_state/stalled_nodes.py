@@ -35,7 +35,8 @@ class StalledNodes:
 
     def __init__(self, native: _native.Node, settings: Mapping[str, Any]) -> None:
         first = settings.get("port", DEFAULT_PORT)
-        self._native, self._ports = native, range(first, first + settings.get("port_range", PORT_RANGE))
+        self._native = native
+        self._ports = range(first, first + settings.get("port_range", PORT_RANGE))
         self._has_unix_sockets: bool = settings.get("unix_sockets", True)
         self._stalled: set[int] = set()
         self._greeted: dict[int, float] = {}  # by port: when the node there first greeted

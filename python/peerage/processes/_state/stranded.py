@@ -40,7 +40,8 @@ class StrandedWrites:
     `stands_in` returns whether the guest has the files of stopped workers, which keep its writes."""
 
     def __init__(self, native: _native.Node, settings: Mapping[str, Any], stands_in: Callable[[], bool]) -> None:
-        self._native, self._stands_in = native, stands_in
+        self._native = native
+        self._stands_in = stands_in
         self._may_have_other_hosts = bool(settings.get("peers") or show(settings.get("redis_url")))
         self._stalled_nodes = StalledNodes(native, settings)
         self._look_at = 0.0

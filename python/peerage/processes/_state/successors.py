@@ -41,7 +41,8 @@ class Successors:
     """Finds the processes that a master has started since this object was made, at the start of a worker's node."""
 
     def __init__(self, native: _native.Node, settings: Mapping[str, Any], master_pid: int) -> None:
-        self._native, self._master_pid = native, master_pid
+        self._native = native
+        self._master_pid = master_pid
         self._ports: int = settings.get("port_range", PORT_RANGE)
         self._since = _uptime()
         self._others: set[str] = set()  # the pids that are no successors, so that each poll need not read them all
@@ -49,7 +50,8 @@ class Successors:
     def hand_off(self) -> None:
         """If the cache is large and this worker is being replaced, wait for the successors that boot, and then hand off
         as long as that makes progress. The node's usual drain must follow."""
-        custody, stats = Custody.of(self._native), self._native.stats()
+        custody = Custody.of(self._native)
+        stats = self._native.stats()
         is_large = custody.sets >= LARGE_SETS or stats["cache_bytes"] >= LARGE_BYTES
         if not is_large or stats["journal_recovering"] or not self._ages(RECENT_S):
             return
@@ -83,7 +85,8 @@ class Successors:
         """Map the pid of each living new child of the master to its age in seconds, if that is below `age_s_max`."""
         ages: dict[int, float] = {}
         with contextlib.suppress(OSError):  # without /proc there are none
-            now, ticks_per_s = _uptime(), os.sysconf("SC_CLK_TCK")
+            now = _uptime()
+            ticks_per_s = os.sysconf("SC_CLK_TCK")
             for pid in set(filter(str.isdecimal, os.listdir("/proc"))) - self._others:
                 with contextlib.suppress(OSError, IndexError):  # it has just ended
                     fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()

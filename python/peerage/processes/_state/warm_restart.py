@@ -60,9 +60,13 @@ class WarmRestart:
     """Restores a native node's cache at its start, and saves it at its close. All methods but `is_due` block."""
 
     def __init__(self, native: _native.Node, settings: Mapping[str, Any], role: Role, is_used: bool) -> None:
-        self._native, self._settings, self._role, self._is_used = native, settings, role, is_used
+        self._native = native
+        self._settings = settings
+        self._role = role
+        self._is_used = is_used
         self._lock = greenlets.real_lock()
-        self._state, self._epoch = State.STOPPED, 0
+        self._state = State.STOPPED
+        self._epoch = 0
         self._warn_once = functools.cache(log.warning)
         self._borrowed: set[Path] = set()
         self._journal: JournalFolder | None = None
@@ -143,7 +147,8 @@ class WarmRestart:
 
     def _start(self, demanded: bool) -> None:
         self._choose_site()
-        places, is_guest = self._places(), self._role.is_guest
+        places = self._places()
+        is_guest = self._role.is_guest
         # A master leaves its writes to its own workers.
         is_master = self._role.process.kind == "master"
         if is_guest and self._is_used and not is_master:
@@ -185,7 +190,8 @@ class WarmRestart:
         if "state_dir" not in self._settings or not self._places() or self._site:
             return
         site = ApplicationSite(self._settings, self._role.is_guest)
-        may_use, self._site = site.enter(), site
+        may_use = site.enter()
+        self._site = site
         if not may_use:
             self._settings = {name: value for name, value in self._settings.items() if name != "state_dir"}
             self._roster = Roster(self._settings)
@@ -323,7 +329,8 @@ class WarmRestart:
 
     def _close(self, drain_ms: int) -> None:
         with self._lock:
-            state, self._state = self._state, State.STOPPED
+            state = self._state
+            self._state = State.STOPPED
             places = self._places() if state is not State.STOPPED and drain_ms and self._custody().has_access else []
             may_save = not self._role.is_guest or self._guest_may_save(state)
             writable = [files for files in places if files.master and may_save]

@@ -95,7 +95,8 @@ async def _on_both_threads(function: Function, request: Any) -> list[Any]:
 @functools.cache
 def _of_site() -> PageDeclaration:
     """Return the declaration in the settings PEERAGE_PAGE_VARY and PEERAGE_PAGE_IGNORE."""
-    vary, ignore = getattr(settings, "PEERAGE_PAGE_VARY", None), getattr(settings, "PEERAGE_PAGE_IGNORE", ())
+    vary = getattr(settings, "PEERAGE_PAGE_VARY", None)
+    ignore = getattr(settings, "PEERAGE_PAGE_IGNORE", ())
     check_settings()
     try:
         return PageDeclaration.of(vary, ignore)

@@ -69,7 +69,8 @@ def _classes_beside_sql(rows: QuerySet[Model]) -> list[str]:
     options = rows.model._meta
     # `rows` may be a lazy object, which forwards these two attributes. `type` and `vars` would see only the wrapper.
     classes = [rows.__class__, cast("Any", rows)._iterable_class]
-    classes += [rows.model] * (options.proxy or not options.managed)
+    if options.proxy or not options.managed:
+        classes.append(rows.model)
     return [class_identity(cls) for cls in classes if cls not in (QuerySet, ModelIterable)]
 
 

@@ -1,4 +1,4 @@
-"""Decides for how long the workers keep a page, and for how long browsers and CDNs do, which no invalidation reaches."""
+"""Decides how long the workers keep a page, and how long browsers and CDNs do, which no invalidation reaches."""
 
 from __future__ import annotations
 
@@ -48,7 +48,8 @@ class Freshness(NamedTuple):
 
     def conditional(self, request: Any, response: Any, is_shared: bool) -> Any:
         """Return the response, or a 304 if the client has that version already."""
-        etag, modified = response.get("ETag"), response.get("Last-Modified")
+        etag = response.get("ETag")
+        modified = response.get("Last-Modified")
         if not etag and not modified:
             return response
         since = parse_http_date_safe(modified) if modified else None

@@ -41,7 +41,8 @@ def _hidden(request: Any, ignored: IgnoredQuery) -> Iterator[None]:
             restore.callback(holder.__setitem__, name, holder[name])
             holder[name] = value
 
-        meta, scope = plain.META, getattr(plain, "scope", {})
+        meta = plain.META
+        scope = getattr(plain, "scope", {})
         if query := meta.get("QUERY_STRING"):
             replace(meta, "QUERY_STRING", ignored.removed_from(query))
         for name in URIS:

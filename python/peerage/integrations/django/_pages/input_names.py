@@ -78,7 +78,8 @@ def parse_name(text: str) -> InputName:
     elif source == "cookie":
         kind = InputKind.HAS_COOKIE
     elif source in ("request", "api") and attribute.endswith(OF_CLASS):
-        kind, attribute = InputKind.CLASS, attribute.removesuffix(OF_CLASS)
+        kind = InputKind.CLASS
+        attribute = attribute.removesuffix(OF_CLASS)
     elif attribute in MAY_BE_ABSENT.get(source, ()):
         kind = InputKind.HAS_IDENTITY
     else:

@@ -59,7 +59,10 @@ class Inspection:
         inputs: PageInputs,
         is_survey: bool = False,
     ) -> None:
-        self._request, self._view, self._declared, self._inputs = request, run.func, declared, inputs
+        self._request = request
+        self._view = run.func
+        self._declared = declared
+        self._inputs = inputs
         self._user = vars(getattr(request, "_request", request)).get("user")
         self._had_session = has_session(request)
         inputs.keep()
@@ -144,7 +147,12 @@ class Inspection:
         if self._watch.wraps and self._watch.has_authenticated(response):
             return [self._of_authentication(has_looked)]
         if self._declared.is_anonymous:
-            return [self._of_session_write()] * has_session(self._request) + [CALLS_AUSER] * self._calls_auser()
+            obstacles = []
+            if has_session(self._request):
+                obstacles.append(self._of_session_write())
+            if self._calls_auser():
+                obstacles.append(CALLS_AUSER)
+            return obstacles
         if not has_looked and not self._watch.has_middleware_looked:
             return []
         # REST framework asks for the user of every request. Anonymous visitors still share their pages.
@@ -190,7 +198,10 @@ class Inspection:
                 "Pass anonymous=True to share the page among visitors who have neither, or serve the personal part "
                 "by another request"
             )
-            return [Obstacle(READS_VISITOR, fix)] + [CALLS_AUSER] * self._calls_auser()
+            obstacles = [Obstacle(READS_VISITOR, fix)]
+            if self._calls_auser():
+                obstacles.append(CALLS_AUSER)
+            return obstacles
         if self._watch.had_written:
             own = Obstacle(
                 f"{READS_VISITOR}, and middleware has written to the session",

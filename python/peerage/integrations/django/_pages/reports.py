@@ -123,7 +123,8 @@ class Reports:
             what = f"thread-locals or context variables ({', '.join(changed)})"
             fix = DECLARE
         else:
-            what, fix = named(mismatched), _fix_for(parse_name(mismatched[0]))
+            what = named(mismatched)
+            fix = _fix_for(parse_name(mismatched[0]))
         self._report(f"cache_page keeps storing pages of {self.name} that nobody hits: they vary on {what}. {fix}")
 
 

@@ -43,10 +43,13 @@ class Survey:
     def __init__(self, request: Any, run: functools.partial[Any], declared: PageDeclaration, known: Obstacle) -> None:
         if known is NEEDS_TOKENS:  # look for the obstacles that would remain with tokens=True
             declared = declared.for_clients()
-        self._request, self._run, self._declared = request, run, declared
+        self._request = request
+        self._run = run
+        self._declared = declared
         self._inputs = PageInputs(request, run, declared)
         self._inspection = Inspection(request, run, declared, self._inputs, is_survey=True)
-        self.found, self.is_complete = [known], False
+        self.found = [known]
+        self.is_complete = False
 
     def respond(self) -> Any:
         with self._inspection.watching():

@@ -55,8 +55,12 @@ class Watch:
     """
 
     def __init__(self, request: Any, view: Callable[..., Any], is_declared: bool, wraps: bool) -> None:
-        self._request, self._view, self._is_declared, self.wraps = request, view, is_declared, wraps
-        self._has_looked = self.has_called_auser = False
+        self._request = request
+        self._view = view
+        self._is_declared = is_declared
+        self.wraps = wraps
+        self._has_looked = False
+        self.has_called_auser = False
         self._of_middleware: set[str] = set()  # the flags that were set before the view ran
         self._of_view: set[str] = set()  # the flags that were set while it ran
         self._session = getattr(request, "session", None)
@@ -66,7 +70,8 @@ class Watch:
         self._lazy = {name: value for name, value in vars(self._plain).items() if is_pending(value)}
         if wraps:
             self._wrap_visitor()
-        self._cookies = self._plain.COOKIES = _Cookies(request.COOKIES)
+        self._cookies = _Cookies(request.COOKIES)
+        self._plain.COOKIES = self._cookies
         self._had_nonce = bool(getattr(self._plain, "_csp_nonce", None))
         self._was_nonce_lazy = _held_by(vars(self._plain).get("csp_nonce")) is empty
 
@@ -78,12 +83,14 @@ class Watch:
                 setattr(request, name, SimpleLazyObject(functools.partial(self._look, found)))
         if auser := getattr(request, "auser", None):
             request.auser = lambda: self._call_auser(auser)
-        self._user, self._had_auth = getattr(request, "user", None), hasattr(request, "auth")
+        self._user = getattr(request, "user", None)
+        self._had_auth = hasattr(request, "auth")
 
     @contextlib.contextmanager
     def flags_watched(self) -> Iterator[None]:
         """Clear Django's flags, such as `session.accessed`, for the `with` block, and record which ones it sets."""
-        meta, messages = self._request.META, getattr(self._request, "_messages", None)
+        meta = self._request.META
+        messages = getattr(self._request, "_messages", None)
         holders = {"accessed": self._session, "added_new": messages}
 
         def raised() -> set[str]:
