@@ -42,7 +42,9 @@ class CallCosts:
         """Count a call, and begin to time it if that is due. The caller must then `end` it."""
         calls = self._calls + 1
         self._calls = calls
-        return None if calls % TIME_EVERY and calls > KEPT else TimedCall(self)
+        if calls % TIME_EVERY and calls > KEPT:
+            return None
+        return TimedCall(self)
 
     def add_timing(self, timing: Timing, *, is_miss: bool) -> None:
         if is_miss:
@@ -91,8 +93,9 @@ class TimedCall:
 def median(timings: tuple[Timing, ...]) -> float | None:
     """Return the seconds of the middle key, or None if too few calls were timed."""
     keys_left = sum(keys for _, keys in timings) / 2
-    for seconds, keys in sorted(timings) if len(timings) >= TIMINGS_MIN else ():
-        keys_left -= keys
-        if keys_left <= 0:
-            return seconds
+    if len(timings) >= TIMINGS_MIN:
+        for seconds, keys in sorted(timings):
+            keys_left -= keys
+            if keys_left <= 0:
+                return seconds
     return None

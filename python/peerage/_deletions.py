@@ -20,7 +20,10 @@ def of_keys(keys: Iterable[Key], channel: Channel = None) -> list[Change]:
 
 def of_raw_keys(names: Names, keys: list[str | bytes], channel: Channel = None) -> list[Change]:
     if names.vary is None and Key not in map(type, keys):
-        places = [names.place(keys[0], channel)] if len(keys) == 1 else names.places(keys, channel)
+        if len(keys) == 1:
+            places = [names.place(keys[0], channel)]
+        else:
+            places = names.places(keys, channel)
         return [new_tuple(Change, (DELETE, places, [], 0))]
     return of_keys((names.key(key, VARIED) for key in keys), channel)  # it reaches all that `vary` tells apart
 
@@ -44,7 +47,9 @@ def before_set(key: Key, channel: Channel) -> list[Change]:
 
 def of_group(key: Key) -> list[Change]:
     """Return the change that deletes the variants which can't be listed, and the key if it is one of them."""
-    return of_keys([key]) if key.varies else _deleting([], [key.group], None)
+    if key.varies:
+        return of_keys([key])
+    return _deleting([], [key.group], None)
 
 
 def after_refresh(key: Key) -> list[Change]:

@@ -40,7 +40,9 @@ def expected(*classes: type[BaseException]) -> tuple[type[BaseException], ...]:
     Without arguments, it catches the error classes of the standard library, peerage, the ORM and the driver. So a hook
     also lets through an exception of the application's own that another thread or greenlet has thrown into it."""
     error = sys.exc_info()[1]
-    return (type(error),) if error is not None and _is_expected(error, classes) else ()
+    if error is not None and _is_expected(error, classes):
+        return (type(error),)
+    return ()
 
 
 class ignoring:  # noqa: N801  (it is used like `contextlib.suppress`)
@@ -69,7 +71,10 @@ def is_interruption(error: BaseException) -> bool:
 
 def _is_expected(error: BaseException, classes: tuple[type[BaseException], ...]) -> bool:
     cls: type = type(error)
-    fits = isinstance(error, classes) if classes else isinstance(error, Exception) and _is_of_hook(cls)
+    if classes:
+        fits = isinstance(error, classes)
+    else:
+        fits = isinstance(error, Exception) and _is_of_hook(cls)
     return fits and not is_interruption(error)
 
 
@@ -93,7 +98,9 @@ def _is_handler(frame: FrameType) -> bool:
     variables = frame.f_locals
     try:
         given = [variables[name] for name in code.co_varnames[: code.co_argcount]]
-        rest = variables[code.co_varnames[code.co_argcount + code.co_kwonlyargcount]] if has_rest else ()
+        rest = ()
+        if has_rest:
+            rest = variables[code.co_varnames[code.co_argcount + code.co_kwonlyargcount]]
     except KeyError:  # the function has deleted its unused arguments
         return any(getattr(signal.getsignal(number), "__code__", None) is code for number in signal.valid_signals())
     return (int, FrameType) in itertools.pairwise(map(type, [*given, *(rest if type(rest) is tuple else ())]))

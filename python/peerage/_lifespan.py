@@ -42,7 +42,10 @@ class NodeLifespan:
         answered = False
 
         async def receive_event() -> Message:
-            event = startup.pop() if startup else await receive()
+            if startup:
+                event = startup.pop()
+            else:
+                event = await receive()
             if event["type"] == "lifespan.shutdown":
                 await aclose_all()
             return event

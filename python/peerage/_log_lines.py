@@ -76,7 +76,9 @@ def _hash_of_texts(error: BaseException | None) -> int:
 
 def printable(text: str) -> str:
     """Return the text with escapes in place of line breaks, control characters and lone surrogates."""
-    return text if text.isprintable() else "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
+    if text.isprintable():
+        return text
+    return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
 
 
 def escape_record(record: logging.LogRecord) -> bool:
@@ -110,7 +112,9 @@ def _escaped_traceback(error: BaseException) -> str | None:
         else part.replace(line := part.strip("\n"), printable(line), 1)
         for part in report.format()
     ]
-    return "".join(escaped).removesuffix("\n") if escaped != unescaped else None
+    if escaped == unescaped:
+        return None
+    return "".join(escaped).removesuffix("\n")
 
 
 def _escape_notes(report: traceback.TracebackException) -> None:

@@ -98,7 +98,9 @@ class Pieces(NamedTuple):
 
 
 def _lifetime_ms(ttl_ms: int, stale_ms: int) -> int:
-    return FOREVER_MS if FOREVER_MS in (ttl_ms, stale_ms) else to_ttl_ms((ttl_ms + stale_ms + GRACE_MS) / 1000)
+    if FOREVER_MS in (ttl_ms, stale_ms):
+        return FOREVER_MS
+    return to_ttl_ms((ttl_ms + stale_ms + GRACE_MS) / 1000)
 
 
 def _request(key: bytes, channel: bytes, flags: int, terms: Terms | None = None, label: bytes = b"") -> tuple[Any, ...]:
@@ -109,7 +111,9 @@ def _pieces_at(node: Node, place: Place) -> Pieces | None:
     """Return the pieces that a key's manifest names, or None if the key has no value or a whole one."""
     found = node.ask_manifest(*_request(*place, STALE | SKIP_LOADS))
     with contextlib.suppress(ValueError):
-        return Pieces.of(found) if type(found) is Manifest else None
+        if type(found) is not Manifest:
+            return None
+        return Pieces.of(found)
     return None
 
 
@@ -160,13 +164,17 @@ def _write(node: Node, change: Change) -> Any:
     done = node.change(*place, verb, amount, new.manifest(item))
     if unused := old if verb == Verb.SET or done[0] else new:
         _delete(node, unused)
-    return (*Outcome([*answers, done]).report[:2], done[2]) if verb == Verb.SET else done
+    if verb == Verb.SET:
+        return *Outcome([*answers, done]).report[:2], done[2]
+    return done
 
 
 def _has_value(node: Node, place: Place) -> bool:
     """Return whether a key has a value. A manifest that has lost a piece does not count, and is deleted."""
     found = node.ask_manifest(*_request(*place, SKIP_LOADS))
-    pieces = _pieces_at(node, place) if type(found) is Manifest else None
+    pieces = None
+    if type(found) is Manifest:
+        pieces = _pieces_at(node, place)
     if pieces is None or _fetch(node, pieces, None) is not None:
         return found is not MISS
     return not _drop_broken(node, place, pieces)
@@ -214,7 +222,9 @@ def touch(node: Node, change: Change) -> None:
     """Give the pieces of a manifest that was touched its new lifetime."""
     verb, (place,), (item,), _ = change
     pieces = _pieces_at(node, place)
-    for name in pieces.keys() if pieces else ():
+    if not pieces:
+        return
+    for name in pieces.keys():
         node.change(name, b"", verb, 0, Item(b"", BYTES, b"", _lifetime_ms(item.ttl_ms, item.stale_ms)))
 
 
@@ -282,7 +292,9 @@ def _fetch(node: Node, pieces: Pieces, terms: Terms | None) -> bytes | None:
         if type(found) is not Hit or type(found.value) is not bytes:
             return None
         parts.append(found.value)
-    return b"".join(parts) if sum(map(len, parts)) == pieces.value_bytes else None
+    if sum(map(len, parts)) != pieces.value_bytes:
+        return None
+    return b"".join(parts)
 
 
 def _keep(node: Node, terms: Terms, key: bytes, hit: Hit, pieces: Pieces, content: bytes) -> Any:

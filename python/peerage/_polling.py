@@ -76,7 +76,8 @@ class Polls:
             self.node.before_leaving(self._stop)
         polled = set()
         for key, database in self._databases.copy().items():
-            if (subject := database.subject()) and subject in polled and database.is_abandoned():
+            subject = database.subject()
+            if subject and subject in polled and database.is_abandoned():
                 self._databases.pop(key).is_retired = True
             else:
                 polled.add(subject)
@@ -104,7 +105,9 @@ class PolledDatabase:
     def subject(self) -> str | None:
         """Return a key for the database that has answered and its polled tables, or None if none has."""
         poller = self._own_poller()
-        return _key_of(identity, self._choice) if poller and (identity := poller.identity) else None
+        if poller and (identity := poller.identity):
+            return _key_of(identity, self._choice)
+        return None
 
     def is_abandoned(self) -> bool:
         """Return whether the source serves only one engine, which is gone."""
@@ -112,7 +115,9 @@ class PolledDatabase:
 
     def _own_poller(self) -> Poller | None:
         """Return the poller, unless it is from before a fork or a restart."""
-        return self._poller if self._life == self._node.life else None
+        if self._life != self._node.life:
+            return None
+        return self._poller
 
     def report(self) -> Report | None:
         """Return the state of the polling, or None if this process takes no part in it."""

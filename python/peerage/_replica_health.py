@@ -54,7 +54,9 @@ def missing_hosts(counts: Mapping[str, float]) -> str | None:
 def crash_cost(counts: Mapping[str, float]) -> str:
     """Return a sentence that says what a crash of all workers would lose now."""
     if journal(counts) == "on" and not counts["sets_at_risk"]:
-        limit = "" if counts["journal_durable"] else ", as long as the server's master lives"
+        limit = ""
+        if not counts["journal_durable"]:
+            limit = ", as long as the server's master lives"
         return f"A crash of all workers would lose no set value{limit}"
     why = WHY_AT_RISK[journal(counts)]
     return f"A crash of all workers would lose the set values (about {counts['sets_at_risk']:,}): {why}"

@@ -28,7 +28,8 @@ def leave_unwatched(node: Node) -> None:
 
 def invalidate(node: Node, tables: Iterable[str]) -> Report:
     """Invalidate the tables with these names, and log the unknown ones."""
-    if (found := named.find(node, tables)).unknown:
+    found = named.find(node, tables)
+    if found.unknown:
         warn_once(f"invalidate_tables: {found.warning}")
     return invalidate_found(node, found.tables)
 

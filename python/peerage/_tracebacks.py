@@ -46,7 +46,10 @@ def _backwards(error: BaseException | None, seen: set[int]) -> Iterator[str]:
         yield _last_lines(error)
         yield from _frames_backwards(error.__traceback__)
         link = CAUSE if error.__cause__ is not None else CONTEXT
-        error = error.__cause__ if error.__cause__ is not None or error.__suppress_context__ else error.__context__
+        if error.__cause__ is not None or error.__suppress_context__:
+            error = error.__cause__
+        else:
+            error = error.__context__
         if error is None or id(error) in seen:
             return
         yield link
@@ -54,7 +57,10 @@ def _backwards(error: BaseException | None, seen: set[int]) -> Iterator[str]:
 
 def _last_lines(error: BaseException) -> str:
     cls = type(error)
-    name = cls.__qualname__ if cls.__module__ in ("builtins", "__main__") else f"{cls.__module__}.{cls.__qualname__}"
+    if cls.__module__ in ("builtins", "__main__"):
+        name = cls.__qualname__
+    else:
+        name = f"{cls.__module__}.{cls.__qualname__}"
     try:
         text = str(error)
     except expected(Exception):

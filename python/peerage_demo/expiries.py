@@ -31,7 +31,8 @@ def _write(fd: int, stamp: str, ttl_s: float) -> None:
 def read(path: Path) -> dict[str, float]:
     """Return, for each stamp, when the last result that was made of its page expires."""
     found: dict[str, float] = {}
-    for line in path.read_text().splitlines() if path.exists() else ():
-        stamp, _, at = line.rpartition(" ")
-        found[stamp] = max(found.get(stamp, 0.0), float(at))
+    if path.exists():
+        for line in path.read_text().splitlines():
+            stamp, _, at = line.rpartition(" ")
+            found[stamp] = max(found.get(stamp, 0.0), float(at))
     return found

@@ -51,7 +51,9 @@ class Refresher:
 
     def coordinates(self) -> bool:
         coordinator = self.peers.coordinator()
-        return coordinator.self if coordinator else not self.peers.enabled
+        if coordinator:
+            return coordinator.self
+        return not self.peers.enabled
 
     async def popular(self) -> list[str]:
         """Return the names of the most popular pages of this window and the one before it."""

@@ -77,7 +77,9 @@ class DjangoNames:
             return "ambiguous"
         if not rest.startswith(b"="):
             return "hashed"
-        tags = stored[: 2 + ID_BYTES * (1 + int.from_bytes(stored[1:2], "big"))] if stored.startswith(TAGGED) else b""
+        tags = b""
+        if stored.startswith(TAGGED):
+            tags = stored[: 2 + ID_BYTES * (1 + int.from_bytes(stored[1:2], "big"))]
         clear = _native.unseal(self._secret, name, stored.removeprefix(tags))
         if clear is None:
             return "unreadable"
@@ -101,4 +103,6 @@ def _present_name(cache: bytes) -> bytes:
     """Return the name that this release gives to a Django cache: the stored name without the password."""
     location = unquote(cache.removeprefix(DJANGO))
     public = without_password(location)
-    return cache if public == location else DJANGO + escaped(public)
+    if public == location:
+        return cache
+    return DJANGO + escaped(public)

@@ -48,8 +48,14 @@ class Explanation(NamedTuple):
 
 def _cells(worker: Worker, span: Callable[[float], str]) -> list[str]:
     """Return a worker's row in the table of a key's holders."""
-    ends = "never" if worker.ttl_s is None else span(worker.ttl_s)
-    value = [f"{worker.bytes} bytes", span(worker.age_s), ends] if worker.has else ["none", "", ""]
+    if worker.ttl_s is None:
+        ends = "never"
+    else:
+        ends = span(worker.ttl_s)
+    if worker.has:
+        value = [f"{worker.bytes} bytes", span(worker.age_s), ends]
+    else:
+        value = ["none", "", ""]
     return [worker.address, worker.role or "copy", *value]
 
 
@@ -80,4 +86,6 @@ def _similar_views(node: Node, name: str) -> str:
     """Return a suffix for an error message that suggests views with a similar name, or "" if there are none."""
     views = {row["name"] for row in inquiry.ask_fleet(node) if row["kind"] == "view"}
     near = difflib.get_close_matches(name, views, NEAR)
-    return f"; among the views there is {', '.join(near)}" if near else ""
+    if not near:
+        return ""
+    return f"; among the views there is {', '.join(near)}"

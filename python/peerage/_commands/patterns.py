@@ -57,7 +57,9 @@ def _caches(peers: Peers, options: argparse.Namespace, varies: bool) -> list[Cac
 
 def _search(cache: Cache, pattern: str | bytes, channel: str | None) -> KeySearch:
     """Return a search for the pattern in all variants of the cache."""
-    without = SEPARATOR.encode() if isinstance(pattern, _OfPlainKeys) else b""
+    without = b""
+    if isinstance(pattern, _OfPlainKeys):
+        without = SEPARATOR.encode()
     return KeySearch(cache._node, cache._terms, pattern, channel, of_all_variants=True, without=without)
 
 
@@ -109,7 +111,9 @@ def _has_prefixes(peers: Peers, cache: str, found: known.Known | None) -> bool:
 def _behind_prefixes(pattern: str) -> str:
     """Extend the pattern to match behind any prefix, unless it already has a prefix as `peerage keys` prints it."""
     pattern = pattern.replace(printable(SEPARATOR), SEPARATOR)
-    return pattern if SEPARATOR in pattern else f"*{SEPARATOR}{pattern}"
+    if SEPARATOR in pattern:
+        return pattern
+    return f"*{SEPARATOR}{pattern}"
 
 
 def _prefixed_keys(peers: Peers, options: argparse.Namespace, found: known.Known | None = None) -> list[str]:
@@ -151,7 +155,9 @@ def find(peers: Peers, options: argparse.Namespace) -> list[explain.Place]:
     """
     words = [options.key, *options.arguments]
     cache, _, raw = " ".join(words).partition("=")
-    found = known.ask(peers._node, cache, raw) if "=" in options.key else None
+    found = None
+    if "=" in options.key:
+        found = known.ask(peers._node, cache, raw)
     if found and found.renamed and not found.versions:
         raise Unknown(found.why_not(cache))
     typed = explain.find(peers._node, words, options.channel)
@@ -161,7 +167,9 @@ def find(peers: Peers, options: argparse.Namespace) -> list[explain.Place]:
         return [typed]
     spelt = {key: explain.find(peers._node, [f"{cache}={key}"], options.channel) for key in found.keys if key != raw}
     meant = _only([key for key, place in spelt.items() if _has_value(place)])
-    return [spelt[meant]] if meant else [typed, *spelt.values()][: 2 if len(spelt) == 1 else 1]
+    if meant:
+        return [spelt[meant]]
+    return [typed, *spelt.values()][: 2 if len(spelt) == 1 else 1]
 
 
 def _has_value(place: explain.Place) -> bool:

@@ -33,7 +33,10 @@ def invalidate(node: Node, options: argparse.Namespace) -> bool:
         print_json({"tables": tables, "acknowledged": report.acknowledged, "unreached": report.unreached})
     else:
         confirmed = f"; {len(report.acknowledged)} workers confirmed it"
-        where = " in this host's files" if node.works_on_snapshots else confirmed
+        if node.works_on_snapshots:
+            where = " in this host's files"
+        else:
+            where = confirmed
         say(f"{', '.join(tables) or 'all tables'}: invalidated{where}")
         for address in report.unreached:
             print(f"{address} did not: it may still answer with old results", file=sys.stderr)

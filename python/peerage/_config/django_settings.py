@@ -30,7 +30,9 @@ SIMILARITY_MIN = 0.85  # for a name that may be another library's
 
 def truth_of(value: object) -> bool | None:
     """Read a truth value as the PEER_ variables are read. Return None if it is none."""
-    return FLAGS.get(str(value).strip().lower()) if isinstance(value, (str, int)) else None
+    if not isinstance(value, (str, int)):
+        return None
+    return FLAGS.get(str(value).strip().lower())
 
 
 def switch(settings: object, name: str, *, default: bool = False) -> bool:
@@ -65,4 +67,6 @@ def _meant_by(name: str) -> str | None:
     """Return the setting that a name closely resembles, or of which it lacks only the prefix."""
     if f"PEERAGE_{name}" in NAMES and name.startswith("WATCH"):
         return f"PEERAGE_{name}"
-    return nearest(name, NAMES, SIMILARITY_MIN) if name[0] in "Pp" else None
+    if name[0] not in "Pp":
+        return None
+    return nearest(name, NAMES, SIMILARITY_MIN)

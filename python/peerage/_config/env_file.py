@@ -51,7 +51,10 @@ def read(path: str) -> dict[str, str]:
 
 def _decode(path: str) -> str:
     raw = Path(path).read_bytes()
-    encoding = "UTF-16" if raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "UTF-8"
+    if raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        encoding = "UTF-16"
+    else:
+        encoding = "UTF-8"
     try:
         text = re.sub(r"\r\n?", "\n", raw.decode(encoding))
     except UnicodeDecodeError as error:
@@ -70,7 +73,9 @@ def _value(text: str, at: int) -> tuple[str, int] | None:
         return re.sub(r"(?s)\\(.)", lambda escape: _ESCAPES.get(escape[1], escape[0]), quoted[2]), quoted.end()
     end = text.index("\n", at)
     value = re.split(r"\s#", text[at:end])[0].strip()
-    return None if value.startswith(("'", '"', "\u2018", "\u201c", "\u201e")) else (value, end + 1)
+    if value.startswith(("'", '"', "\u2018", "\u201c", "\u201e")):
+        return None
+    return value, end + 1
 
 
 def main(path: str) -> None:

@@ -72,7 +72,10 @@ def misspelt(found: Mapping[str, settings.Hidden]) -> Iterator[tuple[str, str]]:
 
 def misspelling_of(variable: str, found: Mapping[str, settings.Hidden] | None = None) -> str:
     """Return the end of an error about a missing variable, which names a misspelt one that is set. It may be empty."""
-    meant = {variable, "PEER_SECRET_FILE"} if variable == "PEER_SECRET" else {variable}
+    if variable == "PEER_SECRET":
+        meant = {variable, "PEER_SECRET_FILE"}
+    else:
+        meant = {variable}
     for name, right in misspelt(variables(None) if found is None else found):
         if right in meant:
             return f". {name} is set, but is no setting; did you mean {right}?"
@@ -145,7 +148,11 @@ def _is_ours(name: str, given: Mapping[str, Any], is_redis_ours: bool) -> bool:
         return False
     if name.startswith(ALWAYS_OURS):
         return True
-    switches = ("enable_peers", "arbiter", "redis_url") if is_redis_ours else ("enable_peers", "arbiter")
+    switches: tuple[str, ...]
+    if is_redis_ours:
+        switches = "enable_peers", "arbiter", "redis_url"
+    else:
+        switches = "enable_peers", "arbiter"
     checked = settings.check({keyword: given.get(keyword) for keyword in switches})
     return any(settings.show(checked.get(keyword)) for keyword in switches)
 

@@ -139,7 +139,9 @@ class Driver(NamedTuple):
     def reported_as_replica(self) -> bool | None:
         """Return whether the server has said unasked that it is a replica, as PostgreSQL 14 does, or else None."""
         status = getattr(getattr(self.connection, "info", None), "parameter_status", None)
-        return {"on": True, "off": False}.get(status("in_hot_standby")) if status else None
+        if not status:
+            return None
+        return {"on": True, "off": False}.get(status("in_hot_standby"))
 
     def is_inside(self) -> bool | None:
         """Return whether a transaction has begun on the server, or None if the driver does not report that."""
@@ -155,7 +157,9 @@ class Driver(NamedTuple):
         """Return the state of a transaction that has changed rows, as the driver reports it. Any thread may ask."""
         with ignoring():
             if self.database == "sqlite":
-                return Fate.INTACT if self.connection.in_transaction else Fate.UNDONE
+                if self.connection.in_transaction:
+                    return Fate.INTACT
+                return Fate.UNDONE
             is_failed = self.connection.info.transaction_status in (LIBPQ_FAILED, LIBPQ_BROKEN)
             return Fate.ABORTED if is_failed else Fate.INTACT
         return Fate.UNKNOWN
@@ -169,12 +173,16 @@ class Driver(NamedTuple):
         if self.database == "oracle":  # Oracle rolls back only the failed statement
             return Fate.INTACT
         fate = self.reported_fate()
-        return Fate.ABORTED if fate is Fate.UNKNOWN and self.database == "postgresql" else fate
+        if fate is Fate.UNKNOWN and self.database == "postgresql":
+            return Fate.ABORTED
+        return fate
 
     def _probe(self) -> Fate:
         try:
             try:
-                return Fate.INTACT if int(self._ask(MARIADB_PROBE)) else Fate.UNDONE
+                if int(self._ask(MARIADB_PROBE)):
+                    return Fate.INTACT
+                return Fate.UNDONE
             except expected() as error:
                 if not _has_code(error, ER_UNKNOWN_SYSTEM_VARIABLE):
                     raise
@@ -182,7 +190,9 @@ class Driver(NamedTuple):
                 cursor.execute(MYSQL_PROBE)
             return Fate.UNDONE
         except expected() as error:
-            return Fate.INTACT if _has_code(error, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION) else Fate.UNKNOWN
+            if _has_code(error, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION):
+                return Fate.INTACT
+            return Fate.UNKNOWN
 
     def _ask(self, query: str) -> Any:
         """Return the only value of a query, whatever kind of row the application has chosen."""

@@ -37,4 +37,6 @@ def moments() -> Moments:
 
 
 def earliest(since: Moments, other: Moments | None) -> Moments:
-    return since if other is None else {node: min(moment, other.get(node, 0)) for node, moment in since.items()}
+    if other is None:
+        return since
+    return {node: min(moment, other.get(node, 0)) for node, moment in since.items()}

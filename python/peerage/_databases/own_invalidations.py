@@ -59,12 +59,16 @@ def begin(node: Node, changes: Sequence[Change]) -> Pending | None:
     if len(changes) != 1:
         return _begin_at(node, [place for change in changes for place in change.places])
     verb, places, _, _ = changes[0]
-    return None if verb is DELETE and places and type(places[0][0]) is not Key else _begin_at(node, places)
+    if verb is DELETE and places and type(places[0][0]) is not Key:
+        return None
+    return _begin_at(node, places)
 
 
 def _begin_at(node: Node, places: list[Place]) -> Pending | None:
     try:
-        return (node, places, node.last_invalidations(places)) if 0 < len(places) <= NOTES_MAX else None
+        if 0 < len(places) <= NOTES_MAX:
+            return node, places, node.last_invalidations(places)
+        return None
     except Error:  # the node has closed, and the invalidation that follows will report that
         return None
 
@@ -97,8 +101,9 @@ def repeating(invalidations: Iterable[tuple[Node, Sequence[Change]]]) -> Iterato
     new note therefore gets the number of the earlier note whose invalidation it repeats."""
     found = mine.get()
     by_node: dict[Node, dict[Place, None]] = {}
-    for node, changes in invalidations if found else ():
-        by_node.setdefault(node, {}).update(dict.fromkeys(place for change in changes for place in change.places))
+    if found:
+        for node, changes in invalidations:
+            by_node.setdefault(node, {}).update(dict.fromkeys(place for change in changes for place in change.places))
     begun = [_begin_at(node, list(places)) for node, places in by_node.items()]
     yield
     for node, places, before in filter(None, begun):

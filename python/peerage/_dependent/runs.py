@@ -76,10 +76,14 @@ class Run(Collector):
 
     def note_result(self, node: Node, terms: Terms, place: Place, tags: Iterable[str], result: object) -> None:
         """Add an inner call whose function has run in this process, with what it has returned."""
-        ttl_ms = terms.ttl_ms if terms.ttl is None else to_ttl_ms(terms.ttl - terms.jitter)
+        if terms.ttl is None:
+            ttl_ms = terms.ttl_ms
+        else:
+            ttl_ms = to_ttl_ms(terms.ttl - terms.jitter)
         if isinstance(result, Loaded):
             tags = (*tags, *result.tags)
-            ttl_ms = ttl_ms if result.ttl is None else to_ttl_ms(result.ttl)
+            if result.ttl is not None:
+                ttl_ms = to_ttl_ms(result.ttl)
             if not result.shared:
                 self.refuse(f"it uses a result of {terms.function_name} that is for one caller alone")
         self._note_call(node, terms, place, tags, ttl_ms)
@@ -106,18 +110,22 @@ class Run(Collector):
 def current() -> Run | None:
     """Return the run that the caller works for. A task that a run has begun may go on after it, and then has none."""
     run = collecting.get()
-    return run if run is not None and run.is_open else None
+    if run is not None and run.is_open:
+        return run
+    return None
 
 
 def note_values(keys: Iterable[bytes]) -> None:
     """Tell the current run that it has found these full keys in a framework's cache, if the run follows tables."""
-    if (run := current()) is not None and (tables := run.tables) is not None:
+    run = current()
+    if run is not None and (tables := run.tables) is not None:
         tables.unfollowed.note_values(keys)
 
 
 def note_own_values(keys: Iterable[bytes]) -> None:
     """Tell the current run that it writes or computes the values of these full keys itself, if it follows tables."""
-    if (run := current()) is not None and (tables := run.tables) is not None:
+    run = current()
+    if run is not None and (tables := run.tables) is not None:
         tables.unfollowed.note_own_values(keys)
 
 
@@ -182,7 +190,8 @@ class Uses:
         if run.tables is not None:
             run.tables.finish(sum(map(len, made)))
         items = [item for each in made for item in each if item.value_type >= 0]  # a negative type is an error
-        run.fit(max(room := _room_for_header(items), 0))
+        room = _room_for_header(items)
+        run.fit(max(room, 0))
         if run.oldest_moment is not None and run.invalidated_since(run.oldest_moment):
             run.withhold()
         header = Header(*run.seal())
@@ -202,8 +211,12 @@ class Uses:
         if refusal:
             self._terms.report_unshared(ValueError(refusal))
         self.header = NO_HEADER if refusal else header
-        for each in made if items else ():
-            each[:] = [Item(b"", PASS_TYPE, b"", PASS_MS)] if refusal else map(header.wrap, each)
+        if items:
+            for each in made:
+                if refusal:
+                    each[:] = [Item(b"", PASS_TYPE, b"", PASS_MS)]
+                else:
+                    each[:] = map(header.wrap, each)
         return bool(self.header.names or (refusal and items))
 
     def _hold_or_share(self, header: Header, items: list[Item]) -> Header:
@@ -227,7 +240,9 @@ class Uses:
 
     def wrap_error(self, encoded: bytes, ttl_ms: int) -> tuple[bytes, int]:
         """Return the encoded exception of the run as it is shared, and how long it may be kept."""
-        return self.header.wrap_error(encoded, ttl_ms) if self._terms.dependent else (encoded, ttl_ms)
+        if self._terms.dependent:
+            return self.header.wrap_error(encoded, ttl_ms)
+        return encoded, ttl_ms
 
 
 def _room_for_header(items: list[Item]) -> int:

@@ -46,7 +46,7 @@ async def _watch(node: Node, terms: Terms, function: Callable[[], Awaitable[T]])
     threads.follow()
     run = Run(node)
     run.terms = terms
-    suspects = set()
+    suspects: Suspects = set()
     _watching[run] = suspects
     token = collecting.set(run)
     try:

@@ -49,9 +49,14 @@ def describe_loss(total: WorkerRow) -> str:
         return f"{lost}: a run is too short to measure, and so cheaper than any hit. Stop caching it."
     if hits and balance.added_to_hits >= balance.saved:
         return f"{lost}: {describe_costly_hit(total)}"
-    hit = balance.added_to_hits / hits if hits else costs.request
+    if hits:
+        hit = balance.added_to_hits / hits
+    else:
+        hit = costs.request
     cause = max(total["misses"], key=total["misses"].__getitem__)
-    because = f", most often because {CAUSE_TEXTS[cause]}" if total["misses"][cause] else ""
+    because = ""
+    if total["misses"][cause]:
+        because = f", most often because {CAUSE_TEXTS[cause]}"
     needed = min(max(costs.miss / (costs.miss + max(costs.run - hit, 1e-9)), 0.01), 0.99)
     return (
         f"{lost}: {1 - hits / total['requests']:.0%} of them miss{because}, and a miss adds {brief(costs.miss)} to "
@@ -68,8 +73,14 @@ def describe_costly_hit(total: WorkerRow) -> str:
         (costs.copy, "copying the result", "pass `readonly=True` if no caller changes the result"),
         (total["fetch_seconds"] / (hits or 1), "fetching the result from another process", "cache a larger step"),
     )
-    hit = Balance.of(total).added_to_hits / hits if hits else costs.request
-    run = f"only {brief(costs.run)}" if costs.run else "is too short to measure"
+    if hits:
+        hit = Balance.of(total).added_to_hits / hits
+    else:
+        hit = costs.request
+    if costs.run:
+        run = f"only {brief(costs.run)}"
+    else:
+        run = "is too short to measure"
     return f"a hit takes {brief(hit)}, most of it for {part}, and a run {run}. Remove the decorator, or {cure}."
 
 
@@ -77,4 +88,6 @@ def brief(seconds: float) -> str:
     """Format a duration that may be far below a millisecond."""
     if seconds < 0.001:
         return f"{seconds * 1e6:.{int(seconds < 10e-6)}f} µs"
-    return f"{seconds * 1000:.1f} ms" if seconds < 0.9995 else f"{seconds:,.1f} s"
+    if seconds < 0.9995:
+        return f"{seconds * 1000:.1f} ms"
+    return f"{seconds:,.1f} s"

@@ -35,7 +35,10 @@ def ask_workers(
     A thread of our own passes `has_greenlets=False`, or gevent would give it a hub that is never freed."""
     question = f"usage {name}" if name else "usage"
     ask = functools.partial(node.native.inquire, question, b"", all_hosts)
-    (own, _), *others = greenlets.run_blocking(ask) if has_greenlets else ask()
+    if has_greenlets:
+        (own, _), *others = greenlets.run_blocking(ask)
+    else:
+        (own, _), *others = ask()
     return {address: json.loads(said) for address, said in [(own, node.answer(question)), *others] if said}
 
 

@@ -54,7 +54,10 @@ class Observer:
     def sample(self, key_text: bytes) -> None:
         """Remember the arguments and callers of the latest run, and look now and then whether it has any hits."""
         runs = self._runs
-        self._sample_at = runs + 1 if runs < SAMPLES else runs + SAMPLE_EVERY - runs % SAMPLE_EVERY
+        if runs < SAMPLES:
+            self._sample_at = runs + 1
+        else:
+            self._sample_at = runs + SAMPLE_EVERY - runs % SAMPLE_EVERY
         if self._samples.wants_hits:
             self._samples.mark(self._usage.totals().hits, runs)
         self._samples.add(key_text)
@@ -118,7 +121,10 @@ class Observer:
             requests = row["requests"]
             row["timed"] = requests
             row["key_seconds"] = requests * _median(keys)
-            row["copy_seconds"] = requests * _median(copies) if len(copies) >= TIMINGS_MIN else 0.0
+            if len(copies) >= TIMINGS_MIN:
+                row["copy_seconds"] = requests * _median(copies)
+            else:
+                row["copy_seconds"] = 0.0
 
 
 def _median(seconds: list[float]) -> float:

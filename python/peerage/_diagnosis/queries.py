@@ -22,16 +22,20 @@ def blame(total: WorkerRow) -> list[BlamedQuery]:
     invalidations = sum(total["outdated_by"].values())
     misses = sum(total["misses"].values())
     shares: dict[QuerySite, float] = {}
-    for source, count in total["outdated_by"].items() if misses else ():
-        # A result counts as invalidated in each worker that has a copy, but misses only once.
-        left = count * min(total["misses"]["invalidated"] / invalidations, 1.0)
-        sites = [site for site in runs if site.table == table_of(source)]
-        groups = [group for is_whole in (True, False) if (group := [s for s in sites if s.is_whole == is_whole])]
-        for group in groups:
-            group_runs = sum(runs[site] for site in group)
-            taken = left if group is groups[-1] else min(left, group_runs)
-            shares |= {site: taken * runs[site] / group_runs / misses for site in group}
-            left -= taken
+    if misses:
+        for source, count in total["outdated_by"].items():
+            # A result counts as invalidated in each worker that has a copy, but misses only once.
+            left = count * min(total["misses"]["invalidated"] / invalidations, 1.0)
+            sites = [site for site in runs if site.table == table_of(source)]
+            groups = [group for is_whole in (True, False) if (group := [s for s in sites if s.is_whole == is_whole])]
+            for group in groups:
+                group_runs = sum(runs[site] for site in group)
+                if group is groups[-1]:
+                    taken = left
+                else:
+                    taken = min(left, group_runs)
+                shares |= {site: taken * runs[site] / group_runs / misses for site in group}
+                left -= taken
     return [
         BlamedQuery(
             place=site.place, table=site.table, reads=site.reads, share=share, cure=table_advice.cure_for(site, total)

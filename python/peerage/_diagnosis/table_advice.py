@@ -88,11 +88,15 @@ def of_busy_table(total: WorkerRow, table: str, blamed: list[BlamedQuery]) -> st
 def _what_is_read(query: BlamedQuery) -> str:
     """Return the words that follow "It reads"."""
     reads = query["reads"]
-    return f"the whole table, because {reads.removeprefix(WHOLE)}" if reads.startswith(WHOLE) else f"only {reads}"
+    if reads.startswith(WHOLE):
+        return f"the whole table, because {reads.removeprefix(WHOLE)}"
+    return f"only {reads}"
 
 
 def _of_not_following(total: WorkerRow, table: str) -> str:
-    where = "" if table in total["tables"] else " of the cached function that reads it"
+    where = ""
+    if table not in total["tables"]:
+        where = " of the cached function that reads it"
     return (
         f"To stop following the table, name it in `skip_tables=`{where}, and invalidate those results by a tag, or "
         "use a short `ttl` in place of `tables=True`."

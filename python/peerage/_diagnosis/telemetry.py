@@ -36,7 +36,10 @@ def export(source: SeriesSource, native: _native.Node) -> None:
     meter = api.get_meter("peerage", _native.VERSION)
     collected = _Collected(api, list(METRICS))
     for name, metric in METRICS.items():
-        make = meter.create_observable_counter if metric.is_counter else meter.create_observable_gauge
+        if metric.is_counter:
+            make = meter.create_observable_counter
+        else:
+            make = meter.create_observable_gauge
         make(f"peerage.function.{name}", [functools.partial(collected.observe, name)], description=metric.help)
 
 
@@ -71,4 +74,6 @@ def _read_all(metrics: list[str]) -> dict[str, dict[tuple[str, str, str, str], f
 def _attributes(address: str, cache: str, function: str, cause: str) -> dict[str, str]:
     """Return the attributes of a series. The cache and the function have the same attribute names as in spans."""
     attributes = {"peerage.address": address, "peerage.cache": cache, "code.function.name": function}
-    return attributes | {"peerage.cause": cause} if cause else attributes
+    if cause:
+        return attributes | {"peerage.cause": cause}
+    return attributes

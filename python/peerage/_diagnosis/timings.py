@@ -19,7 +19,9 @@ class Timings:
 
     def __init__(self, function: object) -> None:
         self.hits_left = 0
-        self._native = function if type(function) is CachedFunction else None
+        self._native = None
+        if type(function) is CachedFunction:
+            self._native = function
         self._keys: deque[float] = deque(maxlen=TIMINGS_KEPT)
         self._copies: deque[float] = deque(maxlen=TIMINGS_KEPT)
 
@@ -42,5 +44,8 @@ class Timings:
 
     def read(self) -> tuple[list[float], list[float]]:
         """Return the seconds of keys, and those of copies."""
-        keys, copies = CachedFunction.timings(self._native) if self._native is not None else ([], [])
+        if self._native is not None:
+            keys, copies = CachedFunction.timings(self._native)
+        else:
+            keys, copies = [], []
         return keys + list(self._keys), copies + list(self._copies)

@@ -53,7 +53,9 @@ class Readings:
         self._parameters = [p for p in signature.parameters if p.kind not in VARIABLE]
         self._positional = [p.name for p in self._parameters if p.kind in POSITIONAL]
         # This is the name of the class that defines the function, if the function is a method.
-        self._class = function.__qualname__.rpartition(".")[0] if self._positional[:1] in (["self"], ["cls"]) else ""
+        self._class = ""
+        if self._positional[:1] in (["self"], ["cls"]):
+            self._class = function.__qualname__.rpartition(".")[0]
         self._first_class: type | None = None  # of the first ignored object that has run the method
         self._warned: set[tuple[str, str]] = set()
         # The list of ids of `cached_many`: it is annotated as a list, but gets one id here.
@@ -83,7 +85,9 @@ class Readings:
     @property
     def object_parameter(self) -> str:
         """The `self` or `cls` of a method if it is part of the key, and else ""."""
-        return self._positional[0] if self._class and not self.ignores_object else ""
+        if self._class and not self.ignores_object:
+            return self._positional[0]
+        return ""
 
     def _lacks_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
         """Return whether the function is a method, and the arguments lack its `self` or `cls`.
@@ -110,7 +114,10 @@ class Readings:
         """Warn if a method that ignores its object runs for a second class, since both share its results."""
         if not (args and self.ignores_object) or self._lacks_object(args, {}):
             return
-        cls = args[0] if isinstance(args[0], type) else type(args[0])
+        if isinstance(args[0], type):
+            cls = args[0]
+        else:
+            cls = type(args[0])
         first = self._first_class or cls
         self._first_class = first
         if cls is not first:
@@ -151,7 +158,9 @@ class Readings:
             for p in omitted
             if p.name == self._signature.session and (p.default is p.empty or is_marker(p.default))
         }
-        return self._with(args, kwargs, lacking) if lacking else None
+        if not lacking:
+            return None
+        return self._with(args, kwargs, lacking)
 
     def _with_other_sessions(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Arguments]:
         """Return three forms of the call: with a session, with None, and with the default of the session parameter.
@@ -161,8 +170,13 @@ class Readings:
         """
         name = self._signature.session
         [parameter] = [p for p in self._parameters if p.name == name]
-        at = self._positional.index(name) if name in self._positional[: len(args)] else None
-        given = kwargs.get(name, parameter.default) if at is None else args[at]
+        at = None
+        if name in self._positional[: len(args)]:
+            at = self._positional.index(name)
+        if at is None:
+            given = kwargs.get(name, parameter.default)
+        else:
+            given = args[at]
         if not (given is None or given is parameter.default or self._signature.is_session(name, given)):
             return []
         others = [other for other in (ANY_SESSION, None, parameter.default) if other is not parameter.empty]
@@ -188,11 +202,16 @@ class Readings:
                     f"is invalidated without {p.name!r}, whose default has no key. That deletes "
                     "no call that was given a value for it. Pass the value, or use a tag",
                 )
-        return self._with(args, kwargs, declared) if declared else None
+        if not declared:
+            return None
+        return self._with(args, kwargs, declared)
 
     def check_types(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         for p, at, classes in self._annotated:
-            value = args[at] if at < len(args) else kwargs.get(p.name, p.default)
+            if at < len(args):
+                value = args[at]
+            else:
+                value = kwargs.get(p.name, p.default)
             if type(value) not in classes and value is not p.default and not _has_key_of(value, classes):
                 wanted = " or ".join(cls.__name__ for cls in classes if cls is not NoneType)
                 self._warn(
@@ -215,7 +234,10 @@ class Readings:
                 hint = evaluate(p.annotation, names, {} if "UUID" in names else {"UUID": UUID})
                 if p.name == self.list_parameter:
                     hint = typing.get_args(hint)[0]
-                members = typing.get_args(hint) if typing.get_origin(hint) in UNIONS else (hint,)
+                if typing.get_origin(hint) in UNIONS:
+                    members = typing.get_args(hint)
+                else:
+                    members = (hint,)
                 classes = tuple(getattr(member, "__supertype__", member) for member in members)
                 if hint is not NoneType and all(cls in LETTERS for cls in classes):
                     has_position = p.kind in POSITIONAL and self._signature.is_certain
@@ -238,7 +260,10 @@ def _declared_default(default: Any) -> Any:
     fields = sys.modules.get("pydantic.fields")
     if fields is not None and isinstance(default, fields.FieldInfo):
         with ignoring(Exception):  # a factory may need a request
-            value = default.default if default.default_factory is None else default.default_factory()
+            if default.default_factory is None:
+                value = default.default
+            else:
+                value = default.default_factory()
             key_values.text(value)
             return value
     return Parameter.empty

@@ -39,7 +39,8 @@ class ClassDecoration:
         while asker.f_back and asker.f_globals is vars(inspect) and asker.f_code.co_name in _ASKING_FOR_CALLER:
             asker = asker.f_back
         module = str(asker.f_globals.get("__name__"))
-        if (package := module.partition(".")[0]) != "peerage" and package not in sys.stdlib_module_names:
+        package = module.partition(".")[0]
+        if package != "peerage" and package not in sys.stdlib_module_names:
             warn_once(
                 f"{method}() is a cached method, so {module}.{asker.f_code.co_name}, which looks for functions, "
                 "may skip it. If that code adds a check, begin the method's name with an underscore, and call it "
@@ -115,7 +116,8 @@ class ClassDecoration:
             await definition.ainvalidate_all()
             return await definition.refresh(*args, **kwargs)
 
-        if (definition := self._definition).is_async:
+        definition = self._definition
+        if definition.is_async:
             return arefresh()
         definition.invalidate_all()
         return definition.refresh(*args, **kwargs)
@@ -173,7 +175,9 @@ class _Binding:
         functools.update_wrapper(self, wrapper)
 
     def __get__(self, instance: object, owner: type | None = None) -> Any:
-        return self.__wrapped__ if instance is None else BoundFunction(self.__wrapped__, instance)
+        if instance is None:
+            return self.__wrapped__
+        return BoundFunction(self.__wrapped__, instance)
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         return self.__wrapped__(*args, **kwargs)

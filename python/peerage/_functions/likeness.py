@@ -66,14 +66,17 @@ def running_class_body() -> Mapping[str, object] | None:
     frame: FrameType | None = sys._getframe()
     while frame is not None and frame.f_code.co_flags & inspect.CO_OPTIMIZED:
         frame = frame.f_back
-    return frame.f_locals if frame is not None and "__qualname__" in frame.f_locals else None
+    if frame is not None and "__qualname__" in frame.f_locals:
+        return frame.f_locals
+    return None
 
 
 def _is_method(cached: Any, asker: FrameType | None) -> bool:
     """Return whether a cached function takes `self`, and is or may become a member of a class.
 
     Below another decorator, such as `property`, it turns out to be no member when the class body ends."""
-    if (definition := vars(cached).get("definition")) is None or not definition.signature.parameters:
+    definition = vars(cached).get("definition")
+    if definition is None or not definition.signature.parameters:
         return False
     is_method = bool(definition.signature.parameter_names[:1] == ["self"])
     body = definition.class_body

@@ -41,7 +41,10 @@ class Replay:
 
         async def arun(*args: Any, **kwargs: Any) -> Any:
             result = function(*args, **kwargs)
-            self._result = await result if inspect.isawaitable(result) else result
+            if inspect.isawaitable(result):
+                self._result = await result
+            else:
+                self._result = result
             return self._result
 
         work.function = functools.update_wrapper(arun if caller.is_async else run, function, updated=())

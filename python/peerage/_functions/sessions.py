@@ -60,14 +60,19 @@ class SessionOption:
                 f"{advice(self._name, found, 'its parameters')}"
             )
         self._parameter = found[self._name]
-        self._at = signature.parameter_names.index(self._name) if self._parameter.kind in POSITIONAL else None
+        self._at = None
+        if self._parameter.kind in POSITIONAL:
+            self._at = signature.parameter_names.index(self._name)
 
     def visit(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Visit:
         """Begin a call with these arguments."""
         if not isinstance(self._named, str):
             return Visit(self._named, self._called)
         is_positional = self._at is not None and self._at < len(args)
-        given = args[self._at or 0] if is_positional else kwargs.get(self._name, self._parameter.default)
+        if is_positional:
+            given = args[self._at or 0]
+        else:
+            given = kwargs.get(self._name, self._parameter.default)
         if given is inspect.Parameter.empty:
             raise TypeError(f"{self._called}: missing a required argument: {self._name!r}")
         try:
@@ -94,7 +99,9 @@ class Visit:
             given = given._sa_instance_state.session
         if given is not None and not ages.is_session(given):
             raise TypeError(f"{called}: session= needs a session of SQLAlchemy, and got {checks.kind(given)}")
-        self.session: Any = None if given is None else ages.behind(given, opens=True)
+        self.session: Any = None
+        if given is not None:
+            self.session = ages.behind(given, opens=True)
         self._origin = Origin(self.session)
         self._since = moments()
         self._has_run = False  # the function has returned for this caller
@@ -147,7 +154,8 @@ class Visit:
             self._origin.begin_run()
             with _storing_from(None):
                 result = function(*args, **kwargs)
-                result = await result if inspect.isawaitable(result) else result
+                if inspect.isawaitable(result):
+                    result = await result
             self._has_run = True
             return result
 

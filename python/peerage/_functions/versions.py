@@ -116,7 +116,10 @@ class Versions:
         change(node, *(mark_of(prefix) for place in places[:-PLACES_MAX] for prefix in place))
         value = b" ".join(map(b"\t".join, places[-PLACES_MAX:]))
         entry = [(self._key, b"")], [Item(b"", *encode(value, False), FOREVER_MS if node.enabled else REDIS_MS)]
-        write = Change(Verb.ADD, *entry) if hit is MISS else Change(Verb.REPLACE, *entry, digest(hit.value))
+        if hit is MISS:
+            write = Change(Verb.ADD, *entry)
+        else:
+            write = Change(Verb.REPLACE, *entry, digest(hit.value))
         if (hit is MISS or value != hit.value) and not change(node, write).applied:
             return False
         if self._is_late and (self._is_new or is_missing):

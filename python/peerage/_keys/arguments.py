@@ -10,7 +10,7 @@ import dataclasses
 import enum
 import functools
 from collections import OrderedDict, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Set
 from typing import Any, NamedTuple
 
 from .._values.library_types import form_of
@@ -45,7 +45,9 @@ def state_of(value: Any, cls: Any) -> Any:
             return value.value
         is_named = isinstance(value, enum.Flag) or cls.__members__.get(value.name) is value
         has_namesakes = is_made(cls) and isinstance(value.value, DATA)
-        return value.name if is_named and not has_namesakes else (value.name, value.value)
+        if is_named and not has_namesakes:
+            return value.name
+        return value.name, value.value
     if hasattr(cls, "model_fields"):  # a Pydantic model
         return _of_model(value)
     if cls.__module__.partition(".")[0] in DESCRIBED_BY_STR:
@@ -53,7 +55,9 @@ def state_of(value: Any, cls: Any) -> Any:
     if form := form_of(cls):
         return form.contents(value)
     names = field_names(cls)
-    return _of_container(value) if names is None else _of_record(value, names)
+    if names is None:
+        return _of_container(value)
+    return _of_record(value, names)
 
 
 def _of_model(value: Any) -> Any:
@@ -67,13 +71,19 @@ def field_names(cls: Any) -> list[str] | None:
         return getattr(cls, "_fields", None)
     if dataclasses.is_dataclass(cls):
         return [field.name for field in dataclasses.fields(cls)]
-    return [field.name for field in cls.__attrs_attrs__] if hasattr(cls, "__attrs_attrs__") else None
+    if not hasattr(cls, "__attrs_attrs__"):
+        return None
+    return [field.name for field in cls.__attrs_attrs__]
 
 
 def _of_record(value: Any, names: list[str]) -> Any:
     fields = _fields_of(value, names)
     base = base_of(type(value))
-    state = fields if base is None or base is tuple else (fields, _contents(value, base))
+    state: Any
+    if base is None or base is tuple:
+        state = fields
+    else:
+        state = fields, _contents(value, base)
     return _record(value, state, fields, False)
 
 
@@ -88,13 +98,17 @@ def _record(value: Any, state: Any, fields: dict[str, Any], has_private: bool) -
         for name, held in attributes_of(value).items()
         if name not in fields and not name.startswith(BOOKKEEPING)
     }
-    return Record(state, beside) if beside or has_private else state
+    if beside or has_private:
+        return Record(state, beside)
+    return state
 
 
 def _of_container(value: Any) -> Any:
     cls = type(value)
     base = base_of(cls)
-    attributes = attributes_of(value).keys() if base or hasattr(cls, "getlist") else set()
+    attributes: Set[str] = set()
+    if base or hasattr(cls, "getlist"):
+        attributes = attributes_of(value).keys()
     if hasattr(cls, "getlist") and attributes <= MULTI_DICT_ATTRIBUTES:
         if hasattr(cls, "multi_items"):
             return list(value.multi_items())

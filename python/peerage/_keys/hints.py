@@ -64,7 +64,9 @@ class _Reader:
             return _reference(hint.__forward_arg__, hint.__forward_module__ or module, may_be_final)
         if is_text and issubclass(type(hint), str):
             return _reference(hint, module)
-        arguments = getattr(hint, "__args__", ()) if typing.get_origin(hint) else ()
+        arguments: tuple[Any, ...] = ()
+        if typing.get_origin(hint):
+            arguments = getattr(hint, "__args__", ())
         is_builtin = isinstance(hint, types.GenericAlias)
         quotes_code = is_builtin and sys.version_info >= (3, 11)
         own = tuple(self.own(argument, module, is_text=quotes_code) for argument in arguments)
@@ -72,7 +74,9 @@ class _Reader:
             return hint
         if is_builtin:
             return types.GenericAlias(hint.__origin__, own)
-        return hint.copy_with(own) if hasattr(hint, "copy_with") else functools.reduce(operator.or_, own)
+        if hasattr(hint, "copy_with"):
+            return hint.copy_with(own)
+        return functools.reduce(operator.or_, own)
 
     def read(self, text: str, module: str | None) -> Any:
         names = getattr(sys.modules.get(module or ""), "__dict__", self._names)

@@ -45,7 +45,9 @@ def layout_of(cls: Any) -> Layout:
     if package_of(cls) in DESCRIBED_BY_STR or form_of(cls) or base_of(cls) not in (None, tuple):
         return Layout()
     names = field_names(cls)
-    return Layout() if names is None else _of_record(cls, names, ())
+    if names is None:
+        return Layout()
+    return _of_record(cls, names, ())
 
 
 def _of_record(cls: Any, names: Iterable[str], empty: tuple[str, ...]) -> Layout:

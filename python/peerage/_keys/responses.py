@@ -28,11 +28,9 @@ def is_annotated(parameter: Parameter) -> bool:
     hint = parameter.annotation
     if typing.get_origin(hint) is typing.Annotated:
         hint = typing.get_args(hint)[0]
-    return (
-        hint.rpartition(".")[2] in NAMES
-        if isinstance(hint, str)
-        else issubclass(hint if type(hint) is type else object, classes())
-    )
+    if isinstance(hint, str):
+        return hint.rpartition(".")[2] in NAMES
+    return issubclass(hint if type(hint) is type else object, classes())
 
 
 def refusal(function: str, parameter: str) -> TypeError:

@@ -30,7 +30,9 @@ class UncachedError(TypeError):
 
 
 def plain(text: bytes) -> bytes:
-    return _DIGEST.sub(b"", text).replace(VARIANT, b"") if VARIANT in text else text
+    if VARIANT in text:
+        return _DIGEST.sub(b"", text).replace(VARIANT, b"")
+    return text
 
 
 def unknown(reason: str) -> bytes:
@@ -43,7 +45,9 @@ def unknown(reason: str) -> bytes:
 def why_unknown(text: bytes) -> str:
     """Return why the result of the call with this key is not stored, or "" if it is stored."""
     _, found, rest = text.partition(VARIANT + UNKNOWN)
-    return _reasons.get(rest[:6], "an argument has no key") if found else ""
+    if not found:
+        return ""
+    return _reasons.get(rest[:6], "an argument has no key")
 
 
 class Variant(NamedTuple):

@@ -11,6 +11,7 @@ import contextlib
 import functools
 import inspect
 import textwrap
+from collections.abc import Iterable
 from enum import Enum
 from types import CellType, CodeType, FunctionType
 from typing import Any
@@ -74,7 +75,9 @@ def _maker(wrapper: Any) -> str:
     With wrapt, the wrapper is an object with a function.
     """
     wrapper = getattr(wrapper, "_self_wrapper", wrapper)
-    return str(wrapper.__globals__.get("__name__")) if type(wrapper) is FunctionType else type(wrapper).__module__
+    if type(wrapper) is FunctionType:
+        return str(wrapper.__globals__.get("__name__"))
+    return type(wrapper).__module__
 
 
 def _defaults(wrapper: FunctionType) -> dict[str, Any]:
@@ -84,7 +87,9 @@ def _defaults(wrapper: FunctionType) -> dict[str, Any]:
 
 def settings_of(wrapper: Any) -> dict[str, Any]:
     """Return the plain values in a wrapper's closure, which are the arguments of its decorator."""
-    variables = _variables(wrapper) if type(wrapper) is FunctionType else ()
+    variables: Iterable[tuple[str, Any]] = ()
+    if type(wrapper) is FunctionType:
+        variables = _variables(wrapper)
     return {name: value for name, value in variables if issubclass(type(value), str | bytes | int | float | Enum)}
 
 

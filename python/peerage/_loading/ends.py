@@ -67,7 +67,10 @@ def share_late(
         if isinstance(errors.rebuild(first.content), terms.expected):
             withdraw(node, [place] if node.has_older(load.load_id) else [])
             node.expect_error(load.load_id)
-        encoded, ttl_ms = header.wrap_error(first.content, first.ttl_ms) if header else (first.content, first.ttl_ms)
+        if header:
+            encoded, ttl_ms = header.wrap_error(first.content, first.ttl_ms)
+        else:
+            encoded, ttl_ms = first.content, first.ttl_ms
         node.fail(load.load_id, encoded, None, ttl_ms, first.tags)
     else:
         try:

@@ -42,8 +42,13 @@ async def find_spared(
         for key in places:
             attempt.lock_out(key)
         return {}
-    takes_loads = attempt.shares_late if attempt.written else attempt.runs_here
-    loader = UNCOUNTED if takes_loads and attempt.written else b""
+    if attempt.written:
+        takes_loads = attempt.shares_late
+    else:
+        takes_loads = attempt.runs_here
+    loader = b""
+    if takes_loads and attempt.written:
+        loader = UNCOUNTED
     flags = LOADS | SKIP_LOADS if takes_loads else SKIP_LOADS
     return await _ask(caller, attempt, places, Request.of(attempt.terms, flags, loader=loader))
 
@@ -71,7 +76,9 @@ async def _ask(
         elif answer is Verdict.LOADING and not attempt.written:
             attempt.lock_out(key)
     attempt.end_claims()
-    written = _hashes_of(node, map(name_of, attempt.written)) - _hashes_of(node, [PREFIX]) if origins else set()
+    written = set()
+    if origins:
+        written = _hashes_of(node, map(name_of, attempt.written)) - _hashes_of(node, [PREFIX])
     for (key, place), answer in zip(places.items(), answers, strict=True):
         if not isinstance(answer, (Hit, Failure)) or (origin := origins.get(place[0])) is None:
             continue

@@ -78,5 +78,7 @@ class Steps:
 
 def _cause_of(verdict: Verdict, said: object) -> str:
     if verdict is Verdict.UNREADABLE:
-        return "not_stored" if type(said) is Failed else "code_changed"
+        if type(said) is Failed:
+            return "not_stored"
+        return "code_changed"
     return {Verdict.INCOMPLETE: "evicted", Verdict.OUTDATED: "invalidated"}.get(verdict, "not_shared")

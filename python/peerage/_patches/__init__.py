@@ -97,7 +97,11 @@ def shaped_like(original: Callable[..., Any], wrapper: Callable[..., Any]) -> Ca
     async def async_method(_self: object, /, *args: object, **kwargs: object) -> object:
         return await wrapper(*args, **kwargs)
 
-    function = async_method if inspect.iscoroutinefunction(wrapper) else method
+    function: Callable[..., object]
+    if inspect.iscoroutinefunction(wrapper):
+        function = async_method
+    else:
+        function = method
     return MethodType(functools.wraps(original.__func__)(function), original.__self__)
 
 

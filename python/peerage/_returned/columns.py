@@ -61,7 +61,9 @@ def _make(cls: Any, result: Any, values: tuple[Any, ...]) -> Any:
 
 def _name_of(key: Any) -> Any:
     """Return the text that stands for a column object in every process. Any other key stands for itself."""
-    return _text_of(key) if hasattr(key, "__clause_element__") or hasattr(key, "_annotations") else key
+    if hasattr(key, "__clause_element__") or hasattr(key, "_annotations"):
+        return _text_of(key)
+    return key
 
 
 @functools.lru_cache(maxsize=256)

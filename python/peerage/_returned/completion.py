@@ -47,13 +47,12 @@ def _complete(states: list[Any]) -> None:
 def _load(session: Any, mapper: Any, states: list[Any]) -> None:
     """Query these rows again, which fills in only what they lack."""
     key = mapper.primary_key
-    wanted = (
-        key[0].in_([state.identity[0] for state in states])
-        if len(key) == 1
-        else or_(
+    if len(key) == 1:
+        wanted = key[0].in_([state.identity[0] for state in states])
+    else:
+        wanted = or_(
             *(and_(*(column == value for column, value in zip(key, state.identity, strict=True))) for state in states)
         )
-    )
     session.query(mapper).enable_eagerloads(False).filter(wanted).all()
     for state in states:  # a filter that the application adds to all queries may have hidden some
         for name in lacking_columns(state):
@@ -66,4 +65,6 @@ def _sparing_transaction(session: Any, state: Any) -> contextlib.AbstractContext
         return contextlib.closing(session.begin())  # a commit or rollback would expire the session's rows
     connection = session.connection(bind_arguments={"mapper": state.mapper})
     is_at_risk = connection.dialect.name == "postgresql" and not getattr(connection.connection, "autocommit", False)
-    return connection.begin_nested() if is_at_risk else contextlib.nullcontext()
+    if is_at_risk:
+        return connection.begin_nested()
+    return contextlib.nullcontext()

@@ -46,7 +46,9 @@ def prepare(value: Any, session: Session | None) -> Joining | None:
             own[id(row)] = row, found
     if _has_deleted(session, rows) or len({row._sa_instance_state.key for row in rows}) < len(rows):
         return None
-    return _with_own_rows(value, rows, own) if own else Joining(value, rows)
+    if own:
+        return _with_own_rows(value, rows, own)
+    return Joining(value, rows)
 
 
 def _restore_collections(state: Any) -> None:
@@ -54,7 +56,8 @@ def _restore_collections(state: Any) -> None:
     for name, relationship in state.mapper.relationships.items():
         if relationship.collection_class in (None, list, set) or not relationship.uselist:
             continue
-        if hasattr(held := state.dict.get(name), "__dict__"):
+        held = state.dict.get(name)
+        if hasattr(held, "__dict__"):
             for attribute, value in vars(state.manager[name].impl.collection_factory()).items():
                 vars(held).setdefault(attribute, value)
 

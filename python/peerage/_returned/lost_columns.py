@@ -8,7 +8,7 @@ expired, so a patch notes each loss.
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from .._patches import install
@@ -48,7 +48,9 @@ def lacking_columns(state: Any) -> list[str]:
     Deferred columns and the columns of subclasses don't count, because a query need not load them.
     """
     lacking = state.expired_attributes.difference(state.dict)
-    columns = state.mapper.base_mapper.column_attrs if lacking else ()
+    columns: Iterable[Any] = ()
+    if lacking:
+        columns = state.mapper.base_mapper.column_attrs
     return [column.key for column in columns if column.key in lacking and not column.deferred]
 
 

@@ -54,7 +54,8 @@ def _watch(state: Any) -> list[str]:
 
 
 def _on_refresh(state: Any, context: Any, names: Any) -> None:
-    if (renewal := vars(state).get(KEY)) is not None and hasattr(context, "runid"):  # else no query is behind it
+    renewal = vars(state).get(KEY)
+    if renewal is not None and hasattr(context, "runid"):  # else no query is behind it
         renewal.finish(state, context, names)
 
 

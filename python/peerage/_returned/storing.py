@@ -25,7 +25,9 @@ class Origin:
 
     def begin_run(self) -> None:
         """Note what the caller has loaded or set on the session's rows. Other callers must not get that."""
-        for state in () if self.session is None else self.session.identity_map.all_states():
+        if self.session is None:
+            return
+        for state in self.session.identity_map.all_states():
             if extra := state.dict.keys() - _usual_names(state.mapper):
                 self.extras.setdefault(state, repr(min(extra)))
             elif state.load_options:
@@ -70,7 +72,9 @@ def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callab
             "belongs to none, so its edits are not saved and its relations don't load. "
             "Name the session with session="
         )
-    return _check_of({state.class_ for state in states}) + pickled if states else pickled
+    if states:
+        return _check_of({state.class_ for state in states}) + pickled
+    return pickled
 
 
 def _flaw_of(state: Any, named: Origin | None) -> str:
@@ -111,7 +115,9 @@ def _has_filtered_relation(state: Any) -> bool:
 def columns_of(cls: type) -> str:
     """Return the names of a class's columns, as one text."""
     model = model_of(cls)
-    return "" if model is None else ",".join(sorted(model.columns))
+    if model is None:
+        return ""
+    return ",".join(sorted(model.columns))
 
 
 def _check_of(classes: set[type]) -> bytes:

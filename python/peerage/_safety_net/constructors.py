@@ -24,7 +24,9 @@ def opens(cls: Any, attribute: str) -> bool:
     attrs = [field.name for field in getattr(cls, "__attrs_attrs__", ())]
     names = {name.lstrip("_") for name in (*fields, *attrs)}
     code = getattr(cls.__init__, "__code__", None)
-    parameters = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount] if code else ()
+    parameters: tuple[str, ...] = ()
+    if code:
+        parameters = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount]
     if attribute in fields or attribute in attrs or not names.issuperset(name.lstrip("_") for name in parameters):
         return False
     fillers = [method for _, method in methods(cls) if (attribute, False) in _stores(method)]
@@ -86,9 +88,14 @@ def _variables(cls: Any) -> list[tuple[Any, str]]:
 
 def methods(cls: Any) -> Iterator[tuple[str, Any]]:
     for base in cls.__mro__:
-        for name, member in () if base.__module__.startswith("pydantic.") else list(vars(base).items()):
-            function = member.__func__ if type(member) in (classmethod, staticmethod) else member
-            function = function.__wrapped__ if type(function) in (CachedFunction, CacheMethod) else function
-            for accessor in (member.fget, member.fset) if type(member) is property else (function,):
-                if type(accessor) is FunctionType and type(method := inspect.unwrap(accessor)) is FunctionType:
-                    yield name, method
+        if not base.__module__.startswith("pydantic."):
+            for name, member in list(vars(base).items()):
+                if type(member) in (classmethod, staticmethod):
+                    function = member.__func__
+                else:
+                    function = member
+                if type(function) in (CachedFunction, CacheMethod):
+                    function = function.__wrapped__
+                for accessor in (member.fget, member.fset) if type(member) is property else (function,):
+                    if type(accessor) is FunctionType and type(method := inspect.unwrap(accessor)) is FunctionType:
+                        yield name, method

@@ -17,7 +17,7 @@ import secrets
 import sys
 import weakref
 from collections import OrderedDict, deque
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from types import FunctionType, SimpleNamespace
 from typing import Any, NamedTuple
 
@@ -158,7 +158,9 @@ class HeldReader:
         if cls in SCALARS:
             self._count(len(value) // HASHED_BYTES if cls in (str, bytes) else 0)
             found = marshal.dumps(value, 2)
-            return found if len(found) <= 2 * SHORT_BYTES else b"#" + hashlib.sha256(found).digest()[:16]
+            if len(found) <= 2 * SHORT_BYTES:
+                return found
+            return b"#" + hashlib.sha256(found).digest()[:16]
         if cls in WRITTEN:
             return _hash([f"{value} {value!r}".encode()])
         if cls in (list, tuple) and len(value) <= FEW and SCALARS.issuperset(map(type, value)):
@@ -172,11 +174,20 @@ class HeldReader:
         if done := self._done.get((id(value), place)):
             return done[0]
         reach, self._reach = self._reach, len(self._open)
-        name = None if place.is_shared or self._is_of_class else self._variable(place.cls, value)
-        found = self._object(value, place) if name is None else self._shared(name, value, place)
+        if place.is_shared or self._is_of_class:
+            name = None
+        else:
+            name = self._variable(place.cls, value)
+        if name is None:
+            found = self._object(value, place)
+        else:
+            found = self._shared(name, value, place)
         # A reference to an enclosing object is relative to its depth. If the object has one, a serial number must tell
         # it apart where it appears again.
-        elsewhere = found if self._reach >= len(self._open) else _hash([found, b"%d" % len(self._done)])
+        if self._reach >= len(self._open):
+            elsewhere = found
+        else:
+            elsewhere = _hash([found, b"%d" % len(self._done)])
         self._done[id(value), place] = (elsewhere, value)
         self._reach = min(reach, self._reach)
         return found
@@ -186,7 +197,9 @@ class HeldReader:
             self._variables[cls] = constructors.shared_names(cls)
         name = self._variables[cls].get(id(value))
         kind: Any = type(value)
-        return None if name is None or is_proxy(kind) else name
+        if name is None or is_proxy(kind):
+            return None
+        return name
 
     def _shared(self, name: str, value: Any, place: _Place) -> bytes:
         """Return the digest of a module's or class's variable: its name, and its readable parts, such as a token."""
@@ -240,13 +253,19 @@ class HeldReader:
     def _instance_parts(self, value: Any, place: _Place) -> list[bytes]:
         """Choose how to read an object of any other class: by its attributes, its identity, or selected parts."""
         cls: Any = type(value)
-        stand_in = OWN_KEY if hasattr(cls, "__cache_key__") else tools.stand_in_for(cls) or stand_in_for(cls)
+        stand_in: Callable[[Any], Any] | None
+        if hasattr(cls, "__cache_key__"):
+            stand_in = OWN_KEY
+        else:
+            stand_in = tools.stand_in_for(cls) or stand_in_for(cls)
         if stand_in is not OWN_KEY and tools.is_connection(cls) and not is_of_application(cls.__module__):
             self._cost = self._cost or f"{_holding(place, cls)}, which is read at each call"
         if not stand_in and shows_state(cls):
             return self._attributes(value, place)
         if not stand_in and tools.is_connection(cls):  # no table describes this kind of connection
-            return [] if place.is_shared else [self._identity(value, place)]
+            if place.is_shared:
+                return []
+            return [self._identity(value, place)]
         return self._selected_parts(value, stand_in, place)
 
     def _selected_parts(self, value: Any, stand_in: Any, place: _Place) -> list[bytes]:
@@ -269,7 +288,9 @@ class HeldReader:
         return [self._read(parts, place), self._identity(value, place) if is_from_caller else b""]
 
     def _class(self, cls: Any, place: _Place) -> bytes:
-        return self._read(traits(cls), place) if self._is_of_class else class_digest(cls)
+        if self._is_of_class:
+            return self._read(traits(cls), place)
+        return class_digest(cls)
 
     def _attributes(self, value: Any, place: _Place) -> list[bytes]:
         cls: Any = type(value)
@@ -298,8 +319,14 @@ class HeldReader:
     def _contents(self, value: Any, place: _Place) -> list[bytes]:
         base = base_of(type(value))
         if base is None:
-            return self._members(list(value), place) if issubclass(type(value), deque) else []
-        contents: Any = value if type(value) is base else CONTENTS[base](value)
+            if not issubclass(type(value), deque):
+                return []
+            return self._members(list(value), place)
+        contents: Any
+        if type(value) is base:
+            contents = value
+        else:
+            contents = CONTENTS[base](value)
         if base in SCALARS:
             return [self._read(contents, place)]
         if len(contents) >= PACKED_MIN and (packed := self._packed(contents)):
@@ -324,7 +351,9 @@ def with_held(value: Any, state: Any) -> Any:
     cls: Any = type(value)
     if type(state) is not Record:
         return Record(state, {}) if has_variables(cls) else state
-    private = getattr(value, "__pydantic_private__", None) if hasattr(cls, "model_fields") else None
+    private = None
+    if hasattr(cls, "model_fields"):
+        private = getattr(value, "__pydantic_private__", None)
     return Record(state.fields, own_attributes(value, attributes_of(value).keys() - state.beside) | (private or {}))
 
 

@@ -87,23 +87,34 @@ def _of_alias(alias: Any) -> Any:
 
 
 def _of_array(numbers: Any) -> Any:
-    contents = _of_cells(numbers) if numbers.dtype.hasobject else hashlib.sha256(numbers.tobytes()).digest()
+    if numbers.dtype.hasobject:
+        contents = _of_cells(numbers)
+    else:
+        contents = hashlib.sha256(numbers.tobytes()).digest()
     return str(numbers.dtype), numbers.shape, contents
 
 
 def _of_cells(cells: Any) -> Any:
-    return cells.tolist() if cells.size < PICKLED_MIN else hashlib.sha256(pickle.dumps(cells.tolist(), 5)).digest()
+    if cells.size < PICKLED_MIN:
+        return cells.tolist()
+    return hashlib.sha256(pickle.dumps(cells.tolist(), 5)).digest()
 
 
 def _of_buffer(file: Any) -> Any:
     contents = file.getvalue()
-    data = contents.encode("utf-8", "surrogatepass") if isinstance(contents, str) else contents
+    if isinstance(contents, str):
+        data = contents.encode("utf-8", "surrogatepass")
+    else:
+        data = contents
     return hashlib.sha256(data).digest(), file.tell()
 
 
 def _of_frame(frame: Any) -> Any:
     """Return the parts that represent a DataFrame or Series of pandas."""
-    columns = [frame] if frame.ndim == 1 else [column for _, column in frame.items()]
+    if frame.ndim == 1:
+        columns = [frame]
+    else:
+        columns = [column for _, column in frame.items()]
     return [list(axis.names) for axis in frame.axes], list(map(_of_column, (*frame.axes, *columns))), frame.attrs
 
 
@@ -113,8 +124,13 @@ def _of_column(column: Any) -> Any:
     `asi8` gives times as numbers.
     """
     dtype = column.dtype
-    cells = column.to_numpy() if hasattr(dtype, "hasobject") else getattr(column.array, "asi8", None)
-    order = (list(dtype.categories), dtype.ordered) if hasattr(dtype, "categories") else None
+    if hasattr(dtype, "hasobject"):
+        cells = column.to_numpy()
+    else:
+        cells = getattr(column.array, "asi8", None)
+    order = None
+    if hasattr(dtype, "categories"):
+        order = list(dtype.categories), dtype.ordered
     return column.name, str(dtype), order, _of_cells(column) if cells is None else cells
 
 
@@ -218,7 +234,9 @@ def added_attributes(value: Any) -> dict[str, Any]:
     """Return the attributes that an application's subclass has added to those of its library's class."""
     cls: Any = type(value)
     inherited = _inherited(cls)
-    held = {} if inherited is None else dict(getattr(value, "__dict__", ()))
+    held = {}
+    if inherited is not None:
+        held = dict(getattr(value, "__dict__", ()))
     return {name: attribute for name, attribute in held.items() if name not in (inherited or ())}
 
 
@@ -227,14 +245,18 @@ def _inherited(cls: Any) -> set[str] | None:
     """Return the names of the attributes that a class gets from its libraries, or None if it is a library's own
     class."""
     theirs = [base for base in cls.__mro__ if package_of(base) in KNOWN_LIBRARIES | sys.stdlib_module_names]
-    return None if cls in theirs else _lazy_names(cls).union(*map(assigned, theirs))
+    if cls in theirs:
+        return None
+    return _lazy_names(cls).union(*map(assigned, theirs))
 
 
 @functools.lru_cache(maxsize=1024)
 def _lazy_names(cls: Any) -> set[str]:
     """Return the names of the cached properties, except those that a record's own methods assign."""
     names = set(getters(cls))
-    return names - assigned(cls) if names and is_record(cls) else names
+    if names and is_record(cls):
+        return names - assigned(cls)
+    return names
 
 
 def is_record(cls: type) -> bool:
@@ -289,7 +311,11 @@ def pickled_state(value: Any) -> Any:
     cls = type(value)
     if package_of(cls) in (*SYSTEM_PACKAGES, "itertools"):  # pickling an object of itertools warns
         raise TypeError
-    found = copyreg.dispatch_table[cls](value) if cls in copyreg.dispatch_table else value.__reduce_ex__(4)
+    found: Any
+    if cls in copyreg.dispatch_table:
+        found = copyreg.dispatch_table[cls](value)
+    else:
+        found = value.__reduce_ex__(4)
     if isinstance(found, str):  # pickle refers to this object by its global name
         return found
     return found[:3], [list(members or ()) for members in found[3:5]], dict(getattr(value, "__dict__", ()))

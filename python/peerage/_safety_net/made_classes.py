@@ -9,6 +9,7 @@ import enum
 import functools
 import inspect
 import re
+from collections.abc import Iterable
 from types import FunctionType, MemberDescriptorType
 from typing import Any
 
@@ -45,7 +46,9 @@ def has_variables(cls: Any) -> bool:
     """Return whether objects with equal fields may behave differently in two classes of this name."""
     if not is_made(cls):
         return False
-    members = cls.__members__.values() if issubclass(cls, enum.Enum) else ()
+    members: Iterable[enum.Enum] = ()
+    if issubclass(cls, enum.Enum):
+        members = cls.__members__.values()
     if any(_attributes(member) or not isinstance(member.value, DATA) for member in members):
         return True
     fields = getattr(cls, "__match_args__", ())  # the defaults of the fields are attributes of the class
@@ -111,7 +114,8 @@ def _function_of(member: Any) -> Any:
 def _is_generated(member: Any) -> bool:
     if type(member) is MemberDescriptorType or type(member).__name__ == "_tuplegetter":
         return True
-    if type(method := _function_of(member)) is not FunctionType:
+    method = _function_of(member)
+    if type(method) is not FunctionType:
         return False
     method = inspect.unwrap(method)
     file = method.__code__.co_filename

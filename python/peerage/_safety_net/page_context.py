@@ -65,7 +65,10 @@ def variables(view_module: str) -> tuple[str, list[tuple[str, Any]]]:
     found: list[tuple[str, Any]] = []
     for held in (*map(_contents, _holders(view_module.partition(".")[0], len(sys.modules))), _of_thread(), tenants):
         for name, value in held.items():
-            parts = [(f"{name}.{key}", part) for key, part in value.items()] if type(value) is dict else [(name, value)]
+            if type(value) is dict:
+                parts = [(f"{name}.{key}", part) for key, part in value.items()]
+            else:
+                parts = [(name, value)]
             for path, part in parts:
                 if part is not None and not is_telemetry(path, part):
                     found += _members(path, part, {})
@@ -139,7 +142,9 @@ def _contents(holder: Any) -> dict[str, Any]:
     if isinstance(holder, ContextVar):
         return {holder.name: holder.get(None)}
     if isinstance(holder, ByThread):
-        by_id = None if type(holder.table) is WeakKeyDictionary else holder.table.get(threading.get_ident())
+        by_id = None
+        if type(holder.table) is not WeakKeyDictionary:
+            by_id = holder.table.get(threading.get_ident())
         return {holder.name: holder.table.get(threading.current_thread()) if by_id is None else by_id}
     if isinstance(holder, Local):
         with contextlib.suppress(AttributeError, TypeError):
@@ -191,10 +196,16 @@ def _names_in(local: Any) -> list[str]:
 
     It has no call for this, and its releases store them in different ways.
     """
-    storage = local._get_storage() if hasattr(type(local), "_get_storage") else local._storage
+    if hasattr(type(local), "_get_storage"):
+        storage = local._get_storage()
+    else:
+        storage = local._storage
     if isinstance(storage, threading.local):
         return list(vars(storage))
-    held = storage if isinstance(storage, dict) else storage._data.get({})
+    if isinstance(storage, dict):
+        held = storage
+    else:
+        held = storage._data.get({})
     return list(getattr(held, "data", held))
 
 

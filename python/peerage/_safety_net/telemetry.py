@@ -38,7 +38,10 @@ def is_now(value: Any) -> bool:
     """
     if issubclass(type(value), datetime):
         utc = datetime.now(timezone.utc)
-        nows = [utc] if value.tzinfo else [datetime.now(), utc.replace(tzinfo=None)]
+        if value.tzinfo:
+            nows = [utc]
+        else:
+            nows = [datetime.now(), utc.replace(tzinfo=None)]
         return any(0 <= (now - value).total_seconds() < NOW_S for now in nows)
     return _has_many_decimals(value) and value > 1000 and any(0 <= clock() - value < NOW_S for clock in CLOCKS)
 

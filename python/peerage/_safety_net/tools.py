@@ -64,7 +64,8 @@ def _of_file(file: Any) -> Any:
     if file.closed or not file.readable():
         return file.closed, getattr(file, "name", None)
     file.flush()
-    if isinstance(buffer := getattr(file, "buffer", file), io.BytesIO):
+    buffer = getattr(file, "buffer", file)
+    if isinstance(buffer, io.BytesIO):
         return buffer, file.tell()
     status = os.fstat(file.fileno())
     position = file.tell()
@@ -98,7 +99,9 @@ def _of_sqlite(db: Any) -> Any:
 
 
 def _of_postgres(db: Any) -> Any:
-    address = None if db.closed else operator.attrgetter("host", "port", "dbname", "user", "options")(db.info)
+    address = None
+    if not db.closed:
+        address = operator.attrgetter("host", "port", "dbname", "user", "options")(db.info)
     return address, getattr(db, "row_factory", None), db.cursor_factory
 
 

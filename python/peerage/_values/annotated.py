@@ -51,7 +51,8 @@ def _may_vary(expression: Any) -> bool:
     """Return whether an expression or SQL text contains a time, or a function without arguments such as `Now()`."""
     from django.db import models
 
-    if isinstance(sql := getattr(expression, "sql", expression), str):
+    sql = getattr(expression, "sql", expression)
+    if isinstance(sql, str):
         return bool(_VARYING_SQL.search(sql))
     if isinstance(expression, models.Value):
         return isinstance(expression.value, datetime.datetime)

@@ -41,7 +41,8 @@ def find_difference(first: object, second: object) -> Pair | None:
         if a is b or seen.setdefault((id(a), id(b), is_vouched_for), pair) is not pair:
             continue
         is_vouched_for = is_vouched_for or _are_equal(a, b)
-        if (row := _content_of_row(a)) is not None and (other := _content_of_row(b)) is not None:
+        row = _content_of_row(a)
+        if row is not None and (other := _content_of_row(b)) is not None:
             if type(a) is not type(b) and not _are_equal(a, b):
                 return pair
             pairs += [
@@ -51,7 +52,8 @@ def find_difference(first: object, second: object) -> Pair | None:
             ]
             pairs += [Pair(f"{place}.{name}", row[name], other[name]) for name in reversed(row) if name in other]
             continue
-        if (parts := _parts(a, b)) is None and not is_vouched_for:
+        parts = _parts(a, b)
+        if parts is None and not is_vouched_for:
             return pair
         pairs += [Pair(place + step, x, y, is_vouched_for) for step, x, y in reversed(parts or [])]
     return None
@@ -92,7 +94,9 @@ def _as_loaded(field: Any, value: object) -> object:
     if _is_a(field, "django.db.models", "FileField"):  # no file is saved as ""
         return str(value or "")
     with ignoring(Exception):
-        return field.to_python(value) if isinstance(value, DATA) else value
+        if isinstance(value, DATA):
+            return field.to_python(value)
+        return value
     return value
 
 
@@ -104,12 +108,16 @@ def _parts(a: Any, b: Any) -> Parts | None:
         a = list(a)
         b = list(b)
     if isinstance(a, (list, tuple)):
-        return [(f"[{at}]", x, b[at]) for at, x in enumerate(a)] if len(a) == len(b) else None
+        if len(a) != len(b):
+            return None
+        return [(f"[{at}]", x, b[at]) for at, x in enumerate(a)]
     if not isinstance(a, (dict, set, frozenset)):
         return _attributes(a, b) if type(a) is type(b) else None
     if (members := _pair_members(a, b)) is None:
         return None
-    values = [(f"[{x!r}]", a[x], b[y]) for x, y in members] if isinstance(a, dict) else []
+    values = []
+    if isinstance(a, dict):
+        values = [(f"[{x!r}]", a[x], b[y]) for x, y in members]
     return [*(("{...}", x, y) for x, y in members), *values]
 
 
@@ -152,4 +160,6 @@ def _state_of(value: Any) -> dict[str, Any] | None:
     except expected(Exception):
         return None
     rest = [arguments, *(list(each) for each in items if isinstance(each, Iterator))]
-    return {**state, "": rest} if isinstance(state, dict) else {"": [state, *rest]}
+    if isinstance(state, dict):
+        return {**state, "": rest}
+    return {"": [state, *rest]}

@@ -31,7 +31,9 @@ def constant(builders: Any, name: str, state: Any, mutables: int) -> Any:
     if mutables or (annotated is not None and not _is_sealed(annotated)):
         return None
     made = builders[name](state)
-    return made if isinstance(made, Enum) or (_is_hashable(made) and not hasattr(made, "__dict__")) else None
+    if isinstance(made, Enum) or (_is_hashable(made) and not hasattr(made, "__dict__")):
+        return made
+    return None
 
 
 @functools.lru_cache(256)

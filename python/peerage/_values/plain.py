@@ -92,7 +92,11 @@ def attributes_of(value: Any) -> dict[str, Any]:
 @functools.lru_cache(maxsize=1024)
 def slots_of(cls: type) -> list[str]:
     # Getters of numbers are skipped, because they only derive values, as those of NumPy do.
-    kinds = MemberDescriptorType if issubclass(cls, (int, float, str)) else (MemberDescriptorType, GetSetDescriptorType)
+    kinds: type | tuple[type, ...]
+    if issubclass(cls, (int, float, str)):
+        kinds = MemberDescriptorType
+    else:
+        kinds = MemberDescriptorType, GetSetDescriptorType
     return [
         name
         for base in cls.__mro__
@@ -129,6 +133,7 @@ def in_standard_zone(moment: Moment) -> Moment | None:
         return None
     zone = timezone(offset)
     with contextlib.suppress(NotImplementedError):
-        if (label := moment.tzname()) and label != zone.tzname(None):
+        label = moment.tzname()
+        if label and label != zone.tzname(None):
             zone = timezone(offset, label)
     return moment.replace(tzinfo=zone)

@@ -33,7 +33,11 @@ def pack(value: Any) -> tuple[str, State]:
     base: Any = base_of(cls)
     attributes = {}
     if isinstance(value, Enum):
-        contents = value._name_ if value._name_ in cls.__members__ else (value._value_,)
+        contents: Any
+        if value._name_ in cls.__members__:
+            contents = value._name_
+        else:
+            contents = (value._value_,)
     elif cls.__module__ in SENT_AS_PLAIN:
         cls = base
         contents = base(value)
@@ -54,7 +58,9 @@ def build(state: State) -> Any:
     if not isinstance(cls, type) or not can_pack(cls) or _fields(cls) != fields:
         raise LookupError(f"this process has no such class: {module}.{name}; import its module")
     if issubclass(cls, Enum):
-        return cls[contents] if isinstance(contents, str) else cls(contents[0])
+        if isinstance(contents, str):
+            return cls[contents]
+        return cls(contents[0])
     made = _filled(cls, contents)
     if isinstance(made, defaultdict):
         attributes["default_factory"] = FACTORIES.get(attributes["default_factory"])
@@ -77,7 +83,9 @@ def _filled(cls: type, contents: Any) -> Any:
 
 
 def _fields(cls: type) -> tuple[str, ...]:
-    return tuple(getattr(cls, "_fields", ())) if issubclass(cls, tuple) else ()
+    if not issubclass(cls, tuple):
+        return ()
+    return tuple(getattr(cls, "_fields", ()))
 
 
 def _find(module: str, name: str) -> Any:

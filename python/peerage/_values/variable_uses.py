@@ -19,7 +19,10 @@ def uses_of(code: CodeType, name: str) -> list[dis.Instruction] | None:
     for step, following in itertools.pairwise(dis.get_instructions(code)):
         if step.opcode in (*dis.haslocal, *dis.hasfree) and "LOAD" in step.opname and "CLEAR" not in step.opname:
             # Since Python 3.13, one instruction may handle two variables. It then follows the first one itself.
-            first, last = step.argval if type(step.argval) is tuple else (None, step.argval)
+            if type(step.argval) is tuple:
+                first, last = step.argval
+            else:
+                first, last = None, step.argval
             if first == name and step.opname.startswith("LOAD"):
                 uses.append(step)
             if last == name:

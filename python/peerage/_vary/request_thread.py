@@ -77,7 +77,9 @@ class Found(NamedTuple):
 
     def value_or(self, function: Callable[[], T]) -> T:
         """Return the value. If there is none, call the function again, so that it raises for its caller."""
-        return function() if self.value is Failure.RAISED else cast("T", self.value)
+        if self.value is Failure.RAISED:
+            return function()
+        return cast("T", self.value)
 
 
 def is_wanted() -> bool:

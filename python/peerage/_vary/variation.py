@@ -89,14 +89,18 @@ class Variation:
     async def end_of_verb(self) -> bytes:
         """Return the end that the sync twin of an async verb would use."""
         source = self.source()
-        return self.end() if source is None else await source.make(self.end, self.end)
+        if source is None:
+            return self.end()
+        return await source.make(self.end, self.end)
 
     async def _end_at_owner(self) -> bytes:
         """Return the end for an async run at the owner. It has one tenant, since `around` can set only one."""
         if (source := self.source()) is None:
             return self.end()
         found = await source.find(self.end, self.end)
-        return _unknown_end() if found.place.is_busy else found.value_or(self.end)
+        if found.place.is_busy:
+            return _unknown_end()
+        return found.value_or(self.end)
 
     def end_if_fixed(self) -> bytes:
         """Return the end of a key if it is the same everywhere, and else VARIED."""
@@ -111,7 +115,9 @@ class Variation:
         An ignored argument may belong to the tenant of that place. A locale counts only where the call is awaited, so
         without a tenant the result is None.
         """
-        return self.end_if_any() if self._has_own or self._supplies_tenant() else None
+        if self._has_own or self._supplies_tenant():
+            return self.end_if_any()
+        return None
 
     async def end_of_run(self, when_called: bytes | None, at_owner: bool = False) -> bytes:
         """Return the end for an async run: all that `vary` gives where it was called, is awaited and runs its queries.
@@ -130,7 +136,8 @@ class Variation:
             if (on_thread := await ask(self.end)) is Failure.BUSY:
                 return _unknown_end()
             ends.append(on_thread if type(on_thread) is bytes else b"")
-        if len(known := set(ends) - {b""}) > 1:
+        known = set(ends) - {b""}
+        if len(known) > 1:
             return VARIED + b"+".join(end.removeprefix(VARIED) for end in ends)
         return known.pop() if known else self.end()  # which raises
 

@@ -59,7 +59,10 @@ class Unprefixed:
 
     def _stem(self, key: Any) -> str:
         """Return the key of the marker for all keys that have the same first bytes as this one."""
-        whole = key if isinstance(key, bytes) else str(key).encode(errors="surrogatepass")
+        if isinstance(key, bytes):
+            whole = key
+        else:
+            whole = str(key).encode(errors="surrogatepass")
         return f"{self._values.name}{SEPARATOR * 2}{zlib.crc32(whole[:STEM_BYTES]) % STEMS}"
 
     def warn_if_prefixed(self, keys: Iterable[Any]) -> None:
@@ -90,7 +93,9 @@ class Unprefixed:
             return None
         clear = self._markers.lookup(self._closed(prefix))
         is_cleared = clear is not None and hit.age_ms + CLEAR_LAG_MS > clear.age_ms
-        return None if is_cleared or self._is_of_plain_cache(key, hit) else hit
+        if is_cleared or self._is_of_plain_cache(key, hit):
+            return None
+        return hit
 
     def _is_of_plain_cache(self, key: Any, hit: Hit) -> bool:
         first = self._markers.lookup(self._values.name)
@@ -114,7 +119,9 @@ class Unprefixed:
 def with_prefix(prefix: str, key: Any) -> Any:
     if not prefix:
         return key
-    return f"{prefix}{SEPARATOR}".encode() + key if isinstance(key, bytes) else f"{prefix}{SEPARATOR}{key}"
+    if isinstance(key, bytes):
+        return f"{prefix}{SEPARATOR}".encode() + key
+    return f"{prefix}{SEPARATOR}{key}"
 
 
 def _is_plain(key: Any) -> bool:

@@ -75,7 +75,9 @@ def directives(headers: Headers) -> dict[bytes, bytes]:
 
 
 def _number(text: bytes) -> int | None:
-    return int(min(float(text), NUMBER_MAX)) if text.strip().isdigit() else None
+    if not text.strip().isdigit():
+        return None
+    return int(min(float(text), NUMBER_MAX))
 
 
 def shared_max_age(cache_control: bytes) -> int:
@@ -152,7 +154,9 @@ def stale_s(headers: Headers) -> int:
     """Return the seconds for which `Cache-Control` allows a stale response while a new one is made."""
     said = directives(headers)
     must_revalidate = said.keys() & {b"must-revalidate", b"proxy-revalidate"}
-    return 0 if must_revalidate else _number(said.get(b"stale-while-revalidate", b"")) or 0
+    if must_revalidate:
+        return 0
+    return _number(said.get(b"stale-while-revalidate", b"")) or 0
 
 
 def etag_of(headers: Headers, body: bytes) -> bytes:

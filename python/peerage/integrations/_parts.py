@@ -43,7 +43,10 @@ class Joiner:
 
         The tuple has MISSED in place of a message whose earlier parts are missing.
         """
-        found = self._join(*message) if type(message) is list else (message,)
+        if type(message) is list:
+            found = self._join(*message)
+        else:
+            found = (message,)
         if self._begun:
             oldest = time.monotonic() - SILENCE_S
             self._begun = {name: begun for name, begun in self._begun.items() if begun[0] > oldest}

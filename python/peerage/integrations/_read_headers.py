@@ -163,7 +163,10 @@ class ReadHeaders:
 
     def watch_client(self, client: Iterable[Any]) -> tuple[Any, ...]:
         watched = _Client(client)
-        watched.read = set() if _ignores_client(self._ignored) else self._names
+        if _ignores_client(self._ignored):
+            watched.read = set()
+        else:
+            watched.read = self._names
         return watched
 
     def with_vary(self, headers: Headers) -> Headers:

@@ -35,7 +35,9 @@ class HostNotes:
 
         Copies may differ, because a writer may not see all of these folders.
         """
-        of_all = [self._state_dir / _names([shared])[0]] if self._state_dir else []
+        of_all = []
+        if self._state_dir:
+            of_all = [self._state_dir / _names([shared])[0]]
         of_all = [path for path in of_all if os.access(path, os.R_OK, effective_ids=True)]
         for name in _names(offsets):
             if (text := _read(max([*of_all, *(folder / name for folder in folders)], key=_written_ns))) is not None:

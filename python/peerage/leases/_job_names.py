@@ -62,7 +62,9 @@ def _innermost(job: Any) -> Any:
     job = inspect.unwrap(job)
     if isinstance(job, functools.partial):
         return _innermost(job.func)
-    return getattr(job, "__func__", job) if inspect.isroutine(job) else type(job).__call__
+    if inspect.isroutine(job):
+        return getattr(job, "__func__", job)
+    return type(job).__call__
 
 
 def _place(function: Any) -> tuple[str, int]:

@@ -73,7 +73,11 @@ class _LastingTask(asyncio.Task[None]):
 
 def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held, node: Node) -> None:
     """Run an awaitable on another thread's event loop, and block until it has ended."""
-    kind = _LastingTask if node.is_guest or node.role.is_served else asyncio.Task
+    kind: type[asyncio.Task[Any]]
+    if node.is_guest or node.role.is_served:
+        kind = _LastingTask
+    else:
+        kind = asyncio.Task
     tasks: list[asyncio.Task[None]] = []
     has_ended = Wakeup()
 

@@ -39,7 +39,9 @@ def share_like(folder: Path, fd: int) -> None:
     about = folder.stat()
     with contextlib.suppress(OSError):
         if os.fstat(fd).st_nlink == 1:
-            writers = 0 if about.st_mode & stat.S_ISVTX else about.st_mode & 0o022
+            writers = 0
+            if not about.st_mode & stat.S_ISVTX:
+                writers = about.st_mode & 0o022
             os.fchown(fd, about.st_uid if os.geteuid() == 0 else -1, about.st_gid if writers == 0o020 else -1)
             os.fchmod(fd, 0o600 | writers | writers << 1)
 
@@ -148,7 +150,10 @@ def find(home: Path, state_dir: Path | None) -> list[LockFile]:
         _files.remove(file)
         file.close()
     main = _open(home / "leases", os.O_RDWR | os.O_CREAT, True) or _open(home / "leases", os.O_RDONLY, True)
-    flags = os.O_RDWR if main and main.is_writable else os.O_RDWR | os.O_CREAT
+    if main and main.is_writable:
+        flags = os.O_RDWR
+    else:
+        flags = os.O_RDWR | os.O_CREAT
     found = [main]
     if state_dir:
         found.append(_open_shared(state_dir / SHARED))

@@ -30,15 +30,21 @@ def stored_name(connection: Any, fleet: str, name: str) -> str:
         len((fleet + name).encode()) <= FITS_BYTES
         or _accepts(connection, "insert into peerage_note values (%s, %s, '') on conflict do nothing", [fleet, name])
     )
-    return name if fits else DIGEST + hashlib.sha256(name.encode()).hexdigest()
+    if fits:
+        return name
+    return DIGEST + hashlib.sha256(name.encode()).hexdigest()
 
 
 def _stored_text(connection: Any, text: str) -> str:
-    return text if _is_encodable(connection, text) and not text.startswith(HEX) else HEX + text.encode().hex()
+    if _is_encodable(connection, text) and not text.startswith(HEX):
+        return text
+    return HEX + text.encode().hex()
 
 
 def _read_text(text: str) -> str:
-    return bytes.fromhex(text.removeprefix(HEX)).decode() if text.startswith(HEX) else text
+    if text.startswith(HEX):
+        return bytes.fromhex(text.removeprefix(HEX)).decode()
+    return text
 
 
 def _is_encodable(connection: Any, text: str) -> bool:

@@ -103,7 +103,9 @@ class RedisServer:
 
         A former primary accepts writes until Sentinel reaches it, so waiting for an error is not enough.
         """
-        address = self._sentinels.primary() if self._sentinels else None
+        address = None
+        if self._sentinels:
+            address = self._sentinels.primary()
         checked = self._checked
         if checked is None or checked[0] != address:
             checked = address, self._connect(address)
@@ -134,7 +136,8 @@ class RedisServer:
         client = _make_client(self._options, address, self._pings)
         if self._word_may_be_user and not _is_admitted(client):
             as_user = self._options | {"username": self._options["password"], "password": None}
-            if _is_admitted(other := _make_client(as_user, address, self._pings)):
+            other = _make_client(as_user, address, self._pings)
+            if _is_admitted(other):
                 self._options = as_user
                 self._word_may_be_user = False
                 client = other
@@ -281,7 +284,9 @@ def _make_cluster_client(options: dict[str, Any], known: list[Address], pings: b
 def _make_client(options: dict[str, Any], address: Address | None, pings: bool) -> Any:
     from ._redis_pool import RedisPool
 
-    place = {"host": address[0], "port": address[1]} if address else {}
+    place = {}
+    if address:
+        place = {"host": address[0], "port": address[1]}
     return _driver().Redis(connection_pool=RedisPool(pings, **options | place))
 
 

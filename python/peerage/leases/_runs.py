@@ -106,7 +106,9 @@ class Runs:
         while self._last_name not in self.keeper.records and time.monotonic() < until:
             pause.wait(0.002)
         last = self.last()
-        return last if last and last.slot == self.begun and last.result == "running" else None
+        if last and last.slot == self.begun and last.result == "running":
+            return last
+        return None
 
     def load(self, timetable: str, started: float) -> float | None:
         """Read the schedule's records, and return the time since which runs have been due by this timetable.

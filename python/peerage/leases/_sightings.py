@@ -75,7 +75,9 @@ class Sightings:
     def since(self, subject: str, state: str) -> float:
         """Return when the subject was first seen in this state, or infinity if it was last seen in another one."""
         seen = self._seen.get(subject)
-        return seen.since if seen is not None and seen.state == state else math.inf
+        if seen is not None and seen.state == state:
+            return seen.since
+        return math.inf
 
     def _keep(self, subject: str, sighting: Sighting) -> None:
         since = min(sighting.since, self.since(subject, sighting.state))

@@ -119,7 +119,9 @@ def _zone(tz: object) -> datetime.tzinfo:
     if len(tz) > ZONE_CHARS_MAX:
         raise ValueError(f"tz has {len(tz):,} characters; pass a name of at most {ZONE_CHARS_MAX} characters")
     try:
-        return datetime.timezone.utc if tz.upper() == "UTC" else zoneinfo.ZoneInfo(tz)
+        if tz.upper() == "UTC":
+            return datetime.timezone.utc
+        return zoneinfo.ZoneInfo(tz)
     except (KeyError, ValueError, OSError):
         raise ValueError(
             f"tz: unknown time zone {checks.shown(tz)}; if this system has none: pip install tzdata"

@@ -134,8 +134,9 @@ class Autostart:
         with self._lock:
             self._is_joining = True
             try:
-                for node in self._nodes() if self._watcher is token else ():
-                    _start(node, loop)
+                if self._watcher is token:
+                    for node in self._nodes():
+                        _start(node, loop)
             finally:
                 if self._watcher is token:
                     self._watcher = None

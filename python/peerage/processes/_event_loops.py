@@ -28,7 +28,9 @@ def running_loops() -> set[asyncio.AbstractEventLoop]:
 def loop_of(frame: FrameType) -> asyncio.AbstractEventLoop | None:
     """Return the running event loop that a frame holds under one of the usual names."""
     for names in ("loop",), ("self",), ("self", "loop"), ("self", "_loop"):
-        found = local(frame, *names) if names == ("loop",) or package_of(frame) in RUNNERS else None
+        found = None
+        if names == ("loop",) or package_of(frame) in RUNNERS:
+            found = local(frame, *names)
         if isinstance(found, asyncio.AbstractEventLoop) and _is_running(found):
             return found
     return None

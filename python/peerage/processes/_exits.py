@@ -62,9 +62,10 @@ def signals_deferred() -> Iterator[None]:
     received: dict[int, Any] = {}
     server = embedding_server()
     with contextlib.suppress(ValueError):  # not the main thread, so no handler runs here
-        for number in () if server and server.owns_signals else (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
-            if callable(signal.getsignal(number)):
-                handlers[number] = signal.signal(number, received.__setitem__)
+        if not (server and server.owns_signals):
+            for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
+                if callable(signal.getsignal(number)):
+                    handlers[number] = signal.signal(number, received.__setitem__)
     try:
         yield
     finally:

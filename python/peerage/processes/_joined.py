@@ -23,5 +23,6 @@ def note(master_pid: int) -> None:
 
 def is_noted(master_pid: int) -> bool:
     with contextlib.suppress(OSError):
-        return bool(master := identity(master_pid)) and (private_folder("joined") / master).exists()
+        master = identity(master_pid)
+        return bool(master) and (private_folder("joined") / master).exists()
     return False

@@ -47,7 +47,10 @@ def identity(pid: int) -> str:
         if pid not in _last_identities:
             raise
     else:
-        _last_identities[pid] = "" if fields[0] == b"Z" else f"{pid}-{int(fields[19])}"
+        if fields[0] == b"Z":
+            _last_identities[pid] = ""
+        else:
+            _last_identities[pid] = f"{pid}-{int(fields[19])}"
     return _last_identities[pid]
 
 
@@ -94,7 +97,8 @@ def private_folder(name: str) -> Path:
     parent.mkdir(0o700, exist_ok=True)
     if not is_private_folder(parent):
         raise PermissionError(f"{parent} is not private")
-    (folder := parent / name).mkdir(exist_ok=True)
+    folder = parent / name
+    folder.mkdir(exist_ok=True)
     return folder
 
 

@@ -68,7 +68,9 @@ class MemberLog:
                 log.warning("Only some workers have PEER_STATE_DIR: %s", said)
 
     def _list(self) -> None:
-        more = f" and {len(self._others) - LISTED_MAX} more" if len(self._others) > LISTED_MAX else ""
+        more = ""
+        if len(self._others) > LISTED_MAX:
+            more = f" and {len(self._others) - LISTED_MAX} more"
         if self._is_worker:
             log.info("Peers: %s%s", ", ".join(self._others[:LISTED_MAX]) or "none", more)
 

@@ -41,30 +41,38 @@ def recognise() -> ServerProcess:
     if _worker_pid not in (0, os.getpid()):
         return OTHER
     server = embedding_server()
-    found = server.process() if server else _search_stacks() or _search_tasks()
+    if server:
+        found = server.process()
+    else:
+        found = _search_stacks() or _search_tasks()
     if "true" in map(os.environ.get, RELOADER_VARIABLES):
         return found._replace(in_development=True)
     return found
 
 
 def _search_stacks() -> ServerProcess | None:
-    return search(_innermost) if any(module in sys.modules for module, _ in MARKERS) else None
+    if not any((module in sys.modules for module, _ in MARKERS)):
+        return None
+    return search(_innermost)
 
 
 def _search_tasks() -> ServerProcess:
     awaited = awaited_server()
-    return AWAITED[place_of(awaited[1])](awaited[1]) if awaited else OTHER
+    if awaited:
+        return AWAITED[place_of(awaited[1])](awaited[1])
+    return OTHER
 
 
 def awaited_server() -> tuple[asyncio.AbstractEventLoop, FrameType] | None:
     """Return the event loop and the frame of a server that the program awaits. That frame is on a stack only while
     its task runs."""
-    for loop in running_loops() if any(module in sys.modules for module, _ in AWAITED) else ():
-        for frame in task_frames(loop):
-            if place_of(frame) in AWAITED:
-                return loop, frame
-        if running := search(lambda stack: next((frame for frame in stack if place_of(frame) in AWAITED), None)):
-            return loop, running
+    if any(module in sys.modules for module, _ in AWAITED):
+        for loop in running_loops():
+            for frame in task_frames(loop):
+                if place_of(frame) in AWAITED:
+                    return loop, frame
+            if running := search(lambda stack: next((frame for frame in stack if place_of(frame) in AWAITED), None)):
+                return loop, running
     return None
 
 
@@ -72,13 +80,17 @@ def server_frames() -> list[FrameType]:
     """Return the frames of all servers' functions that run or are awaited in this process."""
     found: list[FrameType] = []
     search(lambda stack: found.extend(frame for frame in stack if place_of(frame) in MARKERS))
-    return [*found, awaited[1]] if (awaited := awaited_server()) else found
+    if awaited := awaited_server():
+        return [*found, awaited[1]]
+    return found
 
 
 def _innermost(stack: list[FrameType]) -> ServerProcess | None:
     for frame in stack:
         if marker := MARKERS.get(place_of(frame)):
-            return None if (found := marker(frame)) == OTHER else found
+            if (found := marker(frame)) == OTHER:
+                return None
+            return found
     return None
 
 

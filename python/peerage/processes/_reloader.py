@@ -25,7 +25,9 @@ def drop_results(native: _native.Node, settings: Mapping[str, Any], role: Role, 
     if not is_reloaded or show(settings.get("redis_url")):
         return
     others = [member for member in native.members() if not (member.self or member.observer)]
-    host = native.address().rpartition(":")[0] + ":" if others else ""
+    host = ""
+    if others:
+        host = native.address().rpartition(":")[0] + ":"
     if others and all(member.guest or member.address.startswith(host) for member in others):
         with contextlib.suppress(_native.Error):
             for name in list(stamps.marks):

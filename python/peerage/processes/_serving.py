@@ -44,18 +44,21 @@ def serving() -> Serving | None:
     found = search(_of_stack)
     if found is None and (awaited := awaited_server()):
         found = Serving(awaited[0])
-    return None if found and found.loop and not _is_past_startup(found.loop) else found
+    if found and found.loop and not _is_past_startup(found.loop):
+        return None
+    return found
 
 
 def _of_stack(stack: list[FrameType]) -> Serving | None:
     inside = len(list(itertools.takewhile(lambda frame: place_of(frame) not in MARKERS, stack)))
-    for frame in stack[inside::-1] if inside < len(stack) else ():
-        if place_of(frame) in ACCEPTING:
-            return Serving()
-        if frame.f_code.co_name in LOADING:
-            break
-        if package_of(frame) in RUNNERS and (loop := loop_of(frame)):
-            return Serving(loop)
+    if inside < len(stack):
+        for frame in stack[inside::-1]:
+            if place_of(frame) in ACCEPTING:
+                return Serving()
+            if frame.f_code.co_name in LOADING:
+                break
+            if package_of(frame) in RUNNERS and (loop := loop_of(frame)):
+                return Serving(loop)
     return None
 
 

@@ -64,6 +64,9 @@ class StatusLog:
         if not stats["journal_recovering"]:
             self._logged_recovery = None
         elif self._logged_recovery is None or now >= self._logged_recovery + SLOW_S:
-            level = logging.INFO if self._logged_recovery is None else logging.WARNING
+            if self._logged_recovery is None:
+                level = logging.INFO
+            else:
+                level = logging.WARNING
             log.log(level, RECOVERING, stats["journal_recovery_percent"])
             self._logged_recovery = now

@@ -9,7 +9,7 @@ import functools
 import sys
 import time
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from ..._changes import Item, Place
@@ -62,7 +62,9 @@ def inputs_of(node: Node, objects: Objects | None, ignored: list[object], sessio
 def _sessions() -> libraries.SessionAdapter[Any] | None:
     """Return the adapter for SQLAlchemy's sessions, or None if the program has none."""
     adapter: Any = libraries.BY_NAME[libraries.SQLALCHEMY].ages
-    return None if "sqlalchemy.sessions" in failures else adapter
+    if "sqlalchemy.sessions" in failures:
+        return None
+    return adapter
 
 
 class Inputs:
@@ -113,7 +115,8 @@ class Inputs:
         """Record when a session began. Return False for any other value, and for a session whose start is unknown."""
         if type(value) in ATOMS or (sessions := _sessions()) is None or not sessions.is_session(value):
             return False
-        if (session := sessions.behind(value, opens=False)) is None or sessions.is_empty(session):
+        session = sessions.behind(value, opens=False)
+        if session is None or sessions.is_empty(session):
             return True
         if (age := sessions.age_of(session)) is not None:
             self._ages[age] = type(session).__name__
@@ -142,7 +145,9 @@ class Inputs:
             return None
         if (age := rows.age_of(state)) is not None:
             return age
-        since = None if self._request is None else self._request.age.since
+        since = None
+        if self._request is not None:
+            since = self._request.age.since
         if is_given:
             if not model.is_new(row) and self._counts_as_old(row, is_late=is_late):
                 since = dict(_first_moments)
@@ -179,13 +184,18 @@ class Inputs:
         Large arguments that have not been searched for rows yet count only with `is_thorough`."""
         if is_thorough and self._large:
             self._search_large()
-        ages = [*self._ages, self._request.age] if self._request and self._others else self._ages
+        ages: Iterable[Age]
+        if self._request and self._others:
+            ages = [*self._ages, self._request.age]
+        else:
+            ages = self._ages
         return min((age.since.get(weakref.ref(node), 0) for age in ages), default=None)
 
     def is_overtaken(self, node: Node, terms: Terms, place: Place, tags: bytes, load_id: int) -> bool:
         """Return whether somebody else has invalidated the call since its oldest argument was loaded."""
         self._finish_search(node, place, tags, load_id)
-        if (since := self.oldest_moment(node)) is None or not node.invalidated_since(*place, tags, since, load_id):
+        since = self.oldest_moment(node)
+        if since is None or not node.invalidated_since(*place, tags, since, load_id):
             return False
         # A row that lacks a value which the database computed at its save is outdated, even if the caller saved it.
         if any(map(rows.awaits_refresh, self._rows)):
@@ -215,7 +225,8 @@ class Inputs:
             home = self._request.age
             others = self._others
             name = ""
-            if (sessions := _sessions()) and any(map(sessions.is_session, others)):
+            sessions = _sessions()
+            if sessions and any(map(sessions.is_session, others)):
                 # Record the ages of sessions from now on, so that a later session need not count as old as its request.
                 sessions.watch_sessions()
         elif ages:

@@ -33,7 +33,11 @@ class RequestAge:
         outer = current()
         self._outer = outer
         self.age: Age = Age(moments() if outer is None else outer.age.since)
-        self.number: int = next(rows.numbers) if outer is None else outer.number
+        self.number: int
+        if outer is None:
+            self.number = next(rows.numbers)
+        else:
+            self.number = outer.number
         self.is_open = True
         self._notes = own_invalidations.mine.get()
         _current.set(self)
@@ -51,7 +55,9 @@ class RequestAge:
 def current() -> RequestAge | None:
     """Return the record of the caller's request, or None outside of one."""
     request = _current.get()
-    return request if request is not None and request.is_open else None
+    if request is not None and request.is_open:
+        return request
+    return None
 
 
 def _begin(*_: object, **__: object) -> None:

@@ -80,10 +80,11 @@ class Age:
         `holder` is the class of the row or session that keeps these results, or "" for a request."""
         self._calls += 1
         if self._calls >= REPORTED_CALLS:
-            cause = (
-                f"it is given a {holder} from before an invalidation. Replace that by a new one"
-                if holder
-                else "its request or task began before an invalidation, and an argument that is not in the key may be "
-                "as old. Pass a session or a newly loaded row in its place, or split the task"
-            )
+            if holder:
+                cause = f"it is given a {holder} from before an invalidation. Replace that by a new one"
+            else:
+                cause = (
+                    "its request or task began before an invalidation, and an argument that is not in the key may be "
+                    "as old. Pass a session or a newly loaded row in its place, or split the task"
+                )
             warn_once(f"Results of {terms.function_name} are withheld from other callers, because {cause}")

@@ -105,7 +105,9 @@ def _as_written(rows: Rows, object_type: str, schema: str, name: str) -> str | N
     seem to be part of a string."""
     quoted = ".".join("`" + part.replace("`", "``") + "`" for part in (schema, name))
     [(_, _, definition, *_)] = rows(f"SHOW CREATE {object_type} {quoted}")
-    return definition.removeprefix("CREATE") if definition else None
+    if not definition:
+        return None
+    return definition.removeprefix("CREATE")
 
 
 def lacks_trigger_privilege(grants: list[str]) -> bool:

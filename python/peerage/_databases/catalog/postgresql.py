@@ -145,14 +145,18 @@ def _text_runners(listed: list[_Routine]) -> set[int]:
     found = set()
     for routine in listed:
         code = routine.body or routine.calls or ""
-        is_opaque = (routine.takes_text and not routine.is_pure) if routine.is_in_c else routine.body is None
+        if routine.is_in_c:
+            is_opaque = routine.takes_text and not routine.is_pure
+        else:
+            is_opaque = routine.body is None
         if is_opaque or _RUNS_TEXT.search(code):
             waiting.append(routine)
         else:
             for word in set(words_of(code.casefold())):
                 callers.setdefault(word, []).append(routine)
     while waiting:
-        found.add((routine := waiting.pop()).oid)
+        routine = waiting.pop()
+        found.add(routine.oid)
         waiting += callers.pop(max(words_of(routine.name.casefold()), key=len, default=""), ())
     return found
 
@@ -169,7 +173,8 @@ def _uses(
             users[system_table, oid] = kind, relations[table], VERBS if role == "rule" else ""
     uses = rows(USES)
     for system_table, oid, is_routine, used in uses:
-        if (user := users.get((system_table, oid))) is not None and used in (routines if is_routine else relations):
+        user = users.get((system_table, oid))
+        if user is not None and used in (routines if is_routine else relations):
             kind, name, verbs = user
             yield kind, name, f"{routines[used][1]}()" if is_routine else verbs + relations[used]
     strings = [((system_table, oid), _text_of(numbers)) for system_table, oid, numbers in rows(STRINGS)]

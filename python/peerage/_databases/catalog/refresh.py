@@ -60,7 +60,9 @@ def read_facts(driver: Driver, *, is_in_transaction: bool) -> list[Fact]:
 
 
 def without(skipped: Matcher, tables: frozenset[str]) -> frozenset[str]:
-    return tables if skipped is None else frozenset(name for name in tables if name == ALL or not skipped.match(name))
+    if skipped is None:
+        return tables
+    return frozenset(name for name in tables if name == ALL or not skipped.match(name))
 
 
 class Options(NamedTuple):
@@ -103,7 +105,8 @@ class Reading:
     def touched_by(self, sql: str, kind: Kind) -> Touched:
         if (found := self.memo.get(sql)) is None:
             found = self.catalog.touched_by(sql, kind)
-            if (writes := without(self._skipped, found.writes)) and self.catalog.may_lack_tables:
+            writes = without(self._skipped, found.writes)
+            if writes and self.catalog.may_lack_tables:
                 # These tables may be hidden from another database user, whose results then depend on HIDDEN.
                 writes |= without(self._skipped, frozenset({HIDDEN}))
             reads = without(self._skipped, found.reads)
@@ -111,8 +114,10 @@ class Reading:
             if self._characters > MEMO_CHARACTERS_MAX:
                 self.memo, self.plain, self._distinct, self._characters, self._has_forgotten = {}, {}, {}, 0, True
                 self._outdated = set()
-            self._characters += 0 if sql in self._outdated else len(sql) + 500
-            self._characters += 0 if found in self._distinct else 64 * len(found.reads)
+            if sql not in self._outdated:
+                self._characters += len(sql) + 500
+            if found not in self._distinct:
+                self._characters += 64 * len(found.reads)
             found = self._distinct.setdefault(found, found)
             self.memo[sql] = found
             if (kind is Kind.QUERY and not found.has_calls) or (found.writes and is_plain_write(sql)):
@@ -248,7 +253,9 @@ class Database:
         reading = self.reading
         if reading is None or reading.pid == os.getpid() or self.site.membership is None:
             return None
-        return reading if time.monotonic() < reading.until else None
+        if time.monotonic() < reading.until:
+            return reading
+        return None
 
     def _read(self, sql: str, driver: Driver, moment: int, is_in_transaction: bool) -> bool:
         earlier = self.current()

@@ -68,14 +68,16 @@ class _Names:
         for name in self.all:
             if (words := words_of(name)) != [name]:
                 # PostgreSQL may have truncated the last word of a long name, so that word is not required.
-                words = words[:-1] if len(name.encode()) > NAME_BYTES_MAX - 4 else words
+                if len(name.encode()) > NAME_BYTES_MAX - 4:
+                    words = words[:-1]
                 self._by_word[max(words, key=len, default="")].append((name, words))
 
     def among(self, words: frozenset[str], calls: frozenset[str] | None = None) -> set[str]:
         """Return the names that occur in `words`. If `calls` is given, a name of one word must occur in `calls`."""
         found = set(self.all & (words if calls is None else calls))
-        for word in self._by_word.keys() & (words | {""}) if self._by_word else ():
-            found.update(name for name, parts in self._by_word[word] if words.issuperset(parts))
+        if self._by_word:
+            for word in self._by_word.keys() & (words | {""}):
+                found.update(name for name, parts in self._by_word[word] if words.issuperset(parts))
         return found
 
 
@@ -87,7 +89,11 @@ class Catalog:
         self._texts: dict[str, dict[str, list[str | None]]] = {kind: {} for kind in (*KINDS, *INVERSES.values())}
         for kind, name, text in self.all_facts:
             # Only names of tables are folded. SQL keeps its case, because the tags of dollar quotes are case-sensitive.
-            folded = text.casefold() if text and kind in LINKS else text
+            folded: str | None
+            if text and kind in LINKS:
+                folded = text.casefold()
+            else:
+                folded = text
             self._texts[kind].setdefault(name.casefold(), []).append(folded)
             if text and (inverse := INVERSES.get(kind)):
                 self._texts[inverse].setdefault(text.casefold(), []).append(name.casefold())
@@ -214,7 +220,9 @@ class _Step(NamedTuple):
             )
         if self.code.executes:
             return f"{subject} builds statements of its own"
-        return f"{subject} has a TRUNCATE" if self.code.truncates else f"{subject} changes the schema"
+        if self.code.truncates:
+            return f"{subject} has a TRUNCATE"
+        return f"{subject} changes the schema"
 
 
 class _Walk:

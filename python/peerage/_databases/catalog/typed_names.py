@@ -51,7 +51,9 @@ def meaning_of(typed: str, catalogs: Iterable[Catalog]) -> Meaning:
 
 
 def _matching(name: str, catalog: Catalog) -> frozenset[str]:
-    hidden = [HIDDEN] if catalog.may_lack_tables and name == HIDDEN else []
+    hidden = []
+    if catalog.may_lack_tables and name == HIDDEN:
+        hidden = [HIDDEN]
     return (with_cut_forms([name]) & catalog.relations.all).union(fnmatch.filter(catalog.tables, name), hidden)
 
 
@@ -68,7 +70,9 @@ def with_suggestion(typed: str, right: str | None) -> str:
 @functools.lru_cache(maxsize=1000)
 def matcher_of(patterns: tuple[str, ...], tables: frozenset[str] = frozenset()) -> Matcher:
     """Return a matcher for the patterns and the exact names. The patterns also cover tables that are made later."""
-    return re.compile("|".join(map(fnmatch.translate, (*patterns, *map(glob.escape, tables))))) if patterns else None
+    if not patterns:
+        return None
+    return re.compile("|".join(map(fnmatch.translate, (*patterns, *map(glob.escape, tables)))))
 
 
 def skipped_by(skip_tables: tuple[str, ...], catalogs: Sequence[Catalog]) -> Matcher:

@@ -42,7 +42,8 @@ class Voucher:
 
     def settle(self, *, is_unchanged: bool) -> None:
         """Issue the voucher if the catalog is unchanged, and otherwise give up the right to do so."""
-        if type(load := self._answer) is Load:
+        load = self._answer
+        if type(load) is Load:
             with contextlib.suppress(Error):
                 if is_unchanged:
                     self._node.finish(load.load_id, [Item(b"", *encode(b"", False), self._ttl_ms)])

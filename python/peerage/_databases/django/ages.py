@@ -76,7 +76,9 @@ def _renewing(refresh: Callable[..., object]) -> Callable[..., object]:
     def refresh_from_db(
         row: Model, using: str | None = None, fields: Iterable[str] | None = None, *args: object, **kwargs: object
     ) -> object:
-        since = moments() if fields is None and type(row) in rows.dated else None
+        since = None
+        if fields is None and type(row) in rows.dated:
+            since = moments()
         result = refresh(row, using, fields, *args, **kwargs)
         if names := rows.generated.get(row._state):
             names.difference_update(names.copy() if fields is None else fields)
@@ -130,7 +132,9 @@ def _dating(iterate: Iterate) -> Iterate:
         except LIBRARY_HAS_CHANGED as error:
             note_failure("django.rows", error)
             return iterate(iterable)
-        return dated_rows(iterable, paths) if paths else iterate(iterable)
+        if paths:
+            return dated_rows(iterable, paths)
+        return iterate(iterable)
 
     return watched
 
@@ -150,14 +154,24 @@ def _paths(
             for field in fields
             if field.remote_field and not (field.null or field.remote_field.parent_link)
         }
-    for name, further in selected.items() if selected else ():
+    if not selected:
+        return
+    for name, further in selected.items():
         try:
             relation = _field_of(model, name, filtered)
         except FieldDoesNotExist:  # `select_related` names an unknown field, and Django will raise for that
             continue
         if relation.related_model and (name in filtered or relation.many_to_one or relation.one_to_one):
-            step = (lambda row, _, name=name: vars(row).get(name)) if name in filtered else relation.get_cached_value
+            if name in filtered:
+                step = _attribute_step(name)
+            else:
+                step = relation.get_cached_value
             yield from ((step, *path) for path in _paths(relation.related_model, further, depth - 1, {}))
+
+
+def _attribute_step(name: str) -> Callable[[Model, Any], Any]:
+    """Return the step to the row of a FilteredRelation, which Django keeps in a plain attribute."""
+    return lambda row, _: vars(row).get(name)
 
 
 def _field_of(model: type[Model], name: str, filtered: Mapping[str, FilteredRelation]) -> Any:

@@ -109,7 +109,10 @@ class _Compilation:
                     (Reference(source.parent_alias, left), Reference(alias, right)) for left, right in source.join_cols
                 ]
                 select.joins.append(Join([source.parent_alias], [alias], source.join_type == INNER, equalities))
-            select.sources[alias] = number if type(source) in (datastructures.Join, datastructures.BaseTable) else None
+            if type(source) in (datastructures.Join, datastructures.BaseTable):
+                select.sources[alias] = number
+            else:
+                select.sources[alias] = None
         if compiler.query.extra_tables:  # these may hide the aliases of outer queries
             select.outer = None
         if self._sources and len(compiler.select) == 1:
@@ -131,7 +134,9 @@ class _Compilation:
 
 def _count(select: str, text: str) -> int:
     """Return how often a SELECT occurs in a statement. A filter on a window function puts spaces around it."""
-    return 1 if select == text else text.count(f"({select})") + text.count(f"( {select} )")
+    if select == text:
+        return 1
+    return text.count(f"({select})") + text.count(f"( {select} )")
 
 
 def _reference(column: Any) -> Reference:

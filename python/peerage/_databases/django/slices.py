@@ -51,10 +51,14 @@ def _statement_of(compiler: Any) -> Statement | None:
     if connection.vendor != "postgresql" or "as_sql" in vars(compiler):
         return None
     if not isinstance(compiler, (SQLInsertCompiler, SQLUpdateCompiler, SQLDeleteCompiler)):
-        return None if run_reads.current() is None else _Select(compiler)
+        if run_reads.current() is None:
+            return None
+        return _Select(compiler)
     if blocks_of_test_case(connection):  # a TestCase may assert the SQL of a write, so add no RETURNING
         return None
-    return InsertStatement(compiler) if isinstance(compiler, SQLInsertCompiler) else ChangeStatement(compiler)
+    if isinstance(compiler, SQLInsertCompiler):
+        return InsertStatement(compiler)
+    return ChangeStatement(compiler)
 
 
 def _following(execute_sql: Callable[..., object]) -> Callable[..., object]:

@@ -72,7 +72,9 @@ def conjuncts_of(node: Any) -> Iterator[Any]:
 def conditions_of(compiler: Any, where: object, alias: str) -> list[tuple[str, Sequence[object]]]:
     found = []
     for each in conjuncts_of(where):
-        columns = _columns_of(each) if type(each) in _EQUALITIES else []
+        columns = []
+        if type(each) in _EQUALITIES:
+            columns = _columns_of(each)
         if columns and all(column.alias == alias for column in columns) and each.rhs_is_direct_value():
             with contextlib.suppress(EmptyResultSet, FullResultSet):
                 text, values = each.process_rhs(compiler, compiler.connection)
@@ -85,8 +87,13 @@ def _columns_of(lookup: Any) -> list[Any]:
     """Return the columns on the left side of a lookup, or an empty list if there is any other expression.
 
     A lookup on the columns (a, b) has its parameters in the order a, b, a, b."""
-    columns = list(lookup.lhs) if type(lookup) in _OF_TUPLES and isinstance(lookup.lhs, Iterable) else [lookup.lhs]
-    return columns if all(type(column) is Col for column in columns) else []
+    if type(lookup) in _OF_TUPLES and isinstance(lookup.lhs, Iterable):
+        columns = list(lookup.lhs)
+    else:
+        columns = [lookup.lhs]
+    if not all(type(column) is Col for column in columns):
+        return []
+    return columns
 
 
 # -- statements ------------------------------------------------------------------------------------------
@@ -143,7 +150,9 @@ class Statement:
             return None
         record = tables_of(connection)
         self._noted = self._compiled[0]
-        return record.slices if record and restrictions.only_adds_comments(text, self._noted) else None
+        if record and restrictions.only_adds_comments(text, self._noted):
+            return record.slices
+        return None
 
     def follow(self, slices: ConnectionSlices, text: str, send: Callable[[str], object], cursor: Any) -> object:
         raise NotImplementedError

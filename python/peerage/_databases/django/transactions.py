@@ -86,7 +86,9 @@ class _Atomic(Transaction):
 
     def driver(self) -> Driver | None:
         connection = self._connection()
-        return None if connection is None or connection.connection is None else driver_of(connection)
+        if connection is None or connection.connection is None:
+            return None
+        return driver_of(connection)
 
     def is_lost(self) -> bool:
         return super().is_lost() or (self.is_open() and getattr(self._connection(), "needs_rollback", False))
@@ -97,7 +99,8 @@ class _Atomic(Transaction):
         return self.began if has_one else None
 
     def note_unseen_writes(self, tables: frozenset[str]) -> None:
-        if (connection := self._connection()) and (record := tables_of(connection)):
+        connection = self._connection()
+        if connection and (record := tables_of(connection)):
             record.note_unseen(tables, self)
 
     def note_invalidation(self, invalidation: PastInvalidation) -> None:
@@ -129,7 +132,9 @@ def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
     level = getattr(connection, "isolation_level", None)
     if connection.vendor == "postgresql" and isinstance(level, int) and not hasattr(level, "name"):
         return level in (2, 3)  # psycopg2's numbers for REPEATABLE READ and SERIALIZABLE
-    return is_snapshot(level) if level else connection.vendor in ("sqlite", "mysql")
+    if level:
+        return is_snapshot(level)
+    return connection.vendor in ("sqlite", "mysql")
 
 
 def is_set_serializable(connection: BaseDatabaseWrapper) -> bool:
@@ -225,7 +230,8 @@ class _ConnectionWatch:
 
     @guarded
     def _before_autocommit(self, connection: BaseDatabaseWrapper) -> None:
-        if (tables := self.tables_of(connection)) is None or connection.connection is None:
+        tables = self.tables_of(connection)
+        if tables is None or connection.connection is None:
             return
         if not connection.autocommit:
             tables.announce()  # MySQL and SQLite commit when autocommit is turned on
@@ -236,7 +242,8 @@ class _ConnectionWatch:
     def _after_switch(self, connection: BaseDatabaseWrapper) -> None:
         if self._tables is not None and not _is_in_transaction(connection):
             self._tables.end()
-        if (ended := self._open) is not None and not ended.is_open():
+        ended = self._open
+        if ended is not None and not ended.is_open():
             ended.roll_back()
         if (begun := self.transaction(connection)) is not None:
             begun.enter()
@@ -316,7 +323,10 @@ class _ConnectionWatch:
         self, execute: Callable[..., object], sql: object, params: object, many: bool, context: dict[str, Any]
     ) -> object:
         connection = context["connection"]
-        text = sql if isinstance(sql, str) else text_of(sql, connection.connection)
+        if isinstance(sql, str):
+            text = sql
+        else:
+            text = text_of(sql, connection.connection)
         transaction = self._note_statement(connection, text)
         try:
             if tables := self._tables or (LIBRARY.tables and self.tables_of(connection)):
@@ -384,7 +394,9 @@ def _begin_watch(connection: BaseDatabaseWrapper) -> _ConnectionWatch | None:
 def snapshot_of(connection: BaseDatabaseWrapper) -> Moments | None:
     watch = _watch_of(connection)
     transaction = watch and watch.transaction(connection)
-    return transaction.snapshot() if transaction and transaction.has_statement else None
+    if transaction and transaction.has_statement:
+        return transaction.snapshot()
+    return None
 
 
 def transactions_in(_given: object) -> None:
@@ -401,7 +413,9 @@ def _on_connect(connection: BaseDatabaseWrapper, **_: object) -> None:
 def enter_open() -> None:
     # Call `connections.all` only after Django has loaded its database settings. Before that, the call would read
     # DATABASES, which may be lazy or not configured yet.
-    for connection in connections.all(initialized_only=True) if "settings" in vars(connections) else ():
+    if "settings" not in vars(connections):
+        return
+    for connection in connections.all(initialized_only=True):
         earlier = _watch_of(connection)
         watch = earlier or _begin_watch(connection)
         if watch is not None and (transaction := watch.transaction(connection)) is not None:

@@ -42,7 +42,8 @@ class InsertStatement(Statement):
             if field is not None:
                 is_wrapped = hasattr(field, "get_placeholder") or hasattr(field, "get_placeholder_sql")
                 insert.give(field.column, (UNKNOWN if is_wrapped else row[at] for row in rows))
-        if (returning := self.compiler.returning_fields) and 0 < cursor.rowcount <= VALUES_MAX:
+        returning = self.compiler.returning_fields
+        if returning and 0 < cursor.rowcount <= VALUES_MAX:
             cursor.scroll(0, "absolute")  # a driver that can't rewind raises here, before any row is consumed
             returned = cursor.fetchall()
             cursor.scroll(0, "absolute")

@@ -100,7 +100,8 @@ class Announcements:
         for table, sent in self._sent.copy().items():
             if sent < time.monotonic() - RENEW_S:
                 self._sent.pop(table, None)
-        if self.is_due(tables := self._committing()):
+        tables = self._committing()
+        if self.is_due(tables):
             self.send(tables)
 
     def _committing(self) -> set[str]:

@@ -51,7 +51,9 @@ class CallerLocks:
     def doubt(self) -> Doubt:
         """Return the test of whether a stored result of some tables is forbidden. Get it before the result."""
         announced = announcements.by_node.get(self._node)
-        return bool if self.is_serializable or announced is None else announced.doubt()
+        if self.is_serializable or announced is None:
+            return bool
+        return announced.doubt()
 
     # -- the holders' own results --------------------------------------------------------------------
 
@@ -111,7 +113,10 @@ class CallerLocks:
         results = self._results()
         tables = tables_in(header.names)
         sessions = self._sessions()
-        moment = self._moment if run.oldest_moment is None else min(self._moment, run.oldest_moment)
+        if run.oldest_moment is None:
+            moment = self._moment
+        else:
+            moment = min(self._moment, run.oldest_moment)
         writes = self._writes() if run.has_unfollowed_reads else None
         values = {
             key: item

@@ -61,7 +61,10 @@ class OwnResults(dict[tuple[Node, bytes], OwnResult]):
             self._bytes = 0
         if (earlier := self.get((node, key))) is not None:
             # If the flush has counted for the run, as when a listener adds rows, only the earlier result can serve.
-            usable = result if result.tables.isdisjoint(result.unflushed) else earlier
+            if result.tables.isdisjoint(result.unflushed):
+                usable = result
+            else:
+                usable = earlier
             result = usable._replace(unflushed=result.unflushed | earlier.unflushed)
         self[node, key] = result
         self._bytes += len(result.item.content) + len(result.names)

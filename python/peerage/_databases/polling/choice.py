@@ -18,7 +18,11 @@ class Choice:
         """Validate `tables`, which is True or a list. `option` is the name of that setting, for error messages."""
         if tables is not True and (isinstance(tables, (str, bytes)) or not isinstance(tables, Iterable)):
             raise TypeError(f"{option} takes True or a list of tables, not {checks.shown(tables)}")
-        self.listed = ("*",) if tables is True else checks.table_names(option, tables)
+        self.listed: tuple[str, ...]
+        if tables is True:
+            self.listed = ("*",)
+        else:
+            self.listed = checks.table_names(option, tables)
         self.skipped = checks.table_names("skip_tables", skip_tables)
         self._by_entry = {entry: matcher_of((entry,)) for entry in self.listed}
         self._skipped = matcher_of(self.skipped)

@@ -111,7 +111,8 @@ class Layout:
         self._stamps: collections.Counter[str] = collections.Counter()
         oids = []
         for oid, _, stamp in sorted(tables):
-            if choice.covers(names := {own_names[each] for each in _lineage(oid, parents) if each in own_names}):
+            names = {own_names[each] for each in _lineage(oid, parents) if each in own_names}
+            if choice.covers(names):
                 oids.append(oid)
                 self._names.append(names)
                 self._stamps.update(dict.fromkeys(names, stamp))

@@ -133,7 +133,8 @@ class Poller:
                 self._wait(ANSWER_S, reader)
                 if not self._goes_on():
                     break
-                if not isinstance(answer := reader.answer, Poll):
+                answer = reader.answer
+                if not isinstance(answer, Poll):
                     return answer or Failure(TimeoutError(f"the server gave no answer within {ANSWER_S:g} s"))
                 if answer.database != self.identity and not self._take_identity(answer.database):
                     break
@@ -193,7 +194,10 @@ class Poller:
         error = failure.error
         status = self._status
         is_unfit = isinstance(error, Unfit)
-        reason = str(error) if is_unfit else printable(" ".join(text_of(error).split()))[:300]
+        if is_unfit:
+            reason = str(error)
+        else:
+            reason = printable(" ".join(text_of(error).split()))[:300]
         status = status._replace(poller="", failure=reason, is_replica=isinstance(error, Replica))
         if is_unfit and status.warned_unfit != reason:
             status = status._replace(warned_unfit=reason)
@@ -211,6 +215,9 @@ class Poller:
                 reason,
             )
         self._status = status
-        pause = UNFIT_S if is_unfit else max(RETRY_S, REST * min(failure.seconds, TIMEOUT_S))
+        if is_unfit:
+            pause = UNFIT_S
+        else:
+            pause = max(RETRY_S, REST * min(failure.seconds, TIMEOUT_S))
         self._turn.renew(status, pause)
         self._wait(pause)

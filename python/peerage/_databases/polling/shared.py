@@ -74,7 +74,9 @@ class Turn:
     def of_another(self) -> Status | None:
         """Return the status of the process that polls, or None if that is this process or nobody."""
         name, status = json.loads(self._store.get("turn") or "[null, null]")
-        return Status(*status) if name not in (None, self._name) else None
+        if name in (None, self._name):
+            return None
+        return Status(*status)
 
     def take(self, status: Status, seconds: float) -> bool:
         return self._store.add("turn", json.dumps([self._name, status]), seconds)

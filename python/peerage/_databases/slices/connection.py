@@ -53,7 +53,9 @@ class ConnectionSlices:
 
     def take_query(self, text: str) -> Query | None:
         query, self._query = self._query, None
-        return query if query is not None and query.text is text else None
+        if query is not None and query.text is text:
+            return query
+        return None
 
     def take_insert(self, text: str, table: str) -> Insert | None:
         found = self._take_write(text, table)
@@ -73,8 +75,11 @@ class ConnectionSlices:
         write, self._write = self._write, None
         if write is None or write[0] is not text or name not in (touched := write[1]).writes:
             return None
-        if (table := self._tables().get(name)) is None or table.obstacle or not restrictions.is_simple_write(text):
+        table = self._tables().get(name)
+        if table is None or table.obstacle or not restrictions.is_simple_write(text):
             return None
         if touched.has_calls:  # a routine may write whether or not the statement finds a row
-            return None if name in touched.indirect else Target(table, self._written, frozenset({name}))
+            if name in touched.indirect:
+                return None
+            return Target(table, self._written, frozenset({name}))
         return Target(table._replace(keys={}) if name in touched.indirect else table, self._written, touched.writes)

@@ -99,7 +99,9 @@ class SiteSlices:
                 self._site.node.count_wide_write(table)
 
     def _count_members(self) -> int:
-        return len(self._site.node.native.members()) if self._site.node.is_running else 1
+        if self._site.node.is_running:
+            return len(self._site.node.native.members())
+        return 1
 
     def _note_members(self) -> None:
         self._has_new_members = True

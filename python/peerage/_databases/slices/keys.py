@@ -75,7 +75,9 @@ class Key(NamedTuple):
         if self.is_uuid:
             if isinstance(value, uuid.UUID):
                 return value.hex
-            return value.replace("-", "").lower() if type(value) is str and _UUID.fullmatch(value) else None
+            if type(value) is str and _UUID.fullmatch(value):
+                return value.replace("-", "").lower()
+            return None
         if type(value) is str and _INTEGER.fullmatch(value):
             value = int(value)
         is_integer = isinstance(value, int) and type(value) is not bool and value.bit_length() < 64
@@ -98,7 +100,9 @@ class Table(NamedTuple):
 
     def count_values(self, key: str) -> int:
         """Estimate how many different values a key can have."""
-        return self.statistics.rows if key == self.primary else self.statistics.values.get(key, 1)
+        if key == self.primary:
+            return self.statistics.rows
+        return self.statistics.values.get(key, 1)
 
 
 def union(*parts: Values) -> Values:
@@ -107,7 +111,9 @@ def union(*parts: Values) -> Values:
         if part is None:
             return None
         found |= part
-    return frozenset(found) if len(found) <= VALUES_MAX else None
+    if len(found) <= VALUES_MAX:
+        return frozenset(found)
+    return None
 
 
 def read_tables(rows: Rows) -> dict[str, Table]:
@@ -141,7 +147,10 @@ def read_tables(rows: Rows) -> dict[str, Table]:
             statistics.get(oid, Statistics()),
             unique.get(oid, frozenset()),
         )
-        tables[table.name] = _merged(tables[table.name], table) if table.name in tables else table
+        if table.name in tables:
+            tables[table.name] = _merged(tables[table.name], table)
+        else:
+            tables[table.name] = table
     return tables
 
 
@@ -151,7 +160,9 @@ def _merged(one: Table, other: Table) -> Table:
         for column, key in one.keys.items()
         if (same := other.keys.get(column)) is not None and same.is_uuid == key.is_uuid
     }
-    primary = one.primary if one.primary == other.primary and one.primary in keys else None
+    primary = None
+    if one.primary == other.primary and one.primary in keys:
+        primary = one.primary
     return Table(
         one.name,
         keys,

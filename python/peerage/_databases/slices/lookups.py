@@ -12,7 +12,7 @@ parameter or come from an earlier step. It does the application no harm:
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterator, Sequence
 from typing import Any
 
 from ..._interruptions import expected
@@ -47,18 +47,22 @@ class Pauses:
 
     def reason_for(self, joined: Joined) -> str:
         """Return why these values are not looked up for now, or "" if they may be."""
-        for step, *_ in _chain(joined) if self._paused else ():
-            for key in _hash_of_rows(step), _hash_of_column(step):
-                until, reason = self._paused.get(key, (0.0, ""))
-                if until > time.monotonic():
-                    return reason
+        if self._paused:
+            for step, *_ in _chain(joined):
+                for key in _hash_of_rows(step), _hash_of_column(step):
+                    until, reason = self._paused.get(key, (0.0, ""))
+                    if until > time.monotonic():
+                        return reason
         return ""
 
     def add(self, step: Cut, reason: str, *, for_all_values: bool = False) -> str:
         """Pause a step, and return the reason."""
         if len(self._paused) >= PAUSES_MAX:
             self._paused = {}
-        key = _hash_of_column(step) if for_all_values else _hash_of_rows(step)
+        if for_all_values:
+            key = _hash_of_column(step)
+        else:
+            key = _hash_of_rows(step)
         self._paused[key] = time.monotonic() + PAUSE_S, reason
         return reason
 
@@ -69,7 +73,11 @@ def _hash_of_column(cut: Cut) -> int:
 
 def _hash_of_rows(cut: Cut) -> int:
     values = cut.values
-    origin = (_hash_of_rows(values.source), values.column) if isinstance(values, Joined) else values
+    origin: Hashable
+    if isinstance(values, Joined):
+        origin = _hash_of_rows(values.source), values.column
+    else:
+        origin = values
     return hash((_hash_of_column(cut), origin))
 
 
@@ -92,7 +100,9 @@ class Lookup:
                 raise LostConnection(error) from None
             warn_once(f"A joined table counts whole, because the lookup of its keys raised {type(error).__name__}")
             return {each: self._pauses.add(each.source, reasons.LOOKUP_FAILED) for each in self._wanted}
-        return self._values_in(rows[0]) if rows else dict.fromkeys(self._wanted, reasons.SERIALIZABLE)
+        if rows:
+            return self._values_in(rows[0])
+        return dict.fromkeys(self._wanted, reasons.SERIALIZABLE)
 
     def _statement(self, placeholder: str) -> tuple[str, list[str]]:
         """Return the SQL and its parameters. Its row has each step's count, and then each wanted column's values."""

@@ -29,12 +29,16 @@ class Slices(NamedTuple):
 
     @property
     def way(self) -> str:
-        return f"{self.column} through {self.tie}" if self.tie else self.column
+        if self.tie:
+            return f"{self.column} through {self.tie}"
+        return self.column
 
 
 def describe(read: str | set[str]) -> str:
     """Say for `peerage explain` what is read of a table, given the reason for all of it or the ways to its slices."""
-    return f"all, because {read}" if isinstance(read, str) else f"rows by {' and '.join(sorted(read))}"
+    if isinstance(read, str):
+        return f"all, because {read}"
+    return f"rows by {' and '.join(sorted(read))}"
 
 
 class Progress:
@@ -91,7 +95,10 @@ class Query:
             for number in each
         }
         own = {number: cut for number, table in tables.items() if (cut := own_cut(occurrences[number], table))}
-        cuts = spread(own, ties, occurrences, tables) if ties else own
+        if ties:
+            cuts = spread(own, ties, occurrences, tables)
+        else:
+            cuts = own
         for number in tables.keys() - cuts.keys():
             obstacles[tables[number].name] = _why_uncut(number, ties, occurrences, tables, cuts)
         for name, each in numbers.items():
@@ -102,10 +109,12 @@ class Query:
 
     def _obstacle(self, name: str, count: int) -> str:
         """Return why a table that the tree has `count` times can neither be cut nor cut others, or else ""."""
-        if (table := self._setting.tables.get(name)) is None or not table.keys:
+        table = self._setting.tables.get(name)
+        if table is None or not table.keys:
             return (table and table.obstacle) or NO_KEY
         # No write to a skipped table invalidates the result, so its rows must not choose the slices of another.
-        if (skipped := self._setting.progress.skipped) and skipped.match(name):
+        skipped = self._setting.progress.skipped
+        if skipped and skipped.match(name):
             return reasons.SKIPPED
         if name in self._setting.written:
             return reasons.OWN_WRITE
@@ -113,7 +122,8 @@ class Query:
             return reasons.INDIRECT
         if not count or count != restrictions.count_mentions(self.text, name):
             return reasons.MENTIONED
-        return (doubt := restrictions.doubt_about(self.text)) and reasons.DOUBTFUL.format(doubt)
+        doubt = restrictions.doubt_about(self.text)
+        return doubt and reasons.DOUBTFUL.format(doubt)
 
     def _follow(self, name: str, cuts: list[tuple[Cut, Cut | None]]) -> None:
         """Settle a table whose occurrences all have a cut, or let it await the lookup."""
@@ -149,7 +159,10 @@ def _slices_of(cuts: list[tuple[Cut, Cut | None]], joined: Mapping[Joined, froze
     """Return the slices of a table's occurrences, or the reason why those of one are unknown."""
     found = []
     for cut, own in cuts:
-        values = joined[cut.values] if isinstance(cut.values, Joined) else cut.values
+        if isinstance(cut.values, Joined):
+            values = joined[cut.values]
+        else:
+            values = cut.values
         if not isinstance(values, str):
             found.append(Slices(cut.table, cut.column, values, cut.tie))
         elif own is not None and not isinstance(own.values, Joined):

@@ -46,7 +46,9 @@ class Returning:
         self._columns = change.unknown_columns()
         self._earlier = change.overwritten_columns()
         self._is_by_primary = has_one_condition and change.table.primary in change.restricted
-        clauses = clauses_of(text) if self._columns or self._earlier else None
+        clauses = None
+        if self._columns or self._earlier:
+            clauses = clauses_of(text)
         self._has_own_rows = bool(clauses and clauses.returned)
         # Any statement that is left as it is may write the whole table, and its role may have no SELECT privilege.
         if clauses and change.is_bounded:
@@ -89,7 +91,10 @@ class Returning:
         if self.text is not self.original:
             rows = cursor.fetchmany(VALUES_MAX + 1)
             arrays = [row[next(reversed(row))] if isinstance(row, dict) else row[-1] for row in rows]
-            count = len(rows) if len(rows) <= VALUES_MAX else int((arrays[0] and arrays[0][0]) or cursor.rowcount)
+            if len(rows) <= VALUES_MAX:
+                count = len(rows)
+            else:
+                count = int((arrays[0] and arrays[0][0]) or cursor.rowcount)
             cursor = _OriginalResult(self, cursor, count, rows if self._has_own_rows else None)
         with guard():
             if arrays:
@@ -122,7 +127,9 @@ class _OriginalResult:
 
     @property
     def statusmessage(self) -> str | None:
-        return f"{self._statement.original.split()[0]} {self.rowcount}" if self._cursor.statusmessage else None
+        if not self._cursor.statusmessage:
+            return None
+        return f"{self._statement.original.split()[0]} {self.rowcount}"
 
     @property
     def query(self) -> bytes:

@@ -111,16 +111,22 @@ class Select:
         owner = self._owner_of(reference.alias)
         if owner is None or (found := owner.sources[reference.alias]) is None:
             return None
-        return Column(found, reference.column) if isinstance(found, int) else found._output_as_source(reference.column)
+        if isinstance(found, int):
+            return Column(found, reference.column)
+        return found._output_as_source(reference.column)
 
     def _target(self, reference: Reference) -> Column | None:
         """Return the table's column that a condition of this SELECT restricts through a reference."""
         if (found := self.sources.get(reference.alias)) is None:
             return None
-        return Column(found, reference.column) if isinstance(found, int) else found._output_as_target(reference.column)
+        if isinstance(found, int):
+            return Column(found, reference.column)
+        return found._output_as_target(reference.column)
 
     def _output_as_source(self, label: str) -> Column | None:
-        return self._source(self.outputs[label]) if label in self.outputs else None
+        if label not in self.outputs:
+            return None
+        return self._source(self.outputs[label])
 
     def _output_as_target(self, label: str) -> Column | None:
         if label not in self.outputs or self.is_shared or _COMPARES_ROWS.search(self.text.lower()):

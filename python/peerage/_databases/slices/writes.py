@@ -96,7 +96,8 @@ class Change:
         self.given: dict[str, list[object]] = {}
         conditions = []
         for column, values in where.conditions:
-            self.given[column] = list(itertools.islice(rest := iter(values), VALUES_MAX + 1))
+            rest = iter(values)
+            self.given[column] = list(itertools.islice(rest, VALUES_MAX + 1))
             conditions.append((column, itertools.chain(self.given[column], rest)))
         self.restricted = Occurrence(where.table, conditions).restrictions(self.table)
         self._old: dict[str, Values] = dict(self.restricted)
@@ -123,7 +124,8 @@ class Change:
 
     def overwritten_columns(self) -> list[str]:
         """Return the keys whose unknown values an UPDATE overwrites, if the primary key can find the old rows."""
-        if (primary := self.table.primary) is None or primary not in self._columns or self.sets(primary):
+        primary = self.table.primary
+        if primary is None or primary not in self._columns or self.sets(primary):
             return []
         return [column for column in self._columns if self.sets(column) and column not in self.restricted]
 

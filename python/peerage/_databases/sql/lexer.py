@@ -124,7 +124,11 @@ def _lex(text: str, dialect: re.Pattern[str]) -> tuple[str, bool]:
     done = 0
     is_certain = True
     for start, end, quote, is_token_certain in _tokens(text, dialect):
-        parts += text[done:start], quote + "_" * (end - start - 2) + quote if quote else " " * (end - start)
+        parts.append(text[done:start])
+        if quote:
+            parts.append(quote + "_" * (end - start - 2) + quote)
+        else:
+            parts.append(" " * (end - start))
         done = end
         is_certain = is_certain and is_token_certain
     return _lower("".join(parts) + text[done:]), is_certain
@@ -174,17 +178,22 @@ def _open_do_blocks(text: str, code: str) -> tuple[str, bool]:
 
 def first_word(sql: str, database: str = "") -> str:
     """Return the first word after any comments, in lower case. It is empty if there is none, or if it is in doubt."""
-    if (found := _FIRST_WORD.match(sql)) and (word := found[1]):
+    found = _FIRST_WORD.match(sql)
+    if found and (word := found[1]):
         return word.lower()
     # A server in whose dialect no word follows the comments would reject the statement. So only the dialects that find
     # a word have to agree on it.
     words = {_word_after_comments(sql, dialect) for dialect in _DIALECTS.get(database, _ALL_DIALECTS)} - {""}
-    return (words.pop() or "") if len(words) == 1 else ""
+    if len(words) != 1:
+        return ""
+    return words.pop() or ""
 
 
 def _word_at(sql: str, start: int) -> tuple[str, int]:
     found = _NEXT_WORD.match(sql, start)
-    return (found[1].lower(), found.end()) if found else ("", start)
+    if found:
+        return found[1].lower(), found.end()
+    return "", start
 
 
 def _word_after_comments(sql: str, dialect: re.Pattern[str]) -> str | None:

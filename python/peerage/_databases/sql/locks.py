@@ -34,12 +34,18 @@ _OF_SESSION = re.compile(r"\bsession\b|\bdefault_transaction_isolation\b|(?<!@)\
 def lock_of(text: str, database: str = "") -> Lock:
     """Return the lock that a text asks for. Those that come with any write are found by catalog/touched_tables.py."""
     lowered = text.lower()
-    return lock_in(code_of(text, database)) if any(hint in lowered for hint in _HINTS) else Lock.NONE
+    if any(hint in lowered for hint in _HINTS):
+        return lock_in(code_of(text, database))
+    return Lock.NONE
 
 
 def lock_in(code: str) -> Lock:
     """Do the same for a text that the lexer has read already."""
-    return Lock.EXPLICIT if _EXPLICIT.search(code) else Lock.IMPLICIT if _IMPLICIT.search(code) else Lock.NONE
+    if _EXPLICIT.search(code):
+        return Lock.EXPLICIT
+    if _IMPLICIT.search(code):
+        return Lock.IMPLICIT
+    return Lock.NONE
 
 
 def leaves_tables_locked(sql: str, *, were_locked: bool) -> bool:
@@ -53,6 +59,7 @@ def level_set_by(sql: str) -> tuple[bool, bool] | None:
 
     Otherwise return whether the level is SERIALIZABLE, and whether it holds for all later transactions."""
     lowered = sql.lower()
-    if not (level := _LEVEL.search(lowered)) or first_word(sql) not in ("set", "begin", "start") or "global" in lowered:
+    level = _LEVEL.search(lowered)
+    if not level or first_word(sql) not in ("set", "begin", "start") or "global" in lowered:
         return None
     return level[1] == "serializable", bool(_OF_SESSION.search(lowered))

@@ -53,7 +53,9 @@ def with_cut_forms(names: Iterable[str]) -> frozenset[str]:
 def name_at(text: str, found: re.Match[str]) -> str:
     """Return the name that a pattern has found in the code of this text, without its quotes."""
     name = text[slice(*found.span(found.lastindex or 0))].casefold()
-    return name[1:-1].replace(name[0] * 2, name[0]) if name[0] in '"`[' else name
+    if name[0] in '"`[':
+        return name[1:-1].replace(name[0] * 2, name[0])
+    return name
 
 
 def sources_of(sql: str, database: str = "") -> set[str]:
@@ -75,4 +77,6 @@ def sources_of(sql: str, database: str = "") -> set[str]:
             found = (_TARGET if clause["target"] else _SOURCE).match(code, clause.end())
             if found and not _SYSTEM_TABLE.match(sql, found.start()):
                 names.add(name_at(sql, found))
-    return names - {name_at(sql, found) for found in _CTE.finditer(code)} if "with" in code else names
+    if "with" in code:
+        return names - {name_at(sql, found) for found in _CTE.finditer(code)}
+    return names

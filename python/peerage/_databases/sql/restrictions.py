@@ -33,7 +33,9 @@ _remembered_mentions = functools.lru_cache(maxsize=2000)(_count_mentions)
 
 def doubt_about_joins(text: str) -> str:
     """Describe what in the text may cancel a condition in the ON of a join. Return "" if nothing can."""
-    return _doubt_about(text.replace(" ON ", " WHERE ")) if " ON " in text else ""
+    if " ON " not in text:
+        return ""
+    return _doubt_about(text.replace(" ON ", " WHERE "))
 
 
 def doubt_about(text: str) -> str:

@@ -90,15 +90,21 @@ _AROUND_INTO = re.compile(
 def kind_of(sql: str, database: str = "") -> Kind:
     first = first_word(sql, database)
     if first == "set" and (inner := without_options(sql, database)) is not sql:
-        return kind_of(inner, database) if first_word(inner, database) != "set" else Kind.SCRIPT
+        if first_word(inner, database) != "set":
+            return kind_of(inner, database)
+        return Kind.SCRIPT
     if first == "create" and _NEW_INDEX.fullmatch(code_of(sql, database)):
         return Kind.CONTROL
     if (kind := _BY_FIRST_WORD.get(first)) is None:
-        return Kind.DEFINITION if first or code_of(sql, database).strip("; \t\r\n") else Kind.CONTROL
+        if first or code_of(sql, database).strip("; \t\r\n"):
+            return Kind.DEFINITION
+        return Kind.CONTROL
     if kind is not Kind.SCRIPT and _selects_into_table(sql, database):
         return Kind.DEFINITION
     if ";" in sql and _HAS_MORE.search(code := code_of(sql, database)):
-        return Kind.CONTROL if _is_all_control(code) else Kind.SCRIPT
+        if _is_all_control(code):
+            return Kind.CONTROL
+        return Kind.SCRIPT
     if first == "explain" and "execute" in words_of(code_of(sql, database)):
         return Kind.DYNAMIC
     if first in ("set", "analyze") and _HAS_ROWS.search(sql.lower()) and _HAS_ROWS.search(code_of(sql, database)):
@@ -111,12 +117,16 @@ def temporary_ddl_in(sql: str, database: str) -> TemporaryDDL | None:
     code, is_certain = lex(sql, database)
     ddl, rest = split_off(sql, code) if is_certain else (None, code)
     others = (part for part, left in zip(code.split(";"), rest.split(";"), strict=False) if part == left)
-    return ddl if ddl and not any(kind_of(part) in (Kind.DEFINITION, Kind.DYNAMIC) for part in others) else None
+    if ddl and not any(kind_of(part) in (Kind.DEFINITION, Kind.DYNAMIC) for part in others):
+        return ddl
+    return None
 
 
 def without_options(sql: str, database: str) -> str:
     """Return the statement after MariaDB's prefix `SET STATEMENT x = 1 FOR`, or else the text itself."""
-    options = _OPTIONS.match(lex(sql, database)[0]) if "for" in sql.lower() else None
+    options = None
+    if "for" in sql.lower():
+        options = _OPTIONS.match(lex(sql, database)[0])
     return sql[options.end() :] if options else sql
 
 

@@ -77,7 +77,9 @@ def split_off(text: str, code: str) -> tuple[TemporaryDDL | None, str]:
         bool(_DEFAULT.search(code)),
         text,
     )
-    return (ddl, _blanked(_ON_COMMIT, rest)) if ddl.names else (None, code)
+    if ddl.names:
+        return ddl, _blanked(_ON_COMMIT, rest)
+    return None, code
 
 
 def _blanked(pattern: re.Pattern[str], code: str) -> str:

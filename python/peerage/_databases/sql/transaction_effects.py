@@ -50,14 +50,17 @@ def effect_of(sql: str, database: str = "") -> tuple[Effect, str]:
     if sql.startswith(("INSERT ", "UPDATE ", "DELETE ")):
         return CHANGE_ROWS
     if (word := first_word(sql, database)) == "set":
-        word = first_word(sql := without_options(sql, database), database)
+        sql = without_options(sql, database)
+        word = first_word(sql, database)
     if word in _SAVEPOINTS and (name := _SAVEPOINT_NAME.match(_code_of_control(sql, database))):
         return _SAVEPOINTS[word], sql[slice(*name.span(1))].strip('"`').lower()
     if word in _CHANGING_ROWS:
         return CHANGE_ROWS
     if word not in _READING or ((word in ("with", "explain") or ";" in sql) and may_write(sql, database)):
         return WRITE
-    return (Effect.SNAPSHOT, "") if word in ("set", "begin") and is_snapshot(sql) else READ
+    if word in ("set", "begin") and is_snapshot(sql):
+        return Effect.SNAPSHOT, ""
+    return READ
 
 
 def _code_of_control(sql: str, database: str = "") -> str:
@@ -85,7 +88,8 @@ def ends(sql: str, *, by_commit: bool = False) -> bool:
     """Return whether the statement ends the whole transaction, and does nothing else."""
     if sql.startswith(_ORDINARY) or first_word(sql) not in ("commit", "end", "rollback", "xa"):
         return False
-    return bool((found := _END.fullmatch(_code_of_control(sql))) and (found["commit"] or not by_commit))
+    found = _END.fullmatch(_code_of_control(sql))
+    return bool(found and (found["commit"] or not by_commit))
 
 
 def may_commit(sql: str) -> bool:

@@ -82,7 +82,10 @@ def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_a
 
     With `is_query`, no writes are looked for. Only with `is_script` are DDL, EXECUTE and TRUNCATE looked for."""
     needs_lexer = not strings_are_code and (not is_query or may_have_comment(text))
-    code = code_of(text, database) if needs_lexer else all_as_code(text)
+    if needs_lexer:
+        code = code_of(text, database)
+    else:
+        code = all_as_code(text)
     words = with_cut_forms(words_of(_BY_CLAUSE.sub("", text.casefold())))
     # A call inside a string counts, because a function such as crosstab runs the SQL in its argument. A call inside a
     # comment does not count.
@@ -134,4 +137,6 @@ def _without_for(code: str) -> str:
 
     That UPDATE is a real write, and must not be taken for the locking clause FOR UPDATE."""
     has_options = "statement" in code and re.search(r"\bset\s+statement\b", code)
-    return re.sub(r"\bfor\b", "   ", code) if has_options else code
+    if has_options:
+        return re.sub(r"\bfor\b", "   ", code)
+    return code

@@ -89,7 +89,9 @@ def _since(context: QueryContext | None) -> Moments | None:
     if SINCE not in notes:  # compute the time at the query's first row, and reuse it for the others
         (began, dialect) = notes[STATEMENT]
         adapter = LIBRARY.transactions
-        snapshot = adapter.snapshot_of(context.session) if context and adapter and dialect != "sqlite" else None
+        snapshot = None
+        if context and adapter and dialect != "sqlite":
+            snapshot = adapter.snapshot_of(context.session)
         notes[SINCE] = earliest(began, snapshot)
     found: Moments = notes[SINCE]
     return found

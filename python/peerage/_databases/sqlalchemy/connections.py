@@ -38,9 +38,10 @@ def driver_of(connection: Connection) -> Driver:
 
 
 def driver_in_pool(dialect: Dialect, pooled: PoolProxiedConnection) -> Driver:
-    return Driver(
-        dialect.name, pooled.driver_connection, pooled.cursor, lambda error: dialect.is_disconnect(error, pooled, None)
-    )  # type: ignore[arg-type]
+    def is_lost(error: Exception) -> bool:
+        return dialect.is_disconnect(error, pooled, None)  # type: ignore[arg-type]
+
+    return Driver(dialect.name, pooled.driver_connection, pooled.cursor, is_lost)
 
 
 def has_autocommit_on(connection: Connection) -> bool:

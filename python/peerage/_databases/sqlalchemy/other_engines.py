@@ -47,7 +47,8 @@ def _name_of(url: URL) -> tuple[str, str] | None:
 
 
 def note_watched(url: URL, database: Database) -> None:
-    if (name := _name_of(url)) is not None and name not in _watched:
+    name = _name_of(url)
+    if name is not None and name not in _watched:
         _watched[name] = database
         for dialect in [dialect for dialect, found in list(_others.items()) if found is None]:
             _others.pop(dialect, None)
@@ -108,7 +109,9 @@ class OtherEngine:
         if targets and not any(map(reading.catalog.knows, targets)):
             return frozenset()
         writes = reading.catalog.touched_by(text, kind).writes
-        return reading.catalog.tables if ALL in writes else writes & reading.catalog.tables
+        if ALL in writes:
+            return reading.catalog.tables
+        return writes & reading.catalog.tables
 
     def _changed_by_definition(self, verb: str, words: list[str]) -> frozenset[str]:
         """Return the tables whose rows DDL may change, and remember a temporary table that it makes."""
@@ -116,4 +119,6 @@ class OtherEngine:
             self._temporary.update([word for word in words if word not in _BEFORE_NAME][:1])
         reading = self.database.reading
         changes_rows = verb in ("alter", "drop", "truncate")
-        return reading.catalog.tables.intersection(words) if reading and changes_rows else frozenset()
+        if reading and changes_rows:
+            return reading.catalog.tables.intersection(words)
+        return frozenset()

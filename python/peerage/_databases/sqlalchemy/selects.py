@@ -89,7 +89,9 @@ class _Reader:
     def read(self, statement: Any, columns: Sequence[str], froms: Sequence[Any]) -> None:
         select = self._select
         # A suffix is raw SQL, which may continue the last condition, or add a UNION.
-        conjuncts = [] if statement._suffixes else list(conjuncts_of(statement._where_criteria))
+        conjuncts = []
+        if not statement._suffixes:
+            conjuncts = list(conjuncts_of(statement._where_criteria))
         self._trusts_joins = not (statement._suffixes or restrictions.doubt_about_joins(select.text))
         for source in froms:
             self._add_source(source, conjuncts)
@@ -111,11 +113,15 @@ class _Reader:
             sources = self._select.sources
             if (alias := self._alias_of(source)) is None:  # raw SQL, which may hide the aliases of outer queries
                 self._select.outer = None
+            elif not _has_own_sql(source) and alias not in sources:
+                sources[alias] = found
             else:
-                sources[alias] = found if not _has_own_sql(source) and alias not in sources else None
+                sources[alias] = None
 
     def _add_join(self, join: Any, conjuncts: Sequence[Any]) -> None:
-        own = list(conjuncts_of([join.onclause])) if self._trusts_joins and is_plain(join) and not join.full else []
+        own = []
+        if self._trusts_joins and is_plain(join) and not join.full:
+            own = list(conjuncts_of([join.onclause]))
         first = len(self._select.sources)
         self._add_source(join.left, conjuncts if join.isouter else [*conjuncts, *own])
         middle = len(self._select.sources)
@@ -126,7 +132,10 @@ class _Reader:
         )
 
     def _add_leaf(self, source: Any, conjuncts: Sequence[Any]) -> int | Select | None:
-        table = source.element if isinstance(source, selectable.Alias) else source
+        if isinstance(source, selectable.Alias):
+            table = source.element
+        else:
+            table = source
         if isinstance(table, selectable.TableClause):
             self._tables.append((From(plain_name(table.name), conditions_of(source, conjuncts)), self._name_of(table)))
             return len(self._tables) - 1
@@ -195,4 +204,6 @@ def _made_from(element: Any, compiled: Sequence[tuple[object, Select]]) -> Selec
     """Return the SELECT to which a subquery was compiled. Return None if that has happened several times."""
     statement = _unwrapped(element)
     found = [select for made_from, select in compiled if made_from is statement]
-    return found[0] if len(found) == 1 and not _has_own_sql(statement) else None
+    if len(found) == 1 and not _has_own_sql(statement):
+        return found[0]
+    return None

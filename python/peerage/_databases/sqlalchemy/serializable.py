@@ -35,7 +35,9 @@ class _Serializable(StandIn):
 
     def concerns(self, given: object) -> bool:
         found = sessions.sessions_in(given)
-        return self.subject in found if found else not self.is_closed
+        if found:
+            return self.subject in found
+        return not self.is_closed
 
 
 _known: WeakKeys[Session | Connection, _Serializable] = WeakKeys()

@@ -105,7 +105,8 @@ def _has_only_new_children(row: object) -> bool:
     A collection that is not loaded has no history. Only a backref can change it, so the other row shows that change."""
     state = instance_state(row)
     for name in state.committed_state:
-        if (link := state.mapper.relationships.get(name)) is None or not link.uselist or link.post_update:
+        link = state.mapper.relationships.get(name)
+        if link is None or not link.uselist or link.post_update:
             return False
         added, _, removed = state.attrs[name].history
         if removed or not all(child is not None and instance_state(child).pending for child in added or ()):
@@ -129,8 +130,9 @@ def unflushed_stay(session: Session, *, with_added: bool) -> Callable[[], bool]:
     reference = weakref.ref(session)
 
     def stay() -> bool:
+        now = reference()
         return (
-            (now := reference()) is not None
+            now is not None
             and all(
                 row in now and all(vars(row).get(name, stay) is value for name, value in then.items())
                 for row, then in changed

@@ -141,7 +141,11 @@ def _look_up(query: Query, reference: Callable[[], Any], *args: object, **kwargs
             query.look_up(driver_of(context.root_connection), PLACEHOLDERS[context.dialect.paramstyle])
     except BaseException as error:
         # SQLAlchemy must discard a lost or interrupted connection, as it does if that happens during the query.
-        cause = error.error if isinstance(error, LostConnection) else error
+        cause: BaseException
+        if isinstance(error, LostConnection):
+            cause = error.error
+        else:
+            cause = error
         context.root_connection._handle_dbapi_exception(cause, None, None, context.cursor, context)
         raise
     return getattr(type(context), RESULT)(context, *args, **kwargs)

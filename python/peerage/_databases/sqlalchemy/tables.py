@@ -180,7 +180,9 @@ def _recovering(execute: Callable[..., object]) -> Callable[..., object]:
 @guarded
 def _recover(connection: sqlalchemy.Connection, error: BaseException) -> None:
     if not (connection.closed or connection.invalidated) and (tables := (record := record_of(connection)).tables):
-        transaction = record.transaction if record.transaction and record.transaction.is_open() else None
+        transaction = None
+        if record.transaction and record.transaction.is_open():
+            transaction = record.transaction
         tables.recover(connection, tables.last_text, transaction, error)
 
 
@@ -236,7 +238,8 @@ class Objects:
 
 
 def _objects_of(session: Session) -> Objects:
-    if (record := record_of_session(session)).objects is None:
+    record = record_of_session(session)
+    if record.objects is None:
         record.objects = Objects()
     return record.objects
 

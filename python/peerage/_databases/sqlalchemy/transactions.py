@@ -60,7 +60,11 @@ class Tracked(Transaction):
 
     def __init__(self, session: Session | None = None) -> None:
         super().__init__()
-        self._session: Callable[[], Any] = (lambda: None) if session is None else weakref.ref(session)
+        self._session: Callable[[], Any]
+        if session is None:
+            self._session = lambda: None
+        else:
+            self._session = weakref.ref(session)
         # `root` is a weak reference to SQLAlchemy's own transaction object, or None before there is a connection.
         self.root: Callable[[], Any] | None = None
         self.loaded_since = self.began
@@ -86,7 +90,8 @@ class Tracked(Transaction):
 
     def hand_over(self, connection: Connection) -> None:
         """Replace this ended record by a new one, in both its connection and its session."""
-        successor = Tracked(session := self._session())
+        session = self._session()
+        successor = Tracked(session)
         successor.loaded_since = self.loaded_since
         successor.connect(connection, record := record_of(connection))
         record.has_own_begin = False
@@ -108,10 +113,14 @@ class Tracked(Transaction):
 
     def _connection(self) -> Connection | None:
         connection = getattr(self.root and self.root(), "connection", None)
-        return None if connection is None or connection.closed or connection.invalidated else connection
+        if connection is None or connection.closed or connection.invalidated:
+            return None
+        return connection
 
     def driver(self) -> Driver | None:
-        return None if (connection := self._connection()) is None else driver_of(connection)
+        if (connection := self._connection()) is None:
+            return None
+        return driver_of(connection)
 
     def _autocommits(self) -> bool:
         """Return whether each statement commits at once: autocommit is on, and the application has sent no BEGIN."""
@@ -139,13 +148,16 @@ class Tracked(Transaction):
             tables.note_unseen(names, self)
 
     def snapshot(self) -> Moments | None:
-        if (connection := self._connection()) is None or self._autocommits():
+        connection = self._connection()
+        if connection is None or self._autocommits():
             return None
         level = connection.get_execution_options().get("isolation_level") or (
             connection.default_isolation_level,
             record_of(connection).level,
         )
-        return self.began if self.reads_snapshot or is_snapshot(level) else None
+        if self.reads_snapshot or is_snapshot(level):
+            return self.began
+        return None
 
     def has_written(self) -> bool:
         return self.writes > 0 or any(count_unflushed(self._session()))
@@ -167,7 +179,10 @@ class Tracked(Transaction):
 
         If the changes are too many to check, a result whose run has used a session is not shared. It stays usable in
         this transaction if they are merely added rows, because no query or `get` sees those before a flush."""
-        added, changed = count_unflushed(self._session()) if is_dependent else (0, 0)
+        if is_dependent:
+            added, changed = count_unflushed(self._session())
+        else:
+            added, changed = 0, 0
         is_checked = added + changed <= UNFLUSHED_MAX
         has_used_session = result.has_queried or result.has_used_objects or bool(result.sessions)
         if has_used_session and not is_checked:
@@ -207,14 +222,19 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
         record = record_of(connection)
     except NotImplementedError:  # SQLAlchemy is initializing the dialect, on a special connection that has no `info`
         return note_query(None)
-    statement = given if isinstance(given, str) else text_of(given, connection.connection.driver_connection)
+    if isinstance(given, str):
+        statement = given
+    else:
+        statement = text_of(given, connection.connection.driver_connection)
     record.has_own_begin |= begins(statement)
     if connection.get_transaction() is None:
         transaction = None
         note_query(None)
     else:
-        if (transaction := record.transaction) is None or not transaction.is_open():
-            (transaction := Tracked()).connect(connection, record)
+        transaction = record.transaction
+        if transaction is None or not transaction.is_open():
+            transaction = Tracked()
+            transaction.connect(connection, record)
         if record.level is None and followed and watchers.get() and not transaction.reads_snapshot:
             ask_for_level(connection, record)
         transaction.note_statement(statement)
@@ -358,7 +378,10 @@ def _note_recovery(connection: Connection) -> None:
 def _knows_outcome(dialect: Dialect, connection: Connection | PoolProxiedConnection, error: BaseException) -> bool:
     # If SQLAlchemy has already discarded the connection, asking for it raises, and the outcome counts as unknown.
     with ignoring():
-        pooled = connection.connection if isinstance(connection, Connection) else connection
+        if isinstance(connection, Connection):
+            pooled = connection.connection
+        else:
+            pooled = connection
         return driver_in_pool(dialect, pooled).knows_outcome(error)
     return False
 
@@ -383,7 +406,8 @@ def _after_end(ending: Tracked, is_commit: bool, has_succeeded: bool) -> None:
 
 
 def _on_session_begin(session: Session, transaction: SessionTransaction) -> None:
-    earlier = (record := record_of_session(session)).transaction
+    record = record_of_session(session)
+    earlier = record.transaction
     if transaction.parent is None:
         begun = Tracked(session)
         record.transaction = begun
@@ -397,7 +421,8 @@ def _on_session_begin(session: Session, transaction: SessionTransaction) -> None
 
 def _on_session_connect(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
     own = record_of_session(session).transaction
-    other = (record := record_of(connection)).transaction
+    record = record_of(connection)
+    other = record.transaction
     if own is None or own is other:
         return
     if other is None or not other.is_open():
@@ -443,12 +468,15 @@ def transactions_in(given: object) -> list[Tracked]:
 
 @guarded
 def snapshot_of(session: Session) -> Moments | None:
-    return None if (own := record_of_session(session).transaction) is None else own.snapshot()
+    if (own := record_of_session(session).transaction) is None:
+        return None
+    return own.snapshot()
 
 
 @guarded
 def _on_get(session: Session, /, *_: object, **__: object) -> None:
-    if (own := record_of_session(session).transaction) is not None and (since := own.memory()) is not None:
+    own = record_of_session(session).transaction
+    if own is not None and (since := own.memory()) is not None:
         for watcher in watchers.get():
             watcher.note_reads({own: since}, has_queried=False, has_used_objects=True)
 

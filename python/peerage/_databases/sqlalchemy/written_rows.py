@@ -68,7 +68,9 @@ def _given(context: Any, write: Write) -> Iterator[tuple[str, Iterator[object]]]
 def cursor_for(context: Any, write: Write, cursor: object) -> object:
     """Return the cursor that a write gets in place of the driver's."""
     is_single = not (context.executemany or context._is_server_side)
-    return WriteCursor(cursor) if is_single and (write.may_add_nothing or not context.isinsert) else cursor
+    if is_single and (write.may_add_nothing or not context.isinsert):
+        return WriteCursor(cursor)
+    return cursor
 
 
 def explain_write(context: Any, write: Write, slices: ConnectionSlices, text: str) -> None:

@@ -39,7 +39,8 @@ def _frames(task: asyncio.Task[Any] | None) -> Iterator[FrameType]:
     yield from callers(sys._getframe(1))
     if task is None:
         return
-    if (greenlet := sys.modules.get("greenlet")) and (parent := greenlet.getcurrent().parent):
+    greenlet = sys.modules.get("greenlet")
+    if greenlet and (parent := greenlet.getcurrent().parent):
         yield from callers(parent.gr_frame)
     waiting: list[FrameType] = []
     awaited: object = task.get_coro()

@@ -73,10 +73,11 @@ class ClockUse:
         now = time.time()
         window = now - self._began
         self._times += len(stamps)
-        for stamp in stamps if window > 0 else ():  # if a test has frozen the clock, `window` is 0 and proves nothing
-            self._is_certain |= self._began <= stamp <= now
-            if distance := next((each for each in DISTANCES_S if (now - stamp) % each <= window), 0):
-                self._likest = min(self._likest, (window / distance, stamp))
+        if window > 0:
+            for stamp in stamps:  # if a test has frozen the clock, `window` is 0 and proves nothing
+                self._is_certain |= self._began <= stamp <= now
+                if distance := next((each for each in DISTANCES_S if (now - stamp) % each <= window), 0):
+                    self._likest = min(self._likest, (window / distance, stamp))
 
     def is_evident(self, usage: Usage) -> bool:
         """Return whether this run, with the earlier ones of its function, shows that it uses the present time."""
@@ -97,7 +98,9 @@ def _values_of(parameters: object) -> Iterable[object]:
     """Return the parameters of a query. An iterator yields none, because reading it would take them from the driver."""
     if isinstance(parameters, (list, tuple)):
         return parameters
-    return parameters.values() if isinstance(parameters, Mapping) else ()
+    if not isinstance(parameters, Mapping):
+        return ()
+    return parameters.values()
 
 
 def _stamps_of(value: object) -> Iterator[float]:

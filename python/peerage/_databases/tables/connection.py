@@ -75,7 +75,9 @@ class Connection(Generic[Handle]):
     def __init__(self, database: Database) -> None:
         self.database = database
         self.writes = NO_WRITES
-        self.slices = None if database.options.slices is None else database.options.slices.for_connection(database)
+        self.slices = None
+        if database.options.slices is not None:
+            self.slices = database.options.slices.for_connection(database)
         self._state = State.IDLE
         self._locks = ConnectionLocks()
         self._checked: Transaction | None = None  # the transaction whose isolation level `_locks` knows
@@ -216,9 +218,13 @@ class Connection(Generic[Handle]):
             return self._dated(found, reading.moment)
         driver = self.driver(connection)
         if (kind := kind_of(text, driver.database)) is Kind.CONTROL:
-            return Touched(lock=lock) if (lock := lock_of(text, driver.database)) else self._committed_by(text)
+            if lock := lock_of(text, driver.database):
+                return Touched(lock=lock)
+            return self._committed_by(text)
         if kind in _WITHOUT_CATALOG:
-            temporary = None if redefines else self._look_up_temporary(connection, text, transaction, has_run=has_run)
+            temporary = None
+            if not redefines:
+                temporary = self._look_up_temporary(connection, text, transaction, has_run=has_run)
             return temporary or _WITHOUT_CATALOG[kind]
         is_due = not redefines and time.monotonic() > self._retry_at and database.is_due(text)
         if is_due and not effects.must_follow_closely(text, driver.database):
@@ -246,7 +252,9 @@ class Connection(Generic[Handle]):
                 return _PUT_OFF
             if (reading := self.database.current()) is not None:
                 return self._dated(reading.touched_by(text, Kind.SCRIPT), reading.moment)
-        return _SHADOWING if ddl.made and ddl.names == ddl.made and self.database.current() else None
+        if ddl.made and ddl.names == ddl.made and self.database.current():
+            return _SHADOWING
+        return None
 
     def _committed_by(self, text: str) -> Touched:
         """Remember the writes of a two-phase transaction at its PREPARE, and return them at its COMMIT."""
@@ -256,7 +264,9 @@ class Connection(Generic[Handle]):
         if phase != 2:
             return NOTHING
         prepared, writes = self._prepared
-        return Touched(writes=writes.tables, redefines=writes.redefines) if name == prepared else _foreign_commit()
+        if name == prepared:
+            return Touched(writes=writes.tables, redefines=writes.redefines)
+        return _foreign_commit()
 
     def _dated(self, touched: Touched, moment: int) -> Touched:
         if touched.writes and self.writes.known_at is None:
@@ -408,7 +418,10 @@ class Connection(Generic[Handle]):
     ) -> None:
         """Invalidate the writes that a statement has committed. Call it also if the statement has failed."""
         if self._last is _PUT_OFF:
-            self._last = ANYTHING if error else self._look_up(connection, text, transaction, has_run=True)
+            if error:
+                self._last = ANYTHING
+            else:
+                self._last = self._look_up(connection, text, transaction, has_run=True)
             self._note_writes(self._last, transaction)
         driver = self.driver(connection)
         reported = None if error else driver.is_inside()
@@ -491,7 +504,10 @@ class Connection(Generic[Handle]):
 
     def _invalidate(self, tables: frozenset[str]) -> None:
         if tables:
-            writes = self.writes if tables is self.writes.tables else self.writes._replace(tables=tables)
+            if tables is self.writes.tables:
+                writes = self.writes
+            else:
+                writes = self.writes._replace(tables=tables)
             if self.slices is not None:
                 writes = writes._replace(slices=self.slices.names())
             site = self.database.site

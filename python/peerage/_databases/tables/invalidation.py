@@ -107,7 +107,10 @@ def send(sender: Sender, writes: Writes) -> Report:
     """Invalidate tables, and block until the workers have confirmed it."""
     if writes.redefines:
         return sender(Change(Verb.DELETE_CHANNEL, [*_SCHEMA_PLACES, (ROWS_SCHEMA, MARKS)])).report
-    tables = frozenset({ALL}) if ALL in writes.tables else writes.tables
+    if ALL in writes.tables:
+        tables = frozenset({ALL})
+    else:
+        tables = writes.tables
     slices = writes.slices or {}
     names = [name_of(name) for table in tables for name in slices.get(table, [table])]
     if any(map(slices.get, tables)):
@@ -153,7 +156,9 @@ class Site:
         A guest, such as a management command, is not told of migrations from before it joined. So a catalog that it has
         read while this number was different is outdated."""
         node = self.node
-        return node.life if node.enabled and node.is_running and node.is_guest else None
+        if node.enabled and node.is_running and node.is_guest:
+            return node.life
+        return None
 
     @property
     def has_yet_to_join(self) -> bool:

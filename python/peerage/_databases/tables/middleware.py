@@ -53,6 +53,7 @@ def _has_request(frames: Iterable[FrameType]) -> bool:
     for frame in frames:
         code = frame.f_code
         if code.co_varnames[: code.co_argcount][-3:] == ("scope", "receive", "send"):
-            if isinstance(scope := local(frame, "scope"), dict) and scope.get("type") in ("http", "websocket"):
+            scope = local(frame, "scope")
+            if isinstance(scope, dict) and scope.get("type") in ("http", "websocket"):
                 return True
     return False

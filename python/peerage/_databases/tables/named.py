@@ -91,7 +91,8 @@ def _look_up(names: Iterable[str], catalogs: Sequence[Catalog]) -> list[_Answer]
 
 def _ask_workers(node: Member, names: Sequence[str], *, one_is_enough: bool) -> list[list[_Answer]]:
     """Return the answers of the other workers that have read a catalog. It blocks for up to PEER_TIMEOUT."""
-    if len(listed := json.dumps(names)) >= QUESTION_BYTES_MAX:  # no table has such a long name
+    listed = json.dumps(names)
+    if len(listed) >= QUESTION_BYTES_MAX:  # no table has such a long name
         return [[_Answer([], None)]]
     with contextlib.suppress(Error):
         if node.enabled:
@@ -106,4 +107,6 @@ def _ask_workers(node: Member, names: Sequence[str], *, one_is_enough: bool) -> 
 def answer(node: Member, names: str) -> bytes | None:
     """Tell another process what some names stand for here. Return None if no catalog has been read."""
     catalogs = sites[node].catalogs() if node in sites else []
-    return json.dumps(_look_up(json.loads(names), catalogs)).encode() if catalogs else None
+    if not catalogs:
+        return None
+    return json.dumps(_look_up(json.loads(names), catalogs)).encode()

@@ -51,7 +51,8 @@ def adapt() -> bool:
     new = [name for module, name in DATABASE_LIBRARIES.items() if name not in _adapted and module in sys.modules]
     for name in new:
         libraries.watch()
-        if (library := libraries.BY_NAME[name]).is_watched:
+        library = libraries.BY_NAME[name]
+        if library.is_watched:
             with install("django.tables") if name == libraries.DJANGO else install("sqlalchemy.tables"):
                 library.tables = library.load("tables")
         _adapted.add(name)
@@ -71,12 +72,15 @@ def _may_miss_queries() -> bool:
 def current() -> Reads | None:
     """Return the `Reads` of the running cached function, or None if none with `tables=True` is running."""
     run = collecting.get()
-    return run.tables if run is not None and run.is_open else None
+    if run is not None and run.is_open:
+        return run.tables
+    return None
 
 
 def note_statement() -> Reads | None:
     """Return `current()` for a statement that is about to run. A run without `tables=True` does not follow it."""
-    if (run := collecting.get()) is not None and run.tables is None:
+    run = collecting.get()
+    if run is not None and run.tables is None:
         run.has_unfollowed_reads = True
     return current()
 
@@ -89,7 +93,8 @@ def note_unwatched_query() -> None:
 @guarded
 def note_parameters(text: str, parameters: object) -> None:
     """Check a statement of the running cached function for uses of the present time, which get a warning."""
-    if (reads := current()) is not None and (clock := reads.unfollowed.clock) is not None:
+    reads = current()
+    if reads is not None and (clock := reads.unfollowed.clock) is not None:
         clock.note_query(text, parameters)
 
 
@@ -127,7 +132,9 @@ class Reads:
             return touched.reads
         skips = skipping.skipped_in(database, self.run.terms.skip_tables)
         self._skipped = skips.tables
-        behind_views = skips.behind_views(text) if touched.indirect else frozenset()
+        behind_views: frozenset[str] = frozenset()
+        if touched.indirect:
+            behind_views = skips.behind_views(text)
         if self.slices is not None:
             self.slices.progress.skipped = self._skipped
         self.run.has_unfollowed_reads |= bool(behind_views)
@@ -196,12 +203,16 @@ class Reads:
     def finish(self, results: int) -> None:
         """Complete the record of what the run has read. Call it before the run's results are stored."""
         usage = self.run.terms.usage
-        for table, names, description in self.slices.finish(list(self._tables), results) if self.slices else ():
-            label = name_of(table) if len(self._tables) <= LABELS_MAX else PREFIX
-            for name in names:
-                self.run.add_mark(name_of(name), label)
-            if len(usage.slices) < LABELS_MAX or table in usage.slices:
-                usage.slices[table] = description
+        if self.slices:
+            for table, names, description in self.slices.finish(list(self._tables), results):
+                if len(self._tables) <= LABELS_MAX:
+                    label = name_of(table)
+                else:
+                    label = PREFIX
+                for name in names:
+                    self.run.add_mark(name_of(name), label)
+                if len(usage.slices) < LABELS_MAX or table in usage.slices:
+                    usage.slices[table] = description
         if self.sample is not None:
             self.sample.finish({table: usage.slices.get(table, "") for table in list(self._tables)})
         if len(usage.tables) < LABELS_MAX and not self._tables <= usage.tables:

@@ -32,7 +32,9 @@ def sample_of(usage: Usage) -> Sample | None:
     number = usage.runs + len(usage.running)
     if number < FIRST_RUNS:
         return Sample(usage, 1)
-    return None if number % SAMPLE_EVERY else Sample(usage, SAMPLE_EVERY)
+    if number % SAMPLE_EVERY:
+        return None
+    return Sample(usage, SAMPLE_EVERY)
 
 
 class Sample:
@@ -43,7 +45,9 @@ class Sample:
         self._name = usage.function or Subject.of(usage.tally).name or usage.cache
         # The result of a dependent caller is invalidated by these queries too.
         self._usages = {usage, *(caller for caller in usages_running() if caller.is_dependent)}
-        self._task = asyncio.current_task() if asyncio._get_running_loop() else None
+        self._task = None
+        if asyncio._get_running_loop():
+            self._task = asyncio.current_task()
         self._queries: list[tuple[str, frozenset[str], Query | str]] = []
 
     def note_query(self, tables: frozenset[str], query: Query | None, database: str) -> None:
@@ -57,7 +61,10 @@ class Sample:
         by_table: dict[str, set[tuple[str, str]]] = {}
         for place, tables, query in self._queries:
             for table in tables & followed.keys():
-                reads = WHOLE + query if isinstance(query, str) else query.describe(table)
+                if isinstance(query, str):
+                    reads = WHOLE + query
+                else:
+                    reads = query.describe(table)
                 if _cure_of(reads) is not None:
                     by_table.setdefault(table, set()).add((place, reads))
         for table, found in by_table.items():

@@ -38,7 +38,10 @@ class SplitWatch:
         before = self._period
         if stats["hosts_lost"]:
             self._warn()
-            self._period = int(time.time() / max(self._ttl - TICK_S, TICK_S / 2)) if self._ttl else None
+            if self._ttl:
+                self._period = int(time.time() / max(self._ttl - TICK_S, TICK_S / 2))
+            else:
+                self._period = None
         else:
             self._period = None
             self._warn_at = None

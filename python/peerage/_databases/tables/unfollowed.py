@@ -98,7 +98,9 @@ def note_unwatched_write(tables: frozenset[str], writer: str) -> None:
     if tables in _unwatched:
         return
     readers = [usage for usage in list(_followers) if not tables.isdisjoint(usage.tables)]
-    named = f", such as those of {min(map(_name_of, readers))}," if readers else ""
+    named = ""
+    if readers:
+        named = f", such as those of {min(map(_name_of, readers))},"
     line = (
         f"Results with tables=True{named} can't follow another engine: {writer} has written to the table "
         f"{shown(min(tables))} through an engine that is not watched, so they may be late by their whole ttl. Call "

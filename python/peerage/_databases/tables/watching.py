@@ -49,7 +49,8 @@ def _slices_of(site: Site) -> SiteSlices:
 
 def invalidate(default: Sender, names: frozenset[str]) -> Report:
     """Invalidate tables now, and again when the caller's transactions end."""
-    for each in callers.current(libraries.ALL) if sites else ():
-        each.note_unseen_writes(names)
+    if sites:
+        for each in callers.current(libraries.ALL):
+            each.note_unseen_writes(names)
     senders = [site.sender for site in list(sites.values())] or [default]
     return Report.merged(send(sender, Writes(names, redefines=ALL in names)) for sender in senders)

@@ -59,7 +59,10 @@ def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool =
             transaction.note_invalidation(invalidation)
         if libraries.SQLALCHEMY in terms.transactions and not any(transaction.has_written() for transaction in mine):
             request = present_request.get()
-            waiting = request.early if request is not None and request.is_open else unclaimed
+            if request is not None and request.is_open:
+                waiting = request.early
+            else:
+                waiting = unclaimed
             waiting.append(invalidation)
     with own_deletes(node, mine, []):
         yield
@@ -91,13 +94,15 @@ def current(of_libraries: frozenset[str]) -> list[Transaction]:
 
 def all_open(of_libraries: frozenset[str]) -> list[Transaction]:
     """Return all open transactions in the caller's context and request, even if they belong to other threads."""
-    for library in libraries.BY_NAME.values() if of_libraries else ():
-        if library.transactions is not None:
-            library.transactions.enter_open()
-        if library.worst_case is not None:
-            library.worst_case.enter()
+    if of_libraries:
+        for library in libraries.BY_NAME.values():
+            if library.transactions is not None:
+                library.transactions.enter_open()
+            if library.worst_case is not None:
+                library.worst_case.enter()
     found = entered.get()
-    if (request := present_request.get()) is not None and request.is_open:
+    request = present_request.get()
+    if request is not None and request.is_open:
         found = tuple(dict.fromkeys((*found, *request.transactions)))
     return [transaction for transaction in found if transaction.library in of_libraries and transaction.is_open()]
 
@@ -107,7 +112,10 @@ def invalidators(terms: Terms) -> list[Transaction]:
     if not (invalidating and (terms.transactions or terms.dependent)):
         return []
     # A function with dependent=True may call functions of any cache, so the transactions of all libraries count.
-    names = libraries.ALL if terms.dependent else terms.transactions
+    if terms.dependent:
+        names = libraries.ALL
+    else:
+        names = terms.transactions
     invalidating.difference_update([transaction for transaction in list(invalidating) if not transaction.is_open()])
     return [transaction for transaction in current(names) if transaction.bypasses_anything]
 
@@ -134,7 +142,8 @@ def renew(terms: Terms, key: bytes) -> None:
 
     The refresh ends by invalidating the key, which would otherwise drop that new result too."""
     for transaction in current(terms.transactions):
-        if (result := transaction.results.get(key)) is not None and result.is_refreshed:
+        result = transaction.results.get(key)
+        if result is not None and result.is_refreshed:
             result.number, result.moment, result.is_refreshed = next(numbers), result.node.moment(), False
 
 

@@ -29,7 +29,9 @@ class Watcher(Isolation):
         self._number = next(numbers)
         self._all = all_open(libraries.ALL)
         self._mine = [each for each in self._all if each.library in calls.terms.transactions and each.is_in_reach()]
-        self._writers = {each for each in self._all if each.has_written()} if calls.terms.stale_ms else set()
+        self._writers = set()
+        if calls.terms.stale_ms:
+            self._writers = {each for each in self._all if each.has_written()}
         self._has_queried = False
         self._has_used_objects = False
         self._sessions: dict[str, frozenset[object]] = {}  # the sessions among the call's arguments, by library
@@ -42,13 +44,14 @@ class Watcher(Isolation):
     def recall(self, keys: Iterable[Hashable]) -> Mapping[Hashable, Hit | BaseException]:
         found: dict[Hashable, Hit | BaseException] = {}
         holders = [each for each in self._mine if each.results and not self._calls.is_refresh]
-        for key in keys if holders else ():
-            place = self._calls.places[key]
-            for holder in holders:
-                result = holder.results.get(place[0])
-                if result and self._may_use(result) and (answer := result.recall(holder, place)) is not None:
-                    found[key] = answer
-                    break
+        if holders:
+            for key in keys:
+                place = self._calls.places[key]
+                for holder in holders:
+                    result = holder.results.get(place[0])
+                    if result and self._may_use(result) and (answer := result.recall(holder, place)) is not None:
+                        found[key] = answer
+                        break
         return found
 
     def _may_use(self, result: HeldResult) -> bool:
@@ -96,10 +99,16 @@ class Watcher(Isolation):
     # -- the run -----------------------------------------------------------------------------------
 
     def __enter__(self) -> None:
-        self._moment = self._node.moment() if self._terms.transactions else 0
+        if self._terms.transactions:
+            self._moment = self._node.moment()
+        else:
+            self._moment = 0
         self._read.update((each, since) for each in self._mine if (since := each.memory()) is not None)
         self._token = watchers.set((*watchers.get(), self))
-        self._refreshing = [each for each in self._mine if each.has_changes()] if self._calls.is_refresh else []
+        if self._calls.is_refresh:
+            self._refreshing = [each for each in self._mine if each.has_changes()]
+        else:
+            self._refreshing = []
         # If the transaction has written, a refresh must not use the cached results of the functions that it calls,
         # because those may be from before the write.
         for each in self._refreshing:
@@ -122,7 +131,10 @@ class Watcher(Isolation):
         if is_older and self._terms.stale_ms and transaction.has_written():
             self._writers.add(transaction)
         is_followed = transaction.library in self._terms.transactions
-        self._read[transaction] = transaction.snapshot() if is_older and is_followed else None
+        if is_older and is_followed:
+            self._read[transaction] = transaction.snapshot()
+        else:
+            self._read[transaction] = None
 
     def warn_of_lock(self, sql: str) -> None:
         """Warn if a statement of the run takes a lock. With `tables=True`, such a run is not stored anyway."""
@@ -144,10 +156,13 @@ class Watcher(Isolation):
         """Note the queries that the run has sent from other threads, whose context does not know this watcher.
 
         They are found through the sessions among the call's arguments."""
-        for library in libraries.BY_NAME.values() if latest.statement > self._number else ():
-            for transaction in (library.transactions and library.transactions.transactions_in(self._calls.given)) or ():
-                if transaction.last_statement > self._number:
-                    self.note_query(transaction)
+        if latest.statement > self._number:
+            for library in libraries.BY_NAME.values():
+                for transaction in (
+                    library.transactions and library.transactions.transactions_in(self._calls.given)
+                ) or ():
+                    if transaction.last_statement > self._number:
+                        self.note_query(transaction)
 
     def oldest_moment(self) -> int | None:
         self._note_unseen_queries()
@@ -191,21 +206,25 @@ class Watcher(Isolation):
         writers = {each for each in read if each.has_changes() and not each.has_committed and self._is_callers(each)}
         kept = []
         self._sessions.clear()  # search the arguments again, because the run may have opened a session
-        for key, items in made.items() if read or self._holders else ():
-            place = self._calls.places[key]
-            load_id = loads.get(key, 0)
-            outdated = {
-                each
-                for each, since in read.items()
-                if items and self._is_outdated(each, since, place, items[0].tags, load_id)
-            }
-            kind = items[0].value_type if items else None
-            if load_id and (kind == PASS_TYPE or not (writers or outdated)):
-                continue
-            kept.append(key)
-            if kind not in (None, PASS_TYPE) and not (kind == ERROR and self._calls.is_refresh):
-                share = None if outdated or self._calls.is_refresh else sharer(key)
-                self._remember(place, items, share, writers | outdated | self._holders)
+        if read or self._holders:
+            for key, items in made.items():
+                place = self._calls.places[key]
+                load_id = loads.get(key, 0)
+                outdated = {
+                    each
+                    for each, since in read.items()
+                    if items and self._is_outdated(each, since, place, items[0].tags, load_id)
+                }
+                kind = items[0].value_type if items else None
+                if load_id and (kind == PASS_TYPE or not (writers or outdated)):
+                    continue
+                kept.append(key)
+                if kind not in (None, PASS_TYPE) and not (kind == ERROR and self._calls.is_refresh):
+                    if outdated or self._calls.is_refresh:
+                        share = None
+                    else:
+                        share = sharer(key)
+                    self._remember(place, items, share, writers | outdated | self._holders)
         return kept
 
     def _remember(self, place: Place, items: list[Item], share: Share | None, holders: set[Transaction]) -> None:

@@ -172,7 +172,8 @@ class Transaction:
         """Add this transaction to the caller's context, and to its request."""
         if self not in (mine := entered.get()):
             entered.set((*[other for other in mine if not other.has_ended and other.is_open()], self))
-            if (request := present_request.get()) is not None and request.is_open:
+            request = present_request.get()
+            if request is not None and request.is_open:
                 request.add(self)
 
     def note_statement(self, sql: str) -> None:
@@ -184,7 +185,8 @@ class Transaction:
                 watcher.note_query(self)
             running[-1].warn_of_lock(sql)
         self._before = self.writes, self.is_aborted, None
-        if (found := effect_of(sql)) is WRITE and (driver := self.driver()) is not None:
+        found = effect_of(sql)
+        if found is WRITE and (driver := self.driver()) is not None:
             # Read the text again in this database's dialect, where the verb may be part of a comment or string.
             found = effect_of(sql, driver.database)
         if found is CHANGE_ROWS:
@@ -197,7 +199,8 @@ class Transaction:
 
     def note_write(self) -> None:
         self.writes += 1
-        if (request := present_request.get()) is not None and request.early:
+        request = present_request.get()
+        if request is not None and request.early:
             request.hand_over(self)
 
     def note_tables(self, tables: frozenset[str]) -> None:
@@ -226,7 +229,10 @@ class Transaction:
             self._has_changed_rows = False
             self._savepoints.pop(name, None)
         else:
-            savepoint = self._savepoints.get(name) if name else Savepoint(0, 0, False)
+            if name:
+                savepoint = self._savepoints.get(name)
+            else:
+                savepoint = Savepoint(0, 0, False)
             # If the SAVEPOINT statement was not seen, it is unknown which writes are undone. So drop all results that
             # may have read a write, and go on assuming that all writes stand.
             if savepoint is None:
@@ -347,8 +353,12 @@ class Transaction:
         `is_certain` is False if the COMMIT has raised, so that it may or may not have taken effect."""
         # PostgreSQL turns the COMMIT of a failed transaction into a ROLLBACK.
         self.has_committed = is_certain and not self.is_aborted
-        invalidations = self.invalidations if self.writes or self.autocommitted or EVERYTHING in self._off else []
-        results = list(dict.fromkeys(self.results.values())) if self.has_committed else []
+        invalidations = []
+        if self.writes or self.autocommitted or EVERYTHING in self._off:
+            invalidations = self.invalidations
+        results = []
+        if self.has_committed:
+            results = list(dict.fromkeys(self.results.values()))
         try:
             self.end()
             if invalidations or results:

@@ -65,7 +65,9 @@ class Objects(NamedTuple):
         deferred = [(row, lacking) for row in versioned.values() if (lacking := _model(row).unloaded(row))]
         watches = list(itertools.starmap(Watch, left_out.values()))
         holds_more = declared or deferred or watches or siblings
-        return cls(declared, deferred, watches, opened, siblings) if holds_more else None
+        if not holds_more:
+            return None
+        return cls(declared, deferred, watches, opened, siblings)
 
     @property
     def needs_check(self) -> bool:
@@ -94,7 +96,10 @@ class Objects(NamedTuple):
         deferred column, because an edit of that column would change no key."""
         for row, lacking in self.deferred:
             if loaded := lacking.intersection(vars(row)):
-                what = "deferred field" if min(loaded) in _model(row).columns else "field"
+                if min(loaded) in _model(row).columns:
+                    what = "deferred field"
+                else:
+                    what = "field"
                 return f"it loads the {what} {type(row).__name__}.{min(loaded)}. Load that with the row. {CURE}"
         return ""
 
@@ -113,14 +118,17 @@ def _announce_context(name: str) -> None:
 
 
 def _holds_none(key: Any) -> bool:
-    if has_members(kind := cast("Any", type(key))) and not is_lazy(kind):
+    kind = cast("Any", type(key))
+    if has_members(kind) and not is_lazy(kind):
         return any(map(_holds_none, members_of(key)))
     return key is None or (isinstance(key, str) and "None" in key)
 
 
 def record_rows(values: Iterable[Any]) -> list[tuple[Any, Model]]:
     """Return the rows among these values that are records and have no `__cache_key__`, each with its Model."""
-    found = search(values, opens_proxies=True) if "sqlalchemy.orm" in sys.modules else ()
+    found: Iterable[Any] = ()
+    if "sqlalchemy.orm" in sys.modules:
+        found = search(values, opens_proxies=True)
     return [(row, _model(row)) for row in found if not hasattr(type(row), "__cache_key__") and _model(row).is_record]
 
 

@@ -50,7 +50,8 @@ def described(part: Any) -> Any:
     if hasattr(part, "extra_criteria"):
         place = [part.key]
         conditions = part.extra_criteria
-        conditions = conditions if isinstance(conditions, tuple) else [conditions]
+        if not isinstance(conditions, tuple):
+            conditions = [conditions]
     else:
         place = [*map(_name_of, getattr(part.path, "path", part.path)), part.strategy]
         conditions = part._extra_criteria
@@ -59,7 +60,9 @@ def described(part: Any) -> Any:
 
 def _name_of(step: Any) -> str:
     """Return the name of a class or relationship in a path. That of an alias would contain its address."""
-    return step if isinstance(step, str) else getattr(step, "key", None) or step.class_.__qualname__
+    if isinstance(step, str):
+        return step
+    return getattr(step, "key", None) or step.class_.__qualname__
 
 
 def _conditions_of(option: Any) -> dict[str, Any]:
@@ -68,9 +71,10 @@ def _conditions_of(option: Any) -> dict[str, Any]:
     for mapper in option._all_mappers():
         condition = option.where_criteria
         with contextlib.suppress(AttributeError):  # a lambda for a mixin may not fit each of its classes
-            found[mapper.class_.__qualname__] = (
-                condition._resolve_with_args(mapper.entity) if option.deferred_where_criteria else condition
-            )
+            if option.deferred_where_criteria:
+                found[mapper.class_.__qualname__] = condition._resolve_with_args(mapper.entity)
+            else:
+                found[mapper.class_.__qualname__] = condition
     return found
 
 

@@ -20,7 +20,9 @@ def model_of(cls: type) -> Model | None:
     if issubclass(cls, models.Model):
         return _DjangoModel(cls)
     anonymous = getattr(sys.modules.get("django.contrib.auth.models"), "AnonymousUser", None)
-    return _AnonymousUser(cls, "", frozenset()) if anonymous is not None and issubclass(cls, anonymous) else None
+    if anonymous is not None and issubclass(cls, anonymous):
+        return _AnonymousUser(cls, "", frozenset())
+    return None
 
 
 class _OfDjango(Model):

@@ -47,7 +47,9 @@ class Model:
 
         Raise UncachedError if the row has no version at present.
         """
-        return attributes_of(row) if self._has_slots else row.__dict__.copy()
+        if self._has_slots:
+            return attributes_of(row)
+        return row.__dict__.copy()
 
     def context(self, row: Any) -> dict[str, Any]:
         """Return the entries of `loaded` that are no attributes: the database, and all that steers later loads."""
@@ -59,7 +61,9 @@ class Model:
 
     def unloaded(self, row: Any) -> frozenset[str]:
         """Return the attributes that a run must not load, because an edit of them would change no key."""
-        return frozenset() if self.is_unsaved(row) else self.columns.difference(vars(row))
+        if self.is_unsaved(row):
+            return frozenset()
+        return self.columns.difference(vars(row))
 
     def stand_in(self, _value: Any) -> Any:
         """Return the value that represents a library's own object inside a row, or NotImplemented for other objects."""
@@ -113,7 +117,9 @@ class Model:
 
 def _plain(value: Any) -> Any:
     base = base_of(type(value))
-    return CONTENTS[base](value) if base in (str, int) else value
+    if base in (str, int):
+        return CONTENTS[base](value)
+    return value
 
 
 def _adapters() -> list[Any]:

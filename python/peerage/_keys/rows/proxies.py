@@ -36,7 +36,9 @@ def unwrapped(value: Any) -> Any:
     if found is value or found.__class__ is not value.__class__:
         return value
     own = getattr(value, "__dict__", ())
-    return value if own is not getattr(found, "__dict__", None) and _any_is_public(own) else unwrapped(behind(found))
+    if own is not getattr(found, "__dict__", None) and _any_is_public(own):
+        return value
+    return unwrapped(behind(found))
 
 
 def is_blank(value: Any) -> bool:

@@ -31,8 +31,12 @@ _addresses: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()  #
 
 def model_of(cls: type) -> Model | None:
     is_supported = not sqlalchemy.__version__.startswith(("0.", "1.0.", "1.1.", "1.2.", "1.3."))
-    mapper = sqlalchemy.inspect(cls, raiseerr=False) if is_supported and hasattr(cls, "_sa_class_manager") else None
-    return _MappedModel(cls, mapper) if isinstance(mapper, Mapper) else None
+    mapper: Any = None
+    if is_supported and hasattr(cls, "_sa_class_manager"):
+        mapper = sqlalchemy.inspect(cls, raiseerr=False)
+    if not isinstance(mapper, Mapper):
+        return None
+    return _MappedModel(cls, mapper)
 
 
 class _MappedModel(Model):
@@ -117,7 +121,9 @@ class _MappedModel(Model):
         if (address := _addresses.get(engine)) is None:
             address = engine.url.render_as_string(hide_password=True).partition("://")[2]
             _addresses[engine] = address
-        return f"{address} {sorted(map(str, schemas.items()))}" if schemas else address
+        if schemas:
+            return f"{address} {sorted(map(str, schemas.items()))}"
+        return address
 
     def _bind(self, session: Any, state: Any) -> Any:
         """Return the connection through which the row loads, or its engine if the session has not connected yet.
@@ -133,13 +139,21 @@ class _MappedModel(Model):
             if len(used) == 1 and state.identity_token is None:
                 return used.pop()
         bind = session.get_bind(self._mapper)
-        return connections[bind][0] if bind in connections else bind
+        if bind in connections:
+            return connections[bind][0]
+        return bind
 
     def stand_in(self, value: Any) -> Any:
-        adapter = getattr(value, "_sa_adapter", None) if hasattr(type(value), "_sa_instrumented") else None
+        adapter = None
+        if hasattr(type(value), "_sa_instrumented"):
+            adapter = getattr(value, "_sa_adapter", None)
         if adapter is None:
             return NotImplemented
-        return dict(value) if isinstance(value, dict) else set(value) if isinstance(value, set) else list(adapter)
+        if isinstance(value, dict):
+            return dict(value)
+        if isinstance(value, set):
+            return set(value)
+        return list(adapter)
 
     def state(self, row: Any) -> Any:
         return row.__dict__.get(STATE)
@@ -148,7 +162,10 @@ class _MappedModel(Model):
         found: list[Any] = []
         for name, relationship in self._mapper.relationships.items():
             if (held := row.__dict__.get(name)) is not None:
-                found += getattr(held, "_sa_adapter", None) or () if relationship.uselist else [held]
+                if relationship.uselist:
+                    found += getattr(held, "_sa_adapter", None) or ()
+                else:
+                    found.append(held)
         return found
 
     def is_new(self, row: Any) -> bool:

@@ -97,17 +97,25 @@ class Version:
 
     def _place(self) -> str:
         owner = self._model.cls.__name__
-        return f"{owner}.{self._name}" if self._name else f"a {owner}"
+        if self._name:
+            return f"{owner}.{self._name}"
+        return f"a {owner}"
 
     def _read_row(self, row: Any, only_context: bool) -> list[Any]:
         model: Any = model_of(type(row))
         self._model = model
         self._name = ""
-        held = model.context(row) if only_context else model.loaded(row)
+        if only_context:
+            held = model.context(row)
+        else:
+            held = model.loaded(row)
         if PREFETCHED in held:
             collections = held[PREFETCHED]
             is_behind = id(row) in self._behind
-            held[PREFETCHED] = choose(collections, model.table, self._opened) if is_behind else dict(collections)
+            if is_behind:
+                held[PREFETCHED] = choose(collections, model.table, self._opened)
+            else:
+                held[PREFETCHED] = dict(collections)
         names = sorted(held)
         values = list(map(held.get, names))
         if not ATOMS.issuperset(map(type, values)):
@@ -119,7 +127,9 @@ class Version:
 
     def _read_attribute(self, name: str, value: Any) -> Any:
         self._name = name
-        return ("row", 0) if value is self.rows[0] else self._read(value)
+        if value is self.rows[0]:
+            return "row", 0
+        return self._read(value)
 
     def _count(self, values: int) -> None:
         self._values += values
@@ -133,13 +143,17 @@ class Version:
             return value
         if cls is list:
             self._count(len(value))
-            return value if ATOMS.issuperset(map(type, value)) else list(map(self._read, value))
+            if ATOMS.issuperset(map(type, value)):
+                return value
+            return list(map(self._read, value))
         if cls is dict:
             self._count(len(value))
             if not ATOMS.issuperset(map(type, value)):
                 return "pairs", self._read(list(value.items()))
             is_flat = ATOMS.issuperset(map(type, value.values()))
-            return value if is_flat else dict(zip(value, map(self._read, value.values()), strict=True))
+            if is_flat:
+                return value
+            return dict(zip(value, map(self._read, value.values()), strict=True))
         if cls is tuple:
             return "tuple", self._read(list(value))
         if cls is set or cls is frozenset:
@@ -184,7 +198,9 @@ def usual_context_digest(row: Any, model: Model) -> bytes:
     if values[1] is None and values[2] is None and model.has_only_columns(row):
         values = []
     is_usual = len(context) == 2 and ATOMS.issuperset(map(type, values))
-    return _hashed(encode(values, False, NO_CLASSES, KEY_TEXT_MAX)[1]) if is_usual else b""
+    if not is_usual:
+        return b""
+    return _hashed(encode(values, False, NO_CLASSES, KEY_TEXT_MAX)[1])
 
 
 def _hashed(packed: bytes) -> bytes:

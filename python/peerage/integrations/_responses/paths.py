@@ -104,7 +104,8 @@ class PathNotes:
 
     def keys(self, scope: Scope) -> list[bytes]:
         """Return the keys of `rendered` and `stored`, in the order in which a write looks for them."""
-        if len(path := path_of(scope).encode(errors="surrogatepass")) >= 512:  # it may have to be shortened
+        path = path_of(scope).encode(errors="surrogatepass")
+        if len(path) >= 512:  # it may have to be shortened
             return [self._rendered(scope), self._stored(scope)]
         return [self._starts[0] + path, self._starts[1] + path]
 

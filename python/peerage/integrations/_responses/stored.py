@@ -79,7 +79,10 @@ def raw_key(scope: Scope, varied: Headers) -> bytes:
     )
     for pair in varied:
         key += b"\n%s: %s" % pair
-    unquoted = unquote(path) if b"%" in path else path.decode(errors="replace")
+    if b"%" in path:
+        unquoted = unquote(path)
+    else:
+        unquoted = path.decode(errors="replace")
     if scope.get("root_path") or unquoted != scope["path"]:  # mounted, or rewritten by middleware
         key += b"\n%s %s" % (_quoted(scope.get("root_path", "")), _quoted(scope["path"]))
     return key

@@ -59,7 +59,10 @@ class UncachedUrls:
         if (streak := self.streaks.get(url, 0)) != FOR_GOOD:
             if len(self.streaks) >= URLS_MAX:
                 self.streaks.clear()
-            self.streaks[url] = min(streak + 1, UNCACHED) if is_uncached else FOR_GOOD
+            if is_uncached:
+                self.streaks[url] = min(streak + 1, UNCACHED)
+            else:
+                self.streaks[url] = FOR_GOOD
 
 
 class ShortWay:
@@ -78,7 +81,8 @@ class ShortWay:
 
     async def send(self, message: Message) -> None:
         if message["type"] == "http.response.start":
-            if type(headers := message.get("headers", ())) is not list:  # any iterable is allowed
+            headers = message.get("headers", ())
+            if type(headers) is not list:  # any iterable is allowed
                 message = {**message, "headers": (headers := list(headers))}
             if asks_to_be_stored(headers) and self:
                 message = {**message, "headers": [*headers, (b"vary", b"*")]}

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from typing import Any
 
 from ... import _integration_api
 from ..._native import STALE, Error, LoadTimeout
@@ -60,7 +61,8 @@ class Write:
                 raise
             await self._repeat()
         except asyncio.CancelledError:  # some servers do that when the client leaves
-            _finishing.add(task := asyncio.create_task(self._repeat()))
+            task = asyncio.create_task(self._repeat())
+            _finishing.add(task)
             task.add_done_callback(_finishing.discard)
             raise
 
@@ -85,7 +87,11 @@ class Write:
         cache = self._of.cache
         notes = self._of.notes
         asked = self._asked
-        urls = ({**asked, "query_string": b""}, asked) if asked["query_string"] else (asked,)
+        urls: tuple[dict[str, Any], ...]
+        if asked["query_string"]:
+            urls = {**asked, "query_string": b""}, asked
+        else:
+            urls = (asked,)
         keys = notes.keys(asked)
         for url in urls:
             keys.append(_integration_api.full_key(cache, raw_key(url, [])))

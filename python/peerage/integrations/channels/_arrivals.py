@@ -41,7 +41,9 @@ class Arrivals:
         self._hear()
 
     def _arrived(self) -> float:
-        return math.inf if self._is_closed else self._node.messages_arrived()
+        if self._is_closed:
+            return math.inf
+        return self._node.messages_arrived()
 
     def _hear_other(self, kind: str, argument: Any) -> None:
         self._is_closed |= kind == "lost" and REASONS[argument] == "closed"

@@ -46,10 +46,14 @@ def _compare_and_add(cache: Cache, name: str, delta: Any, initial: int | None) -
     if hit is None:
         if initial is None:
             raise KeyError(name)
-        return initial + delta if cache.add(name, initial + delta) else None
+        if not cache.add(name, initial + delta):
+            return None
+        return initial + delta
     _check_number(f"the value of {name!r}", hit.value)
     total = hit.value + delta
-    return total if _integration_api.replace(cache, name, total, None, hit.value) else None
+    if not _integration_api.replace(cache, name, total, None, hit.value):
+        return None
+    return total
 
 
 def _check_number(what: str, value: Any) -> None:

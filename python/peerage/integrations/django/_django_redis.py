@@ -31,7 +31,10 @@ class DjangoRedisMethods(BaseCache):
     def __init__(self, params: dict[str, Any]) -> None:
         super().__init__(params)
         reverse = params.get("REVERSE_KEY_FUNCTION")
-        self._reverse_key = import_string(reverse) if isinstance(reverse, str) else reverse
+        if isinstance(reverse, str):
+            self._reverse_key = import_string(reverse)
+        else:
+            self._reverse_key = reverse
 
     def _pattern(self, pattern: str, version: int | None, prefix: str | None = None) -> str:
         if isinstance(pattern, (str, bytes)):
@@ -91,7 +94,10 @@ class DjangoRedisMethods(BaseCache):
         return self.touch(key, timeout if has_unit else timeout / 1000, version)
 
     def expire_at(self, key: Any, when: float | datetime, version: int | None = None, client: Any = None) -> bool:
-        timestamp = when.timestamp() if isinstance(when, datetime) else when
+        if isinstance(when, datetime):
+            timestamp = when.timestamp()
+        else:
+            timestamp = when
         return self.touch(key, timestamp - _native.wall_ms() / 1000, version)
 
     def pexpire_at(self, key: Any, when: float | datetime, version: int | None = None, client: Any = None) -> bool:

@@ -70,7 +70,9 @@ def _overrides(backend: PeerageCache, verb: str) -> bool:
 
 
 def _storing_verb(backend: PeerageCache) -> str:
-    return "set" if _overrides(backend, "set") and not _overrides(backend, "add") else "add"
+    if _overrides(backend, "set") and not _overrides(backend, "add"):
+        return "set"
+    return "add"
 
 
 def get_or_set_through(

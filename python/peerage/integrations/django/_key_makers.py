@@ -108,7 +108,9 @@ def note_read(name: str) -> None:
 
 def _is_name_of(key: str, name: str) -> bool:
     """Return whether a name is for this key. `get` may first read another, of which a short key is a mere part."""
-    return key in name if key == PROBE else name.endswith(key) and not name.removesuffix(key)[-1:].isalnum()
+    if key == PROBE:
+        return key in name
+    return name.endswith(key) and not name.removesuffix(key)[-1:].isalnum()
 
 
 def changes_keys_in_get(backend: BaseCache, key: Any = PROBE) -> bool:
@@ -137,7 +139,9 @@ def through(backend: PeerageCache, verb: str, key: Any, *args: Any, **kwargs: An
     token = _answers.set(answers)
     try:
         answer = getattr(backend, verb)(key, *args, **kwargs)
-        return any(answers) if answer is None and answers and verb != "get" else answer
+        if answer is None and answers and verb != "get":
+            return any(answers)
+        return answer
     except Error:
         raise
     except expected(Exception) as error:

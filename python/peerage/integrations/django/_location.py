@@ -58,7 +58,9 @@ def cache_name(location: Any, entry: Mapping[str, Any]) -> str:
     warn_of_misspelt("an entry of CACHES", [name for name in entry if name not in OF_DJANGO_LOWER], OF_ENTRY)
     _check_options(options, has_server="://" in location)
     database = f"?db={options['db']}" if "db" in options else ""  # an option of Django's Redis backend
-    return f"django.{without_password(location)}{database}" if location else "django"
+    if location:
+        return f"django.{without_password(location)}{database}"
+    return "django"
 
 
 def _check_options(options: Mapping[str, Any], *, has_server: bool) -> None:

@@ -77,8 +77,14 @@ class Lock:
         self.name = name
         self.blocking = blocking
         self.blocking_timeout = blocking_timeout
-        self.timeout = checks.duration("timeout", timeout) if timeout else None
-        self._local: Any = threading.local() if thread_local else types.SimpleNamespace()
+        self.timeout = None
+        if timeout:
+            self.timeout = checks.duration("timeout", timeout)
+        self._local: Any
+        if thread_local:
+            self._local = threading.local()
+        else:
+            self._local = types.SimpleNamespace()
 
     def __enter__(self) -> Lock:
         if not self._acquire(self.blocking_timeout if self.blocking else 0):
@@ -99,7 +105,10 @@ class Lock:
     ) -> bool:
         """Take the lock, and return whether that succeeded. `sleep` and `token` are accepted but have no effect."""
         waits = self.blocking if blocking is None else blocking
-        limit = self.blocking_timeout if blocking_timeout is None else blocking_timeout
+        if blocking_timeout is None:
+            limit = self.blocking_timeout
+        else:
+            limit = blocking_timeout
         if grant := self._acquire(limit if waits else 0):
             open_locks(self._cache.name).add(self.name, grant.keeper, grant.claim)
         return grant is not None
@@ -146,7 +155,9 @@ class Lock:
         if self.timeout is None:
             raise LockError(f"the lock {self.name!r} has no timeout to extend; make it with timeout=...")
         self._check(grant)
-        left = 0 if replace_ttl else grant.claim.ends_at - boot_time()
+        left: float = 0
+        if not replace_ttl:
+            left = grant.claim.ends_at - boot_time()
         self._expire_in(grant, left + checks.duration("additional_time", additional_time))
         self._check(grant)  # the lock may have expired in between
         return True
@@ -179,7 +190,9 @@ class Lock:
     def _marker(self) -> bytes | None:
         """Return the marker under the lock's key, or None if the application keeps a value of its own there."""
         found = self._cache.get(self.name, MARKER)
-        return found if isinstance(found, bytes) and found.startswith(MARKER) else None
+        if isinstance(found, bytes) and found.startswith(MARKER):
+            return found
+        return None
 
     def _expire_in(self, grant: Grant, seconds: float) -> None:
         grant.claim.ends_at = boot_time() + seconds

@@ -34,12 +34,17 @@ class OpenLocks:
 
     def expire(self, name: str, ttl: checks.Seconds | None) -> None:
         if self.held and (claim := self.held.get(name)) and boot_time() < claim.ends_at:
-            claim.ends_at = math.inf if ttl is None else boot_time() + checks.seconds("timeout", ttl)
+            if ttl is None:
+                claim.ends_at = math.inf
+            else:
+                claim.ends_at = boot_time() + checks.seconds("timeout", ttl)
             if claim.ends_at <= boot_time():
                 self.release([name])
 
     def release(self, names: Iterable[str]) -> None:
-        for name in names if self._claims else ():
+        if not self._claims:
+            return
+        for name in names:
             if claim := self._claims.pop(name, None):
                 claim.reason = "its key was deleted"
                 self._origins[claim][1].end(claim)

@@ -57,15 +57,20 @@ def _with_detour(name: str, direct: Verb) -> Verb:
 
 def detour(backend: PeerageCache, name: str, args: tuple[Any, ...]) -> Verb | None:
     """Return the verb that goes through the overrides, if the present call of the base class must use it."""
-    if (entry := _entering.get()) is None or entry.backend is not backend or entry.verb != name:
+    entry = _entering.get()
+    if entry is None or entry.backend is not backend or entry.verb != name:
         return None
     has_new_keys = entry.keys is not None and args and entry.keys != _keys_in(args)
-    return None if has_new_keys else _entered_as(None, THROUGH[name][0], _is_async(name))
+    if has_new_keys:
+        return None
+    return _entered_as(None, THROUGH[name][0], _is_async(name))
 
 
 def _keys_in(args: tuple[Any, ...]) -> object:
     first = args[0] if args else None
-    return list(first) if isinstance(first, Collection) else None if isinstance(first, Iterator) else first
+    if isinstance(first, Collection):
+        return list(first)
+    return None if isinstance(first, Iterator) else first
 
 
 def route(backend: PeerageCache, base: type) -> None:
@@ -77,15 +82,20 @@ def route(backend: PeerageCache, base: type) -> None:
 
 
 def _rank(cls: type, base: type, name: str) -> int:
-    if (member := member_of(cls, name)) is member_of(base, name) or member is _originals[name]:
+    member = member_of(cls, name)
+    if member is member_of(base, name) or member is _originals[name]:
         return INHERITED
 
     def is_override(layer: object) -> bool:  # it may have taken its docstring by `functools.wraps`
-        names = layer.__code__.co_names if type(layer) is FunctionType else ()
+        names: tuple[str, ...] = ()
+        if type(layer) is FunctionType:
+            names = layer.__code__.co_names
         return name in names and ("super" in names or any(each.__name__ in names for each in cls.__mro__[:-1]))
 
     inner, of_base = (inspect.unwrap(getattr(each, name), stop=is_override) for each in (cls, base))
-    return WRAPPED if inner is of_base and inner is not getattr(cls, name) else WRITTEN
+    if inner is of_base and inner is not getattr(cls, name):
+        return WRAPPED
+    return WRITTEN
 
 
 @functools.cache
@@ -96,7 +106,8 @@ def _wrappers(cls: type, own: frozenset[tuple[str, int]]) -> dict[str, Verb]:
         if highest := max(ranks[verb] for verb in used):
             wrappers[name] = _entrance(name, ranks[name], is_own=ranks[name] >= highest)
     for name, wrapper in wrappers.items():
-        if inspect.isfunction(member := getattr(cls, name)):
+        member = getattr(cls, name)
+        if inspect.isfunction(member):
             functools.update_wrapper(wrapper, member, updated=())
     return wrappers
 
@@ -156,4 +167,6 @@ def _is_async(name: str) -> bool:
 
 def _bound(member: Any, backend: PeerageCache) -> Any:
     """Bind a member of the class as Python does. A mock, for example, is no descriptor, and takes no `self`."""
-    return member.__get__(backend, type(backend)) if hasattr(type(member), "__get__") else member
+    if hasattr(type(member), "__get__"):
+        return member.__get__(backend, type(backend))
+    return member

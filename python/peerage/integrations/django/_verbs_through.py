@@ -38,7 +38,10 @@ def _twin_of(name: str) -> Verb:
     """Return an async verb that calls its sync twin: on the request's thread, unless only the loop knows a tenant."""
 
     async def call(backend: PeerageCache, *args: Any, **kwargs: Any) -> Any:
-        verb = functools.partial(through, backend, name) if name in BASIC else getattr(backend, name)
+        if name in BASIC:
+            verb = functools.partial(through, backend, name)
+        else:
+            verb = getattr(backend, name)
         answer = await run(backend, functools.partial(verb, *args, **kwargs))
         return None if name in WITHOUT_ANSWER else answer
 
@@ -53,7 +56,9 @@ def _twin_of(name: str) -> Verb:
         if place.is_busy and may_add_tenant_in_verbs(type(backend), backend._direct) and changes_keys_in_get(backend):
             warn_once(request_thread.WAITS)
             place = Place.THREAD
-        return await sync_to_async(twin)() if place is Place.THREAD else twin()
+        if place is Place.THREAD:
+            return await sync_to_async(twin)()
+        return twin()
 
     return call
 
@@ -109,7 +114,10 @@ def _incr_version(
     if value is MISS:
         raise ValueError(f"there is no key {key!r}; set it before you change its version")
     hits = [backend._cache.lookup(name) for name in names[-1:]]
-    ttl = DEFAULT_TIMEOUT if not hits or hits[0] is None else hits[0].ttl_ms and hits[0].ttl_ms / 1000
+    if not hits or hits[0] is None:
+        ttl = DEFAULT_TIMEOUT
+    else:
+        ttl = hits[0].ttl_ms and hits[0].ttl_ms / 1000
     new = (backend.version if version is None else version) + delta
     through(backend, "set", key, value, timeout=ttl, version=new)
     through(backend, "delete", key, **given(version=version))

@@ -56,7 +56,10 @@ class HolderClient(Framed):
             self._answers.put_nowait((kind, body))
 
     def fail(self, code: str, message: str) -> None:
-        self.error = LeaseLost(message) if code == "fenced" else ConnectionError(message)
+        if code == "fenced":
+            self.error = LeaseLost(message)
+        else:
+            self.error = ConnectionError(message)
         self.hang_up()
 
     def hang_up(self) -> None:

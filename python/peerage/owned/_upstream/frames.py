@@ -87,7 +87,9 @@ class Framed(asyncio.Protocol):
 
     def is_trusted(self, named_uid: int | None) -> bool:
         """Return whether the other end runs as the named user, or, if none is named, as this process's user."""
-        return self.is_own_user() if named_uid is None else self.other_uid == named_uid
+        if named_uid is None:
+            return self.is_own_user()
+        return self.other_uid == named_uid
 
     def data_received(self, data: bytes) -> None:
         self._received += data

@@ -46,7 +46,10 @@ class HeldConnections:
     def admit(self, worker: Framed, name: Name, epoch: int, target: Endpoint) -> HeldConnection | None:
         """Answer an ATTACH. Return the connection, without its former worker, or None if this worker is refused."""
         held = self.open.get(name)
-        last_epoch = held.epoch if held else self._closed.get(name, (0, None))[0]
+        if held:
+            last_epoch = held.epoch
+        else:
+            last_epoch = self._closed.get(name, (0, None))[0]
         if epoch < last_epoch:
             worker.fail("fenced", "a worker with a greater epoch has had this connection")
             return None
@@ -95,7 +98,10 @@ class WorkerConnection(Framed):
         super().connection_made(transport)
         self._deadline = asyncio.get_running_loop().call_later(REQUEST_S, self.fail, "protocol", "no request came")
         if not self.is_trusted(self._served_uid):
-            served = "its own user" if self._served_uid is None else f"the user {self._served_uid}"
+            if self._served_uid is None:
+                served = "its own user"
+            else:
+                served = f"the user {self._served_uid}"
             self.fail(
                 "user",
                 f"the holder serves only {served}, and this worker has another ({self.other_uid}); "

@@ -91,7 +91,10 @@ class RateFile:
     def note_connection(self, server: bytes, now: float) -> None:
         own = [index for index, (other, _) in enumerate(self._records) if other == server]
         outdated = (index for index, (_, at) in enumerate(self._records) if not 0 <= now - at <= INTERVAL_S_MAX)
-        index = own[0] if own else next(outdated, len(self._records))
+        if own:
+            index = own[0]
+        else:
+            index = next(outdated, len(self._records))
         os.pwrite(self._fd, RECORD.pack(server, now), index * RECORD.size)
 
 

@@ -75,12 +75,16 @@ class Upstreams:
         self._placement = placement
         self._group = f"{settings.get('label', 'default')}/{title}"
         path = settings.get("holder")
-        self._address = HolderAddress(path, settings.get("holder_user")) if path else None
+        self._address = None
+        if path:
+            self._address = HolderAddress(path, settings.get("holder_user"))
         self._rates = Rates(settings.get("state_dir"))
         self._pacing = asyncio.Lock()
         self._missed_at = math.inf  # since when the holder does not listen
         self._has_warned = False
-        self.orphans = Orphans(placement, self._address, self._group) if self._address else None
+        self.orphans = None
+        if self._address:
+            self.orphans = Orphans(placement, self._address, self._group)
 
     @contextlib.asynccontextmanager
     async def open(

@@ -15,4 +15,6 @@ class Aiohttp(ServerAdapter):
     script_module = "aiohttp.web"
 
     def grace(self, frames: Frames) -> Grace | None:
-        return grace_for_requests(local(frames[RUN_APP], "shutdown_timeout")) if RUN_APP in frames else None
+        if RUN_APP not in frames:
+            return None
+        return grace_for_requests(local(frames[RUN_APP], "shutdown_timeout"))

@@ -27,6 +27,8 @@ class Daphne(ServerAdapter):
             deferred_of = sys.modules["twisted.internet.defer"].Deferred.fromFuture
 
             def trigger() -> Any:
-                return deferred_of(loop.run_in_executor(None, end)) if asyncio._get_running_loop() is loop else None
+                if asyncio._get_running_loop() is not loop:
+                    return None
+                return deferred_of(loop.run_in_executor(None, end))
 
             reactor.addSystemEventTrigger("before", "shutdown", trigger)

@@ -28,7 +28,9 @@ def _worker(frame: FrameType) -> ServerProcess:
 
 
 def _main_process(frame: FrameType) -> ServerProcess:
-    return reloader(frame) if local(frame, "config", "use_reloader") else master(frame)
+    if local(frame, "config", "use_reloader"):
+        return reloader(frame)
+    return master(frame)
 
 
 class Hypercorn(ServerAdapter):
@@ -40,7 +42,9 @@ class Hypercorn(ServerAdapter):
 
     def grace(self, frames: Frames) -> Grace | None:
         frame = next((frames[location] for location in (SERVE, *WORKERS) if location in frames), None)
-        return grace_for_requests(local(frame, "config", "graceful_timeout")) if frame else None
+        if not frame:
+            return None
+        return grace_for_requests(local(frame, "config", "graceful_timeout"))
 
     def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if "hypercorn.asyncio.lifespan" in sys.modules:

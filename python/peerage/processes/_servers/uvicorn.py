@@ -49,7 +49,9 @@ class Uvicorn(ServerAdapter):
 
     def grace(self, frames: Frames) -> Grace | None:
         frame = frames.get(RUN) or frames.get(SERVE)
-        return grace_for_requests(local(frame, "self", "config", "timeout_graceful_shutdown")) if frame else None
+        if not frame:
+            return None
+        return grace_for_requests(local(frame, "self", "config", "timeout_graceful_shutdown"))
 
     def patch_exit(
         self,

@@ -65,7 +65,9 @@ class HeartbeatKeeper:
         if deadlines := list(self._deadlines):
             return now < max(deadlines)
         stats = self._native.stats()
-        percent = stats["journal_recovery_percent"] if stats["journal_recovering"] else None
+        percent = None
+        if stats["journal_recovering"]:
+            percent = stats["journal_recovery_percent"]
         if percent != self._percent:
             self._percent = percent
             self._progressed = now

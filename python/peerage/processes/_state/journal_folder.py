@@ -44,7 +44,10 @@ class JournalFolder:
     def __init__(self, files: SnapshotFiles, settings: Mapping[str, Any]) -> None:
         self._files = files
         self._is_wanted = settings.get("journal", True)
-        self._tag = files.fleet if files.is_durable else self._find_tag(settings)
+        if files.is_durable:
+            self._tag = files.fleet
+        else:
+            self._tag = self._find_tag(settings)
         self.path = files.folder / f"{self._tag}.journals"
 
     def _find_tag(self, settings: Mapping[str, Any]) -> str:
@@ -52,7 +55,9 @@ class JournalFolder:
 
         Fleets that share /tmp differ by their secret, their port or their network. The secret may be rotated, so an
         existing tag of this port and network stays."""
-        network = os.stat("/proc/self/ns/net").st_ino if os.path.exists("/proc/self/ns/net") else 0
+        network = 0
+        if os.path.exists("/proc/self/ns/net"):
+            network = os.stat("/proc/self/ns/net").st_ino
         place = digest(f"{settings.get('port', 0)} {network}")[:8]
         tags = (path.name.split(".")[2] for path in self._files.sentinels())
         return next((tag for tag in tags if tag.startswith(place)), place + self._files.fleet[:8])
@@ -84,7 +89,9 @@ class JournalFolder:
         return True
 
     def open(self, native: _native.Node, master: str) -> None:
-        sentinel = os.fsencode(self.sentinel(master).absolute()) if master else None
+        sentinel = None
+        if master:
+            sentinel = os.fsencode(self.sentinel(master).absolute())
         native.open_journal(
             os.fsencode(self.path.absolute()),
             sentinel,

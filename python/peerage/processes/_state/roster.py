@@ -38,7 +38,9 @@ def find_mixed_workers(native: _native.Node) -> str | None:
     lacking = sorted(address for address in has if not has[address])
     if len(lacking) in (0, len(has)):
         return None
-    more = f" and {len(lacking) - NAMED_MAX} more" if len(lacking) > NAMED_MAX else ""
+    more = ""
+    if len(lacking) > NAMED_MAX:
+        more = f" and {len(lacking) - NAMED_MAX} more"
     return f"it is unset at {', '.join(lacking[:NAMED_MAX])}{more}, so a stop or a crash may lose the set values"
 
 
@@ -58,8 +60,12 @@ class Roster:
     It ignores a directory that can't be used, because the journal reports that."""
 
     def __init__(self, settings: Mapping[str, Any]) -> None:
-        self._files = SnapshotFiles(settings, 0) if "state_dir" in settings and settings["enable_peers"] else None
-        self._path = (self._files.folder / f"{self._files.fleet}.roster").absolute() if self._files else None
+        self._files = None
+        if "state_dir" in settings and settings["enable_peers"]:
+            self._files = SnapshotFiles(settings, 0)
+        self._path = None
+        if self._files:
+            self._path = (self._files.folder / f"{self._files.fleet}.roster").absolute()
 
     def make(self) -> None:
         if self._files and self._path and not os.path.exists(self._path):
@@ -75,11 +81,12 @@ class Roster:
         """Return the cards of the living nodes."""
         found = []
         with contextlib.suppress(OSError):
-            for path in sorted(self._path.iterdir()) if self._path else ():
-                with contextlib.suppress(OSError, ValueError):
-                    node_id, boot = path.name.split(".")
-                    _, state, guest, _, _, _, address, *_ = _read_if_locked(path).partition("\n")[0].split(" ")
-                    found.append(Card(int(node_id, 16), boot, address, guest != "0", state == "3"))
+            if self._path:
+                for path in sorted(self._path.iterdir()):
+                    with contextlib.suppress(OSError, ValueError):
+                        node_id, boot = path.name.split(".")
+                        _, state, guest, _, _, _, address, *_ = _read_if_locked(path).partition("\n")[0].split(" ")
+                        found.append(Card(int(node_id, 16), boot, address, guest != "0", state == "3"))
         return found
 
     def host_of(self, node_id: int) -> set[int]:

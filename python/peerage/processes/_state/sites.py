@@ -90,7 +90,9 @@ class ApplicationSite:
         return [path for path in self._folder.iterdir() if path.name.count(".") == 2]
 
     def _claim(self) -> None:
-        for secret in () if self._is_guest else self._secrets:
+        if self._is_guest:
+            return
+        for secret in self._secrets:
             path = self._folder / ".".join(SiteClaim(self._port, secret, "in" if self._is_in else "out"))
             self._files.touch(path)
             self._held.append(_open(path))

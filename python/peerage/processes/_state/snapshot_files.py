@@ -49,7 +49,9 @@ Opened = dict[Path, int]  # the descriptor of each open file
 def places_of(settings: Mapping[str, Any], master_pid: int) -> list[SnapshotFiles]:
     """Return the places for snapshots: PEER_STATE_DIR if it is set, then the default directory."""
     default = SnapshotFiles({name: value for name, value in settings.items() if name != "state_dir"}, master_pid)
-    return [SnapshotFiles(settings, master_pid), default] if "state_dir" in settings else [default]
+    if "state_dir" in settings:
+        return [SnapshotFiles(settings, master_pid), default]
+    return [default]
 
 
 class PartialSnapshot:
@@ -66,7 +68,8 @@ class PartialSnapshot:
         if self._is_durable:
             os.fsync(self.fd)
         if self._final.suffix == SPARES:
-            (witness := _witness_of(self._final)).touch(0o600)
+            witness = _witness_of(self._final)
+            witness.touch(0o600)
             os.utime(witness, (time.time(), time.time() - 2 * ABANDONED_S))
         snapshot = self._path.rename(self._final)
         if self._is_durable:
@@ -131,7 +134,9 @@ class SnapshotFiles:
     def _is_abandoned(self, path: Path) -> bool:
         fleet, master = path.name.split(".")[:2]
         if not self.is_durable:  # no wait for this fleet's files, or a restarted container would restore them
-            return has_ended(master, patience_s=0) if fleet in self._fleets else has_ended(master)
+            if fleet in self._fleets:
+                return has_ended(master, patience_s=0)
+            return has_ended(master)
         with contextlib.suppress(FileNotFoundError):
             if master == ANY_MASTER and path.suffix == ".partial":
                 return time.time() - path.stat().st_mtime > ABANDONED_S
@@ -206,7 +211,9 @@ class SnapshotFiles:
         if not self.is_durable and not is_private_folder(self.folder.parent):
             raise PermissionError(f"{self.folder.parent} is open to other users")
         self.folder.mkdir(0o700, exist_ok=True)
-        for made in missing if self.is_durable else ():
+        if not self.is_durable:
+            return
+        for made in missing:
             with contextlib.suppress(PermissionError):  # a parent may be writable, but not readable
                 _sync_folder(made.parent)
 
@@ -217,7 +224,10 @@ class SnapshotFiles:
         if suffix == SNAPSHOT:
             self.remove(self.find(".rejected"))
         path = self.folder / f"{self.fleet}.{self.next_master()}.{secrets.token_hex(8)}.partial"
-        final = path.with_suffix("").with_suffix(f".last{HOSTS}") if suffix == HOSTS else path.with_suffix(suffix)
+        if suffix == HOSTS:
+            final = path.with_suffix("").with_suffix(f".last{HOSTS}")
+        else:
+            final = path.with_suffix(suffix)
         fd = self._create(path, os.O_EXCL)
         try:
             fcntl.flock(fd, fcntl.LOCK_EX)

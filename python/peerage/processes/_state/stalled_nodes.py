@@ -49,11 +49,12 @@ class StalledNodes:
             port: path for port, path in self._list().items() if port in self._ports and f"{host}:{port}" not in members
         }
         self._stalled &= unmet.keys()
-        for port, path in () if self._stalled else unmet.items():
-            if _is_silent(path, (host.strip("[]"), port)):
-                self._stalled.add(port)
-                break
-            self._greeted.setdefault(port, time.monotonic())
+        if not self._stalled:
+            for port, path in unmet.items():
+                if _is_silent(path, (host.strip("[]"), port)):
+                    self._stalled.add(port)
+                    break
+                self._greeted.setdefault(port, time.monotonic())
         return bool(self._stalled)
 
     def may_have_woken(self) -> bool:
@@ -82,7 +83,10 @@ def _table(name: str) -> str:
 
 def _is_silent(path: str, address: tuple[str, int]) -> bool:
     """Return whether the node accepts a connection and does not greet. The Unix socket is tried first, then TCP."""
-    internet = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
+    if ":" in address[0]:
+        internet = socket.AF_INET6
+    else:
+        internet = socket.AF_INET
     ways: list[tuple[int, str | tuple[str, int]]] = [(internet, address)]
     if path.startswith(f"/tmp/peerage-{os.geteuid()}/"):
         ways.insert(0, (socket.AF_UNIX, path))

@@ -111,7 +111,9 @@ def _limit_s(*, has_journal: bool) -> float:
     Half of the server's graceful timeout is left for the rest of the shutdown, if the server then kills this worker.
     Without a journal that holds for all servers, because one that is stopped meanwhile kills before the snapshot."""
     grace = shutdown.grace
-    return KEPT_S_MAX / 2 if has_journal and not grace.ends_reload else grace.seconds / 2
+    if has_journal and not grace.ends_reload:
+        return KEPT_S_MAX / 2
+    return grace.seconds / 2
 
 
 def _uptime() -> float:

@@ -89,7 +89,9 @@ class WarmRestart:
     def _places(self) -> list[SnapshotFiles]:
         """Return the places for snapshots: PEER_STATE_DIR, and the default directory for when that is full."""
         process = self._role.process
-        return places_of(self._settings, process.master_pid) if self._is_used and not process.in_development else []
+        if self._is_used and not process.in_development:
+            return places_of(self._settings, process.master_pid)
+        return []
 
     # -- the journal -----------------------------------------------------------------------------
 
@@ -164,8 +166,9 @@ class WarmRestart:
             self._keep_journal(places[0])
             self._read_host_files(places[0])
         with contextlib.ExitStack() as claims:
-            for files in places if not is_guest and self._custody().has_access else ():
-                claims.enter_context(self._claimed(files))
+            if not is_guest and self._custody().has_access:
+                for files in places:
+                    claims.enter_context(self._claimed(files))
             self._native.start(demanded)
         self._state = State.RUNNING
         self._native.caught_up(self._epoch)
@@ -227,12 +230,13 @@ class WarmRestart:
 
     def _claim_all(self) -> None:
         epoch = self._custody().heir_epoch
-        for files in () if self._state is State.STEPPED_BACK else self._places():
-            try:
-                with self._claimed(files):
-                    pass
-            except OSError:  # descriptors are short, so the next `catch_up` tries again
-                return
+        if self._state is not State.STEPPED_BACK:
+            for files in self._places():
+                try:
+                    with self._claimed(files):
+                        pass
+                except OSError:  # descriptors are short, so the next `catch_up` tries again
+                    return
         self._epoch = epoch
         self._native.caught_up(epoch)
 
@@ -299,7 +303,9 @@ class WarmRestart:
                     self._follow(heartbeat.is_overdue())
             finally:
                 self._lock.release()
-        return STEP_BACK_POLL_S if self._step_back else heartbeat.poll_s
+        if self._step_back:
+            return STEP_BACK_POLL_S
+        return heartbeat.poll_s
 
     def _follow(self, is_overdue: bool) -> None:
         if is_overdue and (self._step_back or self._custody().journal != JOURNAL_WHOLE):
@@ -331,7 +337,9 @@ class WarmRestart:
         with self._lock:
             state = self._state
             self._state = State.STOPPED
-            places = self._places() if state is not State.STOPPED and drain_ms and self._custody().has_access else []
+            places = []
+            if state is not State.STOPPED and drain_ms and self._custody().has_access:
+                places = self._places()
             may_save = not self._role.is_guest or self._guest_may_save(state)
             writable = [files for files in places if files.master and may_save]
             may_lose = bool(places) and self._role.is_served and not places[0].is_durable and not self._has_redis

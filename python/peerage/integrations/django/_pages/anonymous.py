@@ -77,7 +77,9 @@ async def _ais_anonymous(request: Any) -> bool:
     """
     if has_session(request) or not await sync_to_async(_is_anonymous)(request):
         return False
-    other = unwrapped(await request.auser()) if hasattr(request, "auser") else None
+    other = None
+    if hasattr(request, "auser"):
+        other = unwrapped(await request.auser())
     if other is None or other is unwrapped(getattr(request, "user", None)):
         return True
     return _is_anonymous_user(other) and not vars(other)

@@ -34,7 +34,9 @@ def contents_of_class(cls: type) -> str:
     from ...._safety_net.held import class_digest  # a site with `vary` seldom needs the safety net
     from ...._safety_net.held_parts import KNOWN_LIBRARIES
 
-    return "" if package_of(cls) in KNOWN_LIBRARIES else f" {class_digest(cls).decode()}"
+    if package_of(cls) in KNOWN_LIBRARIES:
+        return ""
+    return f" {class_digest(cls).decode()}"
 
 
 @functools.lru_cache(maxsize=256)
@@ -43,7 +45,9 @@ def request_identity(cls: type) -> str:
 
     It is "" for the classes of Django and REST framework, so that WSGI and ASGI workers share their pages.
     """
-    return "" if package_of(cls) in FRAMEWORKS and not is_made(cls) else class_identity(cls)
+    if package_of(cls) in FRAMEWORKS and not is_made(cls):
+        return ""
+    return class_identity(cls)
 
 
 def function_identity(function: object, holder: object) -> str | None:
@@ -62,7 +66,9 @@ def function_identity(function: object, holder: object) -> str | None:
         with contextlib.suppress(ValueError):  # the variable is not assigned yet
             held.append(_used_part(cell.cell_contents, function.__code__, variable))
     source = _code_identity(module_name(function), function.__code__)
-    return _readable_digest([source, *(None if part is holder else part for part in held)]) if held else source
+    if held:
+        return _readable_digest([source, *(None if part is holder else part for part in held)])
+    return source
 
 
 def _used_part(value: object, code: CodeType, variable: str) -> object:
@@ -82,7 +88,8 @@ def _attributes_read(cls: type, code: CodeType, variable: str) -> set[str] | Non
     names: set[str] = set()
     waiting = [uses_of(code, variable)]
     while waiting:
-        if (uses := waiting.pop()) is None or any(use.opname not in ATTRIBUTE_READS for use in uses):
+        uses = waiting.pop()
+        if uses is None or any(use.opname not in ATTRIBUTE_READS for use in uses):
             return None
         for name in {use.argval for use in uses} - names:
             names.add(name)
@@ -95,8 +102,12 @@ def _attributes_read(cls: type, code: CodeType, variable: str) -> set[str] | Non
 
 def _code_of_method(function: object) -> CodeType | None:
     """Return the code of a function that reaches its object only through its first parameter."""
-    code = function.__code__ if type(function) is FunctionType else None
-    return code if code and code.co_argcount and "super" not in code.co_names else None
+    code = None
+    if type(function) is FunctionType:
+        code = function.__code__
+    if code and code.co_argcount and "super" not in code.co_names:
+        return code
+    return None
 
 
 @functools.lru_cache(maxsize=1024)

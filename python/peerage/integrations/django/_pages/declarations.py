@@ -44,7 +44,10 @@ class PageDeclaration(NamedTuple):
         ignored |= ADDRESS if "REMOTE_ADDR" in ignored else frozenset()
         if vary is None:
             return cls(None, ignored, anonymous)
-        given = vary if isinstance(vary, Iterable) and not isinstance(vary, str) else [vary]
+        if isinstance(vary, Iterable) and not isinstance(vary, str):
+            given = vary
+        else:
+            given = [vary]
         functions = tuple(import_string(item) if isinstance(item, str) else item for item in given)
         for function in functions:
             checks.function("vary: functions of the request", function)
@@ -61,7 +64,10 @@ class PageDeclaration(NamedTuple):
         site = _of_site()
         if site.vary is None and not site.ignored:
             return self
-        vary = self.vary if site.vary is None else site.vary + (self.vary or ())
+        if site.vary is None:
+            vary = self.vary
+        else:
+            vary = site.vary + (self.vary or ())
         return PageDeclaration(vary, site.ignored | self.ignored, self.is_anonymous, self.is_client)
 
     def results(self, request: Any) -> list[Any]:

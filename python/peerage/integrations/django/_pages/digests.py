@@ -57,7 +57,9 @@ def _identity(value: Any, evaluates: bool) -> Any:
     if isinstance(value, Model) and value.pk is not None:
         return value._meta.label, value.pk
     if isinstance(value, QuerySet):
-        query = None if value.query.is_empty() else value.query.chain().sql_with_params()
+        query = None
+        if not value.query.is_empty():
+            query = value.query.chain().sql_with_params()
         return value.db, query, *_classes_beside_sql(value)
     if isinstance(value, Promise) or value.__class__.__name__ == "AnonymousUser":
         return value.__class__.__name__, str(value)
@@ -86,7 +88,9 @@ def digest(value: Any, infers: bool = True, evaluates: bool = False) -> str:
         return UNREAD
     except expected(Exception):
         return OPAQUE
-    return UNREAD if why_unknown(written) else hashlib.sha256(written).hexdigest()[:32]
+    if why_unknown(written):
+        return UNREAD
+    return hashlib.sha256(written).hexdigest()[:32]
 
 
 def named_digest(name: str, value: Any, infers: bool = True) -> str:

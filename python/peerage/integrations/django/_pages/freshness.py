@@ -66,4 +66,6 @@ class Freshness(NamedTuple):
 
 def proxies_only_s(response: Any) -> int:
     """Return N if the response says `max-age=0, s-maxage=N`, which lets only shared caches keep it; else 0."""
-    return shared_max_age(response["Cache-Control"].encode()) if get_max_age(response) == 0 else 0
+    if get_max_age(response) != 0:
+        return 0
+    return shared_max_age(response["Cache-Control"].encode())

@@ -82,6 +82,8 @@ def parse_name(text: str) -> InputName:
         attribute = attribute.removesuffix(OF_CLASS)
     elif attribute in MAY_BE_ABSENT.get(source, ()):
         kind = InputKind.HAS_IDENTITY
+    elif attribute == ALL:
+        kind = InputKind.WHOLE_SOURCE
     else:
-        kind = InputKind.WHOLE_SOURCE if attribute == ALL else InputKind.ATTRIBUTE
+        kind = InputKind.ATTRIBUTE
     return InputName(text, kind, source, attribute)

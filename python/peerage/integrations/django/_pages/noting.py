@@ -20,7 +20,9 @@ ALL = "*"  # is recorded when a view lists all names, because its page may then 
 
 def unwatched(meta: Any) -> dict[str, Any]:
     """Return a plain copy of a dict, without recording a read for an outer `cache_page`."""
-    return dict(dict.items(meta)) if type(meta) is Meta else dict(meta)
+    if type(meta) is Meta:
+        return dict(dict.items(meta))
+    return dict(meta)
 
 
 def unwrapped(value: Any) -> Any:
@@ -172,6 +174,8 @@ def _noting_class(cls: Any) -> Any:
             # Django's own code uses `__dict__` for cached properties.
             is_all = name == "__dict__" and is_of_application(sys._getframe(1).f_globals.get("__name__", ""))
             names.add(ALL if is_all else name)
-        return cls if name == "__class__" else cls.__getattribute__(holder, name)
+        if name == "__class__":
+            return cls
+        return cls.__getattribute__(holder, name)
 
     return type(cls.__name__, (cls,), {"__getattribute__": read, "__module__": cls.__module__, "__slots__": ()})

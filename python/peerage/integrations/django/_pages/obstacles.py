@@ -143,7 +143,9 @@ class Inspection:
                 return [READS_CLIENT]
             if not {"authorization", "x-api-key"}.isdisjoint(names):
                 return [VARIES_ON_CLIENT]
-            return [READ_BEFORE] if self._had_session and self._watch.has_middleware_looked else []
+            if self._had_session and self._watch.has_middleware_looked:
+                return [READ_BEFORE]
+            return []
         if self._watch.wraps and self._watch.has_authenticated(response):
             return [self._of_authentication(has_looked)]
         if self._declared.is_anonymous:
@@ -175,7 +177,9 @@ class Inspection:
         if "cookie" in names or "meta HTTP_COOKIE" in self.names_read:
             names.append(f"meta {CSRF_SECRET}")
             return []
-        where = f" in the template {self._inputs.csrf_template}" if self._inputs.csrf_template else ""
+        where = ""
+        if self._inputs.csrf_template:
+            where = f" in the template {self._inputs.csrf_template}"
         return [Obstacle(f"the view reads the CSRF secret{where}", SPLIT)]
 
     def _of_authentication(self, has_looked: bool) -> Obstacle:
@@ -186,7 +190,10 @@ class Inspection:
             )
         if has_looked or self._inputs.has_read(IDENTITY):
             return READS_CLIENT
-        fix = "Pass tokens=True" if is_client(self._request) else CACHE_DATA
+        if is_client(self._request):
+            fix = "Pass tokens=True"
+        else:
+            fix = CACHE_DATA
         return Obstacle("the view has an authentication of its own", fix)
 
     def _of_look(self, has_looked: bool, may_be_anonymous: bool) -> list[Obstacle]:
@@ -227,7 +234,9 @@ class Inspection:
     def _of_middleware(self, may_be_anonymous: bool) -> list[Obstacle]:
         if not self._watch.has_middleware_looked:
             return []
-        other = ". Or pass anonymous=True to share them among visitors who have neither" if may_be_anonymous else ""
+        other = ""
+        if may_be_anonymous:
+            other = ". Or pass anonymous=True to share them among visitors who have neither"
         return [Obstacle("middleware reads the user or the session", DECLARE + other)]
 
     def _calls_auser(self) -> bool:
@@ -238,7 +247,9 @@ class Inspection:
     def _drop_keyless(self, read: dict[str, str | None], unusable: tuple[str, ...]) -> list[Obstacle]:
         """Remove the inputs that have no key from `read`. Each is an obstacle, unless `vary` reads it too."""
         lacking = {name: read.pop(name) for name, value in list(read.items()) if value in unusable}
-        covered = self._inputs.read_by_vary() if lacking and self._declared.vary else set()
+        covered = set()
+        if lacking and self._declared.vary:
+            covered = self._inputs.read_by_vary()
         covered |= {name.replace("request ", "api ") for name in covered}  # REST framework passes reads on
         if not (names := [name for name in lacking if name not in covered]):
             return []
@@ -249,7 +260,9 @@ class Inspection:
 
 def _lack(value: str | None) -> str:
     """Return the clause of a log line that says why an input has no digest."""
-    return "which has no __cache_key__()" if value == OPAQUE else "which is lazy or can't be read"
+    if value == OPAQUE:
+        return "which has no __cache_key__()"
+    return "which is lazy or can't be read"
 
 
 def _classes_of_keyless(read: dict[str, str | None]) -> list[str]:
@@ -275,7 +288,9 @@ def _of_response(response: Any) -> Iterator[Obstacle]:
         or any(word in control for word in ("private", "no-cache", "no-store", "s-maxage=0"))
     ):
         yield Obstacle("the response's Cache-Control or Vary forbids it", "Remove that header, or cache_page")
-    for name, value in attributes_of(response).items() if has_body(response) else ():
+    if not has_body(response):
+        return
+    for name, value in attributes_of(response).items():
         try:
             encode(value, False, _integration_api.terms(results()).classes)
         except (TypeError, Error):

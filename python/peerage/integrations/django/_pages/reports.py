@@ -49,7 +49,9 @@ def is_generic(view: Callable[..., Any]) -> bool:
 def at_route(name: str, request: Any) -> str:
     """Return the name of a generic view, together with the route by which this request has come to it."""
     route = getattr(getattr(request, "resolver_match", None), "route", None)  # an application's own match has none
-    return f"{name}{AT_ROUTE}{route.removeprefix('^').removesuffix('$')}" if isinstance(route, str) else name
+    if isinstance(route, str):
+        return f"{name}{AT_ROUTE}{route.removeprefix('^').removesuffix('$')}"
+    return name
 
 
 class Reports:
@@ -147,7 +149,10 @@ def _fix_for(first: InputName) -> str:
         return "Remove it from the response's Vary"
     if first.kind in (InputKind.WHOLE_SOURCE, InputKind.META_WITHOUT_ADDRESS):
         return "Read the keys that count by their names"
-    name = "REMOTE_ADDR" if first.kind is InputKind.CLIENT_HOST or first.attribute in ADDRESS else first.attribute
+    if first.kind is InputKind.CLIENT_HOST or first.attribute in ADDRESS:
+        name = "REMOTE_ADDR"
+    else:
+        name = first.attribute
     return f"If that changes no page, pass ignore=[{name!r}] to cache_page, or add it to PEERAGE_PAGE_IGNORE"
 
 

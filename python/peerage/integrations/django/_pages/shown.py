@@ -30,7 +30,9 @@ class Shown:
     """The headers and the body of one response."""
 
     def __init__(self, response: HttpResponseBase) -> None:
-        self.body: bytes = getattr(response, "content", b"") if has_body(response) else b""
+        self.body: bytes = b""
+        if has_body(response):
+            self.body = getattr(response, "content", b"")
         if response.get("Content-Encoding") == "gzip":
             with ignoring(OSError, EOFError, zlib.error):
                 self.body = gzip.decompress(self.body)
@@ -40,7 +42,10 @@ class Shown:
         """Return whether the response has this text, also if it is escaped for HTML, JavaScript, JSON or a URL."""
         if not issubclass(type(value), TEXTS):  # `isinstance` would evaluate a lazy object
             return False
-        text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
+        if isinstance(value, bytes):
+            text = value.decode(errors="replace")
+        else:
+            text = str(value)
         return bool(text) and any(map(self._has_bytes, _spellings(text)))
 
     def _has_bytes(self, wanted: bytes) -> bool:

@@ -78,7 +78,10 @@ def attributes_of(response: Any) -> dict[str, Any]:
     """
     cls: Any = type(response)
     is_rendered = hasattr(cls, "render")
-    held = response.__getstate__() if is_rendered and hasattr(cls, "rendering_attrs") else vars(response)
+    if is_rendered and hasattr(cls, "rendering_attrs"):
+        held = response.__getstate__()
+    else:
+        held = vars(response)
     found = {
         name: value
         for name, value in (_of_class(cls) | held).items()

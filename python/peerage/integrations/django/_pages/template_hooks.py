@@ -28,7 +28,9 @@ def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
     A template may fail because it lacks what such a hook adds. The response is then returned unrendered, so that Django
     renders it after the hooks. The error stands if that later rendering could hide it without the help of a hook.
     """
-    hooks = "" if getattr(response, "is_rendered", False) else _with_hooks(tuple(settings.MIDDLEWARE or ()))
+    hooks = ""
+    if not getattr(response, "is_rendered", False):
+        hooks = _with_hooks(tuple(settings.MIDDLEWARE or ()))
     if not hooks:
         return response.render()
     warn_once(
@@ -91,7 +93,10 @@ def _held_by(holder: Any) -> list[object]:
             return list(container.__iter__(holder))
     if issubclass(cls, (type, ModuleType)):
         return []
-    skipped = OF_FRAMEWORKS if issubclass(cls, HttpRequest) else {"_peerage_read"}
+    if issubclass(cls, HttpRequest):
+        skipped = OF_FRAMEWORKS
+    else:
+        skipped = {"_peerage_read"}
     return [part for name, part in _attributes_of(holder).items() if name not in skipped]
 
 
@@ -101,10 +106,11 @@ def _attributes_of(holder: object) -> dict[str, object]:
     with contextlib.suppress(AttributeError):
         found.update(object.__getattribute__(holder, "__dict__") if type(holder).__dictoffset__ else ())
     for members in map(vars, type(holder).__mro__):
-        for name, member in list(members.items()) if members.get("__slots__") else ():
-            if type(member) is MemberDescriptorType:
-                with contextlib.suppress(AttributeError):  # the slot is empty
-                    found[name] = member.__get__(holder)
+        if members.get("__slots__"):
+            for name, member in list(members.items()):
+                if type(member) is MemberDescriptorType:
+                    with contextlib.suppress(AttributeError):  # the slot is empty
+                        found[name] = member.__get__(holder)
     return found
 
 

@@ -93,7 +93,9 @@ def for_clients(of_clients: Callable[..., Any], of_others: Callable[..., Any]) -
     """
 
     def view_for(request: Any) -> Callable[..., Any]:
-        return of_clients if request.method == "GET" and is_client(request) else of_others
+        if request.method == "GET" and is_client(request):
+            return of_clients
+        return of_others
 
     @functools.wraps(of_others)
     def respond(request: Any, *args: Any, **kwargs: Any) -> Any:
@@ -103,4 +105,6 @@ def for_clients(of_clients: Callable[..., Any], of_others: Callable[..., Any]) -
     async def arespond(request: Any, *args: Any, **kwargs: Any) -> Any:
         return marked(await view_for(request)(request, *args, **kwargs), is_private=True, vary=VARY)
 
-    return arespond if iscoroutinefunction(of_others) else respond
+    if iscoroutinefunction(of_others):
+        return arespond
+    return respond

@@ -174,7 +174,9 @@ class Watch:
                 "the view reads a cookie", "Put vary_on_cookie below cache_page, for a page for each set of cookies"
             )
         if self.has_made_token:
-            where = f" in the template {csrf_template}" if csrf_template else ""
+            where = ""
+            if csrf_template:
+                where = f" in the template {csrf_template}"
             yield Obstacle(f"the view makes a CSRF token{where}", SPLIT)
         if "added_new" in self._of_view or (messages is not None and messages.used and len(messages)):
             yield Obstacle("the view adds or shows a message", SPLIT)
@@ -197,8 +199,9 @@ class Watch:
             for name, value in (vars(self._plain) | vars(self._request)).items()
             if "nonce" in name.lower()
         }
+        nonce = nonces.get("csp_nonce")
         if (
-            (nonce := nonces.get("csp_nonce")) is not None
+            nonce is not None
             and nonce is not empty
             and (self._was_nonce_lazy or (was_read and not issubclass(type(nonce), TEXTS)))
         ):
@@ -243,7 +246,9 @@ class Watch:
 
 def _held_by(value: object) -> object:
     """Return the object behind a lazy one, which is `empty` until its first use. Any other value is returned itself."""
-    return vars(value).get("_wrapped") if issubclass(type(value), LazyObject) else value
+    if issubclass(type(value), LazyObject):
+        return vars(value).get("_wrapped")
+    return value
 
 
 def has_credentials(request: Any) -> bool:
