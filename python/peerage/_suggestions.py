@@ -1,4 +1,4 @@
-"""Suggests the right name in the error for a misspelt option, setting or parameter."""
+"""Suggests the right name for a misspelt option, setting or parameter."""
 
 from __future__ import annotations
 
@@ -9,11 +9,16 @@ import sys
 from collections.abc import Callable, Collection, Iterable
 from typing import ParamSpec, TypeVar
 
+from . import checks
+from ._warnings import warn_once
+
 P = ParamSpec("P")
 R = TypeVar("R")
 
 COMPARED_CHARS_MAX = 64
 SIMILARITY_MIN = 0.6  # difflib's default
+OPTION_SIMILARITY_MIN = 0.75  # two swapped letters in a word of four have this
+WARNING_SIMILARITY_MIN = 0.85  # stricter, because a warning about another library's option would mislead
 
 
 def nearest(wrong: object, known: Iterable[str], similarity_min: float) -> str | None:
@@ -32,6 +37,29 @@ def did_you_mean(wrong: object, known: Iterable[str]) -> str:
 def advice(wrong: object, known: Collection[str], what: str) -> str:
     """Return the end of an error message that suggests the nearest known name, or else lists all of them as `what`."""
     return did_you_mean(wrong, known) or (f"; {what} are {', '.join(known)}" if known else "")
+
+
+def nearest_option(name: object, known: Iterable[str]) -> str | None:
+    """Return the known option of an integration that `name` most resembles, or None if none is similar."""
+    return nearest(name, known, OPTION_SIMILARITY_MIN)
+
+
+def with_suggestion(name: object, known: Iterable[str]) -> str:
+    """Return an option's name for a message, followed by "(did you mean ...?)" if a known option is similar."""
+    shown = checks.line(str(name))
+    if right := nearest_option(name, known):
+        return f"{shown} (did you mean {right}?)"
+    return shown
+
+
+def warn_of_misspelt(owner: str, given: Iterable[object], known: Collection[str]) -> None:
+    """Log each given option that is unknown but resembles a known one. `owner` says what ignores that option.
+
+    Other unknown options get no warning, because they may be meant for another library.
+    """
+    for name in given:
+        if name not in known and nearest(name, known, WARNING_SIMILARITY_MIN):
+            warn_once(f"Misspelt option: {owner} ignores {with_suggestion(name, known)}")
 
 
 def suggests_keywords(function: Callable[P, R]) -> Callable[P, R]:

@@ -24,7 +24,7 @@ from .._native import UnreachableError
 from ..cache import Cache
 from ..default import cache
 from .. import _integration_api
-from ._spelling import warn_of_misspelt
+from .._suggestions import warn_of_misspelt
 
 PAUSE_S, PAUSE_MAX_S = 0.002, 0.1
 ARGUMENTS = "name", "ttl", "lock_timeout"

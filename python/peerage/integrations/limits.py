@@ -25,7 +25,7 @@ import peerage._release  # noqa: F401
 
 from .._native import Error
 from ..default import cache
-from ._spelling import with_suggestion
+from .._suggestions import with_suggestion
 
 
 class PeerageStorage(Storage, SlidingWindowCounterSupport, TimestampedSlidingWindow):

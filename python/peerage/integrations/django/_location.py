@@ -9,8 +9,8 @@ from django.core.exceptions import ImproperlyConfigured
 
 from ... import checks, settings
 from ..._config.location import without_password
+from ..._suggestions import nearest_option, warn_of_misspelt
 from ..._warnings import warn_once
-from .._spelling import nearest, warn_of_misspelt
 
 EMPTY: tuple[Any, ...] = None, "", (), [], {}  # an option with such a value has no effect
 OF_DJANGO = {"MAX_ENTRIES", "CULL_FREQUENCY"}  # accepted silently: PEER_CACHE_BYTES bounds the memory instead
@@ -86,5 +86,5 @@ def _suggestion(option: str) -> str:
     for setting in settings.SETTINGS:
         meant |= dict.fromkeys((setting.variable, setting.keyword), f"{setting.variable}, in the environment")
     meant |= {name: f"{name}, beside OPTIONS" for name in OF_ENTRY if name != "OPTIONS"}
-    right = nearest(option, meant)
+    right = nearest_option(option, meant)
     return f" (did you mean {meant[right]}?)" if right else ""

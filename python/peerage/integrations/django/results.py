@@ -20,7 +20,7 @@ from ..._vary.variation import Supplied
 from ...asking import Report
 from ...cache import Cache, is_property
 from ...keys import Vary
-from .._spelling import nearest
+from ..._suggestions import nearest_option
 from ._definitions import defined
 from ._locale import language, zone_name
 from ._scope import forget_settings, has_scope, needs_thread, scope
@@ -56,7 +56,7 @@ def _cache_for(localized: bool, vary: Vary, options: Iterable[str]) -> Cache:
     if not isinstance(localized, bool):
         raise TypeError(f"pass a bool for localized: True or False, not {checks.kind(localized)}")
     for name in options:        # `Cache` suggests its own options, and does not know this one
-        if nearest(name, ["localized"]):
+        if nearest_option(name, ["localized"]):
             raise TypeError(f"there is no option {checks.shown(name)}; did you mean 'localized'?")
     by_locale = results()
     own = (vary,) if callable(vary) else tuple(checks.several("functions", vary))
