@@ -1,17 +1,19 @@
 #!/usr/bin/env bash
-# Runs ruff on Python files, mypy on those outside tests/, import-linter on the package, and clang-tidy on C files.
+# Runs ruff's linter and formatter on Python files, mypy on those outside tests/, import-linter on the package, and
+# clang-tidy on C files.
 #
 #   scripts/lint.sh [FILE or FOLDER...]         without arguments, the whole tree
 #   scripts/lint.sh --c, --python               one language. C needs no Python package
+#   scripts/lint.sh --fix [FILE or FOLDER...]   only lets ruff fix and lay out Python files
 #
 # The files in .ci/lint-exempt.txt are left out. The rules are in pyproject.toml and native/.clang-tidy.
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=lib/setup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 
-languages="c python"
+job="c python"
 case ${1:-} in
-    --c | --python) languages=${1#--} && shift ;;
+    --c | --python | --fix) job=${1#--} && shift ;;
 esac
 paths=()
 for path in "$@"; do
@@ -27,7 +29,7 @@ install_tools()
     needs_build
     needs_lint
     install_packages
-    if [ "$languages" != c ]; then
+    if [ "$job" != c ]; then
         make_venv
         install_for_tests test
     fi
@@ -36,7 +38,7 @@ install_tools()
 
 has_tools()
 {
-    has_command clang-tidy && { [ "$languages" = c ] || "$VENV/bin/python" -c 'import importlinter, mypy, ruff'; }
+    has_command clang-tidy && { [ "$job" = c ] || "$VENV/bin/python" -c 'import importlinter, mypy, ruff'; }
 }
 
 # check NAME PATTERN COMMAND...: runs the command on the files that match the pattern, if there are any.
@@ -74,12 +76,18 @@ check_c()
 
 has_tools >/dev/null 2>&1 || install_tools
 failed=()
-if [ "$languages" != c ]; then
+if [ "$job" = fix ]; then
+    check "ruff --fix" '\.pyi?$' "$VENV/bin/python" -m ruff check --fix-only --quiet
+    check "ruff format" '\.pyi?$' "$VENV/bin/python" -m ruff format --quiet
     check ruff '\.pyi?$' "$VENV/bin/python" -m ruff check --quiet
+fi
+if [[ $job == *python ]]; then
+    check ruff '\.pyi?$' "$VENV/bin/python" -m ruff check --quiet
+    check "ruff format" '\.pyi?$' "$VENV/bin/python" -m ruff format --diff --quiet
     check mypy '^(deploy|python|scripts)/.*\.pyi?$' check_types
     say "import-linter"
     PYTHONPATH=python quietly layers.log "$VENV/bin/lint-imports" --no-cache || failed+=(import-linter)
 fi
-[ "$languages" = python ] || check clang-tidy '\.[ch]$' check_c
+[[ $job != c* ]] || check clang-tidy '\.[ch]$' check_c
 [ ${#failed[@]} -eq 0 ] || die "failed: ${failed[*]}"
 say "No findings"
