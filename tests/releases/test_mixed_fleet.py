@@ -8,7 +8,7 @@ import secrets
 import threading
 
 import pytest
-from releases import LAST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, python
+from releases import LAST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, python
 from rig import Worker, joined, until
 from rig.hosts import Hosts, why_not
 from rig.seeds import one_seed
@@ -175,7 +175,15 @@ def roll(start, stages, check, workers=WORKERS, writes=50):
 
 @pytest.mark.parametrize(
     ("earlier", "hosts"),
-    [*itertools.product([PROTOCOL_1, V0_2, LAST], [1, 2]), (V0_3, 2), (V0_4, 1), (V0_5, 2), (V0_6, 1), (V0_7, 2)],
+    [
+        *itertools.product([PROTOCOL_1, V0_2, LAST], [1, 2]),
+        (V0_3, 2),
+        (V0_4, 1),
+        (V0_5, 2),
+        (V0_6, 1),
+        (V0_7, 2),
+        (V0_8, 1),
+    ],
 )
 def test_a_rolling_upgrade_and_a_rollback_lose_nothing(earlier, hosts, start):
     """One host has a journal, and two encrypt. A roll is slow, so a release between others runs in only one of them."""

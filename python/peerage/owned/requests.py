@@ -69,8 +69,8 @@ class RemoteClient:
         self._connection = connection
         self._is_websocket = scope["type"] == "websocket"
         self._end = "websocket.disconnect" if self._is_websocket else "http.disconnect"
-        version = scope["asgi"].get("spec_version", "2.0")
-        self._raises = self._is_websocket or version >= "2.4"    # what ASGI says if the client has gone
+        version = [int(part) for part in scope["asgi"].get("spec_version", "2.0").split(".") if part.isdecimal()]
+        self._raises = self._is_websocket or version >= [2, 4]    # what ASGI says if the client has gone
         self._has_ended = self._is_answered = self.asks = self.is_lost = False
 
     async def receive(self) -> Message:
