@@ -3,10 +3,10 @@
 No confirmed write may be lost, and nothing deleted, overwritten or spent may return. A call without an answer may have
 taken effect or not.
 
-    scripts/crashes.py [--rounds 200] [--seed 1] [--parallel 4]
-    scripts/crashes.py --seed 17 --rounds 5                       replays one site
-    scripts/crashes.py --workers 8 --event restart                only such sites and events
-    scripts/crashes.py --event kill --set PEER_JOURNAL=false      shows that the check can fail
+    scripts/faults.py crashes [--rounds 200] [--seed 1] [--parallel 4]
+    scripts/faults.py crashes --seed 17 --rounds 5                       replays one site
+    scripts/faults.py crashes --workers 8 --event restart                only such sites and events
+    scripts/faults.py crashes --event kill --set PEER_JOURNAL=false      shows that the check can fail
 
 Each seed, counting up from the first, draws a site and its five events (restarting/crash_events.py). A site has a
 server, 1 to 8 workers that may boot slowly, and a fill level. It may have Redis, the journal and PEER_STATE_DIR. The

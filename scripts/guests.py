@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Starts, suspends and kills guests beside four workers that keep writing, and counts the harm. Takes about a minute.
 
-    scripts/guests.py [--guests 200]
+    scripts/faults.py guests [--guests 200]
 
 Exit status: 0, or 1 if a value was lost, a key moved, a write waited for a guest, or a subscriber was told of a loss.
 """

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Checks what happens to sessions when whole hosts come and go. Hosts are network namespaces, so it needs root.
 
-    scripts/host_faults.py deploy --pods 1 --times 20     rolling deploys; each new pod's network is 0 to 10 s late
-    scripts/host_faults.py deploy --pods 3 --times 20     at first, all pods start together from nothing
-    scripts/host_faults.py loss 5,1 1,5 8,1,1             the first of these hosts is lost; the numbers count workers
+    scripts/faults.py hosts deploy --pods 1 --times 20     rolling deploys; each new pod's network is 0 to 10 s late
+    scripts/faults.py hosts deploy --pods 3 --times 20     at first, all pods start together from nothing
+    scripts/faults.py hosts loss 5,1 1,5 8,1,1             the first of these hosts is lost; the numbers count workers
 
 Exit status: 0 if no read missed a session and `incr` worked again within 10 s, 1 if not.
 """

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Restarts three hosts under load, and counts the lost sessions. Hosts are network namespaces, so it needs root.
 
-    scripts/host_restarts.py restarts gunicorn     ten reloads of all hosts, a rolling deploy, and a stop in turn
-    scripts/host_restarts.py restarts uvicorn
-    scripts/host_restarts.py upgrade gunicorn      a rolling upgrade from the last release, and its rollback
+    scripts/faults.py host-restarts restarts gunicorn     ten reloads of all hosts, a rolling deploy, and a stop in turn
+    scripts/faults.py host-restarts restarts uvicorn
+    scripts/faults.py host-restarts upgrade gunicorn      a rolling upgrade from the last release, and its rollback
 
 Sessions take about 42% of the caches, and pages fill the rest. A session counts as lost if any request has missed it.
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Takes out each rule for database locks, and shows that the seeded sale of seats notices it.
 
-    scripts/lock_rules.py
+    scripts/faults.py lock-rules
 
 The rules have their numbers from python/peerage/_databases/locks/__init__.py. It fails if one was not missed.
 """

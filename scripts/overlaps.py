@@ -3,7 +3,7 @@
 PEERS. Clients write to both, and some deploys end by SIGKILL of one container or both. No confirmed write may be lost,
 nothing deleted or spent may return, and no lease may have two holders.
 
-    scripts/overlaps.py [--deploys 50] [--seed 1]
+    scripts/faults.py overlaps [--deploys 50] [--seed 1]
 
 It needs root, for namespaces, and: pip install -e '.[test]'. Exit status: 0, or 1 after a violation.
 """

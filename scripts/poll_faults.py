@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Checks that the writes of other programs are noticed, while the worker that polls comes and goes.
 
-    scripts/poll_faults.py                      20 rounds, and then ten minutes of recycling without writes
-    scripts/poll_faults.py --seed 7 --direct    other random choices, and the site connects without PgBouncer
-    PATH=DIR:$PATH scripts/poll_faults.py       with the PostgreSQL whose pg_ctl is in DIR
+    scripts/faults.py polls                      20 rounds, and then ten minutes of recycling without writes
+    scripts/faults.py polls --seed 7 --direct    other random choices, and the site connects without PgBouncer
+    PATH=DIR:$PATH scripts/faults.py polls       with the PostgreSQL whose pg_ctl is in DIR
 
 Three workers of gunicorn cache one sum for each table. They connect as an ordinary user of the database. Each round
 picks an event, such as killing the worker that polls, and some other programs that write just before or just after it.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Takes out each condition of the rules for following rows, and shows that a seeded history notices it.
 
-    scripts/slice_rules.py [--seeds 200] [WORDS ...]
+    scripts/faults.py row-rules [--seeds 200] [WORDS ...]
 
 It changes the code in running workers, and runs the histories of tests/slices until one fails. With words, it takes
 out only the conditions whose names contain one of them. It fails if a condition was not missed.
@@ -65,7 +65,7 @@ REMOVALS = {
     "1: SQLAlchemy, the right table": Removal(
         "sqlalchemy/statements.py", "column.table._deannotate() is source._deannotate()", "True"
     ),
-    "1: SQLAlchemy, no suffix": Removal(SQLALCHEMY_SELECTS, "[] if statement._suffixes else ", ""),
+    "1: SQLAlchemy, no suffix": Removal(SQLALCHEMY_SELECTS, "if not statement._suffixes:", "if True:"),
     "2: old slices": Removal(
         WRITES, "union(self._old.get(column), self._new.get(column))", "self._latest(column).get(column)"
     ),
@@ -92,7 +92,7 @@ REMOVALS = {
     "no row: earlier statements stay": Removal(
         WRITES, "self._unexplained.subtract(tables)", "self._unexplained.subtract(tables); self._values.clear()"
     ),
-    "5: unexplained statements": Removal(WRITES, " if not count}", "}"),
+    "5: unexplained statements": Removal(WRITES, "if not count\n", "\n"),
     "5: readers use the table's name": Removal(
         "tables/run_reads.py",
         "            self.run.add_mark(name, name if",
@@ -179,7 +179,7 @@ def replace(file, text, replacement, *, reads_catalog):
 """
 
 
-def first_failure(removal: Removal, seeds: int, workers: list[Worker], connection: object) -> str | None:
+def first_failure(removal: Removal, seeds: range, workers: list[Worker], connection: object) -> str | None:
     """Return the first seed that gets an old answer without a condition, with that answer."""
 
     def replace(text: str, replacement: str) -> None:
@@ -189,7 +189,7 @@ def first_failure(removal: Removal, seeds: int, workers: list[Worker], connectio
     history = JoinHistory if removal in JOIN_REMOVALS.values() else History
     replace(removal.text, removal.replacement)
     try:
-        for seed in range(seeds):
+        for seed in seeds:
             try:
                 history(seed, workers, connection).run()
             except AssertionError as error:
@@ -205,6 +205,7 @@ def first_failure(removal: Removal, seeds: int, workers: list[Worker], connectio
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seed", type=int, default=0, help="the first seed")
     parser.add_argument("--seeds", type=int, default=200)
     parser.add_argument("words", nargs="*")
     options, unnoticed = parser.parse_args(), 0
@@ -226,7 +227,7 @@ def main() -> int:
         workers = start_workers(start, connection)
         for name, removal in (REMOVALS | JOIN_REMOVALS).items():
             if not options.words or any(word in name for word in options.words):
-                found = first_failure(removal, options.seeds, workers, connection)
+                found = first_failure(removal, range(options.seed, options.seed + options.seeds), workers, connection)
                 print(f"rule {name}: {found or 'NOT NOTICED'}", flush=True)
                 unnoticed += found is None
     return int(unnoticed > 0)

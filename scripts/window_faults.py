@@ -4,10 +4,10 @@ write while they are stopped, killed and reloaded. The simulator's checker then 
 write_faults.py. During each stop and kill, twenty users also log out, and no worker may still find their sessions.
 Others log in and out all through each fault, one call at a time, so that every miss and every `add` must be exact.
 
-    scripts/window_faults.py --seconds 300
-    scripts/window_faults.py --seconds 300 --redis
-    scripts/window_faults.py --seconds 300 --journal               all workers are also killed at once, and recover
-    scripts/window_faults.py --seconds 300 --beside 75810a49       one worker is of that release
+    scripts/faults.py windows --seconds 300
+    scripts/faults.py windows --seconds 300 --redis
+    scripts/faults.py windows --seconds 300 --journal               all workers are also killed at once, and recover
+    scripts/faults.py windows --seconds 300 --beside 75810a49       one worker is of that release
 
 It needs Linux. Exit status: 0 if every promise held, 1 if not or if windows have answered no hit, miss or `add`.
 With Redis they answer no miss.

@@ -3,11 +3,11 @@
 follows another. After each, all workers must read the same values, and two hosts must hold each. In the end, the
 simulator's checker judges the history of every key.
 
-    scripts/write_faults.py --seconds 1200
-    scripts/write_faults.py --seconds 1200 --redis
-    scripts/write_faults.py --seconds 600 --redis --redis-full volatile-lru
-    scripts/write_faults.py --seconds 60 --fault split --longest 3
-    scripts/write_faults.py --seconds 300 --fault torn-write --old-workers 3
+    scripts/faults.py writes --seconds 1200
+    scripts/faults.py writes --seconds 1200 --redis
+    scripts/faults.py writes --seconds 600 --redis --redis-full volatile-lru
+    scripts/faults.py writes --seconds 60 --fault split --longest 3
+    scripts/faults.py writes --seconds 300 --fault torn-write --old-workers 3
 
 `torn-write` kills a worker in the middle of a write, and needs a C compiler. `--old-workers` runs some workers on
 0.7.0, which promises less about such a crash. So in a mixed fleet they write and are killed, but only new workers read.
