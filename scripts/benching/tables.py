@@ -10,7 +10,7 @@ from pathlib import Path
 from string import ascii_uppercase
 from typing import Any, NamedTuple
 
-from . import large_writes, other_writes
+from . import joins, large_writes, other_writes
 from .figures import FILE, Figures, read
 from .shop import ORMS
 from .verbs import LIMITS, READ_LIMITS, WORKERS
@@ -260,6 +260,11 @@ TABLES = {
         "shop_hit",
         {"2,000 rows": "ours", "30 rows": "30 rows", "a whole table": "tables"},
         {"a repeated hit": "shop_hit"},
+    ),
+    "join_costs": Table(
+        "join_costs",
+        {"following joins": "ours", "0.8.0": "0.8.0"},
+        {loop.title: f"join_costs_{name}" for name, loop in joins.LOOPS.items()},
     ),
     "large_writes": Table(
         "large_writes",

@@ -63,6 +63,13 @@ def test_the_benchmark_prints_the_rows_of_one_process():
         assert 0.85 * hits["others"]["LRU"] < hits["ours"] <= hits["others"]["optimum"], hits
 
 
+def test_the_benchmark_compares_joined_queries_with_an_earlier_release():
+    rows = rows_of("--only", "join_costs")
+    assert len(rows) == 5
+    for row in rows.values():
+        check_row(row)
+
+
 def test_the_benchmark_compares_results_with_rivals_as_their_manuals_show():
     for needed in ("cachebox", "cachetools", "fastapi"):
         pytest.importorskip(needed)
