@@ -6,10 +6,12 @@ import pytest
 from rig import DEADLINE_S, settled, until
 from rig.cluster import Cluster, stalled
 from rig.hosts import Hosts, why_not
-from rig.releases import PRESENT, V0_8, python
+from rig.releases import LAST, PRESENT, V0_8, V0_9, python, since
 
 pytestmark = pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
 
+# The releases that write the files of hosts and spares, and those that read them.
+RELEASES = [(PRESENT, PRESENT), *((release, PRESENT) for release in since(V0_9)), (PRESENT, LAST)]
 PROGRAM = """
 import asyncio, os
 import peer_worker
@@ -62,12 +64,13 @@ def stop_in_turn(workers):
         worker("close")
 
 
-def test_a_read_waits_for_the_host_that_stopped_last_and_a_function_does_not(start):
-    workers = settled(start(0, 1))
+@pytest.mark.parametrize(("writer", "reader"), RELEASES)
+def test_a_read_waits_for_the_host_that_stopped_last_and_a_function_does_not(start, writer, reader):
+    workers = settled(start(0, 1, release=writer))
     workers[0]("eval", "sessions.set_many({'ann': 1, 'zoe': 2}), views.set('home', 7)")
     stop_in_turn(workers)
 
-    [first] = start(0)
+    [first] = start(0, release=reader)
     first("eval", "setattr(pages, 'SETTLE_S', 0.5)")  # as if the other host took longer than any handoff
     waiting = [
         first.ask("eval", code)
@@ -77,7 +80,7 @@ def test_a_read_waits_for_the_host_that_stopped_last_and_a_function_does_not(sta
     assert first("eval", "double(4)") == 8
     until(lambda: "Waiting for the hosts" in first.log.read_text())
     assert not any(each.done() for each in waiting)
-    [last] = start(1)
+    [last] = start(1, release=reader)
     assert [each.result(DEADLINE_S) for each in waiting] == [1, 8, 1]
 
     stop_in_turn(settled([first, last]))
@@ -105,11 +108,12 @@ def test_invalidations_await_no_host_and_still_reach_all_versions(start):
     assert last("eval", "untouched()") == untouched
 
 
-def test_what_the_last_host_has_no_room_for_returns_unless_it_was_deleted(start, tmp_path):
+@pytest.mark.parametrize(("writer", "reader"), RELEASES)
+def test_what_the_last_host_has_no_room_for_returns_unless_it_was_deleted(start, tmp_path, writer, reader):
     def count(worker, kind):
         return worker("eval", f"len(sessions.get_many(f'{kind}{{n}}' for n in range(380)))")
 
-    *others, last = settled(start(0, 1, 2))
+    *others, last = settled(start(0, 1, 2, release=writer))
     last("eval", "sessions.set_many({f'{kind}{n}': 'x' * 2000 for n in range(380) for kind in 'abc'})")
     stop_in_turn(others)
     assert all(count(last, kind) < 380 for kind in "abc")
@@ -117,7 +121,7 @@ def test_what_the_last_host_has_no_room_for_returns_unless_it_was_deleted(start,
     last("eval", "sessions.delete_many(f'b{n}' for n in range(380)), sessions.delete_pattern('c*')")
     last("close")
 
-    workers = settled(start(0, 1, 2))
+    workers = settled(start(0, 1, 2, release=reader))
     until(lambda: count(workers[0], "a") == 380)
     assert count(workers[0], "b") == count(workers[0], "c") == 0
     assert not list(tmp_path.glob("state*/*.spares"))
