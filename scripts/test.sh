@@ -9,6 +9,7 @@
 #   --all       also sanitizers, browser, deployment, earlier releases, floods, benchmarks and long fault runs.
 #               It installs PostgreSQL, sshd, Chromium and more
 #   --rest      what --all adds
+#   --part NAME one part of that, such as main or databases (tests/support/parts.py)
 #   --prepare   installs and builds for --all, and runs nothing
 #
 # Files and folders that the arguments name run whole, also without --all. Only the extension is built for them,
@@ -32,6 +33,10 @@ for argument in "$@"; do
         --quick) part=quick ;;
         --all) part=all ;;
         --rest) part=rest ;;
+        --part | --part=*)
+            part=all
+            arguments+=("$argument")
+            ;;
         --prepare) part=none ;;
         *)
             arguments+=("$argument")

@@ -39,12 +39,13 @@ os.environ["SSL_CERT_FILE"] = str(ROOT / "tests/support/authority.pem")
 
 
 def pytest_addoption(parser):
-    parser.addoption("--part", choices=("plain", "rest"), help="only the tests of plain scripts/test.sh, or the others")
+    parser.addoption("--part", choices=parts.CHOICES, help="only the tests of this part (tests/support/parts.py)")
 
 
 def pytest_ignore_collect(collection_path, config):
-    if config.getoption("part") == "plain" and collection_path.match("test_*.py"):
-        return None if parts.may_have_plain_tests(collection_path) else True
+    chosen = parts.CHOICES.get(config.getoption("part"))
+    if chosen and collection_path.match("test_*.py"):
+        return None if any(parts.may_have_tests_of(part, collection_path) for part in chosen) else True
     return None
 
 
@@ -77,12 +78,9 @@ def is_alone(item):
 
 def pytest_collection_modifyitems(config, items):
     """Tests marked `alone` come first. So one process gets them all, and the others wait only once."""
-    if part := config.getoption("part"):
-        divided = {"plain": [], "rest": []}
-        for item in items:
-            divided["plain" if parts.is_plain(item) else "rest"].append(item)
-        items[:] = divided.pop(part)
-        config.hook.pytest_deselected(items=divided.popitem()[1])
+    if chosen := parts.CHOICES.get(config.getoption("part")):
+        config.hook.pytest_deselected(items=[item for item in items if parts.part_of(item) not in chosen])
+        items[:] = [item for item in items if parts.part_of(item) in chosen]
     items.sort(key=lambda item: not is_alone(item))
 
 

@@ -1,4 +1,4 @@
-# The steps of .ci/run on the systems we support, the oldest, newest and a free-threaded Python, and the two
+# The gate of .ci/run on the systems we support, the oldest, newest and a free-threaded Python, and the two
 # commands from a clean tree.
 name: test
 on:
@@ -20,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         container: ["debian:12", "debian:13", "ubuntu:22.04", "ubuntu:24.04"]
-        steps: [lint website fuzz, plain, sanitize, rest]
+        steps: [lint website, plain, main]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:

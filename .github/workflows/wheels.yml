@@ -38,9 +38,13 @@ jobs:
           name: source
           path: dist/*.tar.gz
 
+  full:
+    if: github.ref_type == 'tag'
+    uses: ./.github/workflows/full.yml
+
   release:
     if: github.ref_type == 'tag'
-    needs: [wheels, debian]
+    needs: [wheels, debian, full]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

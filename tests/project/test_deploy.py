@@ -148,6 +148,9 @@ def test_workflows_are_valid_and_their_scripts_exist():
     for path in (ROOT / ".github" / "workflows").glob("*.yml"):
         workflow = yaml.safe_load(path.read_text())
         for job in workflow["jobs"].values():
+            if "uses" in job:       # it calls another workflow
+                called.add(job["uses"])
+                continue
             assert job["timeout-minutes"] > 0
             for step in job["steps"]:
                 called |= set(re.findall(r"(?:scripts|deploy|\.ci)/[\w./-]+", step.get("run", "")))

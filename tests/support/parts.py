@@ -1,18 +1,36 @@
-"""Divides the tests into two parts: `--part plain`, which scripts/test.sh runs without options, and `--part rest`.
+"""Divides the tests into parts, which pytest's option `--part` selects. Each test belongs to exactly one.
 
-A test is plain if it is marked `quick` or tests/plain.txt lists it, unless it is marked `slow` or `alone`, or uses the
-browser or PostgreSQL.
+- `plain` is what scripts/test.sh runs without options. A test is plain if it is marked `quick` or tests/plain.txt lists
+  it, unless it is marked `slow` or `alone`, or uses the browser or PostgreSQL.
+- `main` has the further tests that tests/main.txt lists. CI's gate runs these two parts.
+- Each other test belongs to the part of the full run that has its file or folder in `FULL`.
 """
 
+import re
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[1]
+FULL = {
+    "caches": "cache dependent functions keys results",
+    "databases": "locks neighbours rows slices tables transactions",
+    "web": "apps demo integrations pages patches responses tenants",
+    "fleet": "attacks fleet processes",
+    "coordination": "leases messages owned",
+    "releases": "releases",
+    "project": "deploy project scripts",
+    "benchmarks": "project/test_bench.py",
+}
+PART_OF_PATH = {TESTS / path: part for part, paths in FULL.items() for path in paths.split()}
+ALL = ("plain", "main", *FULL)
+# The values of `--part`, with the parts that each one selects.
+CHOICES = {part: {part} for part in ALL} | {"rest": set(ALL) - {"plain"}}
 
 
-def read_list():
-    """Return the names of the tests that plain.txt lists, by file. An empty set means all tests of the file."""
-    listed, names = {}, None
-    for line in (TESTS / "plain.txt").read_text().splitlines():
+def read_list(name):
+    """Return the names of the tests in a list, by file. An empty set means all tests of the file."""
+    listed = {}
+    names = None
+    for line in (TESTS / name).read_text().splitlines():
         if line.startswith(" "):
             names.add(line.strip())
         elif line and not line.startswith("#"):
@@ -20,15 +38,38 @@ def read_list():
     return listed
 
 
-LISTED = read_list()
+PLAIN = read_list("plain.txt")
+MAIN = read_list("main.txt")
 
 
-def may_have_plain_tests(file):
-    """Return whether a file may have plain tests.
+def matches(name, item):
+    """Return whether a name in a list stands for this test. A `*` in the name stands for any text."""
+    pattern = ".*".join(map(re.escape, name.split("*")))
+    return name == item.originalname or re.fullmatch(pattern, item.name) is not None
+
+
+def is_listed(item, listed):
+    if item.path not in listed:
+        return False
+    names = listed[item.path]
+    return not names or any(matches(name, item) for name in names)
+
+
+def full_part_of(file):
+    """Return the part of the full run to which a file belongs, or None."""
+    return PART_OF_PATH.get(file) or PART_OF_PATH.get(file.parent)
+
+
+def may_have_tests_of(part, file):
+    """Return whether a file may have tests of a part.
 
     Other files are not imported, because they may need packages that the plain part does not install.
     """
-    return file in LISTED or "mark.quick" in file.read_text()
+    if part == "plain":
+        return file in PLAIN or "mark.quick" in file.read_text()
+    if part == "main":
+        return file in MAIN
+    return part == full_part_of(file)
 
 
 def is_plain(item):
@@ -37,5 +78,12 @@ def is_plain(item):
     uses_postgresql = any(type(value) is str and value == "postgresql" for value in parameters)
     if markers & {"slow", "alone"} or "open_page" in item.fixturenames or uses_postgresql:
         return False
-    names = LISTED.get(item.path)
-    return "quick" in markers or names is not None and (not names or bool(names & {item.name, item.originalname}))
+    return "quick" in markers or is_listed(item, PLAIN)
+
+
+def part_of(item):
+    if is_plain(item):
+        return "plain"
+    if is_listed(item, MAIN):
+        return "main"
+    return full_part_of(item.path)
