@@ -4,8 +4,8 @@
 
 #include "core/replication/replication.h"
 
-/* Return whether this node has the receipt of a successful attempt at the atomic write for which the waiter waits at
- * `caller`, and put its sum into `sum`. */
+/* Return whether this node has applied an atomic write successfully, according to its receipts (receipts.c). If so,
+ * `sum` gets the write's numeric result. The write is identified by its waiter on the node `caller`. */
 bool replication_has_attempt(const struct replication *, const struct replication *caller, const struct waiter *, int64_t *sum);
 
 #endif

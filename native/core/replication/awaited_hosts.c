@@ -1,4 +1,7 @@
-/* The hosts for which a fleet waits after its start (rule 1 of restarts.h). */
+/* Waiting for the other hosts after the whole fleet has restarted (rule 1 of restarts.h).
+ *
+ * A node saves the list of hosts that it knows. After a restart, their files may hold any key. So the node reports a
+ * key as missing only when those hosts have joined, or START_WAIT_MS has passed. */
 #include "core/membership/host_names.h"
 #include "core/replication/replication_state.h"
 #include "core/replication/restarts.h"
@@ -22,7 +25,8 @@ static bool has_member(const struct member_list *list, const struct known_host *
     return false;
 }
 
-/* Add a host, unless it is known. In a full table, it takes the place of the one that has been away longest. */
+/* Add a host to the table, unless it is there already. If the table is full, the new host replaces the host that has
+ * been away longest. If no host is away, the new host is not added. */
 static void add_host(struct replication *r, const struct known_host *host)
 {
     struct known_host *place = NULL;
@@ -51,7 +55,9 @@ void awaited_hosts_follow(struct replication *r)
     const struct member_list *list = r->view->list;
 
     if (list && list->self >= 0) {
-        if (!r->hosts.wait_until_ms)        /* a guest may outlive the workers, and goes by what the next ones say */
+        /* Set the deadline of the wait at the first member list. A guest gets no deadline: it may outlive the
+         * workers, and then waits whenever the next workers say that they wait. */
+        if (!r->hosts.wait_until_ms)
             r->hosts.wait_until_ms = list->members[list->self].guest ? NEVER_MS : r->now_ms + START_WAIT_MS;
         for (const struct listed_member *m = list->members; m < list->members + list->count; m++) {
             if (is_worker(m) && member_list_is_elsewhere(list, m))
@@ -90,16 +96,20 @@ bool awaited_hosts_is_container(struct replication *r, const struct addr *addr)
     return false;
 }
 
-/* The wait. */
+/* Deciding whether to wait for other hosts. */
 
-/* Return whether the partner has run since before this host's stop, and so has inherited from all that have left. */
+/* Return whether the partner is a worker that kept running while this host was stopped. Such a worker has received
+ * the entries of all workers that left, so there is no need to wait for their hosts. */
 static bool has_outlived_stop(const struct replication *r, const struct partner *p)
 {
     return is_worker(p->member) && !p->member->draining && !p->sync.waits && p->member->started_ms < r->hosts.stopped_wall_ms;
 }
 
-/* Return whether the fleet has stopped, as far as this node knows. Only a worker that has answered settles the matter,
- * because the member list may still have some that have ended. */
+/* Return whether the whole fleet was stopped before this node started, as far as this node knows. Also shorten the
+ * wait for hosts, so that it counts from the start of the oldest worker.
+ *
+ * The result is false if a listed worker has kept running through the stop. That finding becomes permanent only once
+ * the worker has answered, because the member list may still contain workers that have exited. */
 static bool follow_elders(struct replication *r)
 {
     bool has_stopped = r->hosts.stopped_wall_ms;
@@ -123,7 +133,8 @@ static bool has_arrived(const struct replication *r, const struct known_host *h)
            (has_member(r->view->list, h, is_owner) || (!h->is_named && r->shortage.hosts >= r->hosts.count_at_stop));
 }
 
-/* Stop awaiting the hosts that need no wait any more, and return whether any is left. */
+/* Return whether any host is still awaited. First stop waiting for the hosts that have arrived, or for all hosts if
+ * the wait is over. */
 static bool lacks_host(struct replication *r)
 {
     bool is_over = !r->hosts.stopped_wall_ms || r->now_ms >= r->hosts.wait_until_ms, lacks = false;
@@ -143,7 +154,9 @@ void awaited_hosts_tick(struct replication *r)
     r->hosts.waits = v->awaits_hosts = false;
     if (!v->list || v->list->self < 0)
         return;
-    if (!is_worker(&v->list->members[v->list->self]))       /* a command must not wait while all workers are stopped */
+    /* Only workers wait for the saved hosts. Otherwise a command-line process would block while all workers are
+     * stopped. */
+    if (!is_worker(&v->list->members[v->list->self]))
         r->hosts.stopped_wall_ms = 0;
     bool has_stopped = r->now_ms < r->hosts.wait_until_ms && follow_elders(r);
     bool lacks_values = lacks_host(r) || (has_stopped && spares_are_pending(r));
@@ -154,15 +167,18 @@ void awaited_hosts_tick(struct replication *r)
         v->awaits_hosts |= p->sync.waits && wall_ms(r) < p->member->started_ms + START_WAIT_MS + POLL_MS;
     if (v->awaits_hosts) {
         v->awaited_hosts_ms = r->now_ms;
-        patience_note_progress(&v->patience, r->now_ms);        /* this wait has a limit of its own */
+        /* Keep waiting requests from timing out. The wait for hosts has its own deadline. */
+        patience_note_progress(&v->patience, r->now_ms);
         partners_due(r, min_u64(r->now_ms + POLL_MS, r->hosts.wait_until_ms));
     }
 }
 
-/* The saved list. */
+/* Saving and restoring the list of hosts. */
 
-/* Return whether the host may have files that the next fleet needs. One that has left this node its entries has none,
- * unless it has saved spares. */
+/* Return whether the host may have files that the fleet needs after a restart.
+ *
+ * Any present or awaited host may, except a container. A host that has left has handed its entries over. It counts
+ * only if it left recently and may have saved spares: values for which the other hosts lacked room (restarts.h). */
 static bool may_have_files(const struct replication *r, const struct known_host *h)
 {
     bool has_just_left = h->left_ms && r->now_ms < h->left_ms + r->config.horizon_ms;

@@ -1,19 +1,24 @@
-/* Blind loads: a key has a set value, and is loaded all the same, because both of its replicas are out of reach.
+/* Detects blind loads. A load is *blind* if it computes a value for a key that already has a set value, because both
+ * replicas of the key are unreachable.
  *
- * The set value wins at the repair. But it is no new write, so nobody is told of it. This file finds such loads, so that
- * nothing outlives them: the members drop their copies, and dependent results get a new epoch (step 10 of store/ledger.h).
+ * When the nodes reconnect, the set value replaces the loaded result. That is not a new write, so nothing
+ * invalidates the result's copies, or other results that were computed from it. This file does so: all members drop
+ * their copies, and a new epoch invalidates all dependent results (step 10 of store/ledger.h).
  *
  * A node that loads in place of silent replicas knows that it may be blind, and keeps the result only briefly
  * (cache/results.c). The other cases show afterwards, in one of two ways:
  *
- *   - The repair brings a set value and a later load of its key together.
- *   - Two sides meet that have given up two members or more. Their loads may have been evicted since.
+ *   - A merge finds both a set value and a result that was loaded later for the same key.
+ *   - A partition heals during which two or more members were declared dead. Blind loads are then assumed, because
+ *     their results may have been evicted, so that no merge would find them.
  */
 #include "core/replication/replication_state.h"
 
-/* A loaded result may be served until its holder's view has settled, so the epoch begins no sooner than this. */
+/* The delay between suspecting a blind load and invalidating all dependent results by a new epoch. The epoch must
+ * not begin sooner, because a node may serve the blindly loaded result until its handoffs are complete. */
 #define REPAIR_MS LEDGER_UNHEARD_MS
-/* Replicas let a set value expire at slightly different times. A load that comes within this time has missed nothing. */
+/* A set value that expires within this time does not count as missed by a load. Replicas expire a value at slightly
+ * different times, so the load may have been a correct reaction to the expiry. */
 #define EXPIRY_MS 1000u
 
 void blind_loads_suspect(struct replication *r)
@@ -25,7 +30,7 @@ void blind_loads_suspect(struct replication *r)
     partners_due(r, r->ledgers.renewal_ms);
 }
 
-/* Return whether the loaded result has missed the set value. */
+/* Return whether `loaded` was computed although the value `set` already existed and should have been served. */
 static bool has_missed(const struct replication *r, const struct store_item *loaded, const struct store_item *set)
 {
     return loaded->version <= set->version && loaded->stored_ms >= set->stored_ms && set->expires_ms > r->now_ms + EXPIRY_MS;
@@ -40,7 +45,8 @@ static bool reveals_blind_load(const struct replication *r, const struct store_i
     struct store_item own = {.version = held->version, .stored_ms = held->stored_ms, .expires_ms = held->expires_ms};
     if (item->is_set)
         return has_missed(r, &own, item) || flights_has_load(r->config.flights, item->key, item->channel_hash);
-    /* In a calm fleet, an owner that sends its backup such a load has evicted the set value. */
+    /* A loaded result has arrived, and this node holds a set value. That counts as blind only in a handoff or while
+     * the members change. Otherwise the owner has simply evicted the set value, and then loaded the key. */
     return (item->is_imported || !r->view->settled) && has_missed(r, item, &own);
 }
 
@@ -64,6 +70,7 @@ void blind_loads_tick(struct replication *r)
         return;
     }
     l->renewal_ms = 0;
-    if (dependents_ledger(r->store)->epoch < l->renewal_epoch)      /* else another node has begun it */
+    /* Begin the new epoch, unless another node has done so already. */
+    if (dependents_ledger(r->store)->epoch < l->renewal_epoch)
         ledgers_begin_epoch(r);
 }

@@ -12,8 +12,10 @@
  */
 #include "core/replication/replication_state.h"
 
-#define STEP_MAX 512u           /* a version exceeds the last by a random number of steps below this */
-#define LAG_MS 2u  /* a clock stays so far behind a faster one, or rounding would let them drive each other on */
+#define STEP_MAX 512u           /* the exclusive limit of the random number of steps that a new version skips */
+/* When this clock catches up with a faster clock, it stays this far behind. Without the lag, rounding errors would
+ * make two clocks push each other forward. */
+#define LAG_MS 2u
 /* A clock that is more than FAR_MS behind takes the other clock's time exactly, without the lag. It does so only once,
  * because it is no longer far behind afterwards. */
 #define FAR_MS 16u
@@ -30,7 +32,8 @@ uint64_t versions_now(const struct replication *r)
 
 const uint64_t *replication_clock_ahead_ms(const struct replication *r) { return &r->ahead_ms; }
 
-/* Advance the clock beyond the last mark. Marks also reach the store in bulk, without replica_merge. */
+/* Advance the clock to the version of the latest mark (a tag invalidation) in the store. replica_merge does that for
+ * single marks, but marks that arrive in bulk bypass it. */
 static void hear_marks(struct replication *r) { versions_hear(r, store_marks(r->store)->last_id); }
 
 uint64_t versions_next(struct replication *r, uint64_t known)
@@ -45,9 +48,13 @@ uint64_t versions_next(struct replication *r, uint64_t known)
     return version;
 }
 
-/* A value that is derived from another must lose against any set or delete that replaced the other,
- * or a touch would revive a session that was deleted elsewhere. So its version moves on a million times
- * slower than the clock. Of two lines of increments, the one that went on longer still wins. */
+/* Make the version for a value that is derived from an existing value, as by `incr` or `touch`. The existing value
+ * has the version `found`, and is `age_ms` old.
+ *
+ * The new version is only slightly above `found`, so that it loses against any set or delete that this node has
+ * missed. Otherwise a touch could revive a session that was deleted elsewhere. The version still grows with
+ * `age_ms`, about a million times slower than the clock. So if two nodes increment a key independently, the node
+ * that went on longer wins. */
 uint64_t versions_successor(struct replication *r, uint64_t found, uint64_t age_ms)
 {
     if (has_legacy(r) || !keeps_rule(r, RULE_SUCCESSOR))
@@ -56,9 +63,11 @@ uint64_t versions_successor(struct replication *r, uint64_t found, uint64_t age_
     return beyond(found, age_ms);
 }
 
-/* Move the clock forward if it is behind `time_ms`: exactly to that time if it is far behind, and otherwise to LAG_MS
- * before it. After the wall clock was set back, each new worker takes its time from a peer or a file. If each of them
- * kept a lag, the lags would add up, and reorder the writes on the two sides of a partition. */
+/* Move the clock forward if it is behind `time_ms`. Normally it stops LAG_MS short of that time.
+ *
+ * A clock that is more than FAR_MS behind moves exactly to `time_ms`. This happens after the wall clock was set
+ * back, when each new worker takes its time from a peer or a file. If each worker kept a lag, the lags would add up,
+ * and reorder the writes on the two sides of a partition. */
 static void catch_up(struct replication *r, uint64_t time_ms)
 {
     struct lifetime *life = &r->side.lifetime;
@@ -67,8 +76,10 @@ static void catch_up(struct replication *r, uint64_t time_ms)
         return;
     uint64_t behind_ms = time_ms - (r->ahead_ms + r->now_ms), step_ms = behind_ms - (behind_ms > FAR_MS ? 0 : LAG_MS);
     r->ahead_ms += step_ms;
-    /* A step is no time that this side has run. Else a worker that starts after the clock was set back would
-     * seem older than a restored fleet, and empty it. Restored sides compare their times exactly, so theirs stay. */
+    /* Shift the recorded start time along with the clock, so that the jump does not count as uptime (lifetime.h).
+     * Otherwise a worker that starts after the wall clock was set back would seem older than a restored fleet, and
+     * make that fleet drop its entries. After a restore the times stay unchanged, because restored nodes compare
+     * them exactly. */
     if (life->started_ms && !lifetime_down_ms(*life))
         *life = (struct lifetime){life->saved_ms + step_ms, life->started_ms + step_ms};
 }
@@ -102,7 +113,8 @@ void versions_resume(struct replication *r, uint64_t version, uint64_t age_ms)
 void versions_follow_wall(struct replication *r, uint64_t wall_ms)
 {
     hear_marks(r);
-    /* The caller reads the two clocks one after the other, and may stall in between. */
+    /* Follow the wall clock only if it has jumped by more than CLOCK_SKEW_MS_MAX. A smaller difference may just mean
+     * that the caller has stalled between reading the two clocks. */
     bool stepped = wall_ms > r->wall_ahead_ms + r->now_ms + CLOCK_SKEW_MS_MAX;
 
     if (stepped) {

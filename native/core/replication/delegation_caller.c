@@ -3,9 +3,10 @@
 
 #include "core/replication/call_state.h"
 
-/* Owners keep finished writes until they are told. That happens after PEER_TIMEOUT, or when one of these is reached. */
-#define FINISHED_RUNS_MAX 64u                   /* finished runs of one owner */
-#define FINISHED_BYTES_MAX REQUEST_BYTES_MAX    /* bytes of the finished runs of all owners */
+/* An owner keeps a delegated write in memory until the caller reports it as finished. The caller collects these
+ * reports, and sends them after PEER_TIMEOUT, or as soon as one of the following limits is reached. */
+#define FINISHED_RUNS_MAX 64u                   /* the number of unreported writes for one owner */
+#define FINISHED_BYTES_MAX REQUEST_BYTES_MAX    /* the size of the unreported writes for all owners */
 
 #define FOREACH_ITEM(c, item) for (struct call_item *item = (c)->items; item < (c)->items + (c)->count; item++)
 
@@ -27,8 +28,9 @@ static void enter_state(struct write_call *c, enum delegation_state state)
 
 /* Whether to delegate. */
 
-/* Return whether a member may be part of a delegated write. A guest may not: it may own keys without sharing the
- * journal, and its backup must then know who has written. */
+/* Return whether a member may take part in a delegated write: it must be reachable, and not be a guest. A guest may
+ * own keys without sharing the journal. Its backup then records the writes, and so must get them from the guest
+ * itself. */
 static bool takes_part(const struct listed_member *m) { return !m->guest && !m->standing.unreachable; }
 
 static bool all_take_part(const struct member_list *list)
@@ -47,7 +49,8 @@ static bool replicas_take_part(const struct replication *r, const struct write_c
 
     member_list_rank(list, channel_hash, 2, at);
     const struct listed_member *owner = &list->members[at[0]], *backup = &list->members[at[1]];
-    /* A caller that owns the key delegates only so that it can append while the backup works. */
+    /* If the caller owns the only key, delegation saves no request. Its one gain is that the append to the journal
+     * overlaps with the backup's work, which needs a journal and no Redis. */
     if (c->count == 1 && owner->self && (!wal_is_awaited(r) || *r->config.has_tier))
         return false;
     const struct partner *p = is_atomic(c) && !backup->self ? partners_find(r, backup->node_id) : NULL;
@@ -69,7 +72,9 @@ void delegation_begin(struct replication *r, struct write_call *c, bool caller_b
         if (!replicas_take_part(r, c, item->it.item.channel_hash))
             return;
     }
-    /* A caller on an event loop would need one more iteration, so it delegates only if that saves requests. */
+    /* Delegate only if that is faster. With local copies, it is for a batch. Without copies, it always is for a
+     * blocked thread. An event loop needs an extra iteration, so it delegates only if that saves requests: with more
+     * keys than possible owners. */
     bool pays = has_copies ? c->count > 1 && all_take_part(list) : caller_blocks || c->count > list->candidates;
     if (!pays || bytes > REQUEST_BYTES_MAX)
         return;
@@ -106,7 +111,8 @@ static void ignore_answer(struct replication *r, const struct request_sent *q, c
     (void)r, (void)q, (void)m, (void)value;
 }
 
-/* The REPLICATEs go on without the call, so that this node learns who is unreachable. */
+/* Stop delegating for this call. REPLICATEs that are under way to other members are detached from the call instead
+ * of being cancelled, so that their timeouts still show which members are unreachable. */
 void delegation_stop(struct replication *r, struct write_call *c)
 {
     enter_state(c, DELEGATION_OFF);
@@ -125,8 +131,8 @@ void delegation_stop(struct replication *r, struct write_call *c)
 
 /* Requests. */
 
-/* Send a REPLICATE or HANDBACK with the page, which is empty afterwards. If `to` is NULL, this node handles it
- * itself. */
+/* Send a REPLICATE or HANDBACK with `page` as its value, and leave `page` empty. If `to` is NULL, the request is for
+ * this node, and its handler is called directly. */
 static void send_page(struct replication *r, struct request_sent *q, const struct listed_member *to,
                       struct message *m, struct page *page)
 {
@@ -147,7 +153,7 @@ static void send_page(struct replication *r, struct request_sent *q, const struc
     blob_unref(value);
 }
 
-/* Telling the other nodes. */
+/* Sending the write to the backups and the other members. */
 
 static void told(struct replication *r, const struct request_sent *q, const struct message *m, struct blob *value)
 {
@@ -194,7 +200,8 @@ static void put_sets(const struct replication *r, struct write_call *c, const st
     }
 }
 
-/* Send a member the values and notices that are meant for it. Returns false if memory is short. */
+/* Send one REPLICATE to `to`, with the values of which it is the backup, and any notices that make it drop its
+ * copies. Sends nothing if there are neither. Returns false if memory is short. */
 static bool tell(struct replication *r, struct write_call *c, const struct listed_member *to)
 {
     struct request_sent how = {.done = told, .owner = c, .client = c->waiter->client};
@@ -223,7 +230,9 @@ static void find_backups(const struct member_list *list, struct write_call *c)
     }
 }
 
-/* Send the call's next round of REPLICATEs. The notices go with the values, or in a second round (spread.c). */
+/* Send the call's next round of REPLICATEs. The first round sends the values to the backups. If the keys may have
+ * local copies, the other members get notices, which make them drop those copies. The notices go out in the first
+ * round too, unless they must wait until the backups have the write (torn_writes.h). */
 static void tell_next(struct replication *r, struct write_call *c)
 {
     const struct member_list *list = r->view->list;
@@ -242,7 +251,7 @@ static void tell_next(struct replication *r, struct write_call *c)
         delegation_stop(r, c);
 }
 
-/* Appending in place of the owners. */
+/* Appending to the journal in place of the owners. */
 
 static bool lacks_record(const struct call_item *item) { return item->state == ITEM_DELEGATED && item->needs_record; }
 
@@ -274,14 +283,15 @@ void delegation_recorded(struct replication *r, struct wal_waiter *records, bool
     caller_go_on(r, c);
 }
 
-/* The end of each owner's run. */
+/* Ending the delegation: each owner's write is either reported as finished or handed back. */
 
 static bool shares_run(const struct call_item *item, struct owners_run run)
 {
     return item->state == ITEM_DELEGATED && item->run.node_id == run.node_id && item->run.id == run.id;
 }
 
-/* Ask the owner of a run to spread it after all. If the owner has gone, the items are sent anew. */
+/* Ask the owner to replicate a delegated write itself, by a HANDBACK. If the owner is no longer a member, or memory
+ * is short, the items are marked as unsent, so that the call sends them again. */
 static void hand_back(struct replication *r, struct write_call *c, struct owners_run run)
 {
     const struct partner *p = partners_find(r, run.node_id);
@@ -301,7 +311,8 @@ static void hand_back(struct replication *r, struct write_call *c, struct owners
     send_page(r, q, p ? p->member : NULL, &m, &page);
 }
 
-/* Tell an owner which of its runs this node has finished. If that message is lost, the owner only repeats the work. */
+/* Tell the owner `p` which of its delegated writes this node has finished. The message is not retried: if it is
+ * lost, the owner replicates those writes again, which is harmless. */
 static void send_finished(struct replication *r, struct partner *p)
 {
     struct request_sent how = {.done = ignore_answer};
@@ -368,7 +379,8 @@ void delegation_go_on(struct replication *r, struct write_call *c)
     }
 }
 
-/* A change of members does not wait for the timer, because this node or an owner may be about to leave. */
+/* Report the finished writes to their owners when the timer is due. During a change of members, report them at once,
+ * because this node or an owner may be about to leave. */
 void delegation_tick(struct replication *r)
 {
     if (r->now_ms < r->finished.due_ms && (r->view->settled || r->finished.due_ms == NEVER_MS)) {

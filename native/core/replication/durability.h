@@ -42,62 +42,77 @@
 #include "core/base/base.h"
 #include "core/base/limits.h"
 
-/* A caller's append (A1, A4).
+/* The time limit for a caller that appends a write to the journal in place of the owner (A1 and A4 above). It
+ * prevents this race:
  *
  *   1. Owner and backup answer, and die.
  *   2. Their successors read the files.
  *   3. The caller appends, and confirms a write that no store has.
  *
- * So that append counts only if it takes less than this, and a recovery waits as long before it reads. */
+ * So the caller's append counts only if it takes less than this time, and a recovery waits equally long before it
+ * reads the files. */
 #define WAL_PROMPT_MS 40u
 
-/* A late record (B2).
+/* The next three limits keep a delayed journal record from reviving a deleted value (B2 above), as in this race:
  *
  *   1. A node applies a set, and stalls before it appends.
  *   2. The others delete the key, and a compaction drops that tombstone.
  *   3. The node wakes and appends, and the next recovery brings the value back.
  */
-#define WAL_FRESH_MS 7500u          /* a write that is older gets no first record, and is left to the repair */
-#define PASSED_BY_MS 15000u         /* a record or a node that has stalled so long through a compaction does not count */
-#define TOMBSTONE_MS_MIN 30000u     /* a compaction keeps younger tombstones, whatever room they take */
+/* A write that is older than this and has no journal record yet is not appended. It is left to the repair between
+ * replicas. */
+#define WAL_FRESH_MS 7500u
+/* If a record or a node has been delayed for this long while the journal was compacted, its data is not trusted,
+ * because tombstones of later deletes may be gone. */
+#define PASSED_BY_MS 15000u
+#define TOMBSTONE_MS_MIN 30000u     /* a compaction keeps all tombstones younger than this, whatever their size */
 
 static_assert(WAL_FRESH_MS + PASSED_BY_MS < TOMBSTONE_MS_MIN, "a late record meets the tombstones of later deletes");
 static_assert(WAL_PROMPT_MS < WAL_FRESH_MS, "an owner may still record what its caller has appended too slowly");
 
-/* A power loss (A4). A guest that owns keys may be the last process, so it syncs before it confirms.
- * Assumed: a sync takes less than the rest of POWER_LOSS_MS, and the disk keeps what it has acknowledged. */
-#define POWER_LOSS_MS 2000u         /* the promise: a power loss costs only writes that are younger */
-#define SYNC_EVERY_MS 1000u         /* a sync begins at least so often; it is due after half of this */
-#define JOURNAL_MAINTENANCE_MS 500u /* journal_maintain is called at least so often */
+/* The next three constants limit what a power loss can cost (A4 above). The journal is synced to disk periodically.
+ * A guest that owns keys syncs before it confirms a write, because it may be the last process.
+ *
+ * Assumed: a sync takes less than POWER_LOSS_MS - SYNC_EVERY_MS, and the disk keeps what it has acknowledged. */
+#define POWER_LOSS_MS 2000u         /* the guarantee: a power loss loses only writes younger than this */
+#define SYNC_EVERY_MS 1000u         /* the longest time between the starts of two syncs; one is due after half of it */
+#define JOURNAL_MAINTENANCE_MS 500u /* the longest time between two calls of journal_maintain */
 
 static_assert(SYNC_EVERY_MS / 2 + JOURNAL_MAINTENANCE_MS <= SYNC_EVERY_MS, "a sync begins in time");
 static_assert(2 * SYNC_EVERY_MS <= POWER_LOSS_MS, "the disk has as long again");
 
-/* A worker without a marker (A5, B3).
- * Assumed: a process of this host that has ended is no member after OUTSIDER_SILENT_MS. Else good files are voided. */
-#define OUTSIDER_MARKER_MS 300u     /* a new worker's marker may be on its way for so long */
-#define OUTSIDER_SILENT_MS 15000u   /* after so long, such a worker voids the files even if it answers nothing */
+/* Time limits for an *outsider*: a worker of this host that has no marker file in the journal's directory. Its
+ * writes bypass the journal, so the files must be declared void (A5 and B3 above).
+ *
+ * Assumed: a process of this host leaves the member list within OUTSIDER_SILENT_MS of its exit. Otherwise it is
+ * mistaken for an outsider, and good files are voided. */
+#define OUTSIDER_MARKER_MS 300u     /* how long a new worker may take to create its marker */
+#define OUTSIDER_SILENT_MS 15000u   /* after this time, an outsider voids the files even if it has never answered */
 
 static_assert(OUTSIDER_MARKER_MS < JOINING_MS, "a new worker owns nothing while its marker is awaited");
 
-/* An absence (A3, B1).
- * Assumed: membership declares a living node dead no sooner than STALLED_MS, which is its shortest suspicion less one
- * protocol period, and an unreachable one no later than SUSPICION_MS. */
-#define STALLED_MS 2500u            /* a node that wakes after so long doubts its entries */
-#define SUSPICION_MS 60000u         /* replicas keep a tombstone so much longer than the horizon */
-#define SIDE_RECORD_EVERY_MS 10000u /* a journal that is written to gets a side record so often */
+/* Time limits for a node that is stalled or cut off from the others (A3 and B1 above).
+ *
+ * Assumed: the membership protocol declares a silent node dead no sooner than STALLED_MS (its shortest suspicion
+ * minus one protocol period), and no later than SUSPICION_MS. */
+#define STALLED_MS 2500u            /* after a stall of this length, a node treats its entries as possibly stale */
+#define SUSPICION_MS 60000u         /* replicas keep a tombstone for the horizon plus this time */
+#define SIDE_RECORD_EVERY_MS 10000u /* the interval between side records (side_record.h) in an active journal */
 
 static_assert(STALLED_MS < WAL_FRESH_MS, "a stall that makes a write too old for a record is noticed");
 static_assert(SIDE_RECORD_EVERY_MS < TOMBSTONE_MS_MIN, "a compaction keeps the side's record, which is a tombstone");
 static_assert(TOMBSTONE_MS_MIN <= HORIZON_MS && 2 * SUSPICION_MS <= HORIZON_MS, "the horizon is the longest memory");
 
-/* Writes that Redis may lack (B4).
- * Assumed: within TIER_AFTERMATH_MS of an outage's end, each member has sent its queue or has been missed. */
+/* Time limits for repairing writes that may not have reached Redis (B4 above).
+ *
+ * Assumed: within TIER_AFTERMATH_MS after an outage of Redis, each member has either sent its queued writes, or the
+ * other members have noticed that it is gone. */
 #define TIER_ECHO_MS 500u           /* the backup repeats a write in Redis after this delay */
-#define TIER_HEARTBEAT_MS 1000u     /* each process sends Redis a heartbeat so often */
-#define TIER_GAP_MS 3000u           /* so long without any heartbeat is an outage */
-#define TIER_REPEAT_MS 5000u        /* a recovery repeats so much of the end of each file */
-#define TIER_AFTERMATH_MS 10000u  /* a member that vanishes so soon after an outage may have had writes queued */
+#define TIER_HEARTBEAT_MS 1000u     /* the interval between a process's heartbeats to Redis */
+#define TIER_GAP_MS 3000u           /* a gap of this length without any heartbeat counts as an outage */
+#define TIER_REPEAT_MS 5000u        /* a recovery repeats in Redis the writes of this last period of each file */
+/* A member that vanishes within this time after an outage may still have had writes queued for Redis. */
+#define TIER_AFTERMATH_MS 10000u
 
 static_assert(2 * TIER_HEARTBEAT_MS < TIER_GAP_MS, "one late heartbeat is no outage");
 static_assert(TIER_GAP_MS + TIER_ECHO_MS < TIER_REPEAT_MS, "a write is repeated, or the epoch rises");

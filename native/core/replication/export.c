@@ -2,9 +2,9 @@
 #include "core/replication/replication_state.h"
 #include "core/replication/side_record.h"
 
-/* The key of a pseudo entry that carries the clock. Each page of replicas begins with the notice of a delete of this
- * key, whose version is the clock. So even a file without entries tells the time. To release 0.2.0 it is a delete
- * like any other. */
+/* The key of a pseudo entry that saves the version clock in a snapshot. Each page of entries begins with a delete of
+ * this key, whose version is the current clock. So even a snapshot without entries restores the clock. Release 0.2.0
+ * reads the pseudo entry as an ordinary delete. */
 #define CLOCK_KEY span_of("\0clock", 6)
 
 static void put_kind(struct page *page, uint8_t kind) { page_put(page, span_of(&kind, 1)); }
@@ -82,8 +82,8 @@ void export_share(struct replication *r)
     partners_doubt(r);
 }
 
-/* Return whether a set or delete was made shortly before its page was exported. The answer is false if its time lies
- * before this clock's zero, as after a reboot. */
+/* Return whether `e` is a set or delete that was made within TIER_REPEAT_MS before its page was exported, so that
+ * Redis may have missed it. Returns false if the write predates the zero of the monotonic clock, as after a reboot. */
 static bool is_recent_write(const struct replica *e, uint64_t elapsed_ms, uint64_t now_ms)
 {
     return (e->item.is_set || !e->has_value) && e->item.stored_ms && e->item.stored_ms + elapsed_ms + TIER_REPEAT_MS > now_ms;
@@ -111,7 +111,8 @@ bool replication_import(struct replication *r, struct span page, uint64_t elapse
         else if (replica_merge(r, &e, FROM_SNAPSHOT) && is_recent_write(&e, elapsed_ms, now_ms))
             tier_repeat_later(r, &e);
     }
-    if (kind == PAGE_OF_REPLICAS && !is_outdated)       /* only now is the clock where the file's would be */
+    /* Report the restore to the journal only now, after the loop has advanced the version clock to the snapshot's. */
+    if (kind == PAGE_OF_REPLICAS && !is_outdated)
         wal_restored(r, elapsed_ms);
     tier_note_files(r, elapsed_ms, now_ms);
     export_share(r);

@@ -1,4 +1,4 @@
-/* Decoding a page of entries, with a look ahead (see imports.h). */
+/* Decodes a page of entries, and prefetches their keys in the store (see imports.h). */
 #include "core/replication/imports.h"
 
 #include "core/store/prefetch.h"

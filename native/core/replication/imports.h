@@ -1,15 +1,15 @@
-/* Reading a page of entries that go into the store, from a recovery or a handoff. The store is told of the keys ahead
- * of time (store/prefetch.h). Call it under the node's lock. */
+/* An iterator over a page of entries that a recovery or a handoff puts into the store. It reads ahead, so that the
+ * store can prefetch its memory for the next keys (store/prefetch.h). Use it under the node's lock. */
 #ifndef PEERAGE_REPLICATION_IMPORTS_H
 #define PEERAGE_REPLICATION_IMPORTS_H
 
 #include "core/replication/replica.h"
 
-/* A page on its way into the store. */
+/* The state of an iteration over one page of encoded entries. */
 struct import {
     struct reader in;
-    uint64_t now_ms, elapsed_ms;    /* as for replica_decode */
-    unsigned announced;             /* the store has been told of so many of the next keys; 0 at first */
+    uint64_t now_ms, elapsed_ms;    /* the current time, and how long ago the page was written */
+    unsigned announced;             /* how many of the next keys have been prefetched; initialize it to 0 */
 };
 
 /* Decode the page's next entry. Returns false at its end, or if it is malformed. */

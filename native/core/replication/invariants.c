@@ -1,4 +1,5 @@
-/* The invariants that hold between any two calls from outside. The simulator checks them after each step of a node. */
+/* Checks the invariants of replication, which hold whenever none of its functions is running. The simulator checks
+ * them after each step of a node. */
 #include "core/replication/attempts.h"
 #include "core/replication/call_state.h"
 #include "core/replication/delegation.h"
@@ -87,7 +88,8 @@ static const char *check_run(const struct replication *r, const struct run *w)
     REQUIRE(implies(delegation_has_lost_caller(r, w), *r->config.due_ms <= r->now_ms), "a run waits for a dead caller");
     REQUIRE(implies(w->state == RUN_ASKING_TIER || w->state == RUN_BEHIND_FIRST || w->receipts, is_atomic),
             "a set or delete is run like an atomic write");
-    /* A retried atomic write may have no version: it can find its receipt after the value has gone. */
+    /* An applied write normally has a version. The exception is the retry of an atomic write that finds the receipt
+     * of its first attempt after the value itself has gone. */
     bool has_state = w->version || (is_atomic && !w->items[0].it.has_value);
     REQUIRE(implies(is_spread, has_state && (w->receipts != NULL) == is_atomic), "a run spreads an unapplied write");
     REQUIRE(list_empty(&w->wal.of) == (w->state != RUN_LOGGING), "a run does not wait for its record");

@@ -6,8 +6,8 @@
 struct key_lanes {
     struct map_link link;
     struct list line;
-    size_t writes;              /* how many writes have joined the key */
-    uint32_t used;              /* bit n is set if lane n is taken; bit 0 always is */
+    size_t writes;              /* how many writes of this key hold a lane or wait for one */
+    uint32_t used;              /* bit n is set if lane n is taken; lanes start at 1, so bit 0 is always set */
 };
 
 bool lanes_join(struct map *keys, struct lane *lane, uint64_t key_hash)

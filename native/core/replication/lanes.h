@@ -1,6 +1,8 @@
-/* Lanes: a caller has at most LANES atomic writes of one key under way, and the others wait in line.
+/* Limits a node to LANES concurrent atomic writes of one key. Each write takes a numbered slot, its *lane*, and
+ * further writes wait in a queue.
  *
- * An owner remembers one result for each caller (receipts.c), so each lane counts as a caller of its own.
+ * To recognize retries, an owner remembers the last result of each caller id (receipts.c). Concurrent writes
+ * therefore need different caller ids, and each lane provides one.
  */
 #ifndef PEERAGE_REPLICATION_LANES_H
 #define PEERAGE_REPLICATION_LANES_H
@@ -9,19 +11,19 @@
 
 #define LANES 16u
 
-/* The place of one atomic write among those of its key. All zero means that it has joined no key. */
+/* One atomic write's lane, or its place in the queue for a lane. It is all zero before lanes_join. */
 struct lane {
     struct key_lanes *key;
     struct list of_line;
-    unsigned number;            /* the lane that it has, from 1 to LANES; 0: none yet */
-    bool is_first;              /* it was called from the line, and goes back to its front if no lane is free */
+    unsigned number;            /* the write's lane, from 1 to LANES, or 0 if it has none yet */
+    bool is_first;              /* the write was woken from the queue, and returns to the front if no lane is free */
 };
 
-/* Add a write to those of its key, without a lane yet. Returns false if memory is short. */
+/* Register an atomic write for the key, without taking a lane yet. Returns false if memory is short. */
 bool lanes_join(struct map *keys, struct lane *, uint64_t key_hash);
-/* Take a free lane among the first `most`. Returns false if there is none, and the write waits in line. */
+/* Take a free lane with a number of at most `most`. If there is none, queue the write and return false. */
 bool lanes_take(struct lane *, unsigned most);
-/* Remove a write from its key. Returns the first write in line, which should now try lanes_take, or NULL. */
+/* Unregister a write, and release its lane. Returns the queued write that should now call lanes_take, or NULL. */
 struct lane *lanes_leave(struct map *keys, struct lane *);
 
 #endif

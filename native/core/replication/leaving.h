@@ -1,4 +1,5 @@
-/* What a node waits for before it leaves without an heir. Call it under the node's lock. */
+/* The check that a node makes before it shuts down with no other worker to take over its entries. Call it under the
+ * node's lock. */
 #ifndef PEERAGE_REPLICATION_LEAVING_H
 #define PEERAGE_REPLICATION_LEAVING_H
 

@@ -1,27 +1,32 @@
-/* Keeps the ledger complete: steps 4, 5, 9, 11 and 12 of store/ledger.h.
+/* Keeps this node's ledger, its record of recent invalidations, complete (steps 4, 5, 9, 11 and 12 of
+ * store/ledger.h).
  *
- * Each write that this node merges is recorded. It fetches a partner's ledger when it first meets that partner, and those
- * of all partners whenever it may have missed a write, or a run relies on a wide name that was just written. Otherwise
- * a calm fleet sends nothing. ledger_exchange.h has the states.
+ * The node records each write that it merges. It fetches a partner's ledger when it first meets that partner. It
+ * fetches all ledgers if it may have missed a write, or if a function relies on a wide name, such as a whole table,
+ * that was just invalidated. Otherwise nothing is sent. ledger_exchange.h has the states.
  *
- * There are three ways to find a gap:
+ * A *gap* is a missed invalidation that can no longer be fetched. It starts a new epoch, which invalidates all
+ * dependent results. A gap is detected in three ways:
  *
- *   - The writer knows since when a member has missed its writes, and one of the two ledgers has lost that time.
- *   - A node lacks the oldest news of a ledger that has lost some (store/ledger_format.c). That covers a partition, in
- *     which the sides forget each other.
+ *   - The writer knows since when a member has missed its writes, and the ledger of either node no longer reaches
+ *     back to that time.
+ *   - A node lacks the oldest invalidations of a ledger that has overflowed (store/ledger_format.c). That covers a
+ *     partition, in which the sides forget each other.
  *   - A node without a ledger, such as one of release 0.6.0, says that writes were missed.
  */
 #include "core/replication/replication_state.h"
 
-#define REQUEST_EVERY_MS 50u    /* to one partner */
-#define HEAD_START_MS 100u      /* a new ledger asks one partner first, so that not all of them send everything */
-#define ALWAYS 1u               /* as `lacks_since`: no ledger reaches back far enough */
+#define REQUEST_EVERY_MS 50u    /* the shortest time between two requests to the same partner */
+/* A node with a new ledger asks one partner first, and waits up to this long before it asks the others. Otherwise
+ * all partners would send their whole ledgers. */
+#define HEAD_START_MS 100u
+#define ALWAYS 1u               /* a value for `lacks_since` that is earlier than any ledger reaches back */
 
 static struct ledger *ledger_of(const struct replication *r) { return dependents_ledger(r->store); }
 static uint64_t clock_span(uint64_t ms) { return ms << VERSION_TIME_SHIFT; }
 static uint64_t earlier_of(uint64_t a, uint64_t b) { return a && b ? min_u64(a, b) : a | b; }
 
-/* Wanting. */
+/* Deciding when to fetch the partners' ledgers. */
 
 void ledgers_want(struct replication *r, struct partner *p)
 {
@@ -41,7 +46,7 @@ void ledgers_want_all(struct replication *r)
     }
 }
 
-/* Make all partners fetch this ledger, because it has news of which they were not told. */
+/* Ask all partners to fetch this node's ledger, because it has invalidations that they may have missed. */
 static void share_news(struct replication *r)
 {
     FOREACH_PARTNER(r, p) {
@@ -56,7 +61,8 @@ static void enter_epoch(struct replication *r, uint64_t epoch)
 
     if (epoch >= VERSION_MAX || !ledger_enter_epoch(l, epoch) || epoch < l->born)
         return;
-    partners_doubt(r);      /* the results of the new epoch must not be made of copies that the gap has hidden */
+    /* Drop the local copies. They may have missed an invalidation, and must not go into results of the new epoch. */
+    partners_doubt(r);
     share_news(r);
 }
 
@@ -147,9 +153,11 @@ void ledgers_follow_phase(struct replication *r)
     ledgers_want_all(r);
 }
 
-/* Recording. */
+/* Recording writes in the ledger. */
 
-/* End the widened results on all nodes, if news has come that one of them may hide (step 12 of store/ledger.h). */
+/* Invalidate all widened results on all nodes, if an invalidation has arrived out of order. A *widened* result
+ * tracks a whole source, such as a table, instead of its parts, and so may not notice the late invalidation of a
+ * part (step 12 of store/ledger.h). */
 static void heed_late_news(struct replication *r)
 {
     struct ledger *l = ledger_of(r);
@@ -186,12 +194,16 @@ void ledgers_note_merge(struct replication *r, const struct replica *e, enum mer
     if (origin == FROM_WRITE) {
         if (news.version + clock_span(LEDGER_UNHEARD_MS) < versions_now(r) || news.version <= l->lost)
             news.at = versions_now(r);
-        /* Only the first atomic write of a series is told to all, and only its notice shows that. */
+        /* Record whether all members were told of this write. That holds for a mark, and for a set or delete of a
+         * key with copies. Of consecutive atomic writes, only the first is broadcast, so an atomic write counts only
+         * if it has arrived as a notice (`is_copy`). */
         news.is_broadcast = e->is_mark || (key_has_copies(e->item.key) && (e->item.is_copy || !e->item.updated));
         note_write(l, r, e, news);
         return;
     }
-    /* A file may have writes that no running node has heard. A handoff has few such among many old ones. */
+    /* The entry comes from a file or a peer. If it is a write that the ledger lacks, record it, and tell the
+     * partners unless it is atomic. A file may have writes that no running node has seen, so those count even if
+     * they predate the ledger. A handoff has mostly old, known writes, so only those since the ledger's start count. */
     bool is_write = e->item.is_set || !e->has_value;
     if (is_write && news.at > (origin == FROM_SNAPSHOT ? l->lost : max_u64(l->born, l->lost)) && note_write(l, r, e, news) &&
         !e->item.updated)
@@ -228,7 +240,7 @@ void ledgers_heed_warning(struct replication *r, struct partner *p)
     ledgers_want(r, p);
 }
 
-/* The exchange. */
+/* Requesting and sending ledgers. */
 
 void ledgers_frame(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
 {
@@ -262,7 +274,8 @@ void ledgers_frame(struct replication *r, struct asker asker, const struct messa
     requests_answer(r, asker, &(struct message){.kind = answer ? MESSAGE_LEDGER : MESSAGE_BUSY}, answer);
 }
 
-/* End the exchange with a partner that has no ledger to give. */
+/* End the exchange with a partner that has no ledger. If the partner has said that this node missed writes, there is
+ * no way to learn which, so all dependent results are invalidated. */
 static void do_without(struct replication *r, struct partner *p)
 {
     bool has_gap = p->ledger.has_warned;
@@ -324,7 +337,8 @@ void ledgers_tick(struct replication *r)
         struct ledger_exchange *x = &p->ledger;
         uint64_t first_ms = r->ledgers.first_asked_ms;
         uint64_t due_ms = max_u64(x->due_ms, first_ms && first_ms != NEVER_MS ? first_ms + HEAD_START_MS : 0);
-        if (x->state != EXCHANGE_WANTED || p->member->standing.unreachable)      /* a SYNC finds out when it is back */
+        /* An unreachable partner is skipped until a SYNC shows that it answers again. */
+        if (x->state != EXCHANGE_WANTED || p->member->standing.unreachable)
             continue;
         if (x->support == SUPPORT_ABSENT || is_legacy(p->member))
             do_without(r, p);

@@ -1,4 +1,5 @@
-/* Protocol 1, for a fleet that is being upgraded or rolled back. This file translates:
+/* Compatibility with nodes that speak only protocol 1, during an upgrade or a rollback. This file translates between
+ * their messages (left) and the current messages (right):
  *
  *     DELETE, UPDATE    WRITE, of one key
  *     DROP, COPY        REPLICATE. Every member is told of every write
@@ -6,16 +7,22 @@
  *     PUSH              HANDOFF, of one entry. Without a ttl it is an offer
  *     MARKS             SYNC. Such a node never says that it is done, so time decides
  *
- * Its nodes forget a version after some seconds, and then send 0. They order the atomic writes of a key
- * by an odd ballot and a step. They repair nothing, so among them a node that has stalled empties itself.
+ * Nodes of protocol 1 forget a key's version after some seconds, and then send 0. They order the atomic writes of a
+ * key by an odd ballot number and a step counter. They don't repair missed writes, so in a fleet with such nodes, a
+ * node that has stalled empties its store.
  */
 #include "core/replication/replication_state.h"
 
-#define QUIET_MS 1000u          /* a handoff of protocol 1 counts as ended after so long without an offer */
+/* A node of protocol 1 does not announce the end of its handoff. The handoff counts as ended when no entry has been
+ * offered for this long. */
+#define QUIET_MS 1000u
 
-/* Return the age to report for a set value: at most the time since its write can have ended. A node of protocol 1
- * remembers a version for a time that counts from the value's age. It must do so for longer than those who only got a
- * notice, or their version without a value would pass for a later delete. */
+/* Return the age of a set value to report to a node of protocol 1. This is `age_ms`, capped at the time since the
+ * write's deadline.
+ *
+ * Such a node forgets a value's version when the value reaches a certain age. The cap makes it remember the version
+ * for longer than the nodes that were only notified of the write. Otherwise their version, which has no value, would
+ * be mistaken for a later delete. */
 static uint32_t age_of(const struct replication *r, uint64_t version, uint32_t age_ms)
 {
     uint64_t now_ms = versions_now(r) >> VERSION_TIME_SHIFT;
@@ -56,7 +63,8 @@ static struct replica replica_of(const struct replication *r, const struct messa
     return e;
 }
 
-/* Encode the value of a COPY or TAKEN: ballot 8 | step 8 | count 2 | receipts | the key's value. */
+/* Encode a key's state as the value of a COPY or TAKEN message: the ballot (8 bytes), the step (8), the number of
+ * receipts (2), the receipts, and the key's value. */
 static struct blob *write_state(const struct replica *e)
 {
     size_t count = e->receipts.bytes / RECEIPT_BYTES;
@@ -235,7 +243,8 @@ static void run_write(struct replication *r, struct asker asker, const struct me
     blob_unref(text);
 }
 
-/* Handle a DROP or COPY. If the answer names a later version, the sender writes again beyond it. */
+/* Handle a DROP or COPY, by which a node of protocol 1 replicates a write. The answer carries the version that this
+ * node had. If that is later than the write's version, the sender repeats the write with a greater one. */
 static void apply_write(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
 {
     struct replica e = replica_of(r, m, value), here = replica_here(r, &e);
@@ -254,8 +263,8 @@ static void apply_write(struct replication *r, struct asker asker, const struct 
     requests_answer(r, asker, &done, NULL);
 }
 
-/* Handle a TAKE: give the key's state to its new owner. The writes that follow reach only the backup, so any other
- * node forgets its entry. */
+/* Handle a TAKE: send the key's state to its new owner, which speaks protocol 1. Unless this node is a replica of
+ * the key, it then drops its entry, because the owner sends later writes only to the backup. */
 static void give_key(struct replication *r, struct asker asker, const struct message *m)
 {
     struct replica name = replica_of(r, m, NULL), e = replica_here(r, &name);
@@ -264,8 +273,10 @@ static void give_key(struct replication *r, struct asker asker, const struct mes
         requests_answer(r, asker, &(struct message){.kind = MESSAGE_NOT_ME, .delete_id = e.item.version}, NULL);
         return;
     }
+    /* If this node was only notified of the last write, send version 0. A version without a value would look like a
+     * delete. */
     if (!e.has_value && !store_last_write(r->store, m->key, e.item.channel_hash, r->now_ms).buried)
-        e.item.version = 0;     /* a notice is no delete */
+        e.item.version = 0;
     e.has_value = replica_exists(r, &e);
     struct message said = message_of(r, MESSAGE_TAKEN, &e);
     said.key = said.channel = SPAN_NONE;

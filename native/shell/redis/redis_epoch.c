@@ -1,6 +1,7 @@
-/* The heartbeat, which raises the epoch (redis_epoch.h), and the sweep.
+/* The heartbeat to Redis, and the sweep that removes void values. If Redis may have missed writes, the heartbeat
+ * raises the *epoch*: the time before which all values in Redis are void (redis_epoch.h).
  *
- * A connection is used only after its first heartbeat. That raises the epoch if
+ * A connection is used only after its first heartbeat, which raises the epoch if
  *
  *   - this node has given up a write (redis_writes.c);
  *   - the server is another process than the one that writers used last: a replica or a file may
@@ -13,9 +14,9 @@
  *     it has no peer layer or has just started;
  *   - Redis has lost its marks or the epoch itself (redis_records.h). Every heartbeat checks that.
  *
- * The epoch rises to the time of the loss, not to the present. So a node that reconnects late
- * spares what the others have written since. A heartbeat writes, so it also finds out that the
- * server has become a replica. A PING would show neither that nor a lost record.
+ * The epoch rises to the time of the loss, not to the present. So a node that reconnects late does not void what the
+ * others have written since. The heartbeat is a script that writes, so it also detects that the server has become a
+ * read-only replica. A PING would detect neither that nor a lost record.
  */
 #include "shell/redis/redis_epoch.h"
 
@@ -26,13 +27,18 @@
 
 enum { RAISED_NOT, RAISED_FOR_WRITES, RAISED_FOR_RECORDS };
 
-/* The heartbeat's script, which checks the records and raises the epoch if need be.
- * ARGV: node id, ms that tombstones last, when the epoch that this node knows was born. The long form
- * adds the run id, ms since a write was lost, since an outage began, and since restored files were
- * written (each -1: none), and TIER_GAP_MS.
- * Returns {now, why it raised the epoch, 1 during a sweep, when that was born, the greatest version,
- * 1 if workers of 0.2.0 run, IS_SHARED}, or 0 if it needs the long form.
- * The first write removes something: a server whose memory is full then allows the rest. */
+/* The heartbeat's script. It checks that Redis still has its bookkeeping keys (redis_records.h), and raises the
+ * epoch if any of them or a write was lost.
+ *
+ * The short form has three ARGV: the node id, the lifetime of tombstones in ms, and the creation time of the epoch's
+ * hash as this node knows it. The long form adds five: the server's run id; the ms since a write was lost, since an
+ * outage began, and since restored files were written (each -1 if there was none); and TIER_GAP_MS.
+ *
+ * The script returns 0 if it needs the long form. Otherwise it returns {the server's time, a RAISED_ constant, 1
+ * during a sweep, the creation time of the epoch's hash, the greatest version, 1 if workers of 0.2.0 run, the result
+ * of IS_SHARED}.
+ *
+ * The script's first write is a removal, because a server whose memory is full then allows the other writes too. */
 static const char heartbeat_script[] =
     "local epoch, written, writers, marks = unpack(KEYS) " IS_LATER TAKE_RECORDS IS_SHARED
     "if not born and not ARGV[4] then return 0 end "
@@ -42,7 +48,7 @@ static const char heartbeat_script[] =
     "local has_writers = open and open == last "
     "last, resumed = tonumber(last or 0), tonumber(resumed or 0) "
     "redis.call('ZREMRANGEBYSCORE', writers, 0, last - 30e6) "
-    /* Detect workers of 0.2.0: only their heartbeats leave `open` as it was. */
+    /* Detect workers of release 0.2.0. Their heartbeats update the field `heartbeat`, but not the field `open`. */
     "if not has_writers and now - last < 3e6 and redis.call('EXISTS', writers) == 1 then "
     "older = now redis.call('HSET', epoch, 'older', now) end "
     "local function ago(ms) return ms and ms ~= '-1' and now - ms * 1000 end "
@@ -50,7 +56,8 @@ static const char heartbeat_script[] =
     "local has_written = redis.call('ZSCORE', written, 'whole') "
     "local last_mark = redis.call('HGET', marks, 'last') "
     "if last_mark and is_later(last_mark, clock) then clock = last_mark end "
-    /* An epoch may be missing because no release that keeps one has run yet. */
+    /* Detect evicted records. A missing epoch counts as evicted only if another record shows that it has existed,
+     * because so far only releases that keep no epoch may have run. */
     "if not has_marks or not born and (has_written or redis.call('HEXISTS', marks, 'whole') == 1) "
     "then evicted = now end "
     "if not has_marks or born and not has_written or blind > now then "
@@ -86,8 +93,8 @@ static const char leave_script[] =
     "if redis.call('ZREM', writers, ARGV[1]) == 1 and redis.call('EXISTS', writers) == 0 then "
     "redis.call('HDEL', epoch, 'open') end";
 
-/* The script that removes the void values of one page of a sweep. ARGV: how the names of values begin. Returns 1 if
- * there are more pages. */
+/* The script for one step of a sweep: it scans one page of values, and removes those written before the epoch.
+ * ARGV[1] is the prefix of the values' Redis keys. Returns 1 if there are more pages. */
 static const char sweep_script[] =
     "local epoch, written = unpack(KEYS) " TAKE_EPOCH
     "if not cursor then return 0 end "
@@ -123,8 +130,8 @@ void redis_epoch_raised(struct redis *r, const char *why)
     notice_log(&r->peerage->notices, LOG_WARNING, DROPS "%s", r->where, why);
 }
 
-/* Count and log a rise of the epoch for lost records. The line is rate-limited, because a server that is short of
- * memory may cause this at every heartbeat. */
+/* Count and log that the epoch was raised because Redis has lost its record of deletes. The log line is
+ * rate-limited, because a server that is short of memory may evict that record before every heartbeat. */
 static void note_lost_records(struct redis *r)
 {
     count(&r->totals->epochs);
@@ -168,13 +175,17 @@ static struct tier_news read_news(struct redis *r)
     pthread_mutex_lock(&p->lock);
     const struct member_list *list = cache_members(node_cache(p->node));
     struct tier_news news = tier_news(node_replication(p->node));
-    if (list && list->legacy)       /* beside nodes of protocol 1 every stall empties the store, which means nothing */
+    /* Normally the epoch rises when this node has emptied its store. Skip that in a fleet with nodes of protocol 1,
+     * where every stall empties the store, even without a long partition. */
+    if (list && list->legacy)
         r->epoch.news.times_emptied = news.times_emptied;
     pthread_mutex_unlock(&p->lock);
     return news;
 }
 
-/* Note the writes that Redis may lack according to replication's news. Returns why the epoch must rise, or NULL. */
+/* Check `news` for events after which Redis may hold outdated values: a worker has vanished around an outage, or
+ * this node has emptied its store. If there is one, make the next heartbeat raise the epoch, and return the reason
+ * for the log. Otherwise return NULL. */
 static const char *note_losses(struct redis *r, struct tier_news news)
 {
     struct redis_epoch *e = &r->epoch;
@@ -249,7 +260,7 @@ static void heartbeat_answered(struct redis *r, uint64_t sent_ms, const redisRep
     redis_epoch_check_store(r);
 }
 
-/* Return the milliseconds since `at_ms`, rounded down, or -1 if that is 0, which means never. */
+/* Return the milliseconds since `at_ms`, rounded down. Returns -1 if `at_ms` is 0, which means never. */
 static long long ms_since(uint64_t at_ms, uint64_t now_ms)
 {
     return at_ms ? (long long)(now_ms - min_u64(at_ms + 1, now_ms)) : -1;
@@ -281,7 +292,8 @@ void redis_heartbeat(struct redis *r)
 
 void redis_heartbeat_soon(struct redis *r)
 {
-    if (r->epoch.heartbeat_ms != NEVER_MS)      /* else one is on its way, behind that write */
+    /* NEVER_MS means that a heartbeat is already in the pipeline, behind the write that needs it. */
+    if (r->epoch.heartbeat_ms != NEVER_MS)
         r->epoch.heartbeat_ms = 0;
 }
 
@@ -296,7 +308,8 @@ void redis_epoch_meet(struct redis *r, const char run_id[RUN_ID_BYTES])
 
     if (r->was_up && strcmp(e->run_id, run_id) != 0) {
         e->replaced = true;
-        /* The former primary may have taken writes when others already used this one. */
+        /* The server has changed, so treat this node's writes up to its last one as lost. The former primary may
+         * have accepted them while other nodes already used the new primary. */
         redis_epoch_lose(r, e->wrote_ms);
     }
     memcpy(e->run_id, run_id, RUN_ID_BYTES);

@@ -1,4 +1,4 @@
-/* EVAL once, then EVALSHA (see redis_eval.h). */
+/* Sends a Lua script by EVAL the first time, and by EVALSHA afterwards (see redis_eval.h). */
 #include "shell/redis/redis_eval.h"
 
 #include <openssl/evp.h>
@@ -10,7 +10,7 @@
 #include "core/base/memory.h"
 #include "shell/system/fork.h"
 
-#define FRAMING_BYTES 80U       /* the command's name, and three lengths */
+#define FRAMING_BYTES 80U       /* room for the command's name and the three RESP length headers before the script */
 
 static const char *known_sha(const struct redis_known_scripts *known, const char *script)
 {
@@ -46,7 +46,8 @@ bool redis_eval_init(struct redis_eval *e, const char *script, const char *forma
     return bytes > 0;
 }
 
-/* The stored arguments are "*<count>\r\n<words>". The command's name and the script go in front as two more words. */
+/* Build the EVAL or EVALSHA command, and send it. `e->arguments` is already a RESP array, "*<count>\r\n<words>". Two
+ * words are inserted at its front: the command's name, and the script's text or hash. */
 bool redis_eval_send(const struct redis_eval *e, struct redis_known_scripts *known, redisAsyncContext *context,
                      redisCallbackFn *answered, void *token)
 {
@@ -62,7 +63,7 @@ bool redis_eval_send(const struct redis_eval *e, struct redis_known_scripts *kno
     size_t front_bytes = (size_t)snprintf(command, room, "*%lu\r\n$%zu\r\n%s\r\n$%zu\r\n%s", count + 2,
                                           strlen(name), name, strlen(script), script);
     memcpy(command + front_bytes, words, words_bytes);
-    command[front_bytes + words_bytes] = '\0';      /* hiredis searches it with strchr */
+    command[front_bytes + words_bytes] = '\0';      /* hiredis parses the command with strchr */
     bool sent = redisAsyncFormattedCommand(context, answered, token, command, front_bytes + words_bytes) == REDIS_OK;
     mem_free(command);
     if (sent && !sha)

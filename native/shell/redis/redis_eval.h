@@ -21,11 +21,12 @@ struct redis_known_scripts {
 /* One call of a script, which can be sent more than once. */
 struct redis_eval {
     const char *script;
-    char *arguments;            /* as redisFormatCommand writes them; NULL: none are kept */
+    char *arguments;            /* the arguments as a RESP array, from redisvFormatCommand; or NULL */
     size_t bytes;
 };
 
-/* Format the arguments of a script's call. `format` begins with the number of keys. Returns false if memory is short. */
+/* Format the arguments of a script's call. `format` begins with the number of keys.
+ * Returns false if memory is short. */
 bool redis_eval_init(struct redis_eval *, const char *script, const char *format, va_list);
 /* Send the call, by EVALSHA if the server knows the script and by EVAL otherwise. Returns false if memory is short. */
 bool redis_eval_send(const struct redis_eval *, struct redis_known_scripts *, redisAsyncContext *,

@@ -1,12 +1,13 @@
-/* Listing the keys that have a value in Redis, a page at a time and as a node would (core/node/listing.h). Redis
- * knows no owners and no channels, so only the prefix counts. */
+/* Lists the keys that have a value in Redis, a page at a time, in the format of a node's listing
+ * (core/node/listing.h). Keys are filtered only by prefix, because Redis knows neither owners nor channels. */
 #include <stdlib.h>
 
 #include "core/node/listing.h"
 #include "shell/redis/redis_state.h"
 
-/* The script that lists one page of keys. ARGV: the cursor, how the names of values begin, how the keys begin.
- * Returns {next cursor, {key ...}}. */
+/* The script that lists one page of keys. ARGV has the SCAN cursor, the prefix that all values have in Redis, and
+ * the prefix of the wanted cache keys. Returns {next cursor, {key ...}}, with the first prefix removed from each
+ * key. */
 static const char scan_script[] =
     "local names = " GLOB_ESCAPED("(ARGV[2] .. ARGV[3])") " .. '*' "
     "local page = redis.call('SCAN', ARGV[1], 'MATCH', names, 'COUNT', 1000) "

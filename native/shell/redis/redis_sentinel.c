@@ -79,7 +79,8 @@ void redis_sentinel_tick(struct redis *r, uint64_t now_ms)
     if (now_ms < s->poll_ms)
         return;
     s->poll_ms = NEVER_MS;
-    /* If its primary does not answer, this Sentinel may be cut off from the others. */
+    /* Keep asking the same Sentinel while the connection to the primary works. Otherwise try the next Sentinel,
+     * because this one may be cut off from the others, and name an outdated primary. */
     if (s->dial.context && r->phase == PHASE_UP) {
         ask_primary(r);
         return;

@@ -35,8 +35,9 @@ static const char *system_file(void)
     return named ? named : X509_get_default_cert_file();
 }
 
-/* Trust the authorities that OpenSSL finds (SSL_CERT_FILE, SSL_CERT_DIR), and those of the settings. Any may be
- * missing. None is added as a "store", which OpenSSL would parse during each handshake. */
+/* Trust OpenSSL's default certificate authorities (SSL_CERT_FILE, SSL_CERT_DIR), and those in the file or directory
+ * `authorities`. Missing paths are ignored. They are loaded as files or directories, never as an OpenSSL "store",
+ * which would be parsed again during each handshake. */
 static void trust_system(SSL_CTX *context, const char *authorities)
 {
     SSL_CTX_set_default_verify_file(context);
@@ -62,8 +63,8 @@ static bool trust_pem(SSL_CTX *context, const char *pem)
     return trusted;
 }
 
-/* Apply the URL's ssl_ options to a context. Returns NULL, or a text that says what is wrong. The costly step comes
- * last, because a failed load is repeated. */
+/* Apply the URL's ssl_ options to a context. Returns NULL on success, or an error message. The slow parsing of the
+ * system's certificates comes last, so that retries with a wrong option fail cheaply. */
 static const char *configure(SSL_CTX *context, const struct redis_url *url)
 {
     const struct redis_tls *o = &url->ssl;
@@ -71,7 +72,7 @@ static const char *configure(SSL_CTX *context, const struct redis_url *url)
     SSL_CTX_set_verify(context, o->any_certificate ? SSL_VERIFY_NONE : SSL_VERIFY_PEER, NULL);
     /* Set the key's password even if it is empty, or OpenSSL would prompt on the terminal. */
     SSL_CTX_set_default_passwd_cb_userdata(context, (void *)o->password);
-    /* A trusted authority need not be a root, as in Python from 3.13 on. */
+    /* Accept a chain that ends at a trusted intermediate certificate, as Python does from 3.13 on. */
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);
     if ((o->ca_certs[0] && SSL_CTX_load_verify_file(context, o->ca_certs) != 1) ||
         (o->ca_path[0] && SSL_CTX_load_verify_dir(context, o->ca_path) != 1) ||
@@ -117,7 +118,7 @@ static void finish_load(struct redis_trust *t)
 {
     pthread_join(t->thread, NULL);
     t->has_thread = false;
-    free_context(t->current.context);   /* each session has a reference of its own */
+    free_context(t->current.context);   /* open sessions stay valid: each has its own reference to the context */
     t->current = t->next;
 }
 

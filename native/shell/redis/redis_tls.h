@@ -18,14 +18,15 @@
 
 #include "shell/runtime/redis_url.h"
 
-/* The certificates that all TLS sessions of a node share (redis_tls.c). It begins as all zeros. Parsing those of the
- * system would stall the loop thread, so another thread does it, and again only when a file has changed. */
+/* The certificates that all TLS sessions of a node share (redis_tls.c). Initialize the struct with zeros. A
+ * background thread loads them, because parsing the system's certificates would stall the event loop. They are
+ * reloaded only when a file has changed. */
 struct redis_trust {
     const struct redis_url *url;
     struct redis_certificates {
         SSL_CTX *context;
-        const char *wrong;      /* why `context` is NULL */
-    } current, next;            /* `next` belongs to the thread until `is_loaded` */
+        const char *wrong;      /* the error message if `context` is NULL */
+    } current, next;            /* only the loading thread may access `next` until `is_loaded` is set */
     uint64_t files_digest;      /* a digest of the certificates' files when the last load began */
     pthread_t thread;
     bool has_thread;
@@ -38,8 +39,8 @@ void redis_trust_refresh(struct redis_trust *, const struct redis_url *);
 bool redis_trust_is_loading(struct redis_trust *);
 /* Free the certificates, after waiting for a load that is under way. */
 void redis_trust_deinit(struct redis_trust *);
-/* Create a client session that verifies `host` as the URL says. Call it after a load. Returns NULL, or a text that
- * says what is wrong. */
+/* Create a TLS client session in `*out`, which verifies `host` according to the URL's ssl_ options. Call it after
+ * the certificates have been loaded. Returns NULL on success, or an error message. */
 const char *redis_tls_new(const struct redis_trust *, const char *host, SSL **out);
 void redis_tls_free(SSL *);
 
@@ -48,9 +49,11 @@ struct redis_tunnel;
 
 /* Create a tunnel, which owns the session from now on. On failure it frees the session, sets errno and returns NULL. */
 struct redis_tunnel *redis_tunnel_new(struct ev_loop *, SSL *);
-/* Start the tunnel on a connected socket, which it then owns. Returns the plain socket, which the caller closes.
- * `reader` watches that one. It runs in the loop iteration in which a reply arrives, before a timer can find the
- * reply late. */
+/* Start the tunnel on the TCP socket `connected`, which the tunnel then owns. Returns the plain-text socket for
+ * hiredis, which the caller must close.
+ *
+ * `reader` is the caller's watcher for the returned socket. The tunnel triggers it in the same loop iteration in
+ * which a reply arrives, so that no timeout fires for a reply that is already here. */
 int redis_tunnel_start(struct redis_tunnel *, int connected, ev_io *reader);
 /* Return why TLS has failed, or NULL if it has not or there is no tunnel. */
 const char *redis_tunnel_failure(const struct redis_tunnel *);

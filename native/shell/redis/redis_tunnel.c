@@ -22,10 +22,10 @@ struct backlog {
 struct redis_tunnel {
     struct ev_loop *ev;
     SSL *tls;
-    ev_io server, client;       /* the watchers of the TCP socket, and of the tunnel's socket of the pair */
-    int plain;                  /* the pair's other socket, until redis_tunnel_start returns it */
+    ev_io server, client;       /* the watchers of the TCP socket, and of the tunnel's end of the socket pair */
+    int plain;                  /* hiredis's end of the socket pair; -1 once redis_tunnel_start has returned it */
     ev_io *reader;
-    bool ended;                 /* OpenSSL must not be called again */
+    bool ended;                 /* the connection has closed or failed, so no SSL_read or SSL_write may follow */
     bool refused;
     char failure[128];
     struct backlog commands, replies;
@@ -84,8 +84,9 @@ static int pair_stalled(struct redis_tunnel *t, ssize_t result, int event)
     return 0;
 }
 
-/* The next two functions loop until a socket blocks. hiredis does not run meanwhile, so the buffer of the socket pair
- * bounds them. */
+/* Decrypt the server's replies and pass them to hiredis, until a socket would block. move_commands does the same in
+ * the other direction. Neither loop can run for long: hiredis does not run meanwhile, so each moves at most what the
+ * socket pair can buffer. */
 
 static void move_replies(struct redis_tunnel *t, struct waits *waits)
 {
@@ -158,7 +159,7 @@ static void pump(struct ev_loop *ev, ev_io *watcher, int events)
 
     (void)events;
     fork_delay_begin(&delay, FORK_DELAY_MS);
-    ERR_clear_error();          /* SSL_get_error would report what others have left there */
+    ERR_clear_error();          /* otherwise SSL_get_error would report errors of unrelated OpenSSL calls */
     move_replies(t, &waits);
     move_commands(t, &waits);
     fork_delay_end(&delay);
@@ -240,6 +241,6 @@ void redis_tunnel_free(struct redis_tunnel *t)
     fork_close(t->server.fd);
     fork_close(t->client.fd);
     fork_close(t->plain);
-    mem_wipe(t, sizeof *t);     /* the backlog may still have the password */
+    mem_wipe(t, sizeof *t);     /* the buffer of commands may still contain the Redis password */
     mem_free(t);
 }

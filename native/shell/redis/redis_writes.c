@@ -1,12 +1,12 @@
-/* Sets, deletes and marks: carries out core's EFFECT_TIER_DELETE.
+/* Sends sets, deletes and marks (tag invalidations) to Redis, which core requests by EFFECT_TIER_DELETE.
  *
- * A write stays in a queue until Redis has acknowledged it. Each new connection sends the queue
- * before any read. Versions make that safe: Redis ignores a write if it has a later one. A write
- * that is given up raises the epoch (redis_epoch.h).
+ * A write stays in a queue until Redis has acknowledged it. Each new connection sends the queue before any read.
+ * Repeating a write is safe, because Redis ignores it if the key has a later version. If a write has to be
+ * abandoned, the epoch rises, which voids all older values in Redis (redis_epoch.h).
  *
- * An owner may be the only one that can't reach Redis, and end with its queue. So the key's backup
- * sends an echo of each write, which removes only older values. It waits a moment, because the
- * owner's write should find the value that it replaces.
+ * An owner may be the only node that can't reach Redis, and exit with writes in its queue. So the key's backup sends
+ * an *echo* of each write, which only removes older values. The echo is delayed, so that the owner's write normally
+ * comes first, and still finds the value that it replaces.
  */
 #include "core/base/limits.h"
 #include "core/base/memory.h"
@@ -15,24 +15,26 @@
 #include "shell/runtime/locked.h"
 #include "shell/system/clock.h"
 
-/* Without a connection, so many writes are queued, and older ones are given up. */
+/* The most writes that are queued while there is no connection. Beyond that, the oldest writes are abandoned. */
 #define OFFLINE_WRITES_MAX 16384U
-#define WRITES_MAX 262144U              /* a connection with more queued writes is given up */
-#define VALUE_BYTES_MAX (64U << 20U)    /* if queued values take more, a set only removes the old value */
+#define WRITES_MAX 262144U              /* the connection is dropped when this many writes are unacknowledged */
+/* The limit for the total size of the queued values. A set that would exceed it is queued without its value, and
+ * only removes the old value from Redis. */
+#define VALUE_BYTES_MAX (64U << 20U)
 #define ERRORS_MAX 2U
-#define CLOCK_LAG_MS 250U               /* a peer's clock may be so far ahead */
+#define CLOCK_LAG_MS 250U               /* how far a peer's clock may plausibly be ahead of this node's */
 
 /* A set, delete or mark that Redis has not acknowledged yet. */
 struct queued_write {
     struct list of;
-    struct list of_awaited;     /* in writes.awaited, until core has its reply */
+    struct list of_awaited;     /* the link in writes.awaited, while core waits for the write's result */
     struct list of_parked;
     struct redis_write write;
-    struct loaded item;         /* a set's value, with a reference */
+    struct loaded item;         /* the value of a set; holds a reference to its blob */
     uint8_t *text;              /* holds the bytes to which the write's spans point */
     uint64_t call_id;
     uint64_t taken_ms, reply_ms;
-    uint64_t clock_ms;          /* the time of this node's versions when it was made */
+    uint64_t clock_ms;          /* the time on this node's version clock when the write was made */
     unsigned errors;
     bool value_dropped, repeated, was_parked, is_echo, existed;
 };
@@ -88,7 +90,8 @@ static void send_queued(struct redis *r, struct queued_write *w)
     list_remove(&w->of_parked);
     redis_age_item(r, &item, now_ms - w->taken_ms);
     write.item = item.blob && item.ttl_ms ? &item : NULL;
-    /* While its caller waits, a write may take effect at any moment. */
+    /* Tell Redis when the write was issued, so that it can refuse one that is too old. A write whose caller still
+     * waits counts as issued now, because it may take effect at any moment until the call returns. */
     write.issued_ms = list_empty(&w->of_awaited) ? w->taken_ms : now_ms;
     if (!redis_send_write(r, &write, write_answered, (uintptr_t)w))
         redis_dial_fail(&r->dial, "out of memory");
@@ -102,12 +105,16 @@ static bool is_alone(struct peerage *p)
     return alone;
 }
 
-/* Give a write a version above the `rival` that Redis has, if that does not prove the rival to be later. Returns
- * whether it did.
+/* Decide whether to retry a write that has lost against the version `rival` in Redis. If so, give the write a
+ * version above `rival`, and return true.
  *
- * Processes without peers share no clock. If the caller still waits, this write is the later one. A version from the
- * future was made before a clock was set back, or by a faster clock. Then nobody knows the order, so neither value
- * may stay.
+ * Normally `rival` belongs to a later write, and the result is false. There are two exceptions.
+ *
+ * If this process has no peers, its clock is not synchronized with those of other writers. A set or delete whose
+ * caller still waits then counts as the later write.
+ *
+ * Otherwise, if `rival` lies in the future, it was made by a faster clock, or before a clock was set back. The order
+ * is then unknown, so the write becomes a delete, and neither value stays.
  */
 static bool outbid(struct redis *r, struct queued_write *w, uint64_t rival)
 {
@@ -125,8 +132,9 @@ static bool outbid(struct redis *r, struct queued_write *w, uint64_t rival)
     return true;
 }
 
-/* Send a write once more if Redis has refused it for its version or its age, and that may help. Returns whether it
- * was sent. Each write gets only one more try. */
+/* Retry a write that Redis has refused as superseded or too old, and return whether it was sent. A write that has
+ * lost against another version is retried if `outbid` raises its version. Any other write is retried if its caller
+ * still waits. No write is retried twice. */
 static bool repeat(struct redis *r, struct queued_write *w, enum write_outcome outcome, uint64_t rival)
 {
     bool is_beaten = rival != w->write.delete_ids[0];
@@ -139,8 +147,8 @@ static bool repeat(struct redis *r, struct queued_write *w, enum write_outcome o
     return true;
 }
 
-/* Hold a write back until the next heartbeat has repaired Redis's records. Returns false if it can't wait, or has
- * waited before. */
+/* Postpone a write until the next heartbeat has recreated the bookkeeping keys that Redis has lost
+ * (redis_records.h). Returns false if the write has been postponed before, or this node is shutting down. */
 static bool park(struct redis *r, struct queued_write *w)
 {
     redis_heartbeat_soon(r);
@@ -157,7 +165,7 @@ static void write_answered(struct redis *r, uint64_t token, const redisReply *a)
     struct queued_write *w = (struct queued_write *)(uintptr_t)token;
 
     if (!a)
-        return;                 /* the next connection sends it again */
+        return;                 /* the connection has closed; the write stays queued for the next connection */
     if (redis_eval_is_unknown(a)) {
         send_queued(r, w);
         return;
@@ -165,7 +173,8 @@ static void write_answered(struct redis *r, uint64_t token, const redisReply *a)
     if (a->elements < 3) {
         if (++w->errors == ERRORS_MAX)
             give_up(r, w);
-        /* Drop the connection, so that the reads behind this write don't count. */
+        /* Redis has rejected the write. Drop the connection, because reads that follow in the pipeline could return
+         * the value that the write should have replaced. */
         redis_dial_fail(&r->dial, a->str ? a->str : "it refused a write");
         return;
     }
@@ -224,7 +233,8 @@ static void enqueue(struct redis *r, struct queued_write *w)
 
     if (r->phase != PHASE_IDLE && all->count >= WRITES_MAX)
         redis_drop(r, "it can't keep up with the writes");
-    /* Give up old writes only between connections, so that the first heartbeat of each reports every loss. */
+    /* If the queue is full, abandon the oldest writes, but only while there is no connection. The first heartbeat of
+     * the next connection then reports every loss to Redis before any read is sent. */
     LIST_FOREACH_SAFE(&all->queue, l) {
         if (r->phase != PHASE_IDLE || all->count < OFFLINE_WRITES_MAX)
             break;
