@@ -1,4 +1,4 @@
-/* Reads keep a set value on both replicas, and a hit of a copy counts at the owner.
+/* Reporting reads to a key's replicas, so that they don't evict a value that is in use on another node.
  *
  * Each replica evicts the set values that it has used least recently, but a read reaches only one of
  * them. So in a *pass* a node tells the other replicas which keys it has served since the last one:
@@ -18,12 +18,17 @@
 
 #include "core/replication/replication_state.h"
 
-#define TURNOVER_PARTS 32u      /* a pass begins each time that writes have replaced one such part of the memory */
-#define STEP_ENTRIES 1024u      /* a step visits so many entries under one lock; the next waits for the answers */
-#define PAUSE_MS 1000u          /* the least pause between passes that go by time */
-#define KEYS_PER_MS 10u         /* that pause grows by 1 ms for so many keys */
-#define MS_PER_REQUEST 200u     /* and by so many ms for each request */
-#define RESENT_BYTES_MAX (8u * PAGE_BYTES)  /* the most that is resent for one answer; other keys follow their next read */
+/* A pass begins each time that writes have replaced 1/TURNOVER_PARTS of the store's memory. */
+#define TURNOVER_PARTS 32u
+/* The most entries that one step of a pass visits under the lock. The next step waits for this step's answers. */
+#define STEP_ENTRIES 1024u
+#define PAUSE_MS 1000u          /* The minimum time from the start of a pass until the timer starts the next one. */
+/* Rate limit: the next timed pass is delayed by 1 ms for every KEYS_PER_MS keys reported. */
+#define KEYS_PER_MS 10u
+/* Rate limit: each COLLECT request delays the next timed pass by this many milliseconds. */
+#define MS_PER_REQUEST 200u
+/* Resending the values that a replica lacks stops at this size. The other values are resent after their next read. */
+#define RESENT_BYTES_MAX (8u * PAGE_BYTES)
 
 static void ended(struct replication *r, const struct request_sent *q, const struct message *m,
                   struct blob *value)
@@ -31,7 +36,8 @@ static void ended(struct replication *r, const struct request_sent *q, const str
     (void)r, (void)q, (void)m, (void)value;
 }
 
-/* Send a request with the page, which is empty afterwards. The request keeps a reference to its bytes for `done`. */
+/* Send the page's contents to the partner as a request, and leave the page empty. The callback `done` finds the sent
+ * bytes in the request's `asked` field. */
 static void send_page(struct replication *r, const struct partner *p, struct message m, struct page *page,
                       request_done *done)
 {
@@ -71,8 +77,8 @@ static void answered(struct replication *r, const struct request_sent *q, const 
     send_page(r, p, (struct message){.kind = MESSAGE_HANDOFF}, &lacking, ended);
 }
 
-/* Read the keys from a partner of release 0.2.0, which ignores KEEP. Only a real read counts as a use there
- * (docs/dev/PROTOCOL.md, "Many keys"). */
+/* Send a FETCH for the listed keys, so that the partner counts them as recently used. This is for release 0.2.0,
+ * which ignores the KEEP flag and counts only real reads. docs/dev/PROTOCOL.md has the format, under "Many keys". */
 static void fetch(struct replication *r, const struct partner *p, struct span page_of_names)
 {
     struct reader names = reader_of(page_of_names);
@@ -148,7 +154,8 @@ static void step(struct replication *r, bool names_copies)
 
 static bool tells_of_sets(const struct replication *r) { return r->has_writes && r->holds && r->view->settled; }
 
-/* Return when the next step is due. An answer or the view's settling can change that, and reads_plan follows both. */
+/* Return when to send the next batch of read reports, or NEVER_MS if none can be planned yet. The result can change
+ * when an answer arrives or the view settles, so reads_plan is called after both. */
 static uint64_t due_ms(const struct replication *r)
 {
     const struct read_pass *pass = &r->reads;

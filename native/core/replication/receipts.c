@@ -1,15 +1,20 @@
-/* Receipts: the last result of each caller of a key's atomic writes, so that a retry counts once.
+/* Receipts make retries of atomic writes idempotent. For each key, they record the last write of each caller and its
+ * result. A retry that finds its receipt gets that result, and is not applied again. The fields, in bytes:
  *
  *     caller 8 | number 8 | said 1 | sum 8        the latest first
  *
- * They travel with the value and are replaced with it, because a result may only be given for a value
- * that contains it. A caller has one write of a key under way at a time (lanes.h).
+ * Receipts are sent and replaced together with the key's value, because a result is valid only for a value that
+ * includes that write. One receipt per caller suffices: a caller has one write of a key under way at a time
+ * (lanes.h).
  */
 #include "core/replication/replication_state.h"
 
 #define RECEIPTS_MAX 2048u
-#define RECEIPTS_PER_MEMBER 32u /* a key keeps twice a member's lanes, so the receipts of former members drop out */
-#define FAILOVER_MS 10000u      /* retries are likely for so long, so younger receipts get more room */
+/* How many receipts a key keeps per member: twice the number of caller ids that a member uses (lanes.h). This limit
+ * makes the receipts of former members drop out. */
+#define RECEIPTS_PER_MEMBER 32u
+/* Retries are likely for this long after a write. The table may grow fourfold to keep receipts of up to this age. */
+#define FAILOVER_MS 10000u
 
 struct kept_receipts {
     struct map_link link;       /* in replication.receipts, by the key's hash and the oldest first */

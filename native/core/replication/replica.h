@@ -1,5 +1,8 @@
-/* The state of one key as it travels: in writes, handoff pages and snapshots. docs/dev/REPLICATION.md has the
- * bytes ("Replicas"). Snapshots store them, so a change needs a new version there too.
+/* `struct replica`, the state of one key as it is sent in writes and handoffs and saved in snapshots, and `struct
+ * page`, the buffer into which it is encoded.
+ *
+ * docs/dev/REPLICATION.md has the encoding, under "Replicas". Changing it also requires a new snapshot format
+ * version.
  */
 #ifndef PEERAGE_REPLICATION_REPLICA_H
 #define PEERAGE_REPLICATION_REPLICA_H
@@ -11,12 +14,14 @@
 
 /* The state of one key: a value, a tombstone or a mark, with its version. */
 struct replica {
-    struct store_item item;     /* `bytes` is always set, and `is_copy` means that the receiver is no replica */
+    /* The key, version and value. A value is always in `item.bytes`, even if it has a blob. `item.is_copy` means
+     * that the receiving node is neither the key's owner nor its backup. */
+    struct store_item item;
     struct span channel;        /* the channel's name, if that is known and is not the key */
     struct span receipts;       /* the results of the key's last atomic writes (receipts.c) */
     bool has_value;             /* false for a tombstone */
-    bool of_channel;            /* all older entries of the channel go too */
-    bool is_mark;               /* the key is a tag (store/marks.h) */
+    bool of_channel;            /* The write also deletes all older entries of the key's channel. */
+    bool is_mark;               /* This is the invalidation of a tag, and the key names the tag (store/marks.h). */
     bool bundled;               /* one load has stored several keys in its channel (store/bundled.h) */
 };
 

@@ -5,7 +5,7 @@
 #include "core/base/blob.h"
 #include "core/base/bytes.h"
 
-/* The answer of an atomic write: not done, done, or an incr has found a value that is no number. */
+/* The outcome of an atomic write: refused, applied, or failed because an incr found no number or would overflow. */
 enum write_said { WRITE_NO, WRITE_YES, WRITE_NO_NUMBER };
 
 /* The result of a write. All zero is an empty one. */
@@ -20,8 +20,8 @@ struct report {
 };
 
 void report_deinit(struct report *);
-/* Add a node to the report. A node that was unreached once stays so. Beyond 256 nodes only unreached ones are added,
- * up to 512. */
+/* Record in the report whether a node has confirmed the write. If a node is noted several times, one failure makes
+ * it unconfirmed. Once the report has 256 nodes, only unconfirmed ones are added, up to 512 in all. */
 void report_note(struct report *, const struct addr *, bool confirmed);
 
 #define REPORT_RESULT_BYTES 9u

@@ -3,8 +3,8 @@
  */
 #include "core/replication/replication_state.h"
 
-/* How long past its budget a request is given up here. The shell ends each call in time, unless memory ran out on its
- * way there. */
+/* The extra time after which requests_tick fails an unanswered request. This is only a safety net: the I/O layer
+ * (native/shell) times out every request, unless it never got the request because memory ran out. */
 #define GIVE_UP_MS (2u * CALL_TRIPS * TRIP_MS_MAX)
 
 struct request_sent *requests_open(struct replication *r, const struct request_sent *how,

@@ -1,10 +1,13 @@
-/* Restarts of whole hosts: no set value is lost, and none is reported missing, in whatever order the hosts stop and start.
+/* Restarts of whole hosts: no set value is lost, and none is reported missing, in whatever order the hosts stop and
+ * start.
+ *
+ * A leaving worker hands its entries to its *heirs*. The *horizon* is the time for which tombstones are kept.
  *
  * 1. A fleet that has just started waits for its hosts (awaited_hosts.c).
  *
- *    The host that stopped last may have saved everything. So a worker that begins to stop saves the list of the other
- *    hosts, and its successors await them. A worker that waits says so in its SYNCs. Meanwhile nobody who hears that says
- *    "missing" (ownership/knowledge.h). A host is no longer awaited when
+ *    The host that stopped last may have saved everything. So a worker that begins to stop saves the list of the
+ *    other hosts, and its successors await them. A worker that waits says so in its SYNCs. Meanwhile nobody who hears
+ *    that says "missing" (ownership/knowledge.h). A host is no longer awaited when
  *
  *      - it owns keys in a settled view, so that its files have been read and handed off;
  *      - PEERS has named it, and no longer does;
@@ -21,14 +24,16 @@
  *
  *      a. An heir is *crowded* if the fleet is short, and set values take over half of the heir's cache. It says so in
  *         its answer to a HANDOFF. It will evict these values first, because no file has its own.
- *      b. The leaving worker then saves its set values, as *spares*. With a journal, it also does so if the fleet is short
- *         and an answer is missing. It saves no snapshot then, and the heir's evictions take values out of the journal.
+ *      b. The leaving worker then saves its set values, as *spares*. With a journal, it also does so if the fleet is
+ *         short and an answer is missing. It saves no snapshot then, and the heir's evictions take values out of the
+ *         journal.
  *      c. While spares exist, an evicted set value leaves a floor: a tombstone with its version (store/versions.h).
  *      d. The next worker of that host reads the spares, but not into its store. It offers each to its replicas.
  *      e. A replica takes a spare only if the last that it knows of the key is a floor of exactly that version.
  *
- *    So a spare needs proof that it is current, and the mere lack of a delete is none. Any later write replaces the floor.
- *    If floors are lost in a crash, or have no room, values are lost, but none comes back.
+ *    So a spare needs proof that it is current, and the mere absence of a delete proves nothing. Any later write
+ *    replaces the floor. If floors are lost in a crash, or have no room, values are lost, but no deleted value comes
+ *    back.
  *
  * docs/dev/REPLICATION.md has the formats. Call these functions under the node's lock.
  */
@@ -41,26 +46,29 @@
 
 struct swim;
 
-/* Return whether the successors of this node have other hosts to await, or a shortage to know of. */
+/* Return whether awaited_hosts_export has anything to save for the workers that start after this one: other hosts to
+ * wait for, or a shortage of hosts. */
 bool awaited_hosts_exist(struct replication *, uint64_t now_ms);
-/* Return the page that tells them so, or NULL if memory is short. Call it before the node begins to drain. */
+/* Encode the known hosts and any shortage for the workers that start after this one. Returns NULL if memory is
+ * short. Call this before the node begins to drain. */
 struct blob *awaited_hosts_export(struct replication *, uint64_t now_ms);
 /* Await the hosts of a page that was exported `elapsed_ms` ago. Call it before the node joins, and before it imports
  * entries. Returns false if the page is malformed. */
 bool awaited_hosts_import(struct replication *, struct span page, uint64_t elapsed_ms, uint64_t now_ms);
-/* Compare the known hosts with PEERS. Call it for each new member list, and at each tick while the view awaits hosts. */
+/* Compare the known hosts with PEERS. Call it for each new member list, and at each tick while the view awaits
+ * hosts. */
 void awaited_hosts_check_names(struct replication *, const struct swim *);
 
 /* Return whether this node has spares to save after its handoff. */
 bool spares_exist(const struct replication *);
-/* Export the next page of spares. Returns NULL if the cursor is `done`, or memory is short. Call it after the node has
- * left, and only with one cursor, because it gives up the spares that it has imported. */
+/* Export the next page of spares. Returns NULL if the cursor is `done`, or memory is short. Imported spares are
+ * freed as they are exported, so export only once, after the node has left. */
 struct blob *spares_export(struct replication *, struct export_cursor *, uint64_t now_ms);
 /* Keep a page that was exported `elapsed_ms` ago until its values have been offered. Returns false if it is malformed,
  * or memory is short. */
 bool spares_import(struct replication *, struct span page, uint64_t elapsed_ms, uint64_t now_ms);
-/* Keep all spares out whose keys have this prefix, because a delete by pattern has just listed the keys, and could not
- * see the evicted ones. */
+/* Prevent the spares whose keys have this prefix from being restored. A delete by pattern needs this: it lists only
+ * the keys in the store, so an evicted value could otherwise come back as a spare. */
 void spares_revoke(struct replication *, struct span prefix, uint64_t now_ms);
 
 #endif

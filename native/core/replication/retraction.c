@@ -1,20 +1,21 @@
-/* Retraction: an owner takes back its atomic writes of a key, because the backup has declared it dead.
+/* Retraction: an owner rolls back its atomic writes of a key when it learns that the backup has declared it dead.
  *
- * The backup has all atomic writes that were confirmed, and the state here must not win against those at the repair.
- * But the backup may have missed the set or delete before them, which is confirmed without it. So the key goes back to
- * that write, its *fallback*.
+ * The backup has every confirmed atomic write, and the owner's unconfirmed state must not replace those in the
+ * repair. But the owner can't simply forget the key: the preceding set or delete may have been confirmed without the
+ * backup. So the owner saves that set or delete as the key's *fallback*, and rolls back to it.
  *
- * A fallback belongs to the key, and not to a run. The run that is retracted may be a retry, or one of a series, which
- * has found only the result of another attempt.
+ * Fallbacks are kept per key, and not per write. The retracted write may be a retry, or one of several in a row, and
+ * then it has seen only the result of another atomic write.
  */
 #include "core/replication/replication_state.h"
 
-#define SWEEP_STEP 2u           /* each new fallback frees up to so many that are out of date */
+#define SWEEP_STEP 2u           /* The most expired fallbacks that one insertion frees. */
 
 struct fallback {
     struct map_link link;       /* in replication.fallbacks by the key's hash, the least recently used first */
     uint64_t used_ms;           /* when an atomic write of the key was last applied */
-    struct store_item write;    /* without its key. A delete has no blob */
+    /* The set or delete to roll back to. Its key is left empty, and its blob is NULL for a delete. */
+    struct store_item write;
 };
 
 static struct fallback *find(const struct replication *r, struct span key)
@@ -29,7 +30,8 @@ static struct fallback *oldest(const struct replication *r)
     return r->fallbacks.count ? MAP_ELEMENT(r->fallbacks.all.next, struct fallback, link) : NULL;
 }
 
-/* Return whether a run or its retry may still need the fallback. A stall of this node holds those up too. */
+/* Return whether the fallback exists and has not expired. A write or its retry may need it for twice patience_ms
+ * after its last use. That time starts again after a stall of this process, which delays those writes too. */
 static bool is_current(const struct replication *r, const struct fallback *f)
 {
     return f && r->now_ms < max_u64(f->used_ms, r->side_notes.woke_ms) + 2 * (uint64_t)r->config.patience_ms;
@@ -59,7 +61,9 @@ static struct fallback *fallback_of(const struct replication *r, const struct re
     if (here->has_value)
         f->write.blob = item->blob ? blob_ref(item->blob) : blob_copy(item->bytes);
     f->write.bytes = blob_span(f->write.blob);
-    return f;       /* if memory was short for the value, a delete at least keeps older values from coming back */
+    /* If the value could not be copied, the fallback acts as a delete, which still keeps older values from coming
+     * back. */
+    return f;
 }
 
 void retraction_prepare(struct replication *r, const struct replica *here)
@@ -108,12 +112,14 @@ void retraction_undo(struct replication *r, struct run *w)
 
     run_note_answer(w, ANSWERS_REFUSED);
     if (!has_entry || !held.is_set || held.updated) {
-        /* If a stand-in has confirmed a write since the delete, there is no fallback, but the tombstone may be left. */
+        /* Preserve an earlier delete whose tombstone is still in the store. Its fallback is gone if a stand-in for
+         * the backup has confirmed a write since then. */
         uint64_t hidden = store_buried_version(r->store, key, r->now_ms);
         deleted = max_u64(deleted, hidden < w->version ? hidden : 0);
         store_forget(r->store, key);
         before.key = key;
-        if (before.blob && (has_entry || last.version <= w->version))       /* else a later delete has come */
+        /* Restore the earlier set, unless the key has been deleted after the retracted write. */
+        if (before.blob && (has_entry || last.version <= w->version))
             store_put(r->store, &before, r->now_ms);
     }
     if (deleted)

@@ -1,13 +1,15 @@
-/* Whether the fleet is short of a host, so that set values are evicted last (rule 2 of restarts.h).
+/* Tracks whether the fleet has fewer hosts than it had recently. During such a *shortage*, set values are evicted
+ * last (rule 2 of restarts.h).
  *
- * A worker that starts during a shortage has not seen the host go. It learns of that from the others' SYNCs.
+ * A worker that starts during a shortage has not seen the host go, and learns of the shortage from the others'
+ * SYNCs.
  */
 #include <limits.h>
 
 #include "core/replication/replication_state.h"
 #include "core/store/crowding.h"
 
-#define WORKERS_MS 60000u       /* the workers of one host stop, or start, within this time */
+#define WORKERS_MS 60000u       /* The time that all workers of one host are assumed to need to stop, or to start. */
 
 bool shortage_lacks_hosts(const struct replication *r)
 {
@@ -16,7 +18,7 @@ bool shortage_lacks_hosts(const struct replication *r)
 
 bool shortage_has_spares(const struct replication *r) { return r->now_ms < r->shortage.spares_until_ms; }
 
-/* Let fewer than so many hosts be too few for `ms`. A single host is never short of another. */
+/* For the next `ms`, treat having fewer than `hosts` hosts as a shortage. This does nothing if `hosts` is 0 or 1. */
 static void want_hosts(struct replication *r, unsigned hosts, uint64_t ms)
 {
     uint64_t *until_ms = r->shortage.hosts_until_ms;
@@ -25,8 +27,8 @@ static void want_hosts(struct replication *r, unsigned hosts, uint64_t ms)
         until_ms[i] = max_u64(until_ms[i], r->now_ms + ms);
 }
 
-/* Let fewer than so many workers be too few for a minute. That does not prolong a higher demand, or recycling would keep
- * one going for ever. */
+/* For the next minute, treat having fewer than `workers` workers as a shortage. If a higher number is still in
+ * force, nothing changes. Extending that one would let routine worker restarts keep a shortage going for ever. */
 static void want_workers(struct replication *r, unsigned workers)
 {
     struct shortage *s = &r->shortage;
@@ -56,7 +58,8 @@ void shortage_follow(struct replication *r)
     bool has_own_host = false;
 
     for (unsigned i = 0; list && i < list->candidates; i++) {
-        const struct listed_member *m = &list->members[list->places[i]];        /* in the order of their addresses */
+        /* `places` is sorted by address, so the workers of one host are adjacent. */
+        const struct listed_member *m = &list->members[list->places[i]];
         if (m->guest)
             continue;
         workers++;
@@ -72,7 +75,8 @@ void shortage_follow(struct replication *r)
     if (hosts < s->hosts)
         shortage_expect_hosts(r, s->hosts);
     if (hosts > s->hosts && shortage_lacks_hosts(r) && list->phase == PHASE_READY)
-        want_workers(r, UINT_MAX);      /* nobody knows how many more the returning host will start */
+        /* A host is returning with an unknown number of workers, so any number counts as too few for now. */
+        want_workers(r, UINT_MAX);
     else if (workers < s->workers && s->hosts > 1)
         want_workers(r, s->workers);
     s->hosts = hosts;
@@ -99,7 +103,8 @@ void shortage_tick(struct replication *r)
     }
 }
 
-/* Return the whole seconds until a time. They are rounded down, so that nodes don't prolong each other's. */
+/* Return the seconds until `at_ms`, or 0 if it has passed. The result is rounded down, so that nodes which pass a
+ * deadline back and forth don't extend it. */
 static uint32_t seconds_until(const struct replication *r, uint64_t at_ms)
 {
     return (uint32_t)((at_ms - min_u64(r->now_ms, at_ms)) / 1000);

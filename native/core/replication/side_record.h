@@ -1,11 +1,13 @@
-/* A side in a file. Without it, a restart would make a long partition look new (sides.c).
+/* The side record, which saves this node's partition history (`struct side`) in a snapshot or the journal. Without
+ * it, a restart would make a long partition look new (sides.c).
  *
  * The record is the notice of a delete of the key "\0side", which is all that older releases see. In place
  * of receipts it has
  *
  *     version 1 (=1) | the side, as in SYNC | the age of its origin 6
  *
- * Losses don't age while the file rests, or hosts that stopped together would seem to have been apart.
+ * The recorded ages of losses (vanished members) don't grow while the file is on disk. Otherwise hosts that stopped
+ * together would seem to have been partitioned.
  */
 #ifndef PEERAGE_REPLICATION_SIDE_RECORD_H
 #define PEERAGE_REPLICATION_SIDE_RECORD_H
@@ -23,8 +25,9 @@ static inline bool side_record_is(const struct replica *e)
 
 /* Append this node's side record to a page whose times count from `at_ms`. */
 void side_record_put(struct replication *, struct page *, uint64_t at_ms);
-/* Continue the side that a file had `age_ms` ago. Returns false if this node's side has been apart from it beyond the
- * horizon. A file without a readable side is accepted. */
+/* Decode a side record that was written `age_ms` ago, and merge it into this node's side. Returns false if the file
+ * must not be restored, because the two sides have been apart for longer than tombstones last. A missing or
+ * unreadable record is accepted. */
 bool side_record_restore(struct replication *, struct span side, uint64_t age_ms, bool may_be_apart);
 
 #endif

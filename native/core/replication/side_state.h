@@ -1,5 +1,6 @@
-/* A side: the nodes whose entries have been merged, as one of them describes it in SYNC. When two sides
- * can't merge, their descriptions decide which one empties itself (sides.c).
+/* A *side* is a group of nodes whose entries have been merged, such as one half of a partitioned fleet. Each node
+ * describes its side in its SYNCs. If two sides have been apart for too long to merge, their descriptions decide
+ * which one drops its entries (sides.c). The state says how reliable the side's worker count is:
  *
  *                     the view settles with workers               the process stalls
  *     UNCOUNTED -------------------------------------> COUNTED ------------------------> STALLED
@@ -19,20 +20,27 @@
 #define ORIGIN_BYTES 6u
 
 enum side_state {
-    SIDE_UNCOUNTED,             /* no worker has settled on it, so it loses against any other */
-    SIDE_COUNTED,               /* `workers` and `lowest` are from the last settled view, or have shrunk */
-    SIDE_STALLED,               /* they are from before a stall, and so is all that this node knows */
+    /* The side's workers have not been counted yet, so it ranks as smaller than any counted side. */
+    SIDE_UNCOUNTED,
+    /* `workers` and `lowest` describe the last settled view, or the part of it that is still reachable. */
+    SIDE_COUNTED,
+    /* The process has stalled, so `workers`, `lowest` and all else that this node knows may be outdated. */
+    SIDE_STALLED,
 };
 
 /* The description of a side that nodes exchange. The signed times may lie before the clock's zero. */
 struct side {
     enum side_state state;
-    int64_t born_ms;            /* since when its processes, or those that they replaced, have held entries */
-    int64_t origin_ms;          /* the same across restarts; the side knows all losses since then */
-    bool tells_origin;          /* origin_ms was sent; with release 0.3.0 both nodes go by `born_ms` */
+    /* Since when the side's processes, or their predecessors, have held entries in memory. */
+    int64_t born_ms;
+    /* Like born_ms, but preserved across restarts. The side knows of every member that has vanished since then. */
+    int64_t origin_ms;
+    /* The description includes origin_ms. Release 0.3.0 doesn't send it, and both nodes then use born_ms. */
+    bool tells_origin;
     struct lifetime lifetime;
-    bool tells_lifetime;        /* the lifetime was sent; with release 0.2.0 both nodes go by `away_ms` */
-    uint64_t away_ms;           /* how long it was down, if it has just been restored; else 0 */
+    /* The description includes `lifetime`. Release 0.2.0 doesn't send it, and both nodes then use away_ms. */
+    bool tells_lifetime;
+    uint64_t away_ms;           /* How long the side was down, if it has just been restored from files. Otherwise 0. */
     uint32_t horizon_ms;
     uint16_t workers;
     struct addr lowest;         /* the lowest address of those workers, which breaks ties */
@@ -40,18 +48,23 @@ struct side {
     struct loss {               /* a member that vanished without a goodbye */
         uint64_t node_id, stamp;
         int64_t at_ms;
-        bool beyond;            /* the loss is older than the horizon */
+        bool beyond;            /* The member vanished longer ago than tombstones are kept. */
     } losses[LOSSES_MAX];
 };
 
 /* What this node knows about its side, and does not tell others. */
 struct side_notes {
-    uint64_t verdict_until_ms;  /* some node has emptied itself, so until then the side does not grow */
-    uint64_t record_due_ms;     /* the first write after this time also gets a side record in the journal */
-    uint64_t listed_ms;         /* from then on, the member list shows the other hosts of the side that this node has joined */
+    /* Until this time the side's worker count does not grow, because a partition is healing (sides_note_verdict). */
+    uint64_t verdict_until_ms;
+    /* The first write after this time also saves the side's description in the journal (side_record.h). */
+    uint64_t record_due_ms;
+    /* The time from which the member list can be trusted to include the other hosts of the side that this node has
+     * joined. */
+    uint64_t listed_ms;
     uint64_t woke_ms;           /* when the last stall ended */
-    uint64_t before_stall;      /* the clock of versions before that stall; 0 once the view has settled */
-    struct growth {             /* the size that counts from at_ms on; workers 0: none */
+    uint64_t before_stall;      /* A version from just before the last stall, or 0 once the view has settled again. */
+    /* A measured size of the side, which takes effect at `at_ms`. `workers` is 0 if there is none. */
+    struct growth {
         uint16_t workers;
         struct addr lowest;
         uint64_t at_ms;

@@ -1,10 +1,11 @@
-/* Spares: set values that a worker has saved although it has handed them off (rule 3 of restarts.h).
+/* Spares: set values that a leaving worker has saved to a file, in case the workers that took them over must evict
+ * them (rule 3 of restarts.h). The host's next worker, the *holder*, reads the file and offers the values back:
  *
  *     holder -- OFFER: spares --------------------------------------> each replica
  *            <- DONE: the channels of those that it may want later --
  *
- * One page is on offer at a time. Afterwards it keeps only the spares that are wanted later, and these are offered again
- * when the members have changed.
+ * One page is on offer at a time. Afterwards it keeps only the spares that are wanted later, and these are offered
+ * again when the members have changed.
  */
 #include <stdlib.h>
 
@@ -12,15 +13,17 @@
 #include "core/replication/restarts.h"
 #include "core/store/crowding.h"
 
-#define PAUSE_MS 50u            /* before a page is offered again, because a replica was not ready */
+#define PAUSE_MS 50u            /* The pause before a page is offered again if a replica was not ready. */
 
 struct spare_page {
     struct list link;
     struct blob *replicas;
-    uint64_t encoded_ms;        /* the times in it count from then, which may lie before the clock's zero */
-    uint64_t saved_ms;          /* when its file was written, likewise modulo 2^64 */
-    uint64_t offered_changes;   /* replication.changes at its last offer; 0: there was none */
-    bool lacks_room;            /* a replica would have taken a spare then, but was full */
+    /* The time to which the times in `replicas` are relative. It wraps modulo 2^64 if it is before the clock's zero. */
+    uint64_t encoded_ms;
+    uint64_t saved_ms;          /* When the page's file was written. This may wrap like encoded_ms. */
+    /* The value of replication.changes at the page's last offer, or 0 if it was never offered. */
+    uint64_t offered_changes;
+    bool lacks_room;            /* At the last offer, a replica wanted one of these spares, but had no room. */
 };
 
 static struct spare_page *first_page(const struct replication *r)
@@ -54,9 +57,11 @@ void spares_drop(struct replication *r)
         free_page(CONTAINER_OF(l, struct spare_page, link));
 }
 
-/* Files. */
+/* Saving spares to files, and reading them back. */
 
-/* A page that is still under way when the node has left will get no answer. */
+/* Return whether this leaving node must save its own set values as spares. It must if a receiver of its handoff is
+ * short of memory. During a shortage, an unanswered handoff page counts too, because no answer can arrive after the
+ * node has left. */
 static bool saves_own(const struct replication *r)
 {
     return r->spares.has_crowded_heir || (r->shortage.protects_sets && !list_empty(&r->pages) && keeps_rule(r, RULE_SPARES));
@@ -118,16 +123,17 @@ bool spares_import(struct replication *r, struct span bytes, uint64_t elapsed_ms
     return true;
 }
 
-/* A replica's side of an offer. */
+/* Receiving an offer. */
 
-/* Return whether this node has all floors of its keys, and no entries of others. */
+/* Return whether this node is ready to decide which spares to accept. Handoff and recovery must be over, so that it
+ * has the eviction tombstones of all its keys, and no entries that belong on other nodes. */
 static bool can_judge(const struct replication *r)
 {
     return handoff_is_over(r) && !r->view->lacks_files && !r->view->waits;
 }
 
-/* Store a spare if its value was evicted here, and nothing has happened to its key since. Add its channel to `wanted` if
- * it should be offered again. Returns false if it had no room. */
+/* Store a spare if its value was evicted here, and nothing has happened to its key since. Add its channel to
+ * `wanted` if it should be offered again. Returns false if it had no room. */
 static bool consider(struct replication *r, const struct replica *e, struct page *wanted)
 {
     const struct store_item *item = &e->item;
@@ -143,7 +149,9 @@ static bool consider(struct replication *r, const struct replica *e, struct page
     bool lacks_room = is_evicted && !crowding_has_room(r->store, replica_bytes(e));
     if (is_evicted && !lacks_room)
         replica_merge(r, e, FROM_PEER);
-    /* A late host may bring the floor. And in a journal, the record of the eviction outranks the value. */
+    /* Ask for another offer later if there is no room now, or if a missing host may yet bring the tombstone that
+     * proves the spare current. With a journal, even an accepted spare is still needed, because in a recovery the
+     * record of its eviction wins against the value. */
     if (lacks_room || (!last.version && shortage_lacks_hosts(r)) || (is_proven && r->view->has_journal))
         page_put_u64(wanted, item->channel_hash);
     return !lacks_room;
@@ -182,7 +190,7 @@ void spares_revoke(struct replication *r, struct span prefix, uint64_t now_ms)
     }
 }
 
-/* The holder's side. */
+/* Making offers. */
 
 bool spares_are_pending(const struct replication *r)
 {
@@ -196,7 +204,7 @@ bool spares_are_pending(const struct replication *r)
 
 static int compare_hashes(const void *a, const void *b) { return memcmp(a, b, sizeof(uint64_t)); }
 
-/* Return the page's spares whose channel hashes are in `wanted`, which this sorts. */
+/* Return a new page with those spares of `page` whose channel hashes are in `wanted`. Sorts `wanted` in place. */
 static struct page select_wanted(const struct replication *r, const struct spare_page *page, struct page *wanted)
 {
     uint8_t hash[sizeof(uint64_t)];
@@ -240,7 +248,8 @@ static void end_offer(struct replication *r)
     partners_due(r, r->now_ms);
 }
 
-/* Handle a replica's answer. A release up to 0.8.0 answers UNSUPPORTED, and has kept no floors for spares. */
+/* Handle a replica's answer to an OFFER, and end the offer after the last answer. UNSUPPORTED is no failure: it
+ * comes from releases up to 0.8.0, which don't keep the tombstones that are needed to accept a spare. */
 static void offer_answered(struct replication *r, const struct request_sent *q, const struct message *m, struct blob *value)
 {
     struct offer *offer = &r->spares.offer;
@@ -268,7 +277,8 @@ static void send_offer(struct replication *r, struct partner *p)
     blob_unref(page_take(&p->page));
 }
 
-/* Offer each spare of the page to its replicas. No handoff runs, so the partners' pages are free. */
+/* Offer each spare of the page to its key's replicas. The requests are built in the partners' handoff buffers
+ * (p->page), which are unused because no handoff is running. */
 static void begin_offer(struct replication *r, const struct spare_page *page)
 {
     const struct member_list *list = r->view->list;
@@ -300,7 +310,8 @@ void spares_tick(struct replication *r)
 
     if (!page || !list_empty(&r->spares.offer.requests))
         return;
-    /* A fleet that has run for a horizon without the page may have forgotten a mark that covers its values. */
+    /* Discard the page if it has expired, or if the fleet has run without it for longer than the horizon. The fleet
+     * may then have forgotten a tag invalidation that applies to its values. */
     if (r->now_ms >= r->spares.until_ms || export_is_outdated(r, r->now_ms - page->saved_ms)) {
         free_page(page);
         partners_due(r, r->now_ms);

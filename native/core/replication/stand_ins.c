@@ -1,14 +1,14 @@
 /* Stand-ins: the nodes that keep a write while one of its replicas is unreachable.
  *
- * The next in rank stands in first. But it may be on the host of the key's other holder, and one lost host would then take
- * both. So in that case a *remote* stand-in gets the write as well: from the node that runs it (spread.c), and from a
- * node that leaves (handoff.c).
+ * The first stand-in is the next node in the key's ranking. It may share a host with the other node that has the
+ * value, and losing that host would lose both. In that case a *remote* stand-in gets the write as well, from the
+ * node that runs the write (spread.c) or from a node that leaves (handoff.c).
  *
- * The remote one does not replace the first, because the replica may be silent for the reason that its whole host is lost.
- * A write would then wait for one dead node after the other.
+ * The remote stand-in does not replace the first one. The replica may be silent because its whole host is lost. A
+ * write would then wait for one dead node after the other.
  *
- * If a stand-in is silent too, this host may be cut off from all others. A write has no time to try each of their workers,
- * so in its last round the *nearest* worker stands in.
+ * If a stand-in is silent too, this host may be cut off from all others. A write has no time to try each of their
+ * workers, so in its last round the *nearest* worker stands in.
  */
 #include "core/replication/replication_state.h"
 

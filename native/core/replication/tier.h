@@ -1,7 +1,8 @@
 /* Writes and the second tier (Redis).
  *
- * Among peers it only follows. It hears of a set or delete with the backup, and of an atomic write when the
- * backup has confirmed that. An owner without a value reads there before an atomic write.
+ * If a node has peers, they decide each write, and Redis only follows. Redis gets a set or delete at the same time as
+ * the backup, and an atomic write after the backup has confirmed it. An owner without a value reads the key from
+ * Redis before an atomic write.
  *
  * Processes that have never had a peer may still share the tier, so it *decides* their atomic writes:
  *
@@ -19,8 +20,9 @@
  *
  *   - the backup repeats each write (backup_echo);
  *   - a recovery repeats the last TIER_REPEAT_MS of each file, and so does a snapshot's restore, except for marks;
- *   - the epoch rises if files were written longer than TIER_GAP_MS into an outage, or have lost their ends with the power,
- *   - or if a member vanishes around an outage, however short that was (tier_may_lack_writes).
+ *   - the epoch rises, which invalidates all older values in Redis, if files were written longer than TIER_GAP_MS
+ *     into an outage, if a power loss has truncated them, or if a member vanishes around an outage of any length
+ *     (tier_may_lack_writes).
  *
  * Call these functions under the node's lock.
  */
@@ -29,18 +31,20 @@
 
 #include "core/replication/replication.h"
 
-/* The events for which the tier's epoch may have to rise. */
+/* The events after which Redis may lack writes. Its epoch may then have to be raised, which invalidates all older
+ * values there. */
 struct tier_news {
-    uint64_t times_emptied;     /* how often this node has emptied itself, or recovered from a power loss */
+    /* How often this node has dropped all entries (sides_empty), or recovered from a power loss. */
+    uint64_t times_emptied;
     uint64_t vanished_ms;       /* when the last member vanished that could run writes; 0: none has */
-    uint64_t restores;          /* how often this node has read files */
-    int64_t files_written_ms;   /* when those files were last written, before this node read them */
+    uint64_t restores;          /* How often this node has restored entries from a snapshot or the journal. */
+    int64_t files_written_ms;   /* When the most recently restored files had last been written. */
 };
 
-/* Return the events so far for which the tier's epoch may have to rise. */
+/* Return this node's record of the events after which Redis may lack writes. */
 struct tier_news tier_news(const struct replication *);
 
-/* The last period in which this node went on without the tier. All zero means that there was none. */
+/* The last period in which Redis was unavailable to this node. All zero if there was none. */
 struct tier_outage {
     uint64_t began_ms, ended_ms;
 };
@@ -54,9 +58,11 @@ static inline bool tier_may_lack_writes(struct tier_outage outage, uint64_t vani
 
 /* Note that another process has used the tier since this node's last heartbeat. */
 void tier_note_shared(struct replication *, uint64_t now_ms);
-/* Add a mark that the tier has. If its writer has died before it told any worker, the others are made to fetch it. */
+/* Apply a tag invalidation (mark) that was read from Redis. If the other workers lack it, because its writer died
+ * before telling them, make them fetch it from this node. */
 void tier_take_mark(struct replication *, struct mark, uint64_t now_ms);
-/* Note that this node reads files that were last written `idle_ms` ago. */
+/* Record that this node is restoring files that were last written `idle_ms` ago. If that was during an outage of
+ * Redis, Redis may lack their writes. */
 void tier_note_files(struct replication *, uint64_t idle_ms, uint64_t now_ms);
 
 #endif

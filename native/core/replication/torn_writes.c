@@ -32,7 +32,8 @@ void torn_note_vanished(struct replication *r, const struct partner *p)
         store_drop_copies(r->store, r->view);
 }
 
-/* Return whether the partner would keep its copies, or lack a mark, unless it is warned. */
+/* Return whether the partner must be told to drop its copies and fetch the tag invalidations after a member has
+ * vanished. Most workers do so by themselves. Guests that hold no entries don't, nor do workers of older releases. */
 static bool needs_warning(const struct replication *r, const struct partner *p)
 {
     return !partner_holds(p) || (r->torn.may_be_unfiled && !p->sync.drops_copies && !is_legacy(p->member));
@@ -68,7 +69,8 @@ bool torn_wants_marks(const struct replication *r)
 
 bool torn_doubts_former_entries(const struct replication *r) { return doubts_copies(r); }
 
-/* A notice is not passed on, because the backup or the journal had its write before the notice was sent. */
+/* The write is passed on by marking every partner as having missed it. A notice (a write without its value) needs
+ * none of that, because the backup or the journal had the write before the notice was sent. */
 void torn_pass_on(struct replication *r, const struct replica *e, uint64_t sender_id)
 {
     bool is_notice = e->item.is_copy && !e->is_mark;

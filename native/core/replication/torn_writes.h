@@ -17,10 +17,10 @@
  *   7. A write may arrive after the news of its sender's death, too late for the handoff. Its receiver passes it on.
  *   8. A copy is handed off without receipts, because any receipts that its node still keeps belong to an older value.
  *
- * With the journal, a write is in a file before anybody hears of it, and the recovery warns all members if it finds a
- * recent one (wal_recovery.c). So notices don't wait, and workers keep their copies unless they are warned. That warning
- * comes before the handoff. So a result that has lost its owner stays for the handoff, but no longer as a copy, and it
- * gives no local hits (view_rescues_result).
+ * With the journal, a write is in a file before anybody hears of it, and the recovery warns all members if it finds
+ * a recent one (wal_recovery.c). So notices don't wait, and workers keep their copies unless they are warned. That
+ * warning comes before the handoff. So a result that has lost its owner stays for the handoff, but no longer as a
+ * copy, and it gives no local hits (view_rescues_result).
  *
  * These rules need no messages beyond those of the repair. A node of 0.7.0 or earlier still sends the notices of a
  * delete without waiting for the backup.
@@ -38,7 +38,8 @@
 /* This node's progress in repairing the torn writes of members that have vanished. */
 struct torn_writes {
     enum { TORN_CALM, TORN_SETTLING, TORN_CLEANING } state;
-    bool may_be_unfiled;        /* the last writes of one of those members may be in no journal */
+    /* The last writes of a vanished member may be missing from the journal, or there is no journal. */
+    bool may_be_unfiled;
     unsigned broken_rules;      /* the rules that the simulator has turned off (enum torn_rule) */
 };
 
@@ -46,13 +47,14 @@ struct torn_writes {
 void torn_note_vanished(struct replication *, const struct partner *);
 /* Drop the copies that may be wrong. Call this when the view has settled. */
 void torn_settle(struct replication *);
-/* Note that a cleanup has ended. */
+/* Record that the store's cleanup after a handoff has ended, which completes the repair of torn writes. */
 void torn_note_cleaned(struct replication *);
-/* Return whether each SYNC must ask for the marks. */
+/* Return whether each SYNC must ask for the partner's tag invalidations, because a vanished member may have sent one
+ * to only some nodes. */
 bool torn_wants_marks(const struct replication *);
 /* Return whether this node must drop the entries of which it is no longer a replica, and not keep them as copies. */
 bool torn_doubts_former_entries(const struct replication *);
-/* Pass a merged write on if its sender is no member any more. */
+/* Have the repair forward a received write to the other nodes if its sender is no longer a member (rule 7). */
 void torn_pass_on(struct replication *, const struct replica *, uint64_t sender_id);
 
 #endif

@@ -12,7 +12,8 @@
  */
 #include "core/replication/replication_state.h"
 
-#define DRIFT_PART 8192u        /* another host's clock may run slower by one such part: 0.44 s an hour */
+/* Another host's clock is allowed to run slower by 1/DRIFT_PART, which is 0.44 s an hour. */
+#define DRIFT_PART 8192u
 #define NOISE_MS 10u            /* a shorter transit counts as 0, since rounding and steps of the clock can cause it */
 
 uint64_t transit_hear(struct replication *r, struct partner *p, uint64_t clock)
@@ -36,7 +37,8 @@ uint32_t replication_transit_ms(struct replication *r, const struct message *m, 
 
     r->now_ms = max_u64(r->now_ms, now_ms);
     uint64_t transit_ms = p ? transit_hear(r, p, m->clock) : 0;
-    /* The sender's clock may have been paused, as in a virtual machine. A SYNC corrects it. */
+    /* Such a long delay may only mean that the sender's clock was paused, as in a virtual machine. Send a SYNC,
+     * which corrects that clock. */
     if (transit_ms > r->config.timeout_ms) {
         p->sync.tasks |= TASK_TELL_NEWS;
         sync_soon(r, p);

@@ -1,18 +1,21 @@
-/* The writes that this node has stored, and has not confirmed yet. A crash or a stall may still lose them.
+/* Tracks the writes that this node has stored, but not confirmed yet. A crash or a stall may still lose them.
  *
- * An atomic write is refused only by a confirmed state. If it finds another, it spreads that state unchanged, as a
- * retry does that finds its receipt, and answers afterwards (write.c). Waiting for the other run would not do: a busy
- * key always has one, and an owner hears late that a delegated run is finished.
+ * An atomic write, such as an add, must not be refused because of a value that may still be lost. So if it finds an
+ * unconfirmed state, it first replicates that state unchanged, and answers afterwards (write.c). Waiting for the
+ * earlier write would not work: a busy key always has one under way, and an owner learns late that a delegated write
+ * has finished.
  *
- * A note outlasts a run that ends unconfirmed, because the store keeps that attempt while its caller tries again.
+ * Each write has a *note* here. The note stays if the attempt ends unconfirmed, because the value remains in the
+ * store while the caller retries.
  */
 #include "core/replication/replication_state.h"
 
-#define SWEEP_STEP 2u           /* each new note frees up to so many that are out of date */
+#define SWEEP_STEP 2u           /* The most expired notes that one insertion frees. */
 
 struct note {
     struct map_link link;       /* in replication.unconfirmed, the oldest first */
-    uint64_t until_ms;          /* by then the caller has given up, and the write is left to the repair */
+    /* When the note expires. The caller has given up by then, and the background repair delivers the write. */
+    uint64_t until_ms;
 };
 
 static uint64_t id_of_key(const struct replication *r, struct span key, uint64_t version)
@@ -20,7 +23,8 @@ static uint64_t id_of_key(const struct replication *r, struct span key, uint64_t
     return siphash_span(&r->hash_key, key) ^ version;
 }
 
-/* A write of several keys has one note, under the version that they share. */
+/* Return the id of the run's note in r->unconfirmed. For a single key, it combines the key and the version. A batch
+ * or a write of a whole channel has one note for all keys, whose id is their shared version. */
 static uint64_t id_of_run(const struct replication *r, const struct run *w)
 {
     const struct replica *e = &w->items[0].it;
@@ -72,7 +76,8 @@ void unconfirmed_remove(struct replication *r, const struct run *w)
 
 bool unconfirmed_has(const struct replication *r, const struct replica *e)
 {
-    bool is_write = e->item.is_set || !e->has_value;    /* a load has the version of the write before it */
+    /* A loaded result is no write, although it carries the version of the preceding one. */
+    bool is_write = e->item.is_set || !e->has_value;
 
     return r->unconfirmed.count && is_write &&
            (is_current(r, find(r, e->item.version)) || is_current(r, find(r, id_of_key(r, e->item.key, e->item.version))));

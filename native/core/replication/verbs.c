@@ -47,8 +47,8 @@ int64_t verb_digest(struct span value)
     return (int64_t)(siphash_span(&key, value) | 1);
 }
 
-/* The first byte of a whole number, as the Python package packs it (docs/dev/PROTOCOL.md). Then follow seven bits a
- * byte, the lowest first, with the sign in the lowest bit of all. */
+/* The type tag that begins an integer, as the Python package serializes it (docs/dev/PROTOCOL.md). A zigzag varint
+ * follows: seven bits per byte, least significant first, with the sign in the lowest bit. */
 #define NUMBER_TAG 4u
 
 static bool read_number(const struct store_item *item, int64_t *out)

@@ -1,14 +1,16 @@
-/* An owner that was declared dead retracts its unconfirmed atomic writes (retraction.c). A file may have them already.
+/* Keeps atomic writes that were rolled back from returning in a recovery.
  *
- * Mostly such a write got its version before a stall. It is then like the last write of an owner that has died, and
- * loses against all that the next owner has confirmed. But an owner that was only cut off may have given a greater
- * version. So after the repair, it records the key's real state with a version above the retracted one.
+ * An owner that was declared dead rolls back its unconfirmed atomic writes (retraction.c), but the journal may have
+ * them already. Usually that is harmless: the write got its version before the owner stalled, so it loses against
+ * all that the next owner has confirmed. But an owner that was only partitioned may have issued a greater version.
+ * So after the repair, the owner records the key's real state with a version above the retracted one.
  */
 #include "core/replication/replication_state.h"
 
 #define LOOK_EVERY_MS 20u
 
-/* A retracted atomic write, until its key's real state is recorded. */
+/* An atomic write that was rolled back. It is remembered until its key's real state has been recorded in the
+ * journal. */
 struct retracted {
     struct list of;
     uint64_t version, channel_hash;
@@ -40,7 +42,8 @@ static void outrank(struct replication *r, const struct retracted *write)
     struct replica name = {.item = {.key = span_of(write->key, write->key_bytes), .channel_hash = write->channel_hash,
                                     .alone = write->alone}};
     struct replica state = replica_here(r, &name);
-    struct page copy = {.blob = NULL};      /* the state borrows from the entry that it replaces */
+    /* `state` points into the store entry that the merge will replace, so it is copied to this page first. */
+    struct page copy = {.blob = NULL};
 
     if (!state.item.version || state.item.version >= write->version || !partners_is_owner(r, write->channel_hash) ||
         (state.has_value && !state.item.is_set))
