@@ -3,9 +3,9 @@
 Prints a table of what each has lost (docs/dev/CHECKS.md), in about five minutes.
 
     scripts/faults.py restarts [--only uWSGI] [--keys 22224]
-    scripts/faults.py restarts --sessions 200000       instead: kill all four workers, then reload, with so many sessions
+    scripts/faults.py restarts --sessions 200000     instead: kill all four workers, then reload, with so many sessions
     scripts/faults.py restarts --sessions 1000000 --only gunicorn --busy 8     the same beside eight processes that spin
-    scripts/faults.py restarts --uwsgi-starts 100      instead: start uWSGI so often on one core, with a lease at import
+    scripts/faults.py restarts --uwsgi-starts 100    instead: start uWSGI so often on one core, with a lease at import
 
 It needs: pip install -e '.[test]'. Exit status: 0, or 1 if a value was lost or missed, or a deleted one came back.
 """
