@@ -31,7 +31,8 @@ def test_every_listed_test_exists(name):
     """Otherwise a test that is renamed would leave the gate unnoticed."""
     for file, tests in parts.read_list(name).items():
         defined = re.findall(r"def (test_\w+)", file.read_text())
-        assert {test.partition("[")[0] for test in tests} <= set(defined), f"correct tests/{name}"
+        named = {test.partition("[")[0] for test in tests if not test.startswith("*")}
+        assert named <= set(defined), f"correct tests/{name}"
 
 
 def test_every_file_of_tests_has_a_part():

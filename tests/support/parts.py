@@ -9,6 +9,8 @@
 import re
 from pathlib import Path
 
+from rig.releases import LAST
+
 TESTS = Path(__file__).resolve().parents[1]
 FULL = {
     "caches": "cache dependent functions keys results",
@@ -43,8 +45,8 @@ MAIN = read_list("main.txt")
 
 
 def matches(name, item):
-    """Return whether a name in a list stands for this test. A `*` in the name stands for any text."""
-    pattern = ".*".join(map(re.escape, name.split("*")))
+    """Return whether a name in a list stands for this test. The head of main.txt explains `*` and LAST."""
+    pattern = ".*".join(map(re.escape, name.replace("LAST", LAST).split("*")))
     return name == item.originalname or re.fullmatch(pattern, item.name) is not None
 
 
