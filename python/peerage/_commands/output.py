@@ -36,7 +36,7 @@ def print_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
             table = Table(*(Column(head, overflow="fold") for head in heads), box=box.SIMPLE_HEAD)
             for row in rows:
                 table.add_row(*row)
-            Console(markup=False, highlight=False).print(table)
+            Console(markup=False, emoji=False, highlight=False).print(table)
             return
     widths = [max(len(row[i]) for row in (heads, *rows)) for i in range(len(heads))]
     for cells in (heads, *rows):
