@@ -46,7 +46,7 @@ from ._native import (
     encode,
 )
 from .keys import TAGS_MAX
-from .terms import FOREVER_MS, Item, Terms, to_ttl_ms
+from .terms import FOREVER_MS, Item, Terms, to_ttl_ms, with_value
 
 PIECE_BYTES = 1 << 20  # it arrives well within PEER_TIMEOUT, and the pieces spread evenly over the workers
 GRACE_MS = 10_000  # for the time between the first piece and the manifest
@@ -303,8 +303,7 @@ def _keep(node: Node, terms: Terms, key: bytes, hit: Hit, pieces: Pieces, conten
         value = node.keep_joined(
             key, hit.value.packed, pieces.stem, len(pieces.numbers()), pieces.value_type, content, terms.reading
         )
-        fields: Any = value, *hit[1:], hit.ttl_ms
-        return Hit(fields)
+        return with_value(hit, value)
     except (MemoryError, ClosedError):
         raise
     except expected(Exception) as error:

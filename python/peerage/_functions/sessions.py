@@ -22,7 +22,7 @@ from .._returned.storing import Origin, origin
 from .._suggestions import advice
 from ..call_keys import Signature
 from ..greenlets import restore
-from ..terms import Terms
+from ..terms import Terms, with_value
 
 
 def _check_terms(terms: Terms, called: str) -> None:
@@ -119,7 +119,7 @@ class Visit:
     def join_hit(self, hit: Hit) -> Hit | None:
         """Return a hit with its rows in the session, or None if the function must run."""
         joined = self.join(hit.value)
-        return None if joined is None else Hit((*joined, *hit[1:]))
+        return None if joined is None else with_value(hit, joined[0])
 
     async def load(self, caller: Caller, work: Work, flags: int = LOADS) -> Hit:
         """Get a call's result, as `single.load` does. If the rows of another run can't join, run the function."""

@@ -11,7 +11,7 @@ from ..._interruptions import expected
 from ..._keys.rows.versions import ATOMS
 from ..._native import Hit, Node, decode
 from ..._warnings import warn_once
-from ...terms import Terms
+from ...terms import Terms, new_hit
 from ..moments import Moments
 
 BYTES_MAX = 64 << 20
@@ -70,7 +70,8 @@ class Age:
         # assume that the result was invalidated.
         self.results[place[0]] = result._replace(moment=moment)
         try:
-            return Hit((decode(item.value_type, item.content, terms.pickle), "local", 0, False))
+            value = decode(item.value_type, item.content, terms.pickle)
+            return new_hit(value, "local", item.ttl_ms, time.monotonic() - result.made)
         except expected(Exception):  # if the value can't be decoded, the function runs again
             return None
 

@@ -18,7 +18,7 @@ from typing import NamedTuple
 from ..._changes import Item, Place
 from ..._interruptions import expected
 from ..._native import Collector, Hit, Node, decode
-from ...terms import Terms
+from ...terms import Terms, new_hit
 from ..transactions.transaction import RESULT_BYTES_MAX, RESULTS_MAX
 
 
@@ -42,7 +42,8 @@ class OwnResult(NamedTuple):
             if used.flaws or used.invalidated_since(self.moment) or time.monotonic() >= self.expires:
                 return None
         try:
-            return Hit((decode(self.item.value_type, self.item.content, terms.pickle), "local", 0, False))
+            value = decode(self.item.value_type, self.item.content, terms.pickle)
+            return new_hit(value, "local", int((self.expires - time.monotonic()) * 1000))
         except expected(Exception):  # if the value can't be decoded, the function runs again
             return None
 

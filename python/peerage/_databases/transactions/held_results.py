@@ -15,7 +15,7 @@ from ... import errors
 from ..._changes import Place
 from ..._interruptions import expected
 from ..._native import Hit, Node, decode
-from ...terms import FOREVER_MS, Item, Terms
+from ...terms import FOREVER_MS, Item, Terms, new_hit
 from .invalidations import places_of
 from .isolation import ERROR, Share
 from .transaction import Reads, Transaction, watchers
@@ -71,7 +71,8 @@ class HeldResult:
             if item.value_type == ERROR:
                 answer: Hit | BaseException | None = errors.rebuild(item.content)
             else:
-                answer = Hit((decode(item.value_type, item.content, self.terms.pickle), "local", 0, False))
+                value = decode(item.value_type, item.content, self.terms.pickle)
+                answer = new_hit(value, "local", item.ttl_ms, time.monotonic() - self.made)
         except expected(Exception):  # if the value can't be decoded, the function runs again
             return None
         if len(self.items) == 1:
