@@ -13,11 +13,12 @@ eventlet and trio can't be used yet, and say so instead of hanging.
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import sys
 import threading
 import time
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterator
 from types import FrameType
 from typing import Any, TypeVar, cast
 
@@ -29,6 +30,7 @@ READ = 1        # an event of gevent's loops
 T = TypeVar("T")
 
 _main_hub: Any = None
+is_hub_held = contextvars.ContextVar("peerage.is_hub_held", default=False)      # see `holding_hub`
 
 
 def refuse() -> None:
@@ -95,10 +97,24 @@ def main_frame() -> FrameType | None:
 
 def run_blocking(function: Callable[..., T], *arguments: Any) -> T:
     """Call a function that blocks its thread. With gevent, other greenlets run meanwhile."""
-    if not are_used():
+    if not are_used() or is_hub_held.get():
         return function(*arguments)
     result: T = _hub().threadpool.apply(function, arguments)
     return result
+
+
+def holding_hub(holds: bool) -> contextlib.AbstractContextManager[None]:
+    """Return a context manager. If it `holds`, a wait for the node in its block lets no other greenlet run."""
+    return _hold_hub() if holds else contextlib.nullcontext()
+
+
+@contextlib.contextmanager
+def _hold_hub() -> Iterator[None]:
+    token = is_hub_held.set(True)
+    try:
+        yield
+    finally:
+        restore(token)
 
 
 def run_to_end(coroutine: Coroutine[Any, Any, T]) -> T:

@@ -27,7 +27,17 @@ TOO_LARGE = "a dependent result may take 8 MiB, and the ids of one list may use 
 class Run(Collector):
     """Holds the names that one run has used, and the reasons not to store its result."""
 
-    __slots__ = ("has_unfollowed_reads", "is_private", "lock_state", "oldest_moment", "refusal", "tables", "terms")
+    __slots__ = (
+        "has_unfollowed_reads",
+        "is_private",
+        "lock_state",
+        "oldest_moment",
+        "outer",
+        "refusal",
+        "replaces_hit",
+        "tables",
+        "terms",
+    )
     # Once rows are followed, this says how a run with too many names takes whole tables in place of their rows
     # (`struct widening` in native/core/cache/collector.h).
     widening: ClassVar[tuple[bytes, bytes] | None] = None
@@ -44,6 +54,8 @@ class Run(Collector):
         self.refusal = ""  # why no run of this call can be stored
         self.has_unfollowed_reads = False  # it has read a table that its result does not follow
         self.lock_state: object = None  # see `note_own_result`
+        self.replaces_hit = False  # it runs only because its caller's database locks forbid a shared result
+        self.outer: Run | None = None  # the run around this one, until this one ends
 
     @property
     def follows_all_reads(self) -> bool:
@@ -115,6 +127,12 @@ def current() -> Run | None:
     return None
 
 
+def is_private_for_locks() -> bool:
+    """Return whether its caller's database locks keep the result of the current run from being stored."""
+    run = current()
+    return run is not None and (run.replaces_hit or run.lock_state is not None)
+
+
 def note_values(keys: Iterable[bytes]) -> None:
     """Tell the current run that it has found these full keys in a framework's cache, if the run follows tables."""
     run = current()
@@ -150,6 +168,7 @@ class Uses:
         self.run = Run(self._node)
         self._is_sealed = False
         self.run.terms = self._terms
+        self.run.outer = self._outer
         if reason := threads.follow():
             self.run.refuse(reason)
         self._token = collecting.set(self.run)
@@ -164,6 +183,7 @@ class Uses:
             )
         self.run.close()
         self.run.tables = None
+        self.run.outer = None
         restore(self._token)
 
     def seal(

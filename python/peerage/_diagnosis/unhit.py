@@ -19,7 +19,7 @@ from .._interruptions import ignoring
 from .._keys.variants import plain
 from .._native import Error
 from ..usage import Usage
-from . import inquiry
+from . import inquiry, lock_misses
 from .rows import Subject, subject_of
 
 STREAK = 16
@@ -78,7 +78,12 @@ class Detector:
 
     def check_runs(self, usage: Usage, runs: int) -> None:
         """Ask the fleet about a function without a hit, once it has UNHIT_RUNS if all workers run it as often."""
-        if usage.is_reported or usage.totals().hits or usage in self._hit_elsewhere:
+        if (
+            usage.is_reported
+            or usage.totals().hits
+            or usage in self._hit_elsewhere
+            or lock_misses.loses_most_hits(usage)
+        ):
             return
         with ignoring(Error, RuntimeError):  # the node has closed, or no thread can be started
             workers = len(self._node.native.members())

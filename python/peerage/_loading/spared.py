@@ -6,11 +6,11 @@ They have read no table that it has written, and none that its locks put in doub
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from .._changes import Place
-from .._databases.locks.calls import tables_in
 from .._databases.tables.invalidation import PREFIX, name_of
 from .._native import LOADS, SKIP_LOADS, STALE, Collector, Hit, Load, Node, header_of
 from ..terms import Request
@@ -62,9 +62,28 @@ async def find_stale(caller: Caller, attempt: Attempt, places: Mapping[Hashable,
 async def _ask(
     caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place], request: Request
 ) -> dict[Hashable, Hit | Load | Failure]:
+    if (locks := attempt.locks) is None:
+        found, origins = await _find_unwritten(caller, attempt, places, request)
+    else:
+        with locks.waiting():
+            doubt = locks.doubt()
+            found, origins = await _find_unwritten(caller, attempt, places, request)
+            for key in await locks.forbidden(doubt, origins, functools.partial(caller.ask, attempt.terms)):
+                attempt.lock_out(key)
+                del found[key], origins[key]
+    if attempt.outer is not None:
+        for key, origin in origins.items():
+            attempt.outer.add_answer(attempt.node, *places[key], origin)
+    return found
+
+
+async def _find_unwritten(
+    caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place], request: Request
+) -> tuple[dict[Hashable, Hit | Load | Failure], dict[Hashable, bytes]]:
+    """Return the loads and the stored answers that have read no written table, and the origins of those answers."""
     node = attempt.node
-    doubt = attempt.locks.doubt() if attempt.locks else None
     found: dict[Hashable, Hit | Load | Failure] = {}
+    found_origins = {}
     origins: Any = _Origins()
     answers = await caller.ask_batch(attempt.terms, list(places.values()), request, attempt.claims, origins)
     for key, answer in zip(places, answers, strict=True):
@@ -85,13 +104,9 @@ async def _ask(
         header = header_of(origin)
         if (written and _may_have_read(node, place, origin, written)) or not (header or type(answer) is Hit):
             continue
-        if doubt and doubt(tables_in(header)):
-            attempt.lock_out(key)
-            continue
         found[key] = answer
-        if attempt.outer is not None:
-            attempt.outer.add_answer(node, *place, origin)
-    return found
+        found_origins[key] = origin
+    return found, found_origins
 
 
 def _may_have_read(node: Node, place: Place, origin: bytes, names: set[int]) -> bool:

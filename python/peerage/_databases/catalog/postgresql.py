@@ -36,15 +36,20 @@ ROUTINES = f"""SELECT p.oid::int8, proname::text, provolatile = 'v' AS is_volati
                WHERE p.oid >= {FIRST_OWN_OID}"""
 EXTENSION_ROUTINES = """SELECT objid::int8 FROM pg_catalog.pg_depend
                         WHERE classid = 'pg_proc'::regclass AND deptype = 'e'"""
+_TREES = f"""(SELECT 'pg_rewrite', oid, ev_action::text FROM pg_catalog.pg_rewrite WHERE oid >= {FIRST_OWN_OID}
+              UNION ALL SELECT 'pg_policy', oid, polqual::text FROM pg_catalog.pg_policy
+              UNION ALL SELECT 'pg_proc', oid, to_jsonb(p) ->> 'prosqlbody' FROM pg_catalog.pg_proc p
+              WHERE oid >= {FIRST_OWN_OID} AND prosrc = '') AS trees (system_table, oid, tree)"""
+# This query finds the parse trees with a clause such as FOR UPDATE, or with an advisory lock. pg_depend shows neither.
+LOCKING = f"""SELECT system_table, oid::int8 FROM {_TREES}
+              WHERE tree ~ (SELECT ':hasForUpdate true|:funcid (' || string_agg(oid::text, '|') || ') '
+                            FROM pg_catalog.pg_proc WHERE proname ~ '^pg_(try_)?advisory_(xact_)?lock')"""
+ANY_LOCK = "pg_advisory_xact_lock()"  # the text of their facts, which is scanned as a lock and names no table
 # This query finds the string constants in the stored parse trees of views, rules, policies and routines. A tree lists
 # the bytes of each constant as decimal numbers, of which the first four give its length. The type OIDs 25, 705 and 1043
 # are text, unknown and varchar.
-STRINGS = f"""SELECT DISTINCT system_table, oid::int8, substring(constant FROM '[[]([-0-9 ]*)') FROM (
-                  SELECT 'pg_rewrite', oid, ev_action::text FROM pg_catalog.pg_rewrite WHERE oid >= {FIRST_OWN_OID}
-                  UNION ALL SELECT 'pg_policy', oid, polqual::text FROM pg_catalog.pg_policy
-                  UNION ALL SELECT 'pg_proc', oid, to_jsonb(p) ->> 'prosqlbody' FROM pg_catalog.pg_proc p
-                  WHERE oid >= {FIRST_OWN_OID} AND prosrc = ''
-              ) AS trees (system_table, oid, tree), unnest(string_to_array(tree, ':consttype ')) AS constant
+STRINGS = f"""SELECT DISTINCT system_table, oid::int8, substring(constant FROM '[[]([-0-9 ]*)')
+              FROM {_TREES}, unnest(string_to_array(tree, ':consttype ')) AS constant
               WHERE split_part(constant, ' ', 1) IN ('25', '705', '1043')
               AND strpos(split_part(constant, '}}', 1), ':constisnull false') > 0"""
 # This query lists the rules, policies and column defaults. Each row has the object's system table and OID, the OID of
@@ -164,13 +169,17 @@ def _text_runners(listed: list[_Routine]) -> set[int]:
 def _uses(
     rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, str, str]], views: set[int], runners: set[int]
 ) -> Iterator[Fact]:
-    """Yield a fact for each relation, routine or string that a view, rule, policy, default or parsed routine uses."""
+    """Yield a fact for each relation, routine, lock or string in a view, rule, policy, default or parsed routine."""
     users = {("pg_proc", oid): routine for oid, routine in routines.items()}
     for system_table, oid, table, role in rows(PARTS):
         # The query of a materialized view is skipped, because reading that view reads only its own stored rows.
         if table in relations and (role != "view" or table in views):
             kind = role if role in ("view", "policy") else "trigger"
             users[system_table, oid] = kind, relations[table], VERBS if role == "rule" else ""
+    for system_table, oid in rows(LOCKING):
+        if (user := users.get((system_table, oid))) is not None:
+            kind, name, _ = user
+            yield kind, name, ANY_LOCK
     uses = rows(USES)
     for system_table, oid, is_routine, used in uses:
         user = users.get((system_table, oid))

@@ -52,6 +52,7 @@ class Touched(NamedTuple):
     lock: Lock = Lock.NONE  # this also counts the writes to skipped tables
     skips: bool = False  # `reads` lacks a table, because the watching skips it
     temporary: frozenset[Fact] = frozenset()  # describes the temporary tables and views that it makes
+    blocks_readers: bool = False  # even plain queries may wait for its lock
 
 
 NOTHING = Touched()
@@ -245,6 +246,7 @@ class _Walk:
         self._reads_hidden = False
         self._causes: set[str] = set()  # the reasons why the statement counts as writing all tables
         self._lock = Lock.NONE
+        self._blocks_readers = False
         self._temporary: list[TemporaryDDL] = []
         self.runs_text = False
 
@@ -296,6 +298,7 @@ class _Walk:
             not self._written and any(catalog.uses_clock(kind, name) for kind, name, _ in self._visited),
             max(self._lock, Lock.IMPLICIT) if self._causes else self._lock,
             temporary=frozenset(fact for ddl in self._temporary for fact in _facts_of(ddl)),
+            blocks_readers=self._blocks_readers,
         )
 
     def _next_step(self) -> _Step:
@@ -337,6 +340,7 @@ class _Walk:
                 self._visit(kind, name, is_query_safe, step.name if step.kind == "trigger" else step.table)
         self._reads_all |= code.executes or code.truncates
         self._lock = max(self._lock, code.lock)
+        self._blocks_readers |= code.blocks_readers
         self._reads_hidden |= code is _UNREADABLE
         if step.can_write:
             self.runs_text |= code.executes or catalog.may_run_text(code)

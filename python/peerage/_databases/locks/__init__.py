@@ -22,6 +22,14 @@ sql/locks.py says what takes a lock, and `connection.py` follows that for each c
 6. A later write of its transaction drops a held result that has read something unfollowed (`Transaction.keep`).
 7. A holder reuses what it has computed itself, until it next locks, updates or deletes, or a statement fails. Only then
    can it have waited for another transaction (`own_results.py`).
+8. After each lock or write, a guest asks the announcements' owner whether it has heard all news of a result's tables,
+   before it uses that result. No writer waits for a guest, so its ledger can be late. Without an answer, it runs the
+   function (`witnesses.py`).
+9. Under gevent, no other greenlet runs during an announcement or a holder's lookup, unless the driver is cooperative.
+   That greenlet could wait for the holder's lock, and block the whole thread (`cooperation.py`).
+10. For a caller that has only locked rows, a function with `around` runs on a thread or task of its own, which is a
+    holder too. For other holders it runs in place, and raises if it has discarded their locks or writes (`around.py`).
+11. `ignore_locks=True` waives rules 2, 4 and 8, except inside a dependent function without it (`waivers.py`).
 
 So B is safe. It gets the lock after A's commit, and thus after all workers have confirmed A's announcement. When B
 asks, either that announcement is still valid, or A has stopped renewing it, and then B has heard the invalidation.

@@ -14,6 +14,7 @@ from ..._changes import DELETE, Change, HastyChange
 from ..._diagnosis.rows import TABLE_SOURCE
 from ..._native import Collector, Error, Node
 from ...keys import KEY_BYTES_MAX
+from .witnesses import Ask, Witnesses
 
 RENEW_S = 2.0
 VALID_S = 10.0
@@ -33,9 +34,18 @@ class Member(Protocol):
     enabled: bool
     life: int
 
+    @property
+    def is_guest(self) -> bool: ...
+
 
 def _key_of(table: str) -> bytes:
     return (PREFIX + table.encode(errors="replace"))[:KEY_BYTES_MAX]
+
+
+def _names_of(table: str) -> list[bytes]:
+    """Return the name that announces a table, and the two of which each write invalidates one (slices/names.py)."""
+    written = (TABLE_SOURCE + table).encode(errors="replace")
+    return [_key_of(table), written[:KEY_BYTES_MAX], (written + b"#")[:KEY_BYTES_MAX]]
 
 
 class Announcements:
@@ -54,6 +64,7 @@ class Announcements:
         self._commits: dict[weakref.ref[object], frozenset[str]] = {}  # the tables of the commits under way
         # Pairs of a monotonic time and the node's moment at that time. They reach back just beyond VALID_S.
         self._moments: list[tuple[float, int]] = []
+        self._witnesses = Witnesses(self._node.native, CHANNEL)
 
     def _check_life(self) -> None:
         if self._life != self._node.life:  # the parent's commits don't go on after a fork
@@ -125,6 +136,14 @@ class Announcements:
             if self._node.native.ledger_is_current():
                 return functools.partial(self._is_announced, self._valid_since())
         return bool
+
+    def may_lag(self) -> bool:
+        """Return whether writers commit without waiting until this node has heard their announcements."""
+        return self._node.enabled and self._node.is_guest
+
+    async def has_heard(self, tables: Iterable[str], ask: Ask) -> bool:
+        """Ask the owner whether this node has heard all announcements and invalidations of these tables."""
+        return await self._witnesses.has_heard([name for table in tables for name in _names_of(table)], ask)
 
     def _is_announced(self, since: int, tables: Collection[str]) -> bool:
         with contextlib.closing(Collector(self._node.native)) as keys:

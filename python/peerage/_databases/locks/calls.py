@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from collections.abc import Hashable, Iterable, Mapping
+from typing import Any
 
+from ... import greenlets
 from ..._changes import Item
 from ..._dependent.headers import Header
 from ..._dependent.runs import Run
+from ..._diagnosis import lock_misses
 from ..._diagnosis.rows import TABLE_SOURCE
-from ..._native import PASS_TYPE, Hit, Node, labels_of
+from ..._native import PASS_TYPE, Collector, Hit, Node, header_of, labels_of
 from .. import libraries
 from ..transactions.callers import current
 from ..transactions.isolation import Calls
-from . import announcements, holders
+from . import announcements, holders, waivers
 from .announcements import UNNAMED, Doubt
 from .own_results import OwnResult, OwnResults
+from .witnesses import Ask
 
 
 def tables_in(header: bytes) -> frozenset[str]:
@@ -24,14 +29,21 @@ def tables_in(header: bytes) -> frozenset[str]:
     return frozenset(label.removeprefix(TABLE_SOURCE) for label in labels if label.startswith(TABLE_SOURCE))
 
 
-def locks_of(node: Node, calls: Calls) -> CallerLocks | None:
-    """Return the locks of a dependent function's caller, or None if it has no holder."""
+def locks_of(node: Node, calls: Calls, outer: Run | None) -> CallerLocks | None:
+    """Return the locks of a dependent function's caller, or None if none concerns the call."""
     found = holders.of_caller(calls.given)
-    return CallerLocks(node, calls, found) if found else None
+    if not found:
+        return None
+    is_waived = waivers.is_waived(calls.terms, outer)
+    # A writer shares no run in any case, so it keeps the reuse of its own results.
+    if is_waived and not any(each.transaction.tables for each in found):
+        return None
+    return CallerLocks(node, calls, found, is_waived=is_waived)
 
 
 class CallerLocks:
-    def __init__(self, node: Node, calls: Calls, found: list[holders.Holder]) -> None:
+    def __init__(self, node: Node, calls: Calls, found: list[holders.Holder], *, is_waived: bool) -> None:
+        self._is_waived = is_waived
         self._node = node
         self._calls = calls
         self._holders = found
@@ -39,14 +51,25 @@ class CallerLocks:
         self._state = [
             (each.transaction.number, each.waits, each.transaction.setbacks, each.is_serializable) for each in found
         ]
-        self.is_serializable = any(each.is_serializable for each in found)
+        self.is_serializable = not is_waived and any(each.is_serializable for each in found)
         self._moment = 0
         self._unflushed_before_run: frozenset[str] = frozenset()
 
-    @property
-    def reason(self) -> str:
-        """The reason for a miss that these locks cause, as `Usage.note` takes it."""
-        return "serializable" if self.is_serializable else "locked"
+    def count_misses(self, count: int) -> None:
+        """Count misses that these locks have caused."""
+        lock_misses.note(self._calls.terms, "serializable" if self.is_serializable else "locked", count)
+
+    async def run_with_around(self, job: Any, *, is_async: bool) -> Any:
+        """Run the call of a function that has `around`, and return its result."""
+        from . import around
+
+        return await around.run(job, self._holders, is_async=is_async)
+
+    # -- stored results ------------------------------------------------------------------------------
+
+    def waiting(self) -> contextlib.AbstractContextManager[None]:
+        """Return the context manager in which the caller may wait for the node, though for nobody's run."""
+        return greenlets.holding_hub(any(each.blocks_hub for each in self._holders))
 
     def doubt(self) -> Doubt:
         """Return the test of whether a stored result of some tables is forbidden. Get it before the result."""
@@ -54,6 +77,35 @@ class CallerLocks:
         if self.is_serializable or announced is None:
             return bool
         return announced.doubt()
+
+    async def forbidden(self, doubt: Doubt, origins: Mapping[Hashable, bytes], ask: Ask) -> set[Hashable]:
+        """Return the keys whose stored results the caller must not use. `origins` has the origin of each result."""
+        if self._is_waived:
+            return set()
+        tables = {key: tables_in(header_of(origin)) for key, origin in origins.items()}
+        doubted = {key for key in tables if doubt(tables[key])}
+        announced = announcements.by_node.get(self._node)
+        if announced is None or not announced.may_lag():
+            return doubted
+        unsure = {key for key in tables.keys() - doubted if tables[key]}
+        if not await self._has_heard(announced, {table for key in unsure for table in tables[key]}, ask):
+            return doubted | unsure
+        # The news may have arrived only after the results.
+        return doubted | {key for key in unsure if doubt(tables[key]) or self._is_outdated(key, origins[key])}
+
+    async def _has_heard(self, announced: announcements.Announcements, tables: set[str], ask: Ask) -> bool:
+        """Return whether this guest has all news of these tables from before the holders' last lock or write."""
+        lacking = [each.heard for each in self._holders if not tables <= each.heard]
+        if lacking and not await announced.has_heard(tables, ask):
+            return False
+        for heard in lacking:
+            heard.update(tables)
+        return True
+
+    def _is_outdated(self, key: Hashable, origin: bytes) -> bool:
+        with contextlib.closing(Collector(self._node)) as used:
+            used.add_answer(self._node, *self._calls.places[key], origin)
+            return bool(used.flaws)
 
     # -- the holders' own results --------------------------------------------------------------------
 
@@ -89,7 +141,7 @@ class CallerLocks:
         changed = written | unflushed
         for key, result in kept.items():
             is_changed = changed and (UNNAMED in result.tables or not changed.isdisjoint(result.tables))
-            if is_changed or not unflushed <= result.unflushed:
+            if is_changed or not unflushed <= result.unflushed or (result.is_waived and not self._is_waived):
                 continue
             if result.sessions == sessions and result.writes in (None, writes):
                 if (hit := result.hit(self._node, self._calls.terms, places[key])) is not None:
@@ -100,6 +152,7 @@ class CallerLocks:
     def begin_run(self, run: Run, *, replaces_hit: bool) -> None:
         """Note the start of a run. It `replaces_hit` if only these locks keep the caller from a shared result."""
         self._moment = self._node.moment()
+        run.replaces_hit = replaces_hit
         self._unflushed_before_run = self._unflushed() if replaces_hit else frozenset()
         if self._unflushed_before_run and run.tables is not None:
             run.tables.callers_rows = [row for each in current(libraries.ALL) if (row := each.last_added())]
@@ -127,7 +180,15 @@ class CallerLocks:
         for key, item in values.items():
             expires = time.monotonic() + header.limit(item.ttl_ms) / 1000
             result = OwnResult(
-                item, header.names, tables, moment, expires, sessions, writes, self._unflushed_before_run
+                item,
+                header.names,
+                tables,
+                moment,
+                expires,
+                sessions,
+                writes,
+                self._unflushed_before_run,
+                self._is_waived,
             )
             results.keep(self._node, self._calls.places[key][0], result)
             self._add_to(outer, key, result)
@@ -138,4 +199,13 @@ class CallerLocks:
         if outer is not None:
             left_ms = max(int((result.expires - time.monotonic()) * 1000), 1)
             outer.add_call(self._node, *self._calls.places[key], result.item.tags, left_ms, result.names)
-            outer.note_own_result(self._state, result.moment, has_unfollowed_reads=result.writes is not None)
+            if waivers.are_all_waived(outer) and not self._has_changes():
+                outer.note_age(result.moment)  # nothing in it is uncommitted, so the outer result may be shared
+            else:
+                outer.note_own_result(self._state, result.moment, has_unfollowed_reads=result.writes is not None)
+
+    def _has_changes(self) -> bool:
+        """Return whether the caller may see rows that others don't."""
+        if any(each.hides_rows for each in self._holders):
+            return True
+        return any(each.has_changes() for each in current(libraries.ALL))

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from ... import greenlets
+from ..catalog.touched_tables import Touched
 from ..sql.locks import Lock, leaves_tables_locked, level_set_by
 from ..transactions.transaction import Transaction
+from .cooperation import is_cooperative
 from .holders import Holder, StandIn, hold, release
 
 
@@ -15,6 +18,16 @@ class ConnectionLocks:
         # Whether a statement has set the level to SERIALIZABLE, for all transactions or for one. None: it has set none.
         self._of_session: bool | None = None
         self._of_transaction: bool | None = None
+        self._is_cooperative = False
+
+    def note_driver(self, connection: object) -> None:
+        """Note how the driver's connection waits. Call it only under gevent."""
+        self._is_cooperative = is_cooperative(connection)
+
+    @property
+    def blocks_hub(self) -> bool:
+        """Whether a greenlet that waits for this connection's locks may stop all others (rule 9)."""
+        return not self._is_cooperative and greenlets.are_used()
 
     @property
     def has_table_lock(self) -> bool:
@@ -28,17 +41,21 @@ class ConnectionLocks:
             holder.transaction.enter()
         return holder
 
-    def note_lock(self, lock: Lock, transaction: Transaction | None) -> None:
+    def note_lock(self, statement: Touched, transaction: Transaction | None) -> None:
         """Note a statement that locks or writes inside a transaction, which the library may not know."""
         # Nobody records the written tables of an unknown transaction, so any write must end its own results.
-        self._holder(transaction).waits += lock > Lock.INSERT or transaction is None
+        self._holder(transaction).note_lock(
+            may_wait=statement.lock > Lock.INSERT or transaction is None,
+            hides_rows=statement.blocks_readers or bool(statement.writes),
+            blocks_hub=self.blocks_hub,
+        )
 
     def note_mysql_statement(self, text: str) -> None:
         """Follow LOCK TABLES, which also holds in autocommit mode, and makes the runs of all other callers wait."""
         earlier = self._table_lock
         if leaves_tables_locked(text, were_locked=earlier is not None):
             self._table_lock = hold(earlier.transaction if earlier else StandIn(self))
-            self._table_lock.waits += 1
+            self._table_lock.note_lock(may_wait=True, hides_rows=True, blocks_hub=self.blocks_hub)
         elif earlier is not None:
             release(earlier.transaction)
             self._table_lock = None

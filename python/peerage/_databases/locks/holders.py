@@ -36,9 +36,24 @@ class Holder:
     has_begun = True  # false for a session or connection that is only set to SERIALIZABLE
     waits = 0  # counts the statements that may have waited for another transaction
     results: OwnResults | None = None
+    hides_rows = False  # other connections can't read what it can, because it has written or has locked a whole table
+    blocks_hub = False  # it runs under gevent, and its driver is not cooperative
 
     def __init__(self, transaction: Transaction) -> None:
         self.transaction = transaction
+        self.heard: set[str] = set()  # the tables about which a guest has asked since this holder's last lock or write
+
+    def note_lock(self, *, may_wait: bool, hides_rows: bool, blocks_hub: bool) -> None:
+        """Note a statement that locks or writes."""
+        self.waits += may_wait
+        self.hides_rows |= hides_rows
+        self.blocks_hub = blocks_hub
+        self.heard = set()  # a new set, because a request from before this statement may still add to the old one
+
+    @property
+    def needs_own_connection(self) -> bool:
+        """Whether a function must send its queries through this holder's connection."""
+        return self.is_serializable or self.hides_rows or bool(self.transaction.tables)
 
 
 # The extension leaves a dependent hit to Python if its caller has entered one of these transactions.

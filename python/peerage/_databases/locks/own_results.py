@@ -34,6 +34,7 @@ class OwnResult(NamedTuple):
     # The tables that had unflushed rows when this run or an earlier one of its call began. The flush of any other table
     # may write anything, by a trigger or a listener.
     unflushed: frozenset[str]
+    is_waived: bool  # its run has ignored locks, so it may be made of results that are older than they are
 
     def hit(self, node: Node, terms: Terms, place: Place) -> Hit | None:
         """Return the result, or None if it has expired, or if it or anything that it has used was invalidated."""

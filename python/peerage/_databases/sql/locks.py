@@ -25,6 +25,11 @@ _EXPLICIT = re.compile(
     r"|\b(?:pg_(?:try_)?advisory_(?:xact_)?lock(?:_shared)?|get_lock)[\"`]?\s*\("
 )
 _IMPLICIT = re.compile(r"\bbegin\s+(?:immediate|exclusive)\b|\bon\s+conflict\b|\binsert\s+(?:\w+\s+)?ignore\b")
+# Of PostgreSQL's modes, only ACCESS EXCLUSIVE keeps readers out, and it is the default.
+_AGAINST_READERS = re.compile(
+    r"(?:(?:\A|;|\b(?:begin|loop)\b)\s*lock|\block\s+tables?)\b(?![^;]*\bin\s+(?:access\s+share|row|share|exclusive)\b)"
+    r"|\bbegin\s+exclusive\b"
+)
 _HINTS = "lock", "update", "share", "begin", "conflict", "ignore"  # most queries have none, and skip the lexer
 _TABLE_LOCK = re.compile(r"\b(?:(lock)\s+tables?|unlock\s+tables?|start\s+transaction|begin(?!\s+not\s+atomic))\b")
 _LEVEL = re.compile(r"isolation(?:\s+level|\s*:?=|\s+to)\s*['\"]?(\w+)")
@@ -46,6 +51,11 @@ def lock_in(code: str) -> Lock:
     if _IMPLICIT.search(code):
         return Lock.IMPLICIT
     return Lock.NONE
+
+
+def blocks_readers(code: str) -> bool:
+    """Return whether a text that the lexer has read takes a lock for which even plain queries may wait."""
+    return ("lock" in code or "exclusive" in code) and bool(_AGAINST_READERS.search(code))
 
 
 def leaves_tables_locked(sql: str, *, were_locked: bool) -> bool:

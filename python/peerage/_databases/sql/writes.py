@@ -9,7 +9,7 @@ import re
 from typing import NamedTuple
 
 from .lexer import all_as_code, code_of, first_word, may_have_comment
-from .locks import Lock, lock_in, lock_of
+from .locks import Lock, blocks_readers, lock_in, lock_of
 from .names import MODIFIERS, NAME, PART, name_at, with_cut_forms, words_of
 from .temporary import TemporaryDDL, split_off
 
@@ -75,6 +75,7 @@ class Code(NamedTuple):
     defines: bool = False  # the text may change the schema
     temporary: TemporaryDDL | None = None  # set if it has no other DDL or TRUNCATE than this
     lock: Lock = Lock.NONE  # the lock that the text asks for, beyond those of its writes
+    blocks_readers: bool = False  # even plain queries may wait for that lock
 
 
 def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_are_code: bool = False) -> Code:
@@ -120,6 +121,7 @@ def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_a
         truncates=is_script and bool(_TRUNCATE.search(code)),
         defines=is_script and bool(_DEFINITION.search(code) or (temporary and temporary.defines)),
         lock=lock_in(code),
+        blocks_readers=blocks_readers(code),
         temporary=temporary if is_all_temporary else None,
     )
 

@@ -36,8 +36,8 @@ from ..listeners import guarded
 from ..locks.connection import ConnectionLocks
 from ..moments import Moments, moments
 from ..sql import transaction_effects as effects
-from ..sql.lexer import first_word
-from ..sql.locks import Lock, lock_of
+from ..sql.lexer import code_of, first_word
+from ..sql.locks import Lock, blocks_readers, lock_of
 from ..sql.statement_kinds import Kind, kind_of, temporary_ddl_in
 from ..sql.two_phase import step_of
 from ..transactions.transaction import Transaction
@@ -110,7 +110,8 @@ class Connection(Generic[Handle]):
 
     def wait_under_locks(self, function: Callable[[], object]) -> None:
         """Call a function that waits for the node. Use no pool, because all its threads may wait for our locks."""
-        function()
+        with greenlets.holding_hub(self._locks.blocks_hub):
+            function()
 
     def is_set_serializable(self, connection: Handle) -> bool:
         """Return whether the library or the server makes this connection's transactions SERIALIZABLE."""
@@ -219,7 +220,7 @@ class Connection(Generic[Handle]):
         driver = self.driver(connection)
         if (kind := kind_of(text, driver.database)) is Kind.CONTROL:
             if lock := lock_of(text, driver.database):
-                return Touched(lock=lock)
+                return Touched(lock=lock, blocks_readers=blocks_readers(code_of(text, driver.database)))
             return self._committed_by(text)
         if kind in _WITHOUT_CATALOG:
             temporary = None
@@ -371,12 +372,14 @@ class Connection(Generic[Handle]):
         """Note what a statement locks or sets. Return whether `after` must find out if a transaction keeps its lock."""
         last = self._last
         locks = self._locks
+        if last.lock and greenlets.are_used():
+            locks.note_driver(self.driver(connection).connection)
         if (last.lock is Lock.EXPLICIT or locks.has_table_lock) and self.driver(connection).database in _MYSQL:
             locks.note_mysql_statement(text)
         if last.lock is not Lock.INSERT and locks.note_setting(text):
             self.check_level(connection, transaction)
         if last.lock and transaction is not None and transaction.isolates:
-            locks.note_lock(last.lock, transaction)
+            locks.note_lock(last, transaction)
             if last.has_calls and (last.writes or last.lock < Lock.EXPLICIT):  # a routine may write in a SELECT
                 transaction.note_write()
         return bool(last.lock) and (transaction is None or self._state is not State.MANAGED)
@@ -439,7 +442,7 @@ class Connection(Generic[Handle]):
                 self._begun = moments()
                 self.check_level(connection, transaction)
             if transaction is None and self._last.lock:
-                self._locks.note_lock(self._last.lock, None)
+                self._locks.note_lock(self._last, None)
             if effects.may_commit(text) or (reported is None and self._may_have_committed_unseen(text)):
                 self._invalidate(self.writes.tables)
 
@@ -529,7 +532,7 @@ def _without_catalog(text: str, kind: Kind, older: Reading | None) -> Touched:
     An `older` catalog can still tell whether a SELECT or SET calls a routine that writes."""
     found = (older or Catalog(())).touched_by(text, kind)
     if not found.writes and (kind is Kind.QUERY or (older is not None and first_word(text) == "set")):
-        return _UNKNOWN_QUERY._replace(lock=found.lock)
+        return _UNKNOWN_QUERY._replace(lock=found.lock, blocks_readers=found.blocks_readers)
     if found.redefines:
         return REDEFINITION
     if older is None and effects.must_follow_closely(text):

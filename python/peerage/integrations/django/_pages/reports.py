@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from .... import _integration_api
+from ...._dependent.runs import is_private_for_locks
 from ...._diagnosis.rows import AT_ROUTE
 from ..results import results
 from .declarations import ADDRESS
@@ -108,6 +109,8 @@ class Reports:
         `mismatched` names the inputs in which the request differed from the URL's stored page. `context` has the
         digests of the request's thread-locals.
         """
+        if is_private_for_locks():  # _diagnosis/lock_misses.py reports that
+            return
         if not mismatched:
             if self._detector.keeps_missing(self.name, self.url):
                 self._report(

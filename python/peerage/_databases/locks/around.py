@@ -1,0 +1,147 @@
+"""Keeps the `around` of a function from ending its caller's transaction unnoticed: rule 10.
+
+An `around` is written for the owner's threads, so it may close its thread's connection or session. But the owner can't
+run the function for a holder, because it would use inner results that are in doubt.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import contextlib
+import contextvars
+import threading
+from collections.abc import Iterator
+from typing import Any, Protocol
+
+from ... import greenlets
+from ..._native import LoadTimeout, chain, collecting
+from ..._warnings import warn_once
+from ...processes._connections import async_job_connections, job_connections
+from ...terms import Terms
+from ...tracing import trace_here, within_trace
+from ..transactions.callers import invalidators
+from .holders import Holder, StandIn, hold, release
+
+_tasks: set[asyncio.Task[Any]] = set()  # a cancelled task must live until it has closed its connections
+
+
+class Job(Protocol):
+    """Declares what this module needs of one call of a function."""
+
+    terms: Terms
+    around_timeout_s: float
+
+    def call(self) -> Any: ...
+    async def acall(self) -> Any: ...
+
+
+async def run(job: Job, holders: list[Holder], *, is_async: bool) -> Any:
+    """Run a function with `around` for a caller with these holders, and return its result."""
+    if invalidators(job.terms) or any(each.needs_own_connection for each in holders):
+        with _noticing_rollback(job.terms, holders):
+            return await job.acall() if is_async else job.call()
+    separate = _SeparateRun(job, blocks_hub=any(each.blocks_hub for each in holders))
+    if is_async:
+        return await separate.in_task()
+    if separate.blocks_hub:
+        return separate.in_greenlet()
+    return separate.in_thread()
+
+
+@contextlib.contextmanager
+def _noticing_rollback(terms: Terms, holders: list[Holder]) -> Iterator[None]:
+    """Raise RuntimeError if the block discards a lock or a write of these holders. Warn if they had only read."""
+    has_more_than_reads = {
+        each.transaction: each.waits > 0 or each.transaction.has_changes()
+        for each in holders
+        if not isinstance(each.transaction, StandIn)
+    }
+    yield
+    for transaction, is_loss in has_more_than_reads.items():
+        if not (transaction.is_open() or transaction.has_committed):
+            line = (
+                f"{terms.function_name} has ended its caller's transaction without a commit. Let its around= close "
+                "only a connection or session that it has opened"
+            )
+            if is_loss:
+                raise RuntimeError(line)
+            warn_once(line)
+
+
+class _SeparateRun:
+    """Runs a function with connections of its own. Its context is empty, as at the owner, but it is a holder."""
+
+    def __init__(self, job: Job, *, blocks_hub: bool) -> None:
+        self._job = job
+        self.blocks_hub = blocks_hub
+        self._trace = trace_here()
+        self._context = contextvars.Context()
+        self._context.run(collecting.set, collecting.get())
+        self._context.run(chain.set, chain.get())
+
+    @contextlib.contextmanager
+    def _as_holder(self) -> Iterator[None]:
+        holder = hold(StandIn(self))
+        holder.blocks_hub = self.blocks_hub
+        try:
+            with within_trace(self._trace):
+                yield
+        finally:
+            release(holder.transaction)
+
+    def _call(self) -> Any:
+        with job_connections(keeps=False), self._as_holder():
+            return self._job.call()
+
+    async def _acall(self) -> Any:
+        # Like a job that sets a tenant, this one must not borrow the thread of a WSGI request for its queries.
+        async with async_job_connections(sets_tenant=True):
+            with self._as_holder():
+                return await self._job.acall()
+
+    def _timeout_error(self) -> LoadTimeout:
+        return LoadTimeout(
+            f"{self._job.terms.function_name} has not finished within its load_timeout. Because of around=, it has a "
+            "database connection of its own, which may be waiting for its caller's lock. Write locked rows in the "
+            "caller, or raise load_timeout if the function is only slow"
+        )
+
+    def in_thread(self) -> Any:
+        outcome: concurrent.futures.Future[Any] = concurrent.futures.Future()
+
+        def work() -> None:
+            try:
+                outcome.set_result(self._context.run(self._call))
+            except BaseException as error:
+                outcome.set_exception(error)
+
+        greenlets.start_apart(threading.Thread(target=work, name="peerage-around", daemon=True))
+        if not concurrent.futures.wait([outcome], self._job.around_timeout_s).done:
+            raise self._timeout_error()
+        return outcome.result()
+
+    def in_greenlet(self) -> Any:
+        """Switch directly to a new greenlet and back, so that the hub runs only if the function waits (rule 9)."""
+        import gevent  # type: ignore[import-untyped]
+        import greenlet
+
+        child = greenlet.greenlet(self._context.run)
+        try:
+            with gevent.Timeout(self._job.around_timeout_s, self._timeout_error()):
+                return child.switch(self._call)
+        finally:
+            if not child.dead:
+                child.throw()
+
+    async def in_task(self) -> Any:
+        task = self._context.run(asyncio.create_task, self._acall())
+        _tasks.add(task)
+        task.add_done_callback(_tasks.discard)
+        try:
+            await asyncio.wait([task], timeout=self._job.around_timeout_s)
+            if not task.done():
+                raise self._timeout_error()
+            return task.result()
+        finally:
+            task.cancel()

@@ -1,0 +1,31 @@
+"""Counts the misses that database locks cause, and logs a function or page that loses most of its hits to them."""
+
+from __future__ import annotations
+
+from .._warnings import warn_once
+from ..terms import Terms
+from ..usage import Usage
+
+MISSES_MIN = 16
+
+_WAIVER = "If the result decides no write, as when it is only shown, pass `ignore_locks=True`."
+# The reasons by their names in `Usage.note`. Each text continues the words "Most runs".
+REASONS = {
+    "locked": "are in a transaction that has locked or written, while one of their tables was written in the last ten "
+    f"seconds or another caller was running the function. A stored result might be older than the lock. {_WAIVER}",
+    "serializable": f"are in a SERIALIZABLE transaction, whose reads the database must see. {_WAIVER}",
+}
+
+
+def loses_most_hits(usage: Usage) -> bool:
+    """Return whether locks have caused more misses than there were hits. One run of a long list is not enough."""
+    lost = sum(usage.notes.get(reason, 0) for reason in REASONS)
+    return min(lost, usage.runs + 1) >= MISSES_MIN and lost > usage.totals().hits
+
+
+def note(terms: Terms, reason: str, count: int) -> None:
+    """Count misses for one of the REASONS."""
+    terms.usage.note(reason, count)
+    if loses_most_hits(terms.usage):
+        cause = REASONS[reason].replace("`", "").removesuffix(".")
+        warn_once(f"Database locks cost {terms.function_name} most of its hits: its calls {cause}")
