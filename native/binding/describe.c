@@ -213,8 +213,10 @@ PyObject *describe_inquire(struct node_object *self, PyObject *args)
     return out;
 }
 
-/* list_keys(source, request) -> a page, or None */
-PyObject *describe_keys(struct node_object *self, PyObject *args)
+typedef int page_lister(peerage *, const char *source, const void *request, size_t request_bytes,
+                        struct peerage_worker *out);
+
+static PyObject *list_page(struct node_object *self, PyObject *args, page_lister *list)
 {
     struct peerage_worker page;
     const char *source, *request;
@@ -227,7 +229,7 @@ PyObject *describe_keys(struct node_object *self, PyObject *args)
     if (!native)
         return NULL;
     Py_BEGIN_ALLOW_THREADS
-    rc = peerage_list_keys(native->p, source, request, (size_t)bytes, &page);
+    rc = list(native->p, source, request, (size_t)bytes, &page);
     Py_END_ALLOW_THREADS
     node_leave(native);
     if (rc < 0)
@@ -235,4 +237,16 @@ PyObject *describe_keys(struct node_object *self, PyObject *args)
     PyObject *out = Py_BuildValue("y#", (const char *)page.at, (Py_ssize_t)page.bytes);
     peerage_blob_free(page.blob);
     return out;
+}
+
+/* list_keys(source, request) -> a page, or None */
+PyObject *describe_keys(struct node_object *self, PyObject *args)
+{
+    return list_page(self, args, peerage_list_keys);
+}
+
+/* list_counts(source, request) -> a page, or None */
+PyObject *describe_counts(struct node_object *self, PyObject *args)
+{
+    return list_page(self, args, peerage_list_counts);
 }

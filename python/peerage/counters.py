@@ -7,12 +7,14 @@ Redis, the sums are kept there and are exact. While Redis is away, the nodes' ow
 
 from __future__ import annotations
 
+import asyncio
 from typing import TYPE_CHECKING, Any
 
 import peerage._release  # noqa: F401
 
 from . import _native, checks
 from ._compat import OldAttribute, module_names
+from ._listing.counts import KEYS_MAX, Ranking
 from .asking import Amount, atake, take
 from .checks import Seconds
 from .keys import KEY_BYTES_MAX, NAME_BYTES_MAX
@@ -83,6 +85,19 @@ class Counter:
     async def atotal(self, key: str | bytes) -> int:
         """`total`, from an event loop."""
         return (await atake(self._node, self._amount(key, 0, None)))[1]
+
+    def top(self, n: int) -> list[tuple[Any, int]]:
+        """Return the `n` most counted keys of the present window, from 1 to 1,000, as pairs of key and count, the highest
+        first. A key is a str, or bytes if it is not UTF-8. docs/COUNTERS.md says how exact they are."""
+        checks.whole("n", n, KEYS_MAX, least=1)
+        self._node.ready()
+        return Ranking(self._node, self._name, self._window_ms, n).find()
+
+    async def atop(self, n: int) -> list[tuple[Any, int]]:
+        """`top`, from an event loop."""
+        checks.whole("n", n, KEYS_MAX, least=1)
+        await self._node.aready()
+        return await asyncio.to_thread(Ranking(self._node, self._name, self._window_ms, n).find)
 
     def ends_in(self) -> float:
         """Seconds until the present window ends, and counting begins anew."""

@@ -425,6 +425,10 @@ def _answer(node: Node, question: str) -> bytes | None:
         from ._databases.tables import named
 
         return named.answer(node, rest)
+    if what == "top":
+        from ._listing import counts
+
+        return counts.answer(node, rest)
     if what not in ("cache", "key"):
         return node.figures.answer(question)
     from . import typed_keys

@@ -120,39 +120,46 @@ def _channel(request: Request) -> str:
     name = request.path_params["channel"]
     if not reader.is_channel_name(name):
         raise HTTPException(404, "no such channel")
-    if REFRESH and name in recorded.CHANNELS:
-        popularity.add(name)
     return name
 
 
+async def _visit(request: Request, function: Any, *arguments: int) -> peerage.Hit:
+    """Look up a result of the request's channel. Only a visit that succeeds makes the channel popular."""
+    name = _channel(request)
+    found: peerage.Hit = await function.lookup(name, *arguments)
+    if REFRESH:
+        popularity.add(name)
+    return found
+
+
 async def get_page(request: Request) -> Response:
-    return _answer(await page.lookup(_channel(request)), "application/json")
+    return _answer(await _visit(request, page), "application/json")
 
 
 async def get_body(request: Request) -> Response:
-    return _answer(await body.lookup(_channel(request)), "text/html")
+    return _answer(await _visit(request, body), "text/html")
 
 
 async def get_preview(request: Request) -> Response:
-    return _answer(await preview.lookup(_channel(request)), "text/html")
+    return _answer(await _visit(request, preview), "text/html")
 
 
 async def get_feed(request: Request) -> Response:
-    return _answer(await feed.lookup(_channel(request)), "application/rss+xml")
+    return _answer(await _visit(request, feed), "application/rss+xml")
 
 
 async def get_more(request: Request) -> Response:
     before = request.query_params.get("before", "")
     if not (before.isascii() and before.isdigit() and len(before) < 10):
         raise HTTPException(400, "before is not valid; pass the number of a post")
-    return _answer(await more.lookup(_channel(request), int(before)), "text/html")
+    return _answer(await _visit(request, more, int(before)), "text/html")
 
 
 async def get_post(request: Request) -> Response:
     number = request.path_params["number"]
     if number >= 10**9:
         raise HTTPException(404, "no such post")
-    return _answer(await post.lookup(_channel(request), number), "text/html")
+    return _answer(await _visit(request, post, number), "text/html")
 
 
 def _live() -> list[peerage.Member]:
@@ -228,7 +235,7 @@ async def _age_s(channel: str) -> float:
 @contextlib.asynccontextmanager
 async def refreshing() -> AsyncIterator[None]:
     task = asyncio.create_task(Refresher(
-        peers, popularity, recorded.CHANNELS, ttl=TTL_S, most=REFRESH, age=_age_s,
+        peers, popularity, ttl=TTL_S, most=REFRESH, age=_age_s,
         refresh=page.refresh, counts=counts).run())
     try:
         yield

@@ -11,7 +11,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-from collections.abc import Awaitable, Callable, Iterable
+from collections import Counter
+from collections.abc import Awaitable, Callable
 
 import peerage
 
@@ -28,7 +29,6 @@ class Refresher:
         self,
         peers: peerage.Peers,
         popularity: peerage.Counter,
-        names: Iterable[str],
         *,
         ttl: float,
         most: int,
@@ -38,14 +38,13 @@ class Refresher:
     ) -> None:
         self.peers = peers
         self.popularity = popularity
-        self.names = list(names)
         self.ttl = ttl
         self.most = most
         self.age = age
         self.refresh = refresh
         self.counts = counts
-        self._now: dict[str, int] = {}  # counts of the current window
-        self._before: dict[str, int] = {}  # counts of the window before
+        self._now: Counter[str] = Counter()  # the highest counts of the current window
+        self._before: Counter[str] = Counter()  # those of the window before
         self._left = 0.0
         self._lead: dict[str, float] = {}
 
@@ -61,10 +60,8 @@ class Refresher:
         if left > self._left:
             self._before = self._now
         self._left = left
-        self._now = {name: await self.popularity.atotal(name) for name in self.names}
-        sums = {name: self._now[name] + self._before.get(name, 0) for name in self.names}
-        asked = [name for name in self.names if sums[name]]
-        return sorted(asked, key=lambda name: -sums[name])[: self.most]
+        self._now = Counter(dict(await self.popularity.atop(self.most)))
+        return [name for name, _ in (self._now + self._before).most_common(self.most)]
 
     async def refresh_due(self) -> None:
         self.counts["demo_refreshing"] = int(self.coordinates())

@@ -334,6 +334,17 @@ uint64_t counter_total(struct counter_table *t, const struct counter_name *n, ui
     return r ? total_of(r) : shared_count(t, hash(t, n, window), wall_ms);
 }
 
+void counter_visit(const struct counter_table *t, const struct counter_name *n, uint64_t window,
+                   counter_visitor *visit, void *context)
+{
+    LIST_FOREACH(&t->records.all, l) {
+        const struct counter_record *r = MAP_ELEMENT(l, struct counter_record, link);
+        struct counter_name own = name_of(r);
+        if (r->window == window && r->window_ms == n->window_ms && span_equal(own.name, n->name))
+            visit(context, own.key, total_of(r));
+    }
+}
+
 static bool is_owner(const struct counter_record *r, uint64_t node_id)
 {
     return r->routed && (r->owners[0] == node_id || r->owners[1] == node_id);

@@ -64,6 +64,12 @@ int counter_add(struct counter_table *, const struct counter_name *, uint64_t am
 uint64_t counter_total(struct counter_table *, const struct counter_name *, uint64_t window,
                        uint64_t wall_ms);
 
+/* Call `visit` with each key of a counter's window that has a record, and with its known sum. The
+ * name's own key is ignored. A visited key lives until the table changes. */
+typedef void counter_visitor(void *context, struct span key, uint64_t total);
+void counter_visit(const struct counter_table *, const struct counter_name *, uint64_t window,
+                   counter_visitor *visit, void *context);
+
 /* Write the node ids of a key's owner and its backup, 0 for none. */
 typedef void counter_owners_of(void *context, struct span key, uint64_t owners[2]);
 

@@ -44,11 +44,12 @@ void redis_leave(struct redis *);           /* removes the marker, lets go of th
 bool redis_has_left(const struct redis *);  /* Redis has received everything that was written */
 
 struct redis_listing {
-    struct blob *request;       /* core/node/listing.h */
+    struct blob *request;       /* core/node/listing.h, or core/counters/ranking.h */
     void (*done)(struct redis_listing *, struct blob *page);    /* takes the page; NULL: none */
 };
 /* On the loop thread. False: not sent, and `done` is never called. */
 bool redis_list_keys(struct redis *, struct redis_listing *);
+bool redis_list_counts(struct redis *, struct redis_listing *);
 
 /* Any thread: wait until Redis is up, or known to be away. False: it is away, and `line` says
  * so. */

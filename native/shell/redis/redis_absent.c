@@ -17,3 +17,4 @@ void redis_leave(struct redis *r) {}
 bool redis_has_left(const struct redis *r) { return true; }
 bool redis_wait(struct peerage *p, char line[PEERAGE_LINE_MAX]) { return true; }
 bool redis_list_keys(struct redis *r, struct redis_listing *l) { return false; }
+bool redis_list_counts(struct redis *r, struct redis_listing *l) { return false; }

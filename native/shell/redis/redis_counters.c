@@ -1,4 +1,4 @@
-/* Counters in Redis: carries out core's EFFECT_TIER_COUNTER.
+/* Counters in Redis: carries out core's EFFECT_TIER_COUNTER, and lists the sums of a window.
  *
  *   <prefix>:counter:<label>:<window ms>:<window>:<bytes of the name>:<name><key>     the sum
  *
@@ -6,13 +6,18 @@
  * fleet. A sum stays until the window has ended by every clock that is let in. The numbers are
  * exact up to 2^53, as Lua's are.
  */
+#include <stdlib.h>
+
 #include "core/base/limits.h"
+#include "core/base/memory.h"
+#include "core/counters/ranking.h"
 #include "core/node/counter_exchange.h"
 #include "shell/redis/redis_state.h"
 #include "shell/runtime/locked.h"
 #include "shell/system/clock.h"
 
 #define BEHIND_MAX 4096u
+#define WINDOW_PREFIX "%s:counter:%s:%u:%" PRIu64 ":%lu:%b"     /* the name of a sum, up to its key */
 
 /* KEYS sum; ARGV amount, ms, limit. {added, sum} */
 static const char counter_script[] =
@@ -53,7 +58,7 @@ void redis_counter(struct redis *r, const struct effect *e)
 
     if ((!behind || r->counters_behind < BEHIND_MAX) &&
         redis_send(r, counted, e->call_id,
-                   "EVAL %s 1 %s:counter:%s:%u:%" PRIu64 ":%lu:%b%b "
+                   "EVAL %s 1 " WINDOW_PREFIX "%b "
                    "%" PRIu64 " %" PRIu64 " %" PRIu64,
                    counter_script, r->settings->redis_prefix, r->settings->label, c->window_ms,
                    step->window, (unsigned long)c->name.bytes, c->name.at, c->name.bytes, c->key.at,
@@ -61,4 +66,60 @@ void redis_counter(struct redis *r, const struct effect *e)
         r->counters_behind += behind;
     else
         count(&r->totals->counters_lost);
+}
+
+/* The script that lists one page of sums. ARGV has the SCAN cursor, the window's prefix, and the
+ * lowest wanted sum. Returns {next cursor, {key, sum, key, sum ...}}. */
+static const char sums_script[] =
+    "local names = " GLOB_ESCAPED("ARGV[2]") " .. '*' "
+    "local page = redis.call('SCAN', ARGV[1], 'MATCH', names, 'COUNT', 1000) "
+    "local found = {} "
+    "for _, name in ipairs(page[2]) do "
+    "  local sum = redis.call('GET', name) "
+    "  if sum and tonumber(sum) >= tonumber(ARGV[3]) then "
+    "    table.insert(found, name:sub(#ARGV[2] + 1)) "
+    "    table.insert(found, sum) "
+    "  end "
+    "end "
+    "return {page[1], found}";
+
+static struct blob *page_of_sums(const redisReply *a)
+{
+    if (!a || a->elements != 2 || a->element[0]->type != REDIS_REPLY_STRING)
+        return NULL;
+    size_t key_count = a->element[1]->elements / 2;
+    struct ranked_key *keys = mem_zalloc((key_count + 1) * sizeof *keys);   /* never of size 0 */
+    if (!keys)
+        return NULL;
+    for (size_t i = 0; i < key_count; i++) {
+        const redisReply *key = a->element[1]->element[2 * i];
+        const redisReply *sum = a->element[1]->element[2 * i + 1];
+        if (key->len <= KEY_BYTES_MAX && sum->type == REDIS_REPLY_STRING)
+            keys[i] = (struct ranked_key){span_of(key->str, key->len), strtoull(sum->str, NULL, 10)};
+    }
+    struct blob *page = ranking_page(keys, key_count, strtoull(a->element[0]->str, NULL, 10));
+    mem_free(keys);
+    return page;
+}
+
+static void sums_scanned(struct redis *r, uint64_t token, const redisReply *a)
+{
+    struct redis_listing *l = (void *)(uintptr_t)token;     /* NOLINT(performance-no-int-to-ptr) */
+
+    (void)r;
+    l->done(l, page_of_sums(a));
+}
+
+bool redis_list_counts(struct redis *r, struct redis_listing *l)
+{
+    struct ranking_request asked;
+
+    if (!r || !redis_is_up(r) || !ranking_read(&asked, blob_span(l->request)))
+        return false;
+    struct span name = asked.counter.name;
+    return redis_send_in_order(r, sums_scanned, (uintptr_t)l,
+                               "EVAL %s 0 %" PRIu64 " " WINDOW_PREFIX " %" PRIu64, sums_script,
+                               asked.cursor, r->settings->redis_prefix, r->settings->label,
+                               asked.counter.window_ms, asked.window, (unsigned long)name.bytes,
+                               name.at, name.bytes, asked.count_min);
 }
