@@ -101,8 +101,21 @@ static PyObject *load_in_place(struct span packed)
     return value;
 }
 
+/* Return whether this is a result with rows of format 1, of which one has loaded more after its query.
+ * It may show columns that the query has not selected (docs/dev/PROTOCOL.md). */
+static bool may_show_unselected_columns(struct span packed)
+{
+    static const char start[] = "\200\4X\10\0\0\0builtinsX\7\0\0\0getattr";
+    static const char flag[] = "\214\7expired";
+
+    return packed.bytes >= sizeof start && memcmp(packed.at, start, sizeof start - 1) == 0 &&
+           memmem(packed.at, packed.bytes, flag, sizeof flag - 1) != NULL;
+}
+
 PyObject *unpickling_load(struct span packed)
 {
+    if (may_show_unselected_columns(packed))
+        return PyErr_Format(PyExc_LookupError, "an earlier release has stored these rows, perhaps with unselected columns");
     if (packed.bytes >= LARGE_BYTES_MIN)
         return load_in_place(packed);
     PyObject *raw = bytes_of_part(packed), *value = raw ? PyObject_CallOneArg(state.pickle_loads, raw) : NULL;

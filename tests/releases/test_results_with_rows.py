@@ -1,7 +1,7 @@
 """Results with rows of SQLAlchemy open in both directions, so workers of 0.6.0 keep their hits beside later ones."""
 
 import pytest
-from rig.releases import PRESENT, V0_6, since
+from rig.releases import PRESENT, V0_6, V0_9, since
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -27,6 +27,18 @@ def main(name):
         db.execute(sa.insert(Product).values(id=1, name=name))
     with orm.Session(engine) as db:
         print(detached(db).name, (row := joined(db)).name, row in db, columns(db).name)
+
+@cache.cached(ignore=["db"], pickle=True)
+def partial(db):
+    print("runs")
+    return db.scalar(sa.select(Product).from_statement(sa.text("SELECT id FROM product")))
+
+def show_partial():
+    with engine.begin() as db:
+        db.execute(sa.insert(Product).values(id=1, name="secret"))
+    for _ in range(2):
+        with orm.Session(engine) as db:
+            print(vars(partial(db)).get("name"))
 """
 
 
@@ -42,3 +54,17 @@ def test_stored_rows_are_hits(writer, reader, run, peer_env, redis, tmp_path):
         str(reader != V0_6),
         columns,
     ]
+
+
+def test_unselected_columns_that_0_9_has_stored_are_not_served(run, peer_env, redis, tmp_path):
+    (tmp_path / "shop.py").write_text(SHOP)
+    env = peer_env(PYTHONPATH=tmp_path, ENABLE_PEERS=None, REDIS_URL=redis.url, PEER_TIMEOUT=5)
+
+    def shown_by(release):
+        return run(release, "import shop; shop.show_partial()", env).split()
+
+    assert shown_by(V0_9) == ["runs", "None", "secret"]
+    assert shown_by(PRESENT) == ["runs", "None", "None"]
+    run(PRESENT, "import shop; shop.partial.invalidate(None); shop.show_partial()", env)
+    assert shown_by(PRESENT) == ["None", "None"]
+    assert shown_by(V0_9)[:2] == ["runs", "None"]

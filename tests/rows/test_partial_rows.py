@@ -1,11 +1,13 @@
 """The columns that SQL text has left out of a row are loaded before the row is stored, or else it is not stored."""
 
 import asyncio
+import dataclasses
 
 import pytest
 import sqlalchemy as sa
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.ext.mutable import MutableDict
 
 from peerage._warnings import warn_once
 
@@ -14,6 +16,21 @@ class Line(orm.declarative_base()):
     __tablename__ = "partial_line"
     page, number = sa.Column(sa.Integer, primary_key=True), sa.Column(sa.Integer, primary_key=True)
     title, body = sa.Column(sa.String), sa.Column(sa.String)
+
+
+@dataclasses.dataclass
+class Login:
+    name: str
+    secret: str
+
+
+class Account(orm.declarative_base()):
+    __tablename__ = "partial_account"
+    id = sa.Column(sa.Integer, primary_key=True)
+    name = sa.Column(sa.String)
+    secret = sa.Column(sa.String)
+    login = orm.composite(Login, name, secret)
+    options = sa.Column(MutableDict.as_mutable(sa.JSON))
 
 
 PARTIAL = sa.select(Line).from_statement(sa.text("SELECT page, number, upper(title) AS title FROM partial_line"))
@@ -74,3 +91,22 @@ def test_a_row_of_an_async_session_is_stored_only_if_hits_join_a_session(cache, 
         return hit.tier, body
 
     assert asyncio.run(main()) == (tier, "b")
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("db", ["sqlite"], indirect=True)
+def test_an_unselected_column_appears_only_when_it_is_read(cache, db):
+    @cache.cached(pickle=True, ignore=["db"])
+    def account(db):
+        return db.scalar(sa.select(Account).from_statement(sa.text("SELECT id, name FROM partial_account")))
+
+    Account.metadata.create_all(db.connection())
+    db.execute(sa.insert(Account).values(name="ann", secret="hash", options={}))
+    for row in account(db), account(None), account(None):
+        assert vars(row).keys() == {"_sa_instance_state", "id", "name"}
+        assert row.login == Login("ann", "hash")
+
+    row.options["theme"] = "dark"
+    db.expunge_all()
+    db.add(row)
+    assert db.scalar(sa.select(Account.options)) == {"theme": "dark"}

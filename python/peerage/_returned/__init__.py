@@ -1,6 +1,6 @@
 """Makes the rows of SQLAlchemy in a result behave on a hit as they did on the miss (docs/ROWS.md).
 
-A result with rows is an ordinary pickle, so each release reads it, and a reader without `session=` gets detached rows.
+A result with rows is an ordinary pickle, and a reader without `session=` gets detached rows.
 
     storing.py      which results may be stored, and the check that makes a row with other columns a miss
     lost_columns.py whether a row has lost a column, or its query has not selected it

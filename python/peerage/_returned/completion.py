@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import Iterator
 from typing import Any
 
 from sqlalchemy import and_, or_
+from sqlalchemy.orm import attributes
+from sqlalchemy.orm.base import ATTR_WAS_SET
 from sqlalchemy.util.concurrency import in_greenlet
 
 from .._interruptions import ignoring
@@ -15,20 +18,50 @@ from .lost_columns import lacking_columns
 BATCH_ROWS = 500
 
 
+def load_stored(name: str, value: object, state: Any, _passive: object) -> object:
+    """Give the row of a hit a column at its first read. Stored pickles name this function, so it can't move."""
+    attributes.set_committed_value(state.obj(), name, value)
+    state.manager.dispatch.refresh(state, None, {name})  # a mutable value begins to report its edits
+    return ATTR_WAS_SET
+
+
 @contextlib.contextmanager
 def completed(states: list[Any]) -> Iterator[None]:
-    """Give a session's rows their lacking columns during the block, if those can be loaded.
+    """Give a session's rows a loader with the value of each lacking column during the block, if those can be loaded.
 
-    Afterwards they lack them again, so that the caller loads what the database has when it reads one."""
-    lacking = [state.expired_attributes.difference(state.dict) for state in states]
-    try:
+    The values stay out of `__dict__`, all of which a serializer may show. Afterwards the rows are as they were, so that
+    the caller loads what the database has when it reads such a column."""
+    with contextlib.ExitStack() as stack:
+        shown = [stack.enter_context(_restoring(state)) for state in states]
         _complete(states)
+        for state, names in zip(states, shown, strict=True):
+            loaders = {
+                name: functools.partial(load_stored, name, value)
+                for name, value in _take_all_but(state, names).items()
+                if name in state.mapper.column_attrs
+            }
+            state.callables = dict(state.callables) | loaders
+            state.expired_attributes.difference_update(loaders)
         yield
+
+
+@contextlib.contextmanager
+def _restoring(state: Any) -> Iterator[set[str]]:
+    """Yield the names of a row's attributes, and afterwards unload all others."""
+    shown = set(state.dict)
+    lacking = state.expired_attributes - shown
+    loaders = dict(state.callables)
+    try:
+        yield shown
     finally:
-        for state, names in zip(states, lacking, strict=True):
-            state.expired_attributes.update(names)  # `session.expire` would make them count as lost
-            for name in names:
-                state.dict.pop(name, None)
+        _take_all_but(state, shown)
+        state.expired_attributes.update(lacking)  # `session.expire` would make them count as lost
+        state.callables = loaders
+
+
+def _take_all_but(state: Any, shown: set[str]) -> dict[str, object]:
+    """Remove a row's other attributes, and return them. A query also adds composites, and what listeners set."""
+    return {name: state.dict.pop(name) for name in state.dict.keys() - shown}
 
 
 def _complete(states: list[Any]) -> None:

@@ -14,6 +14,7 @@ from .lost_columns import has_lost_column, lacking_columns
 from .search import rows_in
 
 EAGER = "joined", "selectin", "subquery", "immediate"  # every query loads such a relationship
+FORMAT = "rows.2"  # begins each pickle, which native/binding/unpickling.c would otherwise take for one of format 1
 
 
 class Origin:
@@ -129,7 +130,7 @@ def _check_of(classes: set[type]) -> bytes:
     module = _global("peerage", "shapes")
     check = _call(_global("builtins", "getattr"), module, _text("check_columns"), _global("builtins", "len"))
     listed = [_global(cls.__module__, cls.__qualname__) + _text(columns_of(cls)) for cls in classes]
-    return pickle.PROTO + b"\4" + _call(check, _tuple(*sorted(listed))) + pickle.POP
+    return pickle.PROTO + b"\4" + _text(FORMAT) + pickle.POP + _call(check, _tuple(*sorted(listed))) + pickle.POP
 
 
 def _text(text: str) -> bytes:
