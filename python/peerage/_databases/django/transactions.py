@@ -122,12 +122,9 @@ def _repeat_in_test(invalidation: PastInvalidation) -> None:
 
 def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
     """Return whether a connection's transactions miss what others commit after they have begun."""
-    if connection.vendor == "postgresql" and "isolation_level" not in connection.settings_dict["OPTIONS"]:
+    if _has_level_of_server(connection):
         if connection.alias not in _server_levels:
-            # The query fails in an aborted transaction. A snapshot is then assumed, and a later call asks again.
-            with ignoring(), connection.connection.cursor() as cursor:
-                cursor.execute("SHOW default_transaction_isolation")
-                _server_levels[connection.alias] = cursor.fetchone()[0]
+            _ask_for_level(connection)
         return is_snapshot(_server_levels.get(connection.alias, "unknown, so perhaps a snapshot"))
     level = getattr(connection, "isolation_level", None)
     if connection.vendor == "postgresql" and isinstance(level, int) and not hasattr(level, "name"):
@@ -135,6 +132,39 @@ def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
     if level:
         return is_snapshot(level)
     return connection.vendor in ("sqlite", "mysql")
+
+
+def _ask_for_level(connection: BaseDatabaseWrapper) -> None:
+    """Ask PostgreSQL for its default level. That fails in an aborted transaction, and a later call then asks again."""
+    try:
+        with connection.connection.cursor() as cursor:
+            cursor.execute("SHOW default_transaction_isolation")
+            _server_levels[connection.alias] = cursor.fetchone()[0]
+    except expected() as error:
+        errors = connection.wrap_database_errors
+        if isinstance(errors, _WatchedErrors) and connection.connection and driver_of(connection).is_lost(error):
+            errors.note_loss(error)
+
+
+def _learn_level_at_begin(connection: BaseDatabaseWrapper) -> None:
+    """Learn PostgreSQL's level just after autocommit was turned off, without beginning a transaction.
+
+    If an earlier query found the connection lost, that switch would raise, and Django would never reconnect."""
+    if _lacks_level(connection) and driver_of(connection).is_inside() is False:
+        try:
+            connection.connection.autocommit = True
+            _ask_for_level(connection)
+        finally:
+            if not connection.connection.closed:
+                connection.connection.autocommit = False
+
+
+def _lacks_level(connection: BaseDatabaseWrapper) -> bool:
+    return connection.alias not in _server_levels and _has_level_of_server(connection)
+
+
+def _has_level_of_server(connection: BaseDatabaseWrapper) -> bool:
+    return connection.vendor == "postgresql" and "isolation_level" not in connection.settings_dict["OPTIONS"]
 
 
 def is_set_serializable(connection: BaseDatabaseWrapper) -> bool:
@@ -152,6 +182,12 @@ class _WatchedErrors(DatabaseErrorWrapper):
     def __init__(self, connection: BaseDatabaseWrapper, note_error: Callable[[], object]) -> None:
         super().__init__(connection)
         self._note_error = note_error
+        self._loss: tuple[object, Exception] | None = None  # a connection of the driver, and the error of its loss
+
+    def note_loss(self, error: Exception) -> None:
+        """Keep the error with which a query of ours has found the connection lost, for the application's next one."""
+        if self._loss is None or self._loss[0] is not self.wrapper.connection:
+            self._loss = self.wrapper.connection, error
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
@@ -159,6 +195,11 @@ class _WatchedErrors(DatabaseErrorWrapper):
         if kind is not None:
             if issubclass(kind, Exception):  # a GeneratorExit only means that a loop over rows has ended early
                 self._note_error()
+            if self._loss is not None and issubclass(kind, self.wrapper.Database.Error):
+                lost, cause = self._loss
+                self._loss = None
+                if lost is self.wrapper.connection:  # the driver now says only that the connection is closed
+                    super().__exit__(type(cause), cause, trace)
             super().__exit__(kind, error, trace)
 
 
@@ -235,8 +276,6 @@ class _ConnectionWatch:
             return
         if not connection.autocommit:
             tables.announce()  # MySQL and SQLite commit when autocommit is turned on
-        elif getattr(connection.connection, "autocommit", None) is True:
-            _reads_snapshots(connection)  # ask once for PostgreSQL's level, while that begins no transaction
 
     @guarded
     def _after_switch(self, connection: BaseDatabaseWrapper) -> None:
@@ -248,6 +287,7 @@ class _ConnectionWatch:
         if (begun := self.transaction(connection)) is not None:
             begun.enter()
             if self._tables is not None:
+                _learn_level_at_begin(connection)
                 self._tables.check_level(connection, begun)
 
     def _end_by(
