@@ -113,6 +113,7 @@ class Visit:
         if prepared.rows:
             ages.note_use(self.session, self._since)
             prepared.join(self.session)
+            ages.note_joined(self.session, self._since)
             rows.ages.update({row._sa_instance_state: self._since for row in prepared.rows if type(row) in rows.dated})
         return (prepared.value,)
 

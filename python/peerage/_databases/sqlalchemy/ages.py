@@ -176,6 +176,12 @@ def note_use(session: Session, since: Moments) -> SessionRecord:
     return record
 
 
+def note_joined(session: Session, since: Moments) -> None:
+    """Note that a session has got the rows of a hit, which are older than a transaction that they have begun."""
+    if (own := record_of_session(session).transaction) is not None:
+        own.loaded_since = earliest(own.loaded_since, since)
+
+
 def is_empty(session: Session) -> bool:
     """Return whether a session can't return old data, because it has no connection and no unexpired rows."""
     return not getattr(session.get_transaction(), "_connections", None) and not has_rows(session)
