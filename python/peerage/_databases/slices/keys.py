@@ -21,9 +21,10 @@ READ_VALUES_MAX = 8192  # the same for a query, whose names are not sent to all 
 
 Values = frozenset[str] | None  # the values of one key column, or None if they are unknown
 
-# The last column is false if the table's privileges give some role DELETE (d) without UPDATE (w). PostgreSQL refuses
+# The fourth column is false if the table's privileges give some role DELETE (d) without UPDATE (w). PostgreSQL refuses
 # SELECT ... FOR UPDATE to such a role.
-TABLES = f"""SELECT oid::int8, relname::text, relnatts::int, coalesce(relacl::text !~ '=[^w/]*d[^/]*/', true)
+TABLES = f"""SELECT oid::int8, relname::text, relnatts::int, coalesce(relacl::text !~ '=[^w/]*d[^/]*/', true),
+                    pg_catalog.current_setting('log_statement') = 'mod'
              FROM pg_catalog.pg_class WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')"""
 # This finds the tables whose rows can't be followed, each with the reason. A trigger or rule may write other values
 # than the statement gives. Row security or column privileges may forbid reading the keys of a written row. Storage
@@ -97,6 +98,7 @@ class Table(NamedTuple):
     is_referenced: bool = False  # whether a foreign key refers to this table
     statistics: Statistics = Statistics()
     unique: frozenset[UniqueKey] = frozenset()
+    logs_only_writes: bool = False  # whether the server logs a statement only if its outermost verb writes
 
     def count_values(self, key: str) -> int:
         """Estimate how many different values a key can have."""
@@ -131,7 +133,7 @@ def read_tables(rows: Rows) -> dict[str, Table]:
     statistics = read_statistics(rows)
     unique = read_unique_keys(rows)
     tables: dict[str, Table] = {}
-    for oid, name, width, may_lock in rows(TABLES):
+    for oid, name, width, may_lock, logs_only_writes in rows(TABLES):
         obstacle = obstacles.get(oid, "" if _PLAIN_NAME.fullmatch(name) else "its name is no plain word")
         keys = {column: key for column, key in columns[oid] if (oid, key.position) in constrained and not obstacle}
         primary = next((column for column, key in keys.items() if constrained[oid, key.position]), None)
@@ -146,6 +148,7 @@ def read_tables(rows: Rows) -> dict[str, Table]:
             oid in referenced,
             statistics.get(oid, Statistics()),
             unique.get(oid, frozenset()),
+            logs_only_writes,
         )
         if table.name in tables:
             tables[table.name] = _merged(tables[table.name], table)
@@ -174,4 +177,5 @@ def _merged(one: Table, other: Table) -> Table:
         one.is_referenced or other.is_referenced,
         one.statistics.merged(other.statistics),
         one.unique & other.unique,
+        one.logs_only_writes,
     )

@@ -6,7 +6,8 @@ write millions of rows, so the server counts them, and sends only as many as can
 
     WITH peerage_rows (...) AS (DELETE ... RETURNING keys) SELECT ARRAY[the count, keys] FROM peerage_rows LIMIT 257
 
-To count them, the server still keeps the keys of all rows, beyond `work_mem` in a temporary file.
+To count them, the server still keeps the keys of all rows, beyond `work_mem` in a temporary file. Under
+`log_statement = mod`, the server would not log that SELECT, so the write is left as it is.
 
 If an UPDATE overwrites keys, a subquery reads their old values from the statement's snapshot, by the primary key. If
 another transaction has updated the row since then, the snapshot's version is not the one that this statement replaced.
@@ -23,6 +24,7 @@ from contextlib import AbstractContextManager
 from typing import Any
 
 from ..sql.write_clauses import Clauses, clauses_of
+from .cursors import disguised
 from .keys import VALUES_MAX
 from .writes import Change
 
@@ -54,7 +56,8 @@ class Returning:
         if clauses and change.is_bounded:
             self.text = self._extended(clauses, [self._keys(clauses.target, clauses.target, "NULL") + " AS peerage"])
         elif clauses and (change.restricted or clauses.is_joined) and all(clauses.returned):
-            self.text = self._counted(clauses)
+            if not change.table.logs_only_writes:
+                self.text = self._counted(clauses)
 
     def _extended(self, clauses: Clauses, items: Iterable[str]) -> str:
         return f"{self.original}{', ' if clauses.returned else ' RETURNING '}{', '.join(items)}"
@@ -91,11 +94,14 @@ class Returning:
         if self.text is not self.original:
             rows = cursor.fetchmany(VALUES_MAX + 1)
             arrays = [row[next(reversed(row))] if isinstance(row, dict) else row[-1] for row in rows]
-            if len(rows) <= VALUES_MAX:
+            if not rows and cursor.description is None:  # SQLAlchemy's async cursor does not wait for a pipeline
+                count = -1
+            elif len(rows) <= VALUES_MAX:
                 count = len(rows)
             else:
                 count = int((arrays[0] and arrays[0][0]) or cursor.rowcount)
-            cursor = _OriginalResult(self, cursor, count, rows if self._has_own_rows else None)
+            has_own_rows = self._has_own_rows and count >= 0
+            cursor = disguised(_OriginalResult(self, cursor, count, rows if has_own_rows else None), cursor)
         with guard():
             if arrays:
                 self._learn(arrays)

@@ -92,7 +92,10 @@ class Lookup(NamedTuple):
 
 
 def counts_all_rows(context: Any) -> bool:
-    """Return whether the `rowcount` of an `executemany` covers all its statements."""
+    """Return whether the `rowcount` of an `executemany` covers all its statements. In a pipeline, it comes later."""
+    libpq = getattr(driver_of(context.root_connection).connection, "pgconn", None)
+    if getattr(libpq, "pipeline_status", 0):
+        return False
     return bool(context.dialect.supports_sane_multi_rowcount)
 
 

@@ -16,6 +16,7 @@ from sqlalchemy.sql.selectable import TableClause
 from sqlalchemy.types import TypeDecorator
 
 from ..slices.connection import ConnectionSlices
+from ..slices.cursors import disguised
 from ..slices.occurrences import UNKNOWN, plain_name
 from ..slices.returning import Returning
 from ..slices.writes import Change, Insert
@@ -25,6 +26,7 @@ from .statements import From, conditions_of, conjuncts_of, guard, occurrence_of,
 from .write_cursors import Replacement, WriteCursor
 
 FIRST_BATCH = "_peerage_insert"  # the attribute in which an execution context keeps the `Insert` of its first batch
+CURSOR = "_peerage_cursor"  # the attribute in which it keeps its `WriteCursor`
 RESULT = "_setup_result_proxy"  # the method that an execution context runs after its last statement
 
 _PLACEHOLDER = re.compile(r"%\((\w+)\)s(?:::(?:INTEGER|BIGINT|SMALLINT|UUID))?")
@@ -69,7 +71,10 @@ def cursor_for(context: Any, write: Write, cursor: object) -> object:
     """Return the cursor that a write gets in place of the driver's."""
     is_single = not (context.executemany or context._is_server_side)
     if is_single and (write.may_add_nothing or not context.isinsert):
-        return WriteCursor(cursor)
+        stand_in = WriteCursor(cursor)
+        shown = disguised(stand_in, cursor)
+        vars(context)[CURSOR] = shown
+        return shown
     return cursor
 
 
@@ -90,7 +95,7 @@ def _explain_insert(context: Any, write: Write, insert: Insert) -> None:
             insert.give(column, values)
     else:
         insert.give_as(first)
-    if type(context.cursor) is WriteCursor:
+    if context.cursor is vars(context).get(CURSOR):
         count = functools.partial(_count_inserted, weakref.ref(context), write, insert)
         context.cursor.replace(Replacement(context.statement, context.statement, count))
     else:
@@ -117,7 +122,7 @@ def _await_new_keys(context: Any, write: Write, insert: Insert) -> None:
 def _explain_change(context: Any, write: Write, change: Change) -> None:
     for column, values in _given(context, write):
         change.assign(column, values)
-    if type(context.cursor) is WriteCursor:
+    if context.cursor is vars(context).get(CURSOR):
         returning = Returning(change, context.statement, has_one_condition=write.conditions == 1)
         finish = functools.partial(returning.finish, guard=guard)
         context.cursor.replace(Replacement(returning.original, returning.text, finish))
@@ -149,11 +154,16 @@ class _After:
         vars(context).setdefault(RESULT, cls(context))._steps.append(step)
 
     def __call__(self, *args: object, **kwargs: object) -> object:
-        context = self._context()
+        context: Any = self._context()
         result = getattr(type(context), RESULT)(context, *args, **kwargs)
-        with guard():
-            for step in self._steps:
-                step(context)
+        try:
+            with guard():
+                for step in self._steps:
+                    step(context)
+        except context.dialect.loaded_dbapi.Error as error:
+            # SQLAlchemy must wrap the error of a lookup, and discard a lost connection.
+            context.root_connection._handle_dbapi_exception(error, None, None, None, context)
+            raise
         return result
 
 
