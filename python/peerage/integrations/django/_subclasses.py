@@ -3,18 +3,22 @@
 A subclass may add its tenant in `get`, `set` and `add` alone, so no other verb may pass them by. But its own code has
 done its part when it calls `super()`. So a wrapper on the instance notes that a call comes from outside, and the verb
 of the base class then takes the detour. Any tracer or mock between the two gets the call as it was made.
+
+A decorator that changes the keys has done its part too. So has one that converts the values, unless the overrides are
+needed to add a tenant.
 """
 
 from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextvars import ContextVar
 from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ._key_makers import member_of
+from ..._interruptions import expected, ignoring
+from ._key_makers import changes_keys_in_get, member_of
 from ._verbs_through import BASIC, THROUGH, TWINS, Verb
 
 if TYPE_CHECKING:
@@ -30,6 +34,8 @@ class _Entry(NamedTuple):
     backend: object
     verb: str
     keys: object  # those of the call, if a wrapper of the subclass may add the tenant to them, and else None
+    values: list[object]  # those that the call writes, if such a wrapper may convert them
+    found: dict[object, object]  # what the detour of `get_many` has returned to such a wrapper
 
 
 # The backend whose `get`, `set`, `add` or `delete` is running. The sync verbs that it calls take no detour.
@@ -63,6 +69,10 @@ def detour(backend: PeerageCache, name: str, args: tuple[Any, ...]) -> Verb | No
     has_new_keys = entry.keys is not None and args and entry.keys != _keys_in(args)
     if has_new_keys:
         return None
+    if entry.values and args and _are_converted(backend, entry.values, _values_in(name, args)):
+        return None
+    if name == "get_many" and entry.keys is not None:
+        return _entered_as(None, functools.partial(_get_and_note, entry.found), False)
     return _entered_as(None, THROUGH[name][0], _is_async(name))
 
 
@@ -71,6 +81,39 @@ def _keys_in(args: tuple[Any, ...]) -> object:
     if isinstance(first, Collection):
         return list(first)
     return None if isinstance(first, Iterator) else first
+
+
+def _values_in(name: str, args: tuple[Any, ...]) -> list[object]:
+    if name in ("set_many", "aset_many") and args and isinstance(args[0], Mapping):
+        return list(args[0].values())
+    return list(args[1:2]) if name in ("aset", "aadd") else []
+
+
+def _are_converted(backend: PeerageCache, before: list[object], after: list[object]) -> bool:
+    """Return whether a decorator has converted values, and the overrides have nothing left to do."""
+    with ignoring(Exception):  # arrays can't be compared
+        if len(before) != len(after) or before == after:
+            return False
+    return not changes_keys_in_get(backend)
+
+
+def _get_and_note(found: dict[object, object], /, *args: Any, **kwargs: Any) -> Any:
+    answer = THROUGH["get_many"][0](*args, **kwargs)
+    found.update(answer)
+    return answer
+
+
+def _decode_once(backend: PeerageCache, entry: _Entry, get_many: Verb) -> Any:
+    """Call a decorated `get_many`. If the decorator decodes what `get` has decoded, read again without the detour."""
+    try:
+        answer = _entered_as(entry, get_many, False)()
+        decoded = [answer.get(key, value) for key, value in entry.found.items() if isinstance(answer, Mapping)]
+        if not _are_converted(backend, list(entry.found.values()), decoded):
+            return answer
+    except expected(Exception):
+        if not entry.found or changes_keys_in_get(backend):
+            raise
+    return _entered_as(None, get_many, False)()
 
 
 def route(backend: PeerageCache, base: type) -> None:
@@ -120,7 +163,12 @@ def _entrance(name: str, rank: int, *, is_own: bool) -> Verb:
             return _entered_as(None, _bound(member, backend), is_async)(*args, **kwargs)
         if member is _originals[name]:
             return THROUGH[name][0](backend, *args, **kwargs)
-        entry = _Entry(backend, name, _keys_in(args) if rank == WRAPPED else None)
+        entry = _Entry(backend, name, None, [], {})
+        if rank == WRAPPED:
+            given = args or tuple(kwargs[each] for each in ("data", "keys", "key", "value") if each in kwargs)
+            entry = entry._replace(keys=_keys_in(given), values=_values_in(name, given))
+            if name == "get_many":
+                return _decode_once(backend, entry, functools.partial(_bound(member, backend), *args, **kwargs))
         return _entered_as(entry, _bound(member, backend), is_async)(*args, **kwargs)
 
     async def acall(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
