@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import inspect
-from collections.abc import Iterator
-from types import GeneratorType, MemberDescriptorType, ModuleType
+from types import MemberDescriptorType, ModuleType
 from typing import Any
 
 from django.conf import settings
@@ -18,6 +16,7 @@ from django.utils.module_loading import import_string
 from ...._interruptions import expected
 from ...._warnings import warn_once
 from .inputs import OF_FRAMEWORKS
+from .iterators import may_be_used_up
 
 DEPTH = 5  # how far the search for iterators follows the items and attributes of a context
 
@@ -44,7 +43,7 @@ def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
         # An error after the rendering has nothing to do with the hooks.
         if getattr(response, "is_rendered", True) or _is_of_io(error):
             raise
-        if any(map(_may_be_used_up, _parts_of_context(response))) or not _fails_again(response, error):
+        if any(map(may_be_used_up, _parts_of_context(response))) or not _fails_again(response, error):
             raise
         return response
 
@@ -64,12 +63,6 @@ def _fails_again(response: Any, error: Exception) -> bool:
 def _is_of_io(error: BaseException) -> bool:
     """Return whether I/O has failed. A second try might hide that, and a database error must reach its transaction."""
     return any(isinstance(each, (DatabaseError, OSError)) for each in (error, error.__cause__))
-
-
-def _may_be_used_up(part: Any) -> bool:
-    if type(part) is GeneratorType:
-        return inspect.getgeneratorstate(part) != inspect.GEN_CREATED
-    return issubclass(type(part), Iterator)
 
 
 def _parts_of_context(response: SimpleTemplateResponse) -> list[object]:
