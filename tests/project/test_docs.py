@@ -8,6 +8,7 @@ import shlex
 import subprocess
 import sys
 
+import faults
 import pytest
 from rig.manual import BLOCK, FASTAPI_GUIDE, PAGES, REST_RECIPE, ROOT, TUTORIAL, blocks
 
@@ -127,6 +128,8 @@ def test_shell_examples_name_commands_and_files_that_exist(source):
     subprocess.run(["bash", "-n"], input=source, text=True, check=True)
     for words in commands(source):
         program, rest = words[0], words[1:]
+        if program == "scripts/faults.py" and rest[0] != "--list":
+            program = "scripts/" + faults.CHECKS[rest[0]].script
         if (ROOT / program).is_file():
             check_options(ROOT / program, rest)
         else:

@@ -3,6 +3,7 @@
 import ast
 import re
 
+import faults
 import pytest
 from rig.manual import BLOCK, PAGES, ROOT
 from rig.releases import LAST, source
@@ -94,7 +95,7 @@ def test_formats_and_the_names_of_tests_stay_out_of_the_pages_for_users():
 def test_only_the_table_of_releases_names_commits():
     commits = "12028b4|f43e0bc|588afd2|4ef9f70c|d424e01b|75810a49|f3ff4747|4515dbfb|d13e32fe|c89b84e9"
     named = [page.name for page in PAGES for _ in re.findall(commits, page.read_text())]
-    assert named == ["COMPATIBILITY.md"] * 9
+    assert named == ["COMPATIBILITY.md"] * 10
 
 
 def test_each_guarantee_has_a_check():
@@ -134,9 +135,9 @@ def test_named_tests_exist():
 @pytest.mark.parametrize("heading, folder", [("The Python package", PACKAGE), ("Scripts", ROOT / "scripts")])
 def test_the_maps_of_the_architecture_are_complete(heading, folder):
     section = text_of("dev/ARCHITECTURE").split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    assert {name for name in quoted(section) if name.endswith((".py", ".sh"))} == {
-        path.name for path in folder.iterdir() if path.suffix in (".py", ".sh") and not path.name.startswith("__")
-    }
+    files = {path for path in folder.iterdir() if path.suffix in (".py", ".sh") and not path.name.startswith("__")}
+    files -= {faults.SCRIPTS / check.script for check in faults.CHECKS.values()}
+    assert {name for name in quoted(section) if name.endswith((".py", ".sh"))} == {path.name for path in files}
 
 
 def test_the_reference_has_every_integration():

@@ -83,4 +83,6 @@ def test_scripts_keep_their_flags_and_the_demo_its_routes(release):
     tree = source(release)
     for file in [*tree.glob("scripts/*.*"), *tree.glob("deploy/*.sh"), *tree.glob("python/**/app.py")]:
         name = str(file.relative_to(tree)).replace("peerage/demo", "peerage_demo")
+        if name == "scripts/join_costs.py":  # it had no flag, and only developers ran it
+            name = "scripts/benching/joins.py"
         assert offered(file) <= offered(ROOT / name), name
