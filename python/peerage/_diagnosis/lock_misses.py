@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from .._warnings import warn_once
-from ..terms import Terms
 from ..usage import Usage
 
 MISSES_MIN = 16
@@ -23,9 +22,9 @@ def loses_most_hits(usage: Usage) -> bool:
     return min(lost, usage.runs + 1) >= MISSES_MIN and lost > usage.totals().hits
 
 
-def note(terms: Terms, reason: str, count: int) -> None:
-    """Count misses for one of the REASONS."""
-    terms.usage.note(reason, count)
-    if loses_most_hits(terms.usage):
+def note(usage: Usage, name: str, reason: str, count: int) -> None:
+    """Count misses of the function or view `name` for one of the REASONS."""
+    usage.note(reason, count)
+    if loses_most_hits(usage):
         cause = REASONS[reason].replace("`", "").removesuffix(".")
-        warn_once(f"Database locks cost {terms.function_name} most of its hits: its calls {cause}")
+        warn_once(f"Database locks cost {name} most of its hits: its calls {cause}")

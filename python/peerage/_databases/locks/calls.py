@@ -57,7 +57,8 @@ class CallerLocks:
 
     def count_misses(self, count: int) -> None:
         """Count misses that these locks have caused."""
-        lock_misses.note(self._calls.terms, "serializable" if self.is_serializable else "locked", count)
+        terms = self._calls.terms
+        lock_misses.note(terms.usage, terms.function_name, "serializable" if self.is_serializable else "locked", count)
 
     async def run_with_around(self, job: Any, *, is_async: bool) -> Any:
         """Run the call of a function that has `around`, and return its result."""
