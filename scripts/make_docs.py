@@ -7,6 +7,7 @@
     docs/dev/STATISTICS.md  the same, for the statistics that only trace the engine
     docs/dev/PERFORMANCE.md     its tables, from docs/dev/figures.json
     README.md               the same
+    the guides              each block of code below a comment that names a file of docs/examples
 
 Run it after a change of these. tests/project/test_docs.py fails until then.
 """
@@ -222,9 +223,30 @@ def index() -> str:
     return "\n\n".join(parts) + "\n"
 
 
+EXAMPLE_BLOCK = re.compile(r"(<!-- (examples/[\w/.]+)(?:#(\w+))? -->\n```python\n).*?^```$", re.MULTILINE | re.DOTALL)
+
+
+def example_block(found: re.Match[str]) -> str:
+    """Return a block with the code that its comment names: a whole file, or the part below the line `# --- PART`."""
+    opening, file, part = found.groups()
+    code = (ROOT / "docs" / file).read_text()
+    if part:
+        _, heading, rest = code.partition(f"# --- {part}\n")
+        if not heading:
+            raise LookupError(f"{file} has no line '# --- {part}'")
+        code = rest.partition("\n# --- ")[0]
+    return opening + code.strip().replace("\n\n\n", "\n\n") + "\n```"
+
+
+def guides() -> dict[Path, str]:
+    """Return the pages that show code of docs/examples, with that code as it is now."""
+    texts = {page: page.read_text() for page in (ROOT / "docs").glob("*.md")}
+    return {page: EXAMPLE_BLOCK.sub(example_block, text) for page, text in texts.items() if EXAMPLE_BLOCK.search(text)}
+
+
 def made() -> dict[Path, str]:
     pages = {ROOT / "docs/STATISTICS.md": False, ROOT / "docs/dev/STATISTICS.md": True}
-    return {ROOT / "docs/README.md": index(), ROOT / "docs/REFERENCE.md": reference(), **tables.pages(),
+    return {ROOT / "docs/README.md": index(), ROOT / "docs/REFERENCE.md": reference(), **tables.pages(), **guides(),
             **{page: statistics(page.read_text(), of_the_engine=which) for page, which in pages.items()}}
 
 

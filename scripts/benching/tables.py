@@ -97,11 +97,6 @@ TABLES = {
         {"following rows": "ours", "whole tables": "tables", "tags, invalidated by hand": "tags"},
         {"hit rate": "shop_django_hits", "CPU time of worker and database, against no cache": "shop_django_cpu"},
     ),
-    "remote_hit": Table(
-        "",
-        {"peerage": "ours", "redis-py": "redis-py", "redis-py, Unix socket": "redis-py Unix"},
-        {"a result of 1 KB": "owner_hit_sync_1k", "a result of 56 KB": "owner_hit_sync_56k"},
-    ),
     "headline": Table(
         "",
         DJANGO,

@@ -5,7 +5,10 @@ docs_dir: ../../docs
 site_dir: ../../build/site
 # Pages are plain files, so the site also works when it is opened from the disk.
 use_directory_urls: false
-exclude_docs: /README.md     # The navigation takes the place of this index.
+# The navigation takes the place of the index, and the guides show the code of the examples.
+exclude_docs: |
+  /README.md
+  /examples/
 strict: true
 hooks: [hooks.py]
 extra_css: [site.css]

@@ -91,8 +91,6 @@ def project(request, tmp_path):
     if request.param == "postgresql":
         port = request.getfixturevalue("servers")("postgresql").port
         url = f"postgresql+psycopg://postgres@127.0.0.1:{port}/postgres"
-    else:
-        source = source.replace(", rows=True", "")
     for name, text in ("app", source), ("conftest", CONFTEST), ("test_notes", TEST + TEST.replace("a_new", "another")):
         (tmp_path / f"{name}.py").write_text(text)
     options = {

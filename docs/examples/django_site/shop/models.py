@@ -1,0 +1,21 @@
+from django.db import models
+
+from peerage.integrations.django import cached
+
+
+class Product(models.Model):
+    name = models.CharField(max_length=100)
+
+    @cached(ttl="1h", tables=True)
+    def rating(self) -> float | None:
+        return self.reviews.aggregate(mean=models.Avg("stars"))["mean"]
+
+
+class Review(models.Model):
+    product = models.ForeignKey(Product, models.CASCADE, related_name="reviews")
+    stars = models.IntegerField()
+
+
+@cached(ttl="1h", tables=True)
+def ratings() -> dict[str, float | None]:
+    return {product.name: product.rating() for product in Product.objects.all()}
