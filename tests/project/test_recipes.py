@@ -23,7 +23,11 @@ async def work(epoch):
 async def begin(call):
     tasks.append(asyncio.create_task(eval(call)))
 
-peer_worker.main(dict(begin=begin, ask=ask, eval=lambda code: eval(code)))
+async def ask_all(texts):
+    tasks.append(asyncio.gather(*map(ask, texts)))
+    return await tasks[-1]
+
+peer_worker.main(dict(begin=begin, ask_all=ask_all, eval=lambda code: eval(code)))
 """
 
 
@@ -47,11 +51,10 @@ def test_one_worker_leads_and_the_other_follows_after_its_crash(workers):
 def test_each_request_gets_its_own_reply_from_the_other_worker(workers):
     client, server = workers
     with pytest.raises(Exception, match="UnreachableError"):
-        client("ask", "too early")
+        client("ask_all", ["too early"])
     server("begin", "serve()")
     until(lambda: client("eval", "services.keys('text')"))
-    replies = [client.ask("ask", letter) for letter in "abcdef"]
-    assert [reply.result(DEADLINE_S) for reply in replies] == list("ABCDEF")
+    assert client("ask_all", list("abcdef")) == list("ABCDEF")
 
 
 def talk(port, lines):
