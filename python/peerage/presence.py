@@ -199,14 +199,14 @@ class Presence:
         async with Subscription(self._node, (NEWS + place)[:KEY_BYTES_MAX], hear, miss):
             settles_at = clock() + _lingers.get(self._node, {}).get(self.name, 0.0) + SETTLE_S
             while True:
-                self._node.check_open()
+                self._node.check_serving()
                 if not is_settled and clock() >= settles_at:
                     compares_all = is_settled = True
                 if compares_all:
                     compares_all = False
                     unsure.update({_identity(id): id for id in self.keys(key)} | known)
                 for identity in list(unsure):
-                    self._node.check_open()         # a closed node sees nobody
+                    self._node.check_serving()      # a closed node sees nobody
                     id = unsure.pop(identity)
                     if self._present(key, id):
                         if identity not in known:

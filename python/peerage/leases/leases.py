@@ -35,7 +35,10 @@ class Leases:
         node.at_close(self.close)
 
     def keeper(self, best_effort: bool, purpose: str = FOR_LEASE) -> Keeper:
-        self.node.check_open()
+        if purpose == FOR_LEASE:
+            self.node.check_serving()
+        else:       # no schedule or set of owned names begins during a shutdown
+            self.node.check_open()
         key = os.getpid(), best_effort
         # Two threads may both make one. Nothing has started in it, and both get the same.
         return self._keepers.get(key) or self._keepers.setdefault(key, Keeper(*self._arbiter(best_effort, purpose)))
@@ -54,7 +57,8 @@ class Leases:
         return ArbiterUrl(show(self.node.settings.get("arbiter")) or ("" if self.node.enabled else "host"))
 
     def close(self, drain: float) -> None:
-        """Tell all work to end, and wait for it."""
+        """Tell all work to end, and wait for it. Jobs and owned names have had their turn."""
+        self.node.stop_serving()
         keepers, self._keepers = list(self._keepers.values()), {}
         end(keepers, drain)
 

@@ -1,0 +1,67 @@
+"""The jobs and owned names that a closing worker waits for can use all of peerage until they end."""
+
+import asyncio
+import threading
+
+import pytest
+from rig.owned_calls import until
+
+import peerage
+
+pytestmark = pytest.mark.quick
+
+
+@pytest.fixture(params=[False, True], ids=["alone", "with peers"])
+def peers(request, secret, label, base_port):
+    settings = {"secret": secret, "label": label, "arbiter": "host", "listen": "127.0.0.1", "port": base_port}
+    peers = peerage.Peers(enable_peers=request.param, **settings)
+    yield peers
+    peers.close(0)
+
+
+def test_the_last_save_has_leases_presence_and_the_cache(peers):
+    documents = peers.owned("documents", ["a"])
+    online = peers.presence("online")
+    cache = peers.cache(ttl="1h")
+    steps = []
+
+    @documents.open
+    async def opened(name, epoch):
+        steps.append("opened")
+        try:
+            yield
+        finally:
+            async with peers.lease("index").hold(), online.here("room", "ann"):
+                steps.append(await anext(online.changes("room")))
+                peers.bus("news").publish("saved", name)
+                await cache.aset(name, "saved")
+                steps.append(await cache.aget(name))
+
+    async def main():
+        await peers.astart()
+        await until(lambda: steps)
+        await peers.aclose(600)
+
+    asyncio.run(main())
+    assert steps == ["opened", ("ann", True), "saved"]
+    with pytest.raises(peerage.ClosedError):
+        peers.lease("index").hold()
+
+
+def test_a_running_job_gets_a_lease_during_the_shutdown(peers):
+    has_begun = threading.Event()
+    is_closing = threading.Event()
+    steps = []
+
+    @peers.every(1)
+    def job():
+        has_begun.set()
+        is_closing.wait()
+        with peers.lease("index").hold():
+            steps.append("held")
+
+    peers._node.at_close(lambda drain: is_closing.set())
+    peers.start()
+    has_begun.wait()
+    peers.close(600)
+    assert "held" in steps
