@@ -2,32 +2,32 @@
  *
  * python/peerage/call_keys.py says which key a call has, and can write every key. By its `plan`
  * this file writes the usual ones, and asks Python for the values that key_value.c does not
- * write. All that is left goes to Signature.write(): long keys, *args, wrong calls.
+ * write. All that is left goes to Signature.write(): keys above KEY_LONG_MAX, *args, wrong calls.
  */
 #include "key_value.h"
 
 #define PARAMETERS_MAX 64
 
 /* Takes `bytes`. False if that is NULL: an exception is set. */
-static bool put_bytes(struct writer *w, PyObject *bytes)
+static bool put_bytes(struct key_buffer *w, PyObject *bytes)
 {
     if (!bytes)
         return false;
-    put_span(w, span_of(PyBytes_AS_STRING(bytes), (size_t)PyBytes_GET_SIZE(bytes)));
+    key_put_span(w, span_of(PyBytes_AS_STRING(bytes), (size_t)PyBytes_GET_SIZE(bytes)));
     Py_DECREF(bytes);
     return true;
 }
 
-static bool put_value(const struct call_key *k, struct writer *w, PyObject *value)
+static bool put_value(const struct call_key *k, struct key_buffer *w, PyObject *value)
 {
     if (key_value_write(w, value))
         return true;
     return !w->failed && !PyErr_Occurred() && put_bytes(w, PyObject_CallOneArg(k->text, value));
 }
 
-static bool put_argument(const struct call_key *k, struct writer *w, PyObject *value, PyObject *standard)
+static bool put_argument(const struct call_key *k, struct key_buffer *w, PyObject *value, PyObject *standard)
 {
-    size_t from = writer_bytes(w);
+    size_t from = key_buffer_bytes(w);
 
     if (!value)
         return put_bytes(w, Py_NewRef(standard));
@@ -35,7 +35,7 @@ static bool put_argument(const struct call_key *k, struct writer *w, PyObject *v
         return false;
     if (PyBytes_GET_SIZE(k->spelt) == 0 || standard == Py_None || w->failed)
         return true;
-    size_t bytes = writer_bytes(w) - from;
+    size_t bytes = key_buffer_bytes(w) - from;
     if (span_equal(span_of(w->at - bytes, bytes),
                    span_of(PyBytes_AS_STRING(standard), (size_t)PyBytes_GET_SIZE(standard))))
         put_bytes(w, Py_NewRef(k->spelt));
@@ -77,7 +77,7 @@ static bool bind(const struct call_key *k, PyObject *const *args, Py_ssize_t cou
 }
 
 static bool put_call(const struct call_key *k, PyObject *const *args, Py_ssize_t count,
-                     PyObject *kwnames, struct writer *w)
+                     PyObject *kwnames, struct key_buffer *w)
 {
     PyObject *bound[PARAMETERS_MAX];
     const uint8_t *chosen = (const uint8_t *)PyBytes_AS_STRING(k->chosen);
@@ -87,7 +87,7 @@ static bool put_call(const struct call_key *k, PyObject *const *args, Py_ssize_t
     put_bytes(w, Py_NewRef(k->prefix));
     for (Py_ssize_t i = 0; i < PyBytes_GET_SIZE(k->chosen); i++) {
         if (i)
-            put_u8(w, '/');
+            key_put_u8(w, '/');
         if (!put_argument(k, w, bound[chosen[i]], PyTuple_GET_ITEM(k->defaults, chosen[i])))
             return false;
     }
@@ -97,26 +97,29 @@ static bool put_call(const struct call_key *k, PyObject *const *args, Py_ssize_t
 Py_ssize_t call_key_write(const struct call_key *k, PyObject *const *args, Py_ssize_t count,
                           PyObject *kwnames, unsigned char out[KEY_MAX])
 {
-    struct writer w = writer_of(out, KEY_MAX);
+    struct key_buffer w = key_buffer_in(out, k->writes_long);
+    bool is_written = put_call(k, args, count, kwnames, &w) && !w.failed;
+    size_t bytes = is_written && w.is_on_heap ? key_buffer_shorten(&w, out) : key_buffer_bytes(&w);
 
-    if (put_call(k, args, count, kwnames, &w) && !w.failed)
-        return (Py_ssize_t)writer_bytes(&w);
+    key_buffer_deinit(&w);
+    if (is_written)
+        return (Py_ssize_t)bytes;
     if (PyErr_Occurred()) {
         if (!PyErr_ExceptionMatches(PyExc_TypeError))
             return -1;
         PyErr_Clear();          /* write() says whose argument it was */
     }
-    w = writer_of(out, KEY_MAX);
+    w = key_buffer_in(out, false);
     if (!put_bytes(&w, PyObject_Vectorcall(k->write, args, (size_t)count, kwnames)))
         return -1;
-    return (Py_ssize_t)writer_bytes(&w);
+    return (Py_ssize_t)key_buffer_bytes(&w);
 }
 
 int call_key_read(PyObject *plan, struct call_key *k)
 {
-    if (!PyArg_ParseTuple(plan, "SO!O!SnnOOOS", &k->prefix, &PyTuple_Type, &k->names, &PyTuple_Type,
+    if (!PyArg_ParseTuple(plan, "SO!O!SnnOOOSp", &k->prefix, &PyTuple_Type, &k->names, &PyTuple_Type,
                           &k->defaults, &k->chosen, &k->positional_only, &k->positional, &k->vary,
-                          &k->text, &k->write, &k->spelt))
+                          &k->text, &k->write, &k->spelt, &k->writes_long))
         return -1;
     if (PyTuple_GET_SIZE(k->defaults) > PARAMETERS_MAX)
         k->positional = -1;     /* leaves every call to write() */

@@ -2,18 +2,18 @@
 #ifndef PEERAGE_BINDING_KEY_VALUE_H
 #define PEERAGE_BINDING_KEY_VALUE_H
 
-#include "binding.h"
-
-#include "core/base/bytes.h"
+#include "key_buffer.h"
 
 /* key_value.c */
 
 int key_value_start(void);
-/* Write a value's text. The writer must have room for KEY_MAX bytes at most. False: nothing is written, because an
- * exception is set, or the value is unusual or too long. */
-bool key_value_write(struct writer *, PyObject *value);
+/* Write a value's text. False: nothing is written, because an exception is set, or the value is unusual, or it is too
+ * long. In the last case the buffer has failed. */
+bool key_value_write(struct key_buffer *, PyObject *value);
 /* key_text(value) -> bytes, or None if the value is unusual or too long */
 PyObject *key_value_text(PyObject *module, PyObject *value);
+/* long_key_text(value): the same for texts up to KEY_LONG_MAX, and for sets and dicts of any size */
+PyObject *key_value_long_text(PyObject *module, PyObject *value);
 
 /* key_plans.c */
 

@@ -35,6 +35,11 @@ ORDINARY = [
     Pair(1, 2),
     Model(a=1, b="a"),
     Record,
+    list(range(200)),
+    set(range(300)),
+    {n: Record(str(n)) for n in range(70)},
+    "é " * 1000,
+    bytes(1000),
 ]
 TEXT = "Crème brûlée: 4 € " * 1000
 
@@ -62,7 +67,7 @@ def test_ordinary_hits_run_no_python(cache):
             return [Record(1, 2)]
 
     shop = Shop()
-    for value in ORDINARY:
+    for value in *ORDINARY, list(range(10_000)), "word " * 100_000:
         assert steps_of(lambda value=value: shop.offers(value)) == [], value
     keyed = Keyed(1, 2)
     assert steps_of(lambda: shop.offers(keyed)) == ["__cache_key__"]
