@@ -46,6 +46,7 @@ NOTICE_LOG: int
 NOTICE_MEMBERS: int
 NOTICE_COORDINATOR: int
 NOTICE_POOL: int
+NOTICE_GIVEN_UP: int
 NOTICE_ASKED: int
 
 Asker = tuple[int, int]

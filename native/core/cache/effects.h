@@ -22,6 +22,7 @@ enum effect_kind {
                            WORKING. With `client`, that client may send it itself */
     EFFECT_LOADS,       /* a registered loader must run: cache_take; `async`: on the load loop */
     EFFECT_CANCEL_LOAD, /* nobody waits for load_id: `client` may stop it, and call cache_lose */
+    EFFECT_GIVEN_UP,    /* tell the application: a run of the message's loader has outlasted too many load timeouts */
     EFFECT_TIER_ASK,    /* ask the second tier for the message's key, and with `lease` for the
                            lease, at most timeout_ms: then cache_tier_value or cache_tier_load. A
                            value from before the message's delete_id is none */

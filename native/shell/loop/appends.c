@@ -106,7 +106,8 @@ static void end_section(struct file_port *f)
 
     locked_end(f->peerage, &f->section);
     for (size_t i = 0; i < fx->count; i++) {
-        if (fx->at[i].kind != EFFECT_LOADS && fx->at[i].kind != EFFECT_CANCEL_LOAD && fx->at[i].kind != EFFECT_GONE)
+        enum effect_kind kind = fx->at[i].kind;
+        if (kind != EFFECT_LOADS && kind != EFFECT_CANCEL_LOAD && kind != EFFECT_GIVEN_UP && kind != EFFECT_GONE)
             effects_move(kept, &fx->at[i]);
     }
     effects_deinit(fx);

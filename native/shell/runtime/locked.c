@@ -129,6 +129,9 @@ static bool deliver(struct peerage *p, struct locked *t)
         case EFFECT_CANCEL_LOAD:
             cancel_load(p, t, e);
             break;
+        case EFFECT_GIVEN_UP:
+            notice_given_up(&p->notices, e->message.loader);
+            break;
         case EFFECT_GONE:
             /* Members go seldom, so each client checks whether it is concerned. */
             LIST_FOREACH(&p->clients, l) {

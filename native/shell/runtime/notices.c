@@ -172,6 +172,21 @@ void notice_asked(struct notices *n, struct span what, const struct peerage_aske
     pthread_mutex_unlock(&n->lock);
 }
 
+/* One notice for each loader is enough, and a thousand hung runs must not fill the queue. */
+void notice_given_up(struct notices *n, struct span loader)
+{
+    bool is_queued = false;
+
+    pthread_mutex_lock(&n->lock);
+    LIST_FOREACH(&n->lines, l) {
+        const struct line *old = CONTAINER_OF(l, struct line, of);
+        is_queued |= old->kind == PEERAGE_NOTICE_GIVEN_UP && span_equal(span_text(old->text), loader);
+    }
+    if (!is_queued)
+        add_span(n, PEERAGE_NOTICE_GIVEN_UP, LOG_WARNING, loader);
+    pthread_mutex_unlock(&n->lock);
+}
+
 void notice_close(struct notices *n)
 {
     pthread_mutex_lock(&n->lock);

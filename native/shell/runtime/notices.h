@@ -46,6 +46,7 @@ void notice_pool(struct notices *);
 /* End the present or next wait of notice_take. */
 void notice_wake(struct notices *);
 void notice_asked(struct notices *, struct span what, const struct peerage_asker *);
+void notice_given_up(struct notices *, struct span loader);
 /* Nothing is added any more; what waits is still given. */
 void notice_close(struct notices *);
 
