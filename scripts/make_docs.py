@@ -77,7 +77,7 @@ GUIDES = {
 # A guide has the same example as the docstrings of these, so the reference links to it in place of theirs.
 EXAMPLES = {
     peerage.Counter: "COUNTERS.md", peerage.Bus: "MESSAGES.md#publish-and-subscribe",
-    peerage.Presence: "MESSAGES.md#presence", peerage.Lease: "LEASES.md#leases", peerage.Once: "LEASES.md#codes",
+    peerage.Presence: "MESSAGES.md#presence", peerage.Lease: "RECIPES.md#a-leader", peerage.Once: "LEASES.md#codes",
     peerage.Owned: "OWNED.md#game-rooms", peerage.Peers.cron: "SCHEDULES.md", peerage.Peers.every: "SCHEDULES.md",
     peerage.Cache: "WRITES.md", peerage.Cache.cached: "KEYS.md#ignoring-arguments", peerage.Cache.cached_many: "LISTS.md",
 }
