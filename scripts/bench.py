@@ -42,6 +42,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "local_hit": local.local_hit,
     "local_hit_decorated": local.local_hit_decorated,
     "ordinary_hit": local.ordinary_hit,
+    "long_key": local.long_key,
     "result_hit": local.result_hit,
     "table_route": local.table_route,
     "thread_hits": local.thread_hits,

@@ -90,6 +90,12 @@ def ordinary_hit(size: Size) -> Iterator[Row]:
     return ordinary_hits.rows(size)
 
 
+def long_key(size: Size) -> Iterator[Row]:
+    from . import ordinary_hits
+
+    return ordinary_hits.long_key_rows(size)
+
+
 def result_hit(size: Size) -> Iterator[Row]:
     from . import result_hits
 

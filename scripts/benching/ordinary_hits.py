@@ -1,4 +1,4 @@
-"""The rows `ordinary_hit_*`: local hits with the arguments that applications have, in CPU time.
+"""The rows `ordinary_hit_*` and `long_key_*`: local hits with the arguments that applications have, in CPU time.
 
 The baseline is cachebox's decorator with a TTL. result_hits.py has the rows about results.
 """
@@ -54,6 +54,11 @@ CASES = {
     "enum": Case(1.0, Colour.RED),
     "dataclass": Case(2.0, Search(1, "a")),
     "model": Case(3.0, SearchModel(shop=1, word="a")),
+}
+# These show how the cost grows. The ids are a tuple, because cachebox takes no list.
+LONG_ARGUMENTS: dict[str, Any] = {
+    **{f"{count}_ids": tuple(range(100_000, 100_000 + count)) for count in (10, 100, 200, 1000, 10_000)},
+    **{f"{count}_kb": "some words" * 100 * count for count in (1, 10, 100)},
 }
 
 
@@ -140,6 +145,15 @@ def _django_row(kind: str, name: str, locale: Locale, size: Size) -> Row:
     ours = cached(name=new_name, ttl=3600, ignore=ignore, localized=locale.is_in_key)(_function(kind))
     subjects = {"ours": _calling(kind, ours, 7), "cachebox": _calling(kind, in_scope if locale.is_in_key else box, 7)}
     return _row(f"{kind}_{name}", subjects, 200, locale.goal, size)
+
+
+def long_key_rows(size: Size) -> Iterator[Row]:
+    with peerage.Peers(enable_peers=False) as peers:
+        for name, argument in LONG_ARGUMENTS.items():
+            ours = peers.cache("hits", ttl=3600).cached(name=name)(_function("function"))
+            functions = {"ours": ours, "cachebox": _boxed(_function("function"))}
+            subjects = {who: _calling("function", function, argument) for who, function in functions.items()}
+            yield row_of(f"long_key_{name}", "ns", time_cpu(subjects, size.calls(200, 5), size), "cachebox", None)
 
 
 def rows(size: Size) -> Iterator[Row]:

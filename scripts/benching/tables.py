@@ -174,6 +174,12 @@ TABLES = {
             "with `localized=False`": "django_unlocalized",
         },
     ),
+    "long_key": Table(
+        "long_key",
+        beside("cachebox"),
+        {f"{count:,} ids": f"long_key_{count}_ids" for count in (10, 200, 10_000)}
+        | {"text of 100 KB": "long_key_100_kb"},
+    ),
     "result_hit": Table(
         "result_hit",
         {

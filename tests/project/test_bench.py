@@ -63,6 +63,14 @@ def test_the_benchmark_prints_the_rows_of_one_process():
         assert 0.85 * hits["others"]["LRU"] < hits["ours"] <= hits["others"]["optimum"], hits
 
 
+def test_the_benchmark_compares_long_keys_with_cachebox():
+    pytest.importorskip("cachebox")
+    rows = rows_of("--only", "long_key")
+    assert {"long_key_10_ids", "long_key_10000_ids", "long_key_100_kb"} < set(rows)
+    for row in rows.values():
+        check_row(row)
+
+
 def test_the_benchmark_compares_joined_queries_with_an_earlier_release():
     rows = rows_of("--only", "join_costs")
     assert len(rows) == 5
