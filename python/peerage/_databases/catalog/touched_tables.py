@@ -19,6 +19,7 @@ from ..sql.lexer import first_word
 from ..sql.locks import Lock
 from ..sql.names import NAME_BYTES_MAX, words_of
 from ..sql.statement_kinds import Kind
+from ..sql.system_catalog import names_catalog
 from ..sql.temporary import TemporaryDDL
 from ..sql.writes import Code, scan
 from .facts import KINDS, TEMPORARY, Fact
@@ -27,6 +28,7 @@ ALL = "*"  # stands for every table
 # This name stands for the tables that MySQL and MariaDB don't list for a user. Every write on those systems invalidates
 # it, because the written table may be hidden from another user.
 HIDDEN = "(hidden)"
+CATALOG = "(catalog)"  # stands for the comments and indexes in the system catalog
 
 LINKS = "partition", "reference", "on_update", "on_delete"  # the kinds of fact whose text is the name of another table
 # Two of the LINKS are also indexed in reverse, as these kinds.
@@ -52,6 +54,7 @@ class Touched(NamedTuple):
     lock: Lock = Lock.NONE  # this also counts the writes to skipped tables
     skips: bool = False  # `reads` lacks a table, because the watching skips it
     temporary: frozenset[Fact] = frozenset()  # describes the temporary tables and views that it makes
+    reads_catalog: bool = False
     blocks_readers: bool = False  # even plain queries may wait for its lock
 
 
@@ -244,6 +247,7 @@ class _Walk:
         self._is_query = False
         self._reads_all = False
         self._reads_hidden = False
+        self._reads_catalog = False
         self._causes: set[str] = set()  # the reasons why the statement counts as writing all tables
         self._lock = Lock.NONE
         self._blocks_readers = False
@@ -298,6 +302,7 @@ class _Walk:
             not self._written and any(catalog.uses_clock(kind, name) for kind, name, _ in self._visited),
             max(self._lock, Lock.IMPLICIT) if self._causes else self._lock,
             temporary=frozenset(fact for ddl in self._temporary for fact in _facts_of(ddl)),
+            reads_catalog=self._reads_catalog,
             blocks_readers=self._blocks_readers,
         )
 
@@ -329,6 +334,8 @@ class _Walk:
     def _follow_step(self, step: _Step) -> None:
         catalog = self._catalog
         code = step.code
+        # PostgreSQL does not record which of its built-in functions and tables a view uses.
+        self._reads_catalog |= names_catalog(code.words) or (step.kind == "view" and catalog.dialect == "postgresql")
         named = catalog.relations.among(code.words)
         if step.kind != "statement":
             self._indirect |= named

@@ -30,7 +30,7 @@ from ..._native import collecting
 from ..._warnings import warn_once
 from ...usage import Overhead, Preparation
 from ..catalog.refresh import RETRY_S, Circumstances, Database, Reading
-from ..catalog.touched_tables import ALL, ANYTHING, NOTHING, REDEFINITION, Catalog, Touched
+from ..catalog.touched_tables import ALL, ANYTHING, CATALOG, NOTHING, REDEFINITION, Catalog, Touched
 from ..drivers import Cursor, Driver, Fate, LostConnection
 from ..listeners import guarded
 from ..locks.connection import ConnectionLocks
@@ -39,6 +39,7 @@ from ..sql import transaction_effects as effects
 from ..sql.lexer import code_of, first_word
 from ..sql.locks import Lock, blocks_readers, lock_of
 from ..sql.statement_kinds import Kind, kind_of, temporary_ddl_in
+from ..sql.system_catalog import changes_catalog, shows_catalog
 from ..sql.two_phase import step_of
 from ..transactions.transaction import Transaction
 from . import run_reads
@@ -186,6 +187,8 @@ class Connection(Generic[Handle]):
                 reads = None
             if reads is not None:
                 reads.note_effects(touched)
+                if touched.reads_catalog or shows_catalog(text):
+                    self._tell_of_catalog(reads, transaction)
             if touched.reads:
                 self.note_reads(connection, touched.reads, reads)
                 if reads is not None:
@@ -212,6 +215,14 @@ class Connection(Generic[Handle]):
         self, connection: Handle, text: str, transaction: Transaction | None, *, has_run: bool = False
     ) -> Touched:
         """Return the tables of a statement, and read the catalog first if that is due."""
+        touched = self._look_up_tables(connection, text, transaction, has_run=has_run)
+        if touched is not _PUT_OFF and ALL not in touched.writes and changes_catalog(text):
+            return touched._replace(writes=touched.writes | {CATALOG})
+        return touched
+
+    def _look_up_tables(
+        self, connection: Handle, text: str, transaction: Transaction | None, *, has_run: bool
+    ) -> Touched:
         database = self.database
         redefines = self.writes.redefines
         reading = None if redefines else database.current()
@@ -343,6 +354,12 @@ class Connection(Generic[Handle]):
             reads.add(tables, self._begun, are_whole=self.slices is None)
             if self.writes.tables:
                 reads.run.withhold()
+
+    def _tell_of_catalog(self, reads: run_reads.Reads, transaction: Transaction | None) -> None:
+        """Make the running function's result depend on the comments and indexes of the database."""
+        reads.add_catalog(transaction.snapshot() if transaction else self._begun)
+        if CATALOG in self.writes.tables:
+            reads.run.withhold()
 
     def note_unseen(self, tables: frozenset[str], transaction: Transaction) -> None:
         """Add tables that the application says it has written in a way that peerage can't see."""

@@ -16,7 +16,7 @@ from ...terms import DATABASE_LIBRARIES
 from ...usage import OWN_WRITE, shown
 from .. import libraries
 from ..catalog.refresh import Database, without
-from ..catalog.touched_tables import ALL, HIDDEN, Touched
+from ..catalog.touched_tables import ALL, CATALOG, HIDDEN, Touched
 from ..catalog.typed_names import matcher_of
 from ..listeners import guarded
 from ..moments import Moments
@@ -159,6 +159,11 @@ class Reads:
             self._tables.add(table)
         if since is not None:
             self.run.note_age(since.get(weakref.ref(self.node), 0))
+
+    def add_catalog(self, since: Moments | None) -> None:
+        """Make the result depend on comments and indexes. The diagnosis counts those as a part of the schema."""
+        self.run.add_mark(name_of(CATALOG), SCHEMA)
+        self.add(frozenset(), since)
 
     def note_effects(self, touched: Touched) -> None:
         """Record what a statement writes, locks and skips, and whether a view of it reads the clock."""
