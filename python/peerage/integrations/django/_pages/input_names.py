@@ -7,6 +7,7 @@ workers of other releases read it. So the spelling of these names must never cha
     meta HTTP_HOST          a source, and one key or attribute of that source
     meta *                  everything in that source, because the view has listed its contents
     request shop.__class__  only the class of an attribute
+    rows request shop       the data of the rows in another input
 """
 
 from __future__ import annotations
@@ -23,6 +24,8 @@ ALL_META = f"meta {ALL}"
 ALL_BUT_ADDRESS = "meta **"
 SCOPE_HEADERS = "scope headers"
 SCOPE_CLIENT = "scope client"
+ROWS = "rows "
+GIVEN = "given arguments"  # follows ROWS, and stands for the view's further arguments and the results of `vary`
 OF_CLASS = ".__class__"
 # These attributes identify the visitor, by source. A page that found one empty is not for a visitor who has it.
 MAY_BE_ABSENT = {"request": ("user", "auth", "session"), "api": ("auth", "successful_authenticator")}
@@ -41,6 +44,7 @@ class InputKind(enum.IntEnum):
     VIEW_ARGS = enum.auto()  # a digest of the view's positional arguments that are not from the URL
     VIEW_KWARGS = enum.auto()  # a digest of the view's keyword arguments that are not from the URL
     CONTEXT = enum.auto()  # a digest of the thread-locals and context variables
+    ROW_DATA = enum.auto()  # a digest of the data in the rows of another input
     HAS_COOKIE = enum.auto()  # whether the request has a cookie of that name
     HAS_IDENTITY = enum.auto()  # whether the request has an attribute of MAY_BE_ABSENT
     IS_KNOWN_VISITOR = enum.auto()  # whether the visitor has a session, a login or a token
@@ -75,6 +79,8 @@ def parse_name(text: str) -> InputName:
         return InputName(text, InputKind.HEADER, source, "", f"HTTP_{text.upper().replace('-', '_')}")
     if text in _KINDS_BY_NAME:
         kind = _KINDS_BY_NAME[text]
+    elif text.startswith(ROWS):
+        kind = InputKind.ROW_DATA
     elif source == "cookie":
         kind = InputKind.HAS_COOKIE
     elif source in ("request", "api") and attribute.endswith(OF_CLASS):

@@ -141,6 +141,8 @@ def named(inputs: list[str]) -> str:
 def _named(name: InputName) -> str:
     if name.kind is InputKind.HEADER:
         return f"the header {name.source}"
+    if name.kind is InputKind.ROW_DATA:
+        return f"the data of a row ({name.attribute})"
     if name.source == "meta":
         return f"request.META[{name.attribute!r}]"
     return f"{'request' if name.source == 'api' else name.source}.{name.attribute}"
@@ -150,6 +152,8 @@ def _fix_for(first: InputName) -> str:
     """Return the advice for pages that nobody hits because they vary on this input."""
     if first.kind is InputKind.HEADER:
         return "Remove it from the response's Vary"
+    if first.kind is InputKind.ROW_DATA:
+        return "If that changes no page, name the row's table in skip_tables"
     if first.kind in (InputKind.WHOLE_SOURCE, InputKind.META_WITHOUT_ADDRESS):
         return "Read the keys that count by their names"
     if first.kind is InputKind.CLIENT_HOST or first.attribute in ADDRESS:
