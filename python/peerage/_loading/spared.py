@@ -97,7 +97,7 @@ async def _find_unwritten(
     attempt.end_claims()
     written = set()
     if origins:
-        written = _hashes_of(node, map(name_of, attempt.written)) - _hashes_of(node, [PREFIX])
+        written = _hashes_of(node, map(name_of, attempt.written | attempt.unflushed)) - _hashes_of(node, [PREFIX])
     for (key, place), answer in zip(places.items(), answers, strict=True):
         if not isinstance(answer, (Hit, Failure)) or (origin := origins.get(place[0])) is None:
             continue

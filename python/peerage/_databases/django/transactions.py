@@ -179,6 +179,8 @@ def is_set_serializable(connection: BaseDatabaseWrapper) -> bool:
 class _WatchedErrors(DatabaseErrorWrapper):
     """Sees each error of a connection's driver, also one that comes while rows are fetched."""
 
+    wrapper: Any  # Django's connection
+
     def __init__(self, connection: BaseDatabaseWrapper, note_error: Callable[[], object]) -> None:
         super().__init__(connection)
         self._note_error = note_error

@@ -32,7 +32,7 @@ from ..tables.connection import Connection
 from ..tables.invalidation import ANY_WRITES
 from ..tables.run_reads import Reads
 from ..transactions.transaction import Transaction
-from . import other_engines, serializable, transactions
+from . import next_flush, other_engines, serializable, transactions
 from .ages import has_rows
 from .connections import ask_for_level, driver_of, has_autocommit_on, record_of
 from .sessions import at_transaction_end, count_unflushed, last_added, record_of_session
@@ -294,6 +294,7 @@ with install("sqlalchemy.tables") as _patch:
     _patch.wrap(Session, "_identity_lookup", calling(before=_on_lookup, only_if=collecting.get), takes=("mapper",))
     _patch.wrap(sqlalchemy.Connection, "_execute_context", _recovering)
     serializable.watch(_patch, _databases)
+    next_flush.watch(_patch, _databases)
     event.listen(Session, "after_begin", guarded(_on_session_connect))
     event.listen(Session, "after_transaction_end", at_transaction_end(guarded(_on_session_end)))
     event.listen(Session, "detached_to_persistent", guarded(_on_attach))

@@ -165,6 +165,14 @@ class Tracked(Transaction):
     def unflushed_tables(self) -> frozenset[str]:
         return sessions.unflushed_tables(self._session())
 
+    def tables_of_next_flush(self) -> frozenset[str]:
+        from .next_flush import tables_of
+
+        session = self._session()
+        if session is None:
+            return frozenset()
+        return tables_of(session, self.unflushed_writes)
+
     def last_added(self) -> object:
         return sessions.last_added(self._session())
 

@@ -128,6 +128,13 @@ def written_tables() -> frozenset[str]:
     return frozenset().union(*(transaction.tables for transaction in (*current(libraries.ALL), *shared)))
 
 
+def tables_of_next_flush() -> frozenset[str]:
+    """Return the tables that the caller's sessions would write before a query. This is quick while none has changes."""
+    if not any(transaction.unflushed_writes for transaction in list(invalidating)):
+        return frozenset()
+    return frozenset().union(*(each.tables_of_next_flush() for each in current(libraries.ALL) if each.unflushed_writes))
+
+
 def share_among_callers() -> None:
     """Let the written tables of each open SQLAlchemy transaction count for all callers from now on.
 

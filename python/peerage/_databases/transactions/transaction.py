@@ -32,7 +32,7 @@ UNCLAIMED_MAX = 1000
 # This counter gives serial numbers to transactions, runs, statements and invalidations, to tell which came first.
 numbers = itertools.count(1)
 
-# These transactions have invalidated something, or have written a watched table. While the set is not empty, even a
+# These transactions have invalidated something, or have changed a watched table. While the set is not empty, even a
 # cache hit must check whether its caller is inside one of them.
 invalidating: set[Transaction] = set()
 
@@ -89,6 +89,7 @@ class Transaction:
     autocommitted = 0  # the serial number of this transaction's last write in autocommit mode
     last_statement = 0  # the serial number of this transaction's last statement, once it has written
     tables: frozenset[str] = frozenset()  # the watched tables that this transaction has written
+    unflushed_writes: frozenset[Any] = frozenset()  # all that its session has held back, in the terms of its adapter
     setbacks = 0  # counts the failed statements, and the rollbacks to a savepoint
     _has_changed_rows = False
     _fate = Fate.INTACT  # what the last database error has done to the transaction's writes
@@ -141,6 +142,10 @@ class Transaction:
 
     def unflushed_tables(self) -> frozenset[str]:
         """Return the tables whose unflushed rows a query would see. They are `*` if that is not known."""
+        return frozenset()
+
+    def tables_of_next_flush(self) -> frozenset[str]:
+        """Return the watched tables that the session would write before its next query."""
         return frozenset()
 
     def last_added(self) -> object:
@@ -210,8 +215,16 @@ class Transaction:
             invalidating.add(self)
             if not self.writes:  # the statement looked like a read, but it calls a stored routine that writes
                 self.note_write()
-        elif not self.bypasses_anything:
+        elif not (self.bypasses_anything or self.unflushed_writes):
             invalidating.discard(self)
+
+    def note_unflushed(self, writes: frozenset[Any]) -> None:
+        """Record writes that wait for a flush, so that the caller's hits ask for `tables_of_next_flush`."""
+        if not self.has_ended:
+            if not writes <= self.unflushed_writes:
+                self.unflushed_writes |= writes
+            invalidating.add(self)
+            self.enter()
 
     def note_unseen_writes(self, tables: frozenset[str], /) -> None:
         """Have these tables invalidated when the transaction ends, if the tables of its database are watched."""

@@ -1,0 +1,108 @@
+"""A hit respects what its caller has changed or loaded before the call."""
+
+import json
+from pathlib import Path
+
+import pytest
+from rig import output_of
+
+# Each change of a session, and the tables whose results it must not use.
+CHANGES = {
+    "db.add(Sale())": ["sale"],
+    "db.add(Tag())": ["audit", "tag"],
+    "db.get(Tax, 1).n = 5": ["tax"],
+    "db.get(Tax, 1).n = 0": [],
+    "db.delete(db.get(Tax, 1))": ["sale", "tax"],
+    "(sale := db.get(Sale, 1)).tags.clear()": ["link"],
+    "db.expunge(tax := db.get(Tax, 1)); tax.n = 5; db.add(tax)": ["tax"],
+    "db.add(sale := Sale()); db.expunge(sale)": [],
+    "db.autoflush = False; db.add(Sale())": [],
+    "tax = db.get(Tax, 1); db.add_all(Sale(tax=tax) for _ in range(40))": ["sale"],
+}
+
+COMMIT_IN_A_HIT = """
+import peerage, sqlalchemy as sa
+from peerage.integrations.sqlalchemy import watch_tables
+from sqlalchemy import orm
+
+class User(orm.declarative_base()):
+    __tablename__ = "user"
+    id = sa.Column(sa.Integer, primary_key=True)
+    n = sa.Column(sa.Integer)
+
+def write(statement):
+    with engine.begin() as db:
+        db.execute(statement)
+
+User.metadata.create_all(engine := sa.create_engine("sqlite:///site.db"))
+watch_tables(engine)
+write(sa.insert(User).values(n=1))
+cache = peerage.cache(ttl="1h", pickle=True, transactions=True)
+user = cache.cached(name="user", tables=True, session="db")(lambda db: db.get(User, 1))
+number = cache.cached(name="number", tables=True, ignore=["db"])(lambda db: db.get(User, 1).n)
+with orm.Session(engine) as db:
+    user(db)
+sa.event.listen(User, "unpickle", lambda *_: write(sa.update(User).values(n=2)), once=True)
+with orm.Session(engine) as db:
+    held = user(db)
+    print(number(db))
+with orm.Session(engine) as db:
+    print(number(db))
+"""
+
+WRITE_IN_A_PIPELINE = """
+import asyncio, sys, peerage, sqlalchemy as sa
+from peerage.integrations.sqlalchemy import watch_tables
+from sqlalchemy.ext.asyncio import create_async_engine
+
+watch_tables(engine := create_async_engine(sys.argv[1]), rows=True)
+piped = sa.Table("piped", sa.MetaData(), sa.Column("id", sa.Integer, primary_key=True),
+                 sa.Column("parent", sa.ForeignKey("piped.id")))
+
+@peerage.cache(ttl="1h").cached(tables=True)
+async def parent():
+    async with engine.connect() as db:
+        return await db.scalar(sa.select(piped.c.parent).where(piped.c.id == 1))
+
+async def main():
+    async with engine.begin() as db:
+        await db.run_sync(piped.create)
+        await db.execute(piped.insert().values(id=1, parent=1))
+    print(await parent())
+    async with engine.begin() as db, (await db.get_raw_connection()).driver_connection.pipeline():
+        await db.execute(piped.delete().where(piped.c.parent == 1))
+    print(await parent())
+    async with engine.begin() as db:
+        await db.run_sync(piped.drop)
+
+asyncio.run(main())
+"""
+
+
+@pytest.fixture
+def printed(peer_env, tmp_path):
+    def run(program, *arguments):
+        lines = output_of(program, *arguments, env=peer_env(ENABLE_PEERS="false"), cwd=tmp_path)
+        return lines.splitlines()
+
+    return run
+
+
+@pytest.mark.parametrize("transactions", ["True", "False"])
+def test_unflushed_changes_end_the_hits_of_just_their_tables(printed, transactions):
+    lines = printed(Path(__file__).with_name("unflushed_shop.py"), transactions, *CHANGES)
+    assert dict(zip(CHANGES, map(json.loads, lines), strict=True)) == CHANGES
+
+
+def test_a_page_shows_the_edit_of_a_row_that_middleware_has_loaded(printed):
+    shown = json.loads(*printed(Path(__file__).with_name("middleware_site.py")))
+    assert shown == {name: ["old", "new"] for name in shown} | {"skipped": ["old", "old"], "unread": ["1", "1"]}
+
+
+def test_a_result_of_a_row_that_was_written_during_its_hit_is_not_shared(printed):
+    assert printed("-c", COMMIT_IN_A_HIT) == ["1", "2"]
+
+
+def test_a_write_of_a_task_counts_although_its_pipeline_hides_its_rows(printed, servers):
+    url = f"postgresql+psycopg://postgres@127.0.0.1:{servers('postgresql').port}/postgres"
+    assert printed("-c", WRITE_IN_A_PIPELINE, url) == ["1", "None"]
