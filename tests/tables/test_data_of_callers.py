@@ -50,6 +50,35 @@ with orm.Session(engine) as db:
     print(number(db))
 """
 
+CONCURRENT_CALLS = """
+import asyncio, peerage, sqlalchemy as sa
+from peerage.integrations.sqlalchemy import watch_tables
+from sqlalchemy import orm
+
+Base = orm.declarative_base()
+Sale, Visit = (type(name, (Base,), {"__tablename__": name, "id": sa.Column(sa.Integer, primary_key=True)})
+               for name in ("sale", "visit"))
+Base.metadata.create_all(engine := sa.create_engine("sqlite:///site.db"))
+watch_tables(engine)
+orm.Session(engine).get(Sale, 1)
+
+@peerage.cache(ttl="1h").cached(tables=True, ignore=["db"])
+async def sales(db):
+    print("runs")
+    await asyncio.sleep(0.1)
+    return db.query(Sale).count()
+
+async def request(*rows):
+    with orm.Session(engine) as db:
+        db.add_all(rows)
+        return await sales(db)
+
+async def main():
+    print(*await asyncio.gather(request(), request(Visit()), request(Visit()), request(Sale())))
+
+asyncio.run(main())
+"""
+
 WRITE_IN_A_PIPELINE = """
 import asyncio, sys, peerage, sqlalchemy as sa
 from peerage.integrations.sqlalchemy import watch_tables
@@ -92,6 +121,10 @@ def printed(peer_env, tmp_path):
 def test_unflushed_changes_end_the_hits_of_just_their_tables(printed, transactions):
     lines = printed(Path(__file__).with_name("unflushed_shop.py"), transactions, *CHANGES)
     assert dict(zip(CHANGES, map(json.loads, lines), strict=True)) == CHANGES
+
+
+def test_a_caller_with_unflushed_changes_shares_a_run_that_reads_other_tables(printed):
+    assert printed("-c", CONCURRENT_CALLS) == ["runs", "runs", "0 0 0 1"]
 
 
 def test_a_page_shows_the_edit_of_a_row_that_middleware_has_loaded(printed):

@@ -30,9 +30,9 @@ class _Origins(dict[bytes, bytes]):
 
 
 async def find_spared(
-    caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place]
+    caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place], *, may_wait: bool = False
 ) -> dict[Hashable, Hit | Load | Failure]:
-    """Return the stored answers to these calls that the caller may use. It waits for no load.
+    """Return the stored answers to these calls that the caller may use. After a lock or write, it waits for no load.
 
     For a call without a stored result, a caller that has only locked gets the load. A writer takes the load, and passes
     it on to the next caller at once. That yields the load's basis, which the commit needs to share the result
@@ -50,6 +50,8 @@ async def find_spared(
     if takes_loads and attempt.written:
         loader = UNCOUNTED
     flags = LOADS | SKIP_LOADS if takes_loads else SKIP_LOADS
+    if may_wait and not (attempt.written or attempt.locks):
+        flags = LOADS
     return await _ask(caller, attempt, places, Request.of(attempt.terms, flags, loader=loader))
 
 
