@@ -1,3 +1,5 @@
+"""The URLs of the site."""
+
 from django.urls import path
 from shop.articles import article
 from shop.views import add_review, show_ratings

@@ -1,3 +1,6 @@
+"""A view that shows which process ran a cached function."""
+
+# --- view
 import os
 
 from django.http import HttpRequest, HttpResponse

@@ -1,3 +1,6 @@
+"""Products and reviews, with cached ratings."""
+
+# --- models
 from django.db import models
 
 from peerage.integrations.django import cached

@@ -1,3 +1,5 @@
+"""Views that show the ratings, and add a review."""
+
 import os
 
 from django.http import HttpRequest, HttpResponse, HttpResponseBadRequest, JsonResponse
