@@ -71,12 +71,11 @@ class Registry:
         """The function that a key belongs to."""
         return self._functions.get(key.rpartition(b":")[0])
 
-    def report_given_up(self, loader: bytes, default_timeout_s: float) -> None:
+    def report_given_up(self, loader: bytes) -> None:
         """Say in the log and in `explain` that the engine has given up a run (native/core/cache/loads.c)."""
         if (function := self._functions.get(loader.removesuffix(b"="))) is not None:
             usage = function.terms.usage
-            timeout_s = function.terms.load_timeout_ms / 1000 or default_timeout_s
-            usage.report(f"{usage.label}() was given up after eight times its load_timeout of {timeout_s:g} s, so that run "
+            usage.report(f"{usage.label}() was given up after eight times its load_timeout, so that run "
                          "stores no result. Set load_timeout= above its longest run, or find out why it hangs")
 
     def serve(self, load: Load, is_task: bool = False) -> Any:

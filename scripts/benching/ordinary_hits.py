@@ -151,7 +151,7 @@ def long_key_rows(size: Size) -> Iterator[Row]:
     with peerage.Peers(enable_peers=False) as peers:
         for name, argument in LONG_ARGUMENTS.items():
             ours = peers.cache("hits", ttl=3600).cached(name=name)(_function("function"))
-            functions = {"ours": ours, "cachebox": _boxed(_function("function"))}
+            functions: dict[str, Function] = {"ours": ours, "cachebox": _boxed(_function("function"))}
             subjects = {who: _calling("function", function, argument) for who, function in functions.items()}
             yield row_of(f"long_key_{name}", "ns", time_cpu(subjects, size.calls(200, 5), size), "cachebox", None)
 
