@@ -2,7 +2,7 @@
 
 The guest stores a *witness* at the owner of the announcements. That is an empty dependent result without copies, which
 lists the guest's versions of the tables' names. An owner of any release hides it as soon as its own ledger has a later
-version. So if a lookup finds the witness, the guest lacks nothing. That takes one round trip, and a new witness two.
+version. So if a lookup finds the witness, the guest lacks nothing. That takes one round trip, and a new witness more.
 """
 
 from __future__ import annotations
@@ -73,6 +73,8 @@ class Witnesses:
                 self._node.finish(answer.load_id, [header.wrap(Item(b"", *encode(b"", False), TTL_MS))])
                 claims.clear()
                 answer = await ask(self._request(key, 0), claims)
+                if type(answer) is Hit and answer.tier == "load":  # it has joined our own load, which has now ended
+                    answer = await ask(self._request(key, 0), claims)
         finally:
             for claim in claims:
                 if type(claim) is Load:
