@@ -70,6 +70,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "cached_many": batches.cached_many,
     "transactions": transactions.transactions,
     "tables_hit": watched_tables.tables_hit,
+    "tables_locked": watched_tables.tables_locked,
     "tables_unfollowed": watched_tables.tables_unfollowed,
     **{f"tables_commit_{count}": partial(watched_tables.tables_commit, workers=count) for count in watched_tables.WORKERS},
     **{f"shop_requests_{orm}": partial(shop.shop, orm=orm) for orm in shop.ORMS},

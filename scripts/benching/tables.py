@@ -231,13 +231,15 @@ TABLES = {
         },
     ),
     "tables": Table(
-        "tables_hit tables_unfollowed tables_commit",
+        "tables_hit tables_locked tables_unfollowed tables_commit",
         BASELINE | {"no cache": "no cache"},
         {
             "a hit of a function with five queries": "tables_hit",
             "the same hit": "tables_hit_option",
             "a SELECT": "tables_select",
             "an UPDATE in a transaction": "tables_update",
+            "the first hit after a write, in a worker": "tables_locked_worker",
+            "the same in a guest, which asks a worker": "tables_locked_guest",
             "Django's `get` outside a run": "tables_get",
             "a commit after 1,000 misses": "tables_misses_commit",
             "the same with 4 workers": "tables_misses_commit_fleet",

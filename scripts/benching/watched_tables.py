@@ -4,8 +4,11 @@ statement, and the invalidation of a commit in a fleet. Each contender is a proc
 from __future__ import annotations
 
 import contextlib
+import functools
 import importlib.util
 from collections.abc import Iterator
+
+import rig
 
 from . import nodes
 from .measure import Row, Size, row_of
@@ -63,6 +66,29 @@ def tables_commit(size: Size, workers: int) -> Iterator[Row]:
             contenders = {"ours": (fleet[0], subject), "not watched": (fleet[0], f"{subject}_unwatched")}
             timed = _rounds(contenders, size.calls(20, 2), size)
             yield row_of(f"tables_commit_{workers}_{tables}", "us", timed, "not watched", None)
+    finally:
+        nodes.close_all(fleet)
+
+
+def tables_locked(size: Size) -> Iterator[Row]:
+    """Measure the first hit after a write in a guest, which asks a worker, and in a worker, which asks nobody.
+
+    The baseline is the second hit, for which a guest does not ask either."""
+    environment = nodes.defaults(3)
+    fleet = nodes.join([nodes.Process(environment | {"PEER_ROLE": "worker"}, NODE) for _ in range(2)])
+    try:
+        fleet.append(nodes.Process(environment | {"PEER_ROLE": "guest"}, NODE))
+        contenders = {"worker": fleet[0], "guest": fleet[-1]}
+        for process in contenders.values():
+            process("time", "followed", 1)  # this makes its tables
+        for role, process in contenders.items():
+            # The new tables are in doubt for ten seconds.
+            rig.until(functools.partial(process, "hits after writes", 1), what="a writer gets no hit", pause_s=4)
+            rounds = [process("hits after writes", size.calls(300, 20)) for _ in range(3 * size.rounds)]
+            if not all(rounds):
+                raise RuntimeError(f"a {role} has lost a hit of a quiet table")
+            timed = {who: [each[at] for each in rounds] for at, who in enumerate(["ours", "the next hit"])}
+            yield row_of(f"tables_locked_{role}", "us", timed, "the next hit", None)
     finally:
         nodes.close_all(fleet)
 

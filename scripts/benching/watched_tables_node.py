@@ -90,6 +90,7 @@ def _subjects() -> dict[str, Callable[[], object]]:
     return {
         "queries": queries,
         "followed": cached(ttl="1h", name="followed", tables=True)(queries),
+        "quiet": cached(ttl="1h", name="quiet", tables=True)(lambda: models[1].objects.count()),
         "plain": cached(ttl="1h", name="plain")(queries),
         "select": functools.partial(execute, str(models[0].objects.filter(pk=1).query)),
         "update": functools.partial(execute, "UPDATE bench_table0 SET price = price WHERE id = 1"),
@@ -145,6 +146,25 @@ def _time_get(is_checked: bool, calls: int) -> float:
     return (time.thread_time_ns() - began) / calls / 1000
 
 
+def _time_hits_after_writes(writes: int) -> list[float] | None:
+    """Return the mean microseconds of the first and the second hit after a write, or None if a call was no hit."""
+    subjects: dict[str, Any] = _subjects()
+    from django.db import transaction
+
+    subjects["quiet"]()
+    spent = [0, 0]
+    with transaction.atomic():
+        for _ in range(writes):
+            subjects["update"]()
+            for at in 0, 1:
+                began = time.perf_counter_ns()
+                hit = subjects["quiet"].lookup()
+                spent[at] += time.perf_counter_ns() - began
+                if hit.tier == "load":
+                    return None
+    return [each / writes / 1000 for each in spent]
+
+
 def _time_commit_of_misses(tables: bool, misses: int) -> float:
     """Return the milliseconds of a commit that shares `misses` results.
 
@@ -189,6 +209,7 @@ def main() -> None:
         "ready": lambda: len(owners(peers)),
         "time": _time,
         "get": _time_get,
+        "hits after writes": _time_hits_after_writes,
         "commit of misses": _time_commit_of_misses,
     }
     for line in sys.stdin:
