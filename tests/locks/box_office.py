@@ -1,6 +1,7 @@
 """A worker that sells seats. It evaluates the commands of a test.
 
-TEST_LIBRARY is `django`, `sqlalchemy` or `async`. TEST_OPTIONS may name `rows` and `gevent`.
+TEST_LIBRARY is `django`, `sqlalchemy` or `async`. TEST_OPTIONS may name `rows`, `gevent`, `psycopg2`, and
+`wait_callback`, which makes psycopg2 cooperative.
 """
 
 import os
@@ -28,6 +29,13 @@ from peerage._databases.tables.invalidation import Site  # noqa: E402
 
 if "FAKETIME" in os.environ and "gevent" not in OPTIONS:  # libfaketime makes Python's own sleep fail
     time.sleep = lambda seconds: select.select([], [], [], seconds)
+if "psycopg2" in OPTIONS:
+    sys.modules["psycopg"] = None  # Django would prefer it
+    os.environ["PGOPTIONS"] = "-c lock_timeout=20s"  # nothing else ends a deadlock of greenlets
+if "wait_callback" in OPTIONS:
+    import psycopg2.extras
+
+    psycopg2.extensions.set_wait_callback(psycopg2.extras.wait_select)
 logging.basicConfig(stream=sys.stderr, level="WARNING")
 orm = importlib.import_module("office_django" if os.environ["TEST_LIBRARY"] == "django" else "office_sqlalchemy")
 sql, transaction, autocommit = orm.sql, orm.transaction, orm.autocommit
@@ -117,8 +125,9 @@ def is_settled(count):
 
 
 def check(name, *arguments):
-    """Run a function of lock_checks.py."""
-    return getattr(importlib.import_module("lock_checks"), name)(*arguments)
+    """Run a function of lock_checks.py, or of the module that its name begins with."""
+    module, _, name = name.rpartition(".")
+    return getattr(importlib.import_module(module or "lock_checks"), name)(*arguments)
 
 
 def serve():

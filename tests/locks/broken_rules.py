@@ -10,6 +10,8 @@ CHANGES = {
     "3": (Announcements, "begin", lambda *_: None),
     "4": (ConnectionLocks, "note_level", lambda *_, **__: None),
     "5": (run_reads, "LOCKS", ""),
+    "8": (Announcements, "may_lag", lambda _: False),
+    "9": (ConnectionLocks, "blocks_hub", False),
 }
 
 

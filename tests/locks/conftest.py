@@ -3,14 +3,16 @@
 import contextlib
 import sqlite3
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from rig import until
+from rig import DEADLINE_S, until
 from rig.servers import make_server, server_ports, servers  # noqa: F401
 from rig.workers import started
 
 OFFICE = [sys.executable, "-c", "import box_office; box_office.orm.run(box_office.serve)"]
+CELERY = [sys.executable, "-m", "celery", "-A", "office_tasks", "worker", "-c1", "--without-mingle", "--without-gossip"]
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
 SPARE_TABLES = 24  # an announcement lasts ten seconds, so each check takes tables of its own
 
@@ -41,13 +43,31 @@ def schema(kind):
     if kind == "postgresql":
         yield "ALTER TABLE seat ADD FOREIGN KEY (concert_id) REFERENCES concert"
         yield "CREATE FUNCTION reserve(int) RETURNS int LANGUAGE sql AS 'SELECT n FROM concert WHERE id=$1 FOR UPDATE'"
+        yield "CREATE VIEW locked_concert AS SELECT * FROM concert FOR UPDATE"
+        yield "CREATE FUNCTION reserve_name(int) RETURNS void BEGIN ATOMIC SELECT pg_advisory_xact_lock($1); END"
+
+
+class TaskWorker:
+    """Sends the commands of box_office.py to a Celery worker."""
+
+    def __init__(self, app, pool):
+        self._app = app
+        self._pool = pool
+
+    def __call__(self, *command):
+        return self._app.send_task("evaluate", command).get(DEADLINE_S, interval=0.01)
+
+    def ask(self, *command):
+        return self._pool.submit(self, *command)
 
 
 class Venue:
     """A database with the schema, and the workers of box_office.py that use it."""
 
-    def __init__(self, cursor, launch):
-        self._cursor, self._launch = cursor, launch
+    def __init__(self, cursor, launch, launch_guest):
+        self._cursor = cursor
+        self._launch = launch
+        self.guest = launch_guest
 
     def rows(self, text):
         self._cursor.execute(text)
@@ -73,7 +93,7 @@ class Venue:
 
 
 @pytest.fixture
-def venue(servers, tmp_path, stack, peer_env, launch):  # noqa: F811
+def venue(servers, tmp_path, stack, peer_env, launch, spawn):  # noqa: F811
     """venue(library, kind, options) -> a Venue with new tables. A caller who waits for a blocked run hangs."""
 
     def make(library, kind, options=""):
@@ -89,6 +109,18 @@ def venue(servers, tmp_path, stack, peer_env, launch):  # noqa: F811
             "TEST_WHERE": where,
             "TEST_OPTIONS": options,
         }
-        return Venue(cursor, lambda changes: launch(peer_env(**variables | changes), OFFICE))
+
+        def launch_guest(**changes):
+            env = peer_env(**variables | changes | {"PEER_ROLE": "guest", "TEST_QUEUE": tmp_path})
+            if "celery" not in options:
+                return launch(env, OFFICE)
+            from rig.queues import application
+
+            app = application(tmp_path)
+            del env["PEER_ROLE"]  # Celery's processes are guests by themselves
+            spawn(CELERY, env=env, cwd=Path(__file__).parent)
+            return TaskWorker(app, stack.enter_context(ThreadPoolExecutor(1)))
+
+        return Venue(cursor, lambda changes: launch(peer_env(**variables | changes), OFFICE), launch_guest)
 
     return make

@@ -21,6 +21,8 @@ LOCKS = {
         "advisory": lock("SELECT pg_advisory_xact_lock({0})"),
         "LOCK": lock("LOCK seat"),
         "in a routine": lock("SELECT reserve({0})"),
+        "in a view": lock("SELECT n FROM locked_concert WHERE id = {0}"),
+        "in a parsed routine": lock("SELECT reserve_name({0})"),
     },
     "mariadb": ON_SERVERS
     | ANYWHERE

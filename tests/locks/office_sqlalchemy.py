@@ -5,6 +5,7 @@ import contextlib
 import contextvars
 import functools
 import os
+import select
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
@@ -19,9 +20,10 @@ from peerage.integrations.sqlalchemy import watch_tables
 
 KIND, WHERE, OPTIONS = (os.environ[f"TEST_{name}"] for name in ("DATABASE", "WHERE", "OPTIONS"))
 IS_ASYNC = os.environ["TEST_LIBRARY"] == "async"
+PSYCOPG = "psycopg2" if "psycopg2" in OPTIONS else "psycopg"
 URL = {
     "sqlite": f"sqlite+{'aiosqlite' if IS_ASYNC else 'pysqlite'}:///{WHERE}?timeout=60",
-    "postgresql": f"postgresql+{'asyncpg' if IS_ASYNC else 'psycopg'}://postgres@127.0.0.1:{WHERE}/postgres",
+    "postgresql": f"postgresql+{'asyncpg' if IS_ASYNC else PSYCOPG}://postgres@127.0.0.1:{WHERE}/postgres",
     "mariadb": f"mysql+{'aiomysql' if IS_ASYNC else 'pymysql'}://root@127.0.0.1:{WHERE}/shop",
 }[KIND]
 
@@ -118,6 +120,8 @@ def blocking(function):
 
 
 def next_line():
+    if "gevent" in OPTIONS:
+        select.select([sys.stdin], [], [])  # the hub runs meanwhile
     return blocking(sys.stdin.readline)
 
 

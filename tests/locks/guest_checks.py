@@ -1,0 +1,77 @@
+"""The steps of the tests with guests and with gevent. They run inside a process of box_office.py."""
+
+import asyncio
+import contextlib
+from unittest import mock
+
+from box_office import orm, peers, query, sql, transaction
+from lock_checks import LOCK, alone, counted, locked
+
+from peerage._databases.locks import witnesses
+
+
+def _count_of(table):
+    return f"SELECT count(*) FROM {table}"
+
+
+def hits_under_lock(table):
+    alone(query, _count_of(table))
+    return locked(query, _count_of(table))[1] == 0
+
+
+def sell_one(table):
+    """Sell the next seat of a table under a lock, and return its number."""
+    with transaction() as db:
+        sql(db, LOCK)
+        seat = query(db, _count_of(table))
+        sql(db, f"INSERT INTO {table} SELECT max(id) + 1, {seat} FROM {table}")
+    return seat
+
+
+def is_guest():
+    return peers._node.is_guest
+
+
+@contextlib.contextmanager
+def _patient_requests():
+    """Record this process's requests to the owner, which have no timeout."""
+    has_heard = witnesses.Witnesses.has_heard
+    with (
+        mock.patch.object(witnesses, "TIMEOUT_MS", 3_600_000),
+        mock.patch.object(witnesses.Witnesses, "has_heard", autospec=True, side_effect=has_heard) as requests,
+    ):
+        yield requests
+
+
+def import_rows(table, rows):
+    """Look a table up twice after each of so many updates. Return the numbers of runs and of requests to the owner."""
+    runs = 0
+    with _patient_requests() as requests, transaction() as db:
+        for _ in range(rows):
+            sql(db, "UPDATE concert SET n = n + 1 WHERE id = 2")
+            runs += sum(counted(query, db, _count_of(table))[1] for _ in range(2))
+    return runs, requests.call_count
+
+
+def loop_turns_during_the_request(table):
+    turns = []
+    with _patient_requests(), transaction() as db:
+        sql(db, LOCK)
+        asyncio.get_running_loop().call_soon(turns.append, 1)
+        return counted(query, db, _count_of(table))[1] == 0 and bool(turns)
+
+
+def update_one_row_at_once():
+    """Let greenlets update one row. Return their errors, and whether the driver has counted as cooperative."""
+    import gevent
+
+    from peerage._databases.locks.holders import holders
+
+    def update(table):
+        with transaction() as db:
+            sql(db, f"UPDATE {table} SET n = n + 1")
+            return not any(holder.blocks_hub for holder in holders.values())
+
+    [is_cooperative] = orm.concurrently([lambda: update("spare0")])
+    greenlets = gevent.joinall([gevent.spawn(update, "spare1") for _ in range(2)])
+    return [str(each.exception) for each in greenlets if each.exception], is_cooperative
