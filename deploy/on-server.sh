@@ -4,6 +4,7 @@
 # in its .env.
 #
 #   on-server.sh facts FOLDER ENGINE WEB_PORT PEER_PORT PEER_PORT_LAST|- ADDRESS|- PYTHON|-
+#   on-server.sh settings FOLDER ENGINE PYTHON|IMAGE       the variable `given` has the lines of app.env and .env
 #   on-server.sh replace FOLDER ENGINE SECONDS MEMBERS
 #
 # FOLDER has up to three releases: next/ was just sent, current/ is running, previous/ ran before.
@@ -29,8 +30,25 @@ setting()
     printf '%s' "${value:-${3:-}}"
 }
 
+release_lines() { grep -ah '' "$folder/$1/app.env" "$folder/$1/.env"; }       # RELEASE
+
+# read_settings: fills the array `settings` with the NAME=value lines of standard input
+read_settings()
+{
+    local line
+    settings=()
+    while IFS= read -r line; do
+        case $line in
+        '' | '#'*) ;;
+        $'\t'*) settings[-1]+=$'\n'${line:1} ;;      # the next line of a value
+        *) settings+=("$line") ;;
+        esac
+    done
+}
+
 # ---- engines: engine_check PYTHON, engine_running, engine_prepare, engine_up RELEASE, engine_down RELEASE,
-# engine_ended (after engine_up: it will not become healthy any more), engine_log RELEASE
+# engine_ended (after engine_up: it will not become healthy any more), engine_log RELEASE,
+# engine_python PYTHON|IMAGE ARGUMENT... (runs the release's Python with `settings`)
 
 compose_command()
 {
@@ -112,6 +130,18 @@ compose_up()
         restarts_before=$(restarts)
 }
 
+# The values go through the environment, because other users can read a command line.
+compose_python()
+(
+    local each names=()
+    for each in "${settings[@]}"; do
+        [[ $each =~ ^(PEER[A-Z_]*|ENABLE_PEERS|REDIS_URL)= ]] || continue
+        export "${each?}"
+        names+=(-e "${each%%=*}")
+    done
+    docker run --rm --network none --entrypoint python "${names[@]}" "$@"
+)
+
 compose_down() { in_compose "$1" down; }
 compose_ended() { [ "$(restarts)" -ge $((restarts_before + 2)) ]; }       # one crash may be bad luck
 compose_log() { in_compose "$1" logs --no-color --tail=50; }
@@ -150,19 +180,14 @@ process_up()
     # the variables of the release and of nothing else
     (
         cd "$folder/$1"
-        settings=()
-        while IFS= read -r line; do
-            case $line in
-            $'\t'*) settings[-1]+=$'\n'${line:1} ;;      # the next line of a value
-            *) settings+=("$line") ;;
-            esac
-        done < <(grep -ahvE '^(#|$)' app.env .env)
+        read_settings < <(release_lines "$1")
         exec env -i HOME="${HOME:-/root}" PATH="$PATH" MALLOC_ARENA_MAX=1 "${settings[@]}" \
             setsid "$python" -m gunicorn -c gunicorn.conf.py --pid "$folder/gunicorn.pid"
     ) >>"$folder/gunicorn.log" 2>&1 &
     started=$!
 }
 
+process_python() { env -i HOME="${HOME:-/root}" PATH="$PATH" "${settings[@]}" "$@"; }
 process_ended() { ! kill -0 "$started" 2>/dev/null; }
 process_log() { tail -n 50 "$folder/gunicorn.log" >&2; }
 
@@ -253,6 +278,46 @@ facts()
     done
 }
 
+# ---- settings: would the new release refuse them?
+
+# It starts no node. A file in a volume, or beside the release's folder, is out of its reach.
+read_by_release='
+import os, sys, peerage
+path = os.environ.get("PEER_SECRET_FILE")
+if path and not os.path.exists(path) and (sys.argv[1] == "compose" or not os.path.isabs(path)):
+    del os.environ["PEER_SECRET_FILE"]
+    os.environ["PEER_SECRET"] = os.urandom(32).hex()
+try:
+    peerage.Peers.from_env()
+except peerage.SettingError as error:
+    print("refused:", error)
+'
+
+# check_settings PYTHON|IMAGE LINES: fails if the release refuses a setting. One that can't be asked, such as an image
+# without `python`, may still work.
+check_settings()
+{
+    local output refusal
+    read_settings <<<"$2"
+    output=$("${engine}_python" "$1" -c "$read_by_release" "$engine" 2>/dev/null) || echo settings=unread
+    refusal=$(sed -n 's/^refused: //p' <<<"$output")
+    [ -n "$refusal" ] || return 0
+    echo "the new release refuses a setting ($refusal); the one that runs was left alone" >&2
+    return 1
+}
+
+# next_runner: prints the image or the Python of the release that was just sent
+next_runner()
+{
+    if [ "$engine" = compose ]; then
+        setting IMAGE next
+    elif [ -d "$folder/next/venv" ]; then
+        echo "$folder/next/venv/bin/python"
+    else
+        setting PYTHON next
+    fi
+}
+
 # ---- replace: start the new release
 
 # health RELEASE: prints the health answer; status 1 if there is none yet
@@ -310,6 +375,10 @@ replace()
         rm -rf "$folder/next"
         fail "the release could not be prepared; the one that runs was left alone"
     }
+    (cd "$folder/next" && check_settings "$(next_runner)" "$(release_lines next)") || {
+        rm -rf "$folder/next"
+        exit 1
+    }
     free_files
     # if there is no current/, an earlier run was interrupted, and previous/ is the last good release
     if [ -d "$folder/current" ]; then
@@ -342,6 +411,7 @@ case $engine in compose | process) ;; *) fail "unknown engine $engine" ;; esac
 # ssh passes this script as standard input, so no command may read from there.
 case $command in
 facts) facts "$@" ;;
+settings) check_settings "$1" "${given:?}" ;;
 replace) replace "$@" ;;
 *) fail "unknown command $command" ;;
 esac </dev/null

@@ -127,6 +127,7 @@ WEB_PORT=${WEB_PORT:-8000}
 WEB_CONCURRENCY=${WEB_CONCURRENCY:-4}
 TASK_COMMAND=${TASK_COMMAND:-}
 TASK_PORT_RANGE=${TASK_PORT_RANGE:-8}
+enable_peers_given=$ENABLE_PEERS
 ENABLE_PEERS=${ENABLE_PEERS:-false}
 PEER_SECRET=$(with_commas "${PEER_SECRET:-}")
 PEERS=$(with_commas "${PEERS:-}")
@@ -287,6 +288,7 @@ check_fleet()
 }
 
 declare -A address folder members facts
+sharing=()      # the servers whose running workers share their cache
 running=()      # the servers whose workers the new release must join
 for i in "${!hosts[@]}"; do
     host=${hosts[i]}
@@ -302,6 +304,7 @@ for i in "${!hosts[@]}"; do
         die "$host: $(last_line)"
     address[$host]=$(fact "$host" address)
     PEER_SPLIT_TTL=${PEER_SPLIT_TTL:-$(fact "$host" split_ttl)}
+    [ -z "$(fact "$host" members)" ] || sharing+=("$host")
     [ -n "$incompatible" ] || members[$host]=$(fact "$host" members)
     [ -z "${members[$host]:-}" ] || running+=("$host")
     if [ "$ENABLE_PEERS" = true ] && [ -z "$PEER_ALLOW_CIDR" ] && ! private "${address[$host]}"; then
@@ -326,12 +329,8 @@ if [ -z "$PEERS" ]; then
         PEERS+=${PEERS:+,}${address[$host]}
     done
 fi
-if [ -n "$dry_run" ]; then
-    say "All checks passed; nothing was changed"
-    exit 0
-fi
 
-# ---- the roll
+# ---- the settings
 
 line()          # NAME VALUE: left out when empty
 {
@@ -383,6 +382,38 @@ environment()
     line TASK_PORT_LAST "$last_port"
 }
 
+# check_settings HOST: lets the new release read that server's settings, if that needs no change there. Each server
+# does so again when it has the release, before it stops the running one.
+check_settings()
+{
+    local script answer=settings=unread
+    script=$(printf 'given=%q\n' "$app_env"$'\n'"$(environment "$1")" && cat "$here/on-server.sh")
+    if [ "$engine" = process ] && [ -z "$wheel" ]; then
+        answer=$(on "$1" "bash -s -- settings - process $(printf %q "$REMOTE_PYTHON")" <<<"$script") || return
+    elif [ "$engine" = compose ] && [ -n "$send_image" ]; then
+        answer=$(bash -s -- settings - compose "$IMAGE" <<<"$script") || return
+    fi
+    if [ -n "$dry_run" ] && [ "$answer" = settings=unread ]; then
+        say "$1: the release can read its settings only when it is there; a deploy lets it do so before it stops anything"
+    fi
+}
+
+for host in "${hosts[@]}"; do
+    check_settings "$host" 2>"$errors" || die "$host: $(last_line)"
+done
+if [ -z "$enable_peers_given" ] && [ ${#sharing[@]} -gt 0 ]; then
+    warning="Warning: ENABLE_PEERS is not set, so this deploy turns off the shared cache on ${sharing[*]}, and each"
+    warning+=" worker gets a cache of its own. To share one, deploy with ENABLE_PEERS=true and PEER_SECRET"
+    say "$warning"
+    trap 'rm -f "$errors"; say "$warning"' EXIT
+fi
+if [ -n "$dry_run" ]; then
+    say "All checks passed; nothing was changed"
+    exit 0
+fi
+
+# ---- the roll
+
 # send HOST: copies the release into next/, readable by its owner only
 send()
 {
@@ -415,6 +446,8 @@ for host in "${hosts[@]}"; do
     send "$host" 2>"$errors" || die "$host: the release could not be sent: $(last_line); $rest"
     say "$host: starting the release, waiting until it is healthy${members[$host]:+ and sees $wanted members}"
     outcome=$(server_script "$host" replace "${folder[$host]}" "$engine" "$HEALTH_SECONDS" "$wanted" 2>"$errors") || outcome=
+    [[ $outcome != settings=unread* ]] || say "$host: the release could not be asked to read its settings before its start"
+    outcome=${outcome##*$'\n'}
     [ "$outcome" = result=healthy ] || cat "$errors" >&2
     why=$(sed '/^going back$/,$d' "$errors" | tail -n 1)
     case $outcome in

@@ -10,6 +10,17 @@
 set -eu
 state=$HOME/engine
 mkdir -p "$state"
+# A container with one command has the Python of the tests, if $HOME/python names it, and else none.
+if [ "$1 ${2:-}" = "run --rm" ]; then
+    python=$(cat "$HOME/python")
+    passed=
+    while [ "$1" != -c ]; do
+        if [ "$1" = -e ]; then passed="$passed $2=$(printenv "$2")"; fi
+        shift
+    done
+    # shellcheck disable=SC2086
+    exec env -i $passed "$python" "$@"
+fi
 echo "$*" >>"$state/log"
 
 down()

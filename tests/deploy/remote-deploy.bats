@@ -392,3 +392,32 @@ END
     [[ $output == *"nothing was changed"* ]]
     nothing_changed
 }
+
+@test "a setting that the release refuses stops the deploy before the running one is stopped" {
+    find_python
+    local file=$BATS_TEST_TMPDIR/app.env
+    echo PEER_CACHE_BYTES=512 >"$file"
+    REMOTE_PYTHON=$python run deploy --engine process --env-file "$file" --dry-run "$ONE"
+    [[ $status -eq 1 && ${lines[-1]} == *"refuses a setting (PEER_CACHE_BYTES"* ]]
+    [ ! -e "$(server_home 1)/peerage" ]
+    echo "$python" >"$(server_home 1)/python"
+    PEER_CACHE_BYTES=64MiB run deploy --env-file "$file" "$ONE"
+    [[ $status -eq 0 && $output != *"could not be asked"* ]]
+    echo PEER_TIMEOUT=soon >"$file"
+    run deploy --env-file "$file" "$ONE"
+    [[ $status -eq 1 && ${lines[-1]} == *"refuses a setting (PEER_TIMEOUT"* ]]
+    [ "$(engine_log 1 | grep -c ended)" -eq 0 ]
+    [ ! -e "$(server_home 1)/peerage/next" ]
+}
+
+@test "a deploy that ends a fleet because ENABLE_PEERS is unset says so first and last" {
+    deploy "$ONE"
+    ENABLE_PEERS=false run deploy --dry-run "$ONE"
+    [[ $status -eq 0 && $output != *Warning* ]]
+    unset ENABLE_PEERS
+    run deploy --incompatible "$ONE"
+    [[ $status -eq 0 && $output == *"ENABLE_PEERS is not set"*"sending the release"* ]]
+    [[ ${lines[-1]} == *"ENABLE_PEERS is not set"* ]]
+    run deploy --dry-run "$ONE"
+    [[ $status -eq 0 && $output != *Warning* ]]
+}
