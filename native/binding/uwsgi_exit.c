@@ -7,6 +7,7 @@
 
 #include <dlfcn.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -16,6 +17,7 @@ typedef void (*signal_handler)(int);
 
 static signal_handler end_at_once, end_gracefully;
 static volatile sig_atomic_t is_exiting;
+static atomic_bool is_stopping;
 
 static void note_exit(void) { is_exiting = 1; }
 
@@ -34,6 +36,7 @@ static void on_signal(int number)
     if (is_exiting || passed_to_main_thread(number))
         return;
     if (number == SIGHUP) {
+        atomic_store(&is_stopping, true);
         end_gracefully(number);
     } else {
         note_exit();
@@ -72,4 +75,12 @@ PyObject *uwsgi_exit_guard(PyObject *type, PyObject *unused)
     wrap_handler(SIGINT, end_at_once);
     wrap_handler(SIGHUP, end_gracefully);
     return atexit(note_exit) == 0 ? Py_NewRef(Py_True) : PyErr_NoMemory();
+}
+
+/* uwsgi_is_stopping() -> whether this worker has been told to end after its requests */
+PyObject *uwsgi_exit_is_stopping(PyObject *type, PyObject *unused)
+{
+    (void)type;
+    (void)unused;
+    return PyBool_FromLong(atomic_load(&is_stopping));
 }

@@ -71,6 +71,7 @@ tests:
       - {series: 'peerage_members{job="rolls", instance="old", port="7946"}', values: 2x16 2 3 stale}
       - {series: 'peerage_members{job="rolls", instance="new", port="7946"}', values: _x17 1 3 2 2}
       - {series: 'peerage_hosts_missing{job="rolls", instance="a", port="7946"}', values: 0x16 1 1 1 0}
+      - {series: 'peerage_hosts_lost{job="pods", instance="a", port="7946"}', values: 0x4 1x16}
       - {series: 'peerage_members{job="off", instance="a"}', values: 0x20}
       - {series: 'peerage_members{job="off", instance="b"}', values: 0x20}
     promql_expr_test:
@@ -79,6 +80,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="PeerageFleetSplit", job="web"}', value: 1}
           - {labels: '{alertname="PeerageHostsMissing", job="web"}', value: 1}
+          - {labels: '{alertname="PeerageHostsLost", job="pods"}', value: 1}
 
   - name: a schedule has one alert, however many hosts report it
     interval: 30s

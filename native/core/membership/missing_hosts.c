@@ -1,8 +1,9 @@
 /* Missing hosts: the number of entries of PEERS that have no worker, less the hosts with workers that no entry names.
  *
  * Each side of a partition looks whole from within, so only PEERS can tell that it is not. A host may
- * advertise another address than its entry has, which is why an unnamed host makes up for one entry. An entry
- * with several addresses, such as a headless service, is present if any of them has a worker.
+ * advertise another address than its entry has, which is why an unnamed host makes up for one entry. But it never
+ * does so for an entry at whose address a worker has been seen (listed_hosts.h). An entry with several addresses, such
+ * as a headless service, is present if any of them has a worker.
  *
  * The count is only reported. A host may be down on purpose, so nothing waits for it.
  */
@@ -38,16 +39,11 @@ static bool is_named(const struct swim *s, size_t entry_count, const struct addr
     return false;
 }
 
-/* Return how many entries of PEERS have no worker. Several entries for one host, each with a port, count once. */
-static unsigned count_entries_without_worker(const struct swim *s)
+bool swim_entry_repeats_host(const struct swim *s, size_t entry)
 {
-    unsigned count = 0;
+    const struct seed *seed = &s->seeds[entry];
 
-    for (size_t entry = 1; entry <= s->config.entry_count; entry++) {
-        const struct seed *seed = &s->seeds[entry];
-        count += swim_seed_lacks_worker(s, entry) && !(seed->count && is_named(s, entry - 1, &seed->addrs[0]));
-    }
-    return count;
+    return seed->count && is_named(s, entry - 1, &seed->addrs[0]);
 }
 
 static unsigned count_unnamed_hosts(const struct swim *s, unsigned count_max)
@@ -65,9 +61,22 @@ static unsigned count_unnamed_hosts(const struct swim *s, unsigned count_max)
 
 static void count_hosts(struct swim *s)
 {
-    unsigned without_worker = count_entries_without_worker(s);
+    unsigned seen = 0;
+    unsigned unseen = 0;
 
-    s->missing.count = without_worker - count_unnamed_hosts(s, without_worker);
+    listed_hosts_follow(s);
+    for (size_t entry = 1; entry <= s->config.entry_count; entry++) {
+        if (!swim_seed_lacks_worker(s, entry) || swim_entry_repeats_host(s, entry))
+            continue;
+        if (listed_hosts_recall(s, entry, NULL).had_worker)
+            seen++;
+        else
+            unseen++;
+    }
+    unsigned unnamed = count_unnamed_hosts(s, seen + unseen);
+    s->missing.short_by = seen + unseen - unnamed;
+    s->missing.unseen = unseen - (unsigned)min_u64(unnamed, unseen);
+    s->missing.count = seen + s->missing.unseen;
     s->missing.members = s->members.order_count;
 }
 

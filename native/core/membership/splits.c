@@ -17,23 +17,6 @@ static bool has_member(const struct swim *s, const struct addr *host)
     return addr_same_host(&s->config.self, host);
 }
 
-/* Return the tombstone of the host's last member, or NULL. Within one second, a death counts before a leave. */
-static const struct member *last_member(const struct swim *s, const struct missing_host *h)
-{
-    const struct members *t = &s->members;
-    const struct member *last = NULL;
-
-    for (uint32_t i = members_from(t, 1); i != MEMBER_NONE; i = members_from(t, i + 1)) {
-        const struct member *m = members_at(t, i);
-        if (member_is_live(m) || m->flags & SWIM_OBSERVER)
-            continue;
-        bool is_there = is_entry(h) ? swim_seed_names_host(&s->seeds[h->seed], &m->addr) : addr_same_host(&h->addr, &m->addr);
-        if (is_there && (!last || m->since_s > last->since_s || (m->since_s == last->since_s && m->state == SWIM_DEAD)))
-            last = m;
-    }
-    return last;
-}
-
 static const struct missing_host *find(const struct splits *all, const struct missing_host *wanted)
 {
     for (const struct missing_host *h = all->hosts; h < all->hosts + all->count; h++) {
@@ -48,7 +31,9 @@ static void add(struct splits *next, const struct splits *before, const struct s
     if (next->count == ARRAY_COUNT(next->hosts) || find(next, &h))
         return;
     const struct missing_host *known = find(before, &h);
-    const struct member *last = last_member(s, &h);
+    const struct addr *host = is_entry(&h) ? NULL : &h.addr;
+    const struct member *last = listed_hosts_tombstone(s, h.seed, host);
+    h.departure = listed_hosts_recall(s, h.seed, host).departure;
     if (known) {
         h.departure = known->departure;
         h.missing_ms = known->missing_ms + next->checked_ms - before->checked_ms;
@@ -56,7 +41,7 @@ static void add(struct splits *next, const struct splits *before, const struct s
         h.missing_ms = 1000 * (uint64_t)(stamp(s->now_ms) - last->since_s);
     }
     if (last)
-        h.departure = last->state == SWIM_LEFT ? DEPARTURE_GRACEFUL : DEPARTURE_SILENT;
+        h.departure = listed_hosts_departure(last);
     next->hosts[next->count++] = h;
 }
 
@@ -65,8 +50,10 @@ static void find_missing(struct splits *next, const struct splits *before, const
     for (size_t index = 1; index < SEEDS_MAX; index++) {
         const struct seed *seed = &s->seeds[index];
         if (index <= s->config.entry_count && swim_seed_lacks_worker(s, index)) {
-            if (next->entries_missing)      /* else its host advertises another address */
-                add(next, before, s, (struct missing_host){.seed = index});
+            bool is_unseen = !listed_hosts_recall(s, index, NULL).had_worker;
+            bool has_other_address = is_unseen && !next->unseen_missing;
+            if (!has_other_address && !swim_entry_repeats_host(s, index))
+                add(next, before, s, (struct missing_host){.seed = index, .is_unseen = is_unseen});
             continue;
         }
         for (size_t k = 0; seed->is_elsewhere && k < seed->count; k++) {
@@ -80,13 +67,17 @@ static void find_missing(struct splits *next, const struct splits *before, const
 /* An address that never had a member is not lost, because it may be the second address of a host that is present. */
 static unsigned count_lost(const struct splits *all)
 {
-    unsigned entries = 0, addresses = 0;
+    unsigned seen = 0;
+    unsigned unseen = 0;
 
     for (const struct missing_host *h = all->hosts; h < all->hosts + all->count; h++) {
-        entries += is_entry(h) && h->departure != DEPARTURE_GRACEFUL;
-        addresses += !is_entry(h) && h->departure == DEPARTURE_SILENT;
+        bool is_lost = is_entry(h) ? h->departure != DEPARTURE_GRACEFUL : h->departure == DEPARTURE_SILENT;
+        if (is_lost && h->is_unseen)
+            unseen++;
+        else if (is_lost)
+            seen++;
     }
-    return (unsigned)min_u64(entries, all->entries_missing) + addresses;
+    return seen + (unsigned)min_u64(unseen, all->unseen_missing);
 }
 
 static bool has_long_absence_ended(const struct splits *next, const struct splits *before, const struct swim *s)
@@ -106,14 +97,14 @@ static bool has_long_absence_ended(const struct splits *next, const struct split
             return true;
     }
     /* If a host that PEERS does not name has come, it may replace any of the entries. */
-    return has_long_entry && next->entries_missing + entries_back < before->entries_missing;
+    return has_long_entry && next->hosts_short + entries_back < before->hosts_short;
 }
 
 void splits_follow(struct splits *all, const struct swim *s)
 {
     if (s->phase == SWIM_PHASE_DISCOVERING || s->now_ms < all->checked_ms + CHECK_EVERY_MS)
         return;
-    struct splits next = {.checked_ms = s->now_ms, .entries_missing = swim_hosts_missing(s)};
+    struct splits next = {.checked_ms = s->now_ms, .unseen_missing = s->missing.unseen, .hosts_short = s->missing.short_by};
     find_missing(&next, all, s);
     next.lost = count_lost(&next);
     next.returns = all->returns + has_long_absence_ended(&next, all, s);

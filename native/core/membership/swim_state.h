@@ -6,6 +6,7 @@
 #include "core/base/random.h"
 #include "core/membership/gossip.h"
 #include "core/membership/gossip_format.h"
+#include "core/membership/listed_hosts.h"
 #include "core/membership/members.h"
 #include "core/membership/suspicion.h"
 #include "core/membership/swim.h"
@@ -66,6 +67,7 @@ struct admission {
 struct seed {
     struct addr *addrs;
     size_t count;
+    uint64_t name_hash;         /* see listed_hosts.h */
     uint64_t asked_ms;
     bool asked;
     bool is_elsewhere;          /* it names another host, or does not resolve */
@@ -137,10 +139,13 @@ struct swim {
     uint32_t rejoin_newest_s;
     struct {
         unsigned count, logged;
+        unsigned unseen;                /* those of `count` at whose address no worker has been seen */
+        unsigned short_by;              /* how many fewer hosts the fleet has than PEERS lists */
         uint32_t members;               /* order_count when they were counted */
         uint64_t counted_ms;
         uint64_t since_ms;              /* `count` has been above `logged` since then */
     } missing;                          /* hosts */
+    struct listed_hosts listed_hosts;
     struct addr replaced;               /* send a join to the node that took this address... */
     uint64_t replaced_ms;               /* ...then */
     struct admission *admissions;
@@ -235,6 +240,7 @@ uint64_t swim_seeds_due_ms(const struct swim *);
 bool swim_seed_names_host(const struct seed *, const struct addr *host);
 
 /* missing_hosts.c */
+bool swim_entry_repeats_host(const struct swim *, size_t entry);    /* of an earlier entry, with another port */
 void swim_missing_follow(struct swim *);        /* at once, if members have come or gone */
 void swim_missing_tick(struct swim *);
 

@@ -81,6 +81,20 @@ void swim_pulled(struct swim *s, uint64_t now_ms, bool complete, struct swim_out
 
 /* Answering. */
 
+/* Return the buckets with the tombstones that say how the hosts of PEERS have gone. A new node needs them, but no
+ * digest shows that it lacks them. */
+static uint64_t buckets_of_departures(const struct swim *s)
+{
+    uint64_t buckets = 0;
+    for (unsigned k = 0; k < s->listed_hosts.count; k++) {
+        const struct listed_host *h = &s->listed_hosts.at[k];
+        const struct member *last = h->departure == DEPARTURE_UNKNOWN ? NULL : listed_hosts_tombstone(s, 0, &h->addr);
+        if (last)
+            buckets |= UINT64_C(1) << members_bucket(&last->addr);
+    }
+    return buckets;
+}
+
 /* All records of the buckets in `which`. False if there is no room; `w` is then to be reset. */
 static bool put_buckets(const struct swim *s, uint64_t now_ms, uint64_t which, struct writer *w)
 {
@@ -100,11 +114,12 @@ bool swim_page_encode(const struct swim *s, uint64_t now_ms, struct span request
 {
     struct reader r = reader_of(request);
     uint64_t digests[DIGEST_BUCKETS], wanted = 0, whole = 0;
+    uint64_t departures = buckets_of_departures(s);
     take_u8(&r);
     for (uint32_t b = 0; b < DIGEST_BUCKETS; b++)
         digests[b] = take_u64(&r);
     for (uint32_t b = *cursor; b < DIGEST_BUCKETS; b++) {
-        if (r.failed || digests[b] != s->members.buckets[b])
+        if (r.failed || digests[b] != s->members.buckets[b] || (departures >> b & 1))
             wanted |= UINT64_C(1) << b;
     }
     put_u8(w, SWIM_WIRE_VERSION);

@@ -1,19 +1,25 @@
-/* The two files that a worker leaves to its successors in a fleet of several hosts (core/replication/restarts.h).
+/* The files that a worker leaves to its successors in a fleet of several hosts.
  *
- * They have the format of snapshots, and peerage_restore reads them. snapshots.c has the code.
+ * The list of hosts and the spares (core/replication/restarts.h) have the format of snapshots, and peerage_restore reads
+ * them. snapshots.c has the code.
  */
 #ifndef PEERAGE_SHELL_API_HOST_FILES_H
 #define PEERAGE_SHELL_API_HOST_FILES_H
 
-#include <stdbool.h>
+#include "core/membership/listed_hosts.h"
 
 struct peerage;
 
-/* Return whether there is anything to put into each of the files. */
+/* Return whether there is anything to put into each of these two files. */
 bool host_files_has_hosts(struct peerage *);
 bool host_files_has_spares(struct peerage *);
-/* Write the list of hosts before peerage_drain, and the spares after peerage_close. They return as peerage_save does. */
+/* Write the list of hosts before peerage_drain, and the spares after it. They return as peerage_save does. */
 int host_files_save_hosts(struct peerage *, int fd);
 int host_files_save_spares(struct peerage *, int fd);
+
+/* Encode what this node knows of the hosts that PEERS lists. */
+struct span host_files_listed(struct peerage *, uint8_t room[LISTED_HOSTS_BYTES_MAX]);
+/* Read what an earlier node has encoded. Returns false if it is malformed, or this node has started. */
+bool host_files_restore_listed(struct peerage *, struct span);
 
 #endif

@@ -17,6 +17,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "core/membership/listed_hosts.h"
 #include "core/node/node.h"
 #include "peerage.h"
 #include "shell/connection/idle_connections.h"
@@ -61,6 +62,7 @@ struct peerage {
                                        write returns before it is there */
     struct journaling journaling;
     struct rostering *rostering;    /* NULL: it has no state directory. Changes under `life` and the lock */
+    struct listed_hosts listed_hosts;   /* a copy of membership's, for their file */
     struct overdraft overdraft;
     struct window_sharing windows;
     bool catches_up;                /* the application calls peerage_caught_up */

@@ -13,6 +13,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from types import FrameType
 
+from ... import _native
 from ..._patches import install
 from .._stacks import callers, local
 from .base import (
@@ -48,6 +49,9 @@ class Granian(ServerAdapter):
     loop_package = "granian"
     script_module = "granian"
 
+    def __init__(self) -> None:
+        self._is_worker = False
+
     def grace(self, frames: Frames) -> Grace | None:
         if MASTER in frames:  # a forked worker has inherited the master's stack
             return grace_before_kill(local(frames[MASTER], "self", "workers_kill_timeout"))
@@ -65,6 +69,14 @@ class Granian(ServerAdapter):
     ) -> None:
         if "granian" in sys.modules:
             _close_with_process(close, os.getpid())
+        self._is_worker = WORKER in frames
+
+    def is_stopping(self) -> bool:
+        """Return whether SIGTERM has arrived. granian's own callbacks run only after the last request."""
+        if self._is_worker:
+            with install("granian.exit"):
+                return _native.Node.watch_sigterm()
+        return False
 
     def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if "granian.asgi" in sys.modules:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Awaitable, Callable
 from types import FrameType
+from typing import Any
 
 from .._stacks import local
 from .base import (
@@ -40,11 +42,27 @@ class Hypercorn(ServerAdapter):
     loop_package = "hypercorn"
     script_module = "hypercorn"
 
+    def __init__(self) -> None:
+        self._shutdown_event: Any = None  # the master sets it to end its workers
+
     def grace(self, frames: Frames) -> Grace | None:
         frame = next((frames[location] for location in (SERVE, *WORKERS) if location in frames), None)
         if not frame:
             return None
         return grace_for_requests(local(frame, "config", "graceful_timeout"))
+
+    def patch_exit(
+        self,
+        frames: Frames,
+        shutdown: ShutdownListener,
+        close: Callable[[], None],
+        aclose: Callable[[], Awaitable[None]],
+    ) -> None:
+        for location in frames.keys() & WORKERS:
+            self._shutdown_event = local(frames[location], "shutdown_event")
+
+    def is_stopping(self) -> bool:
+        return bool(self._shutdown_event and self._shutdown_event.is_set())
 
     def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if "hypercorn.asyncio.lifespan" in sys.modules:

@@ -31,6 +31,8 @@ from .base import (
 RUN = ("uvicorn.server", "run")
 SERVE = ("uvicorn.server", "serve")
 
+_servers: dict[int, Any] = {}  # by their ids, the servers of this process that may not have shut down yet
+
 
 def _worker(frame: FrameType) -> ServerProcess:
     return multiprocessing_worker(in_development=bool(local(frame, "self", "config", "reload")))
@@ -62,6 +64,12 @@ class Uvicorn(ServerAdapter):
     ) -> None:
         if "uvicorn.server" in sys.modules:
             _close_after_shutdown(shutdown, aclose)
+        frame = frames.get(RUN) or frames.get(SERVE)
+        if frame and (server := local(frame, "self")):
+            _servers[id(server)] = server  # a request that blocks the event loop keeps `shutdown` from being called
+
+    def is_stopping(self) -> bool:
+        return any(map(_will_be_killed, list(_servers.values())))
 
 
 @functools.cache
@@ -69,6 +77,7 @@ def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Await
     def closing(own_shutdown: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[None]]:
         @functools.wraps(own_shutdown)
         async def shut_down(server: Any, *args: Any, **kwargs: Any) -> None:
+            _servers[id(server)] = server
             shutdown.is_forced = lambda: getattr(server, "force_exit", False)
             with install("uvicorn.shutdown") as patch:  # the configuration chooses the class of the lifespan
                 patch.wrap(server.lifespan, "shutdown", after_scheduled_runs)
@@ -76,6 +85,7 @@ def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Await
                 await own_shutdown(server, *args, **kwargs)
             if _will_be_killed(server):
                 await aclose()
+            _servers.pop(id(server), None)
 
         return shut_down
 

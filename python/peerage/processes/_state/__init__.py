@@ -7,7 +7,8 @@
     custody.py          the engine's status of the entries that this node is responsible for
     successors.py       the handoff of a large cache at a reload
     heartbeat_keeper.py keeps the server from killing a worker that waits for the cache
-    step_back.py        a worker that its server is about to kill
+    step_back.py        a worker that its server is about to time out
+    early_leave.py      a stopping worker whose requests don't end
     last_worker.py      the warning that set values are lost; `stranded.py` protects those of a guest
     stalled_nodes.py    lets a guest find a worker of this host that has stalled
 

@@ -3,18 +3,21 @@
 These are the list of the hosts to await, and the *spares*: set values for which the other hosts may have had no room.
 native/core/replication/restarts.h explains both. Neither file can bring a deleted value back, so a fault of one spoils
 no other file. A guest only reads the list, which tells it whether spares exist.
+
+A third file has what the workers know of the hosts that PEERS lists (native/core/membership/listed_hosts.h).
 """
 
 from __future__ import annotations
 
 import contextlib
 import logging
+import os
 import time
 from collections.abc import Callable
 
 from ... import _native
 from ..._interruptions import expected
-from .snapshot_files import HOSTS, SPARES, SnapshotFiles
+from .snapshot_files import HOSTS, LISTED, SPARES, SnapshotFiles
 
 log = logging.getLogger("peerage")
 
@@ -29,6 +32,7 @@ class HostFiles:
         self._files = files
         self._seeks_hosts = seeks_hosts
         self._list_ends: float | None = None  # when the list that this worker has read is of no more use
+        self._listed = native.listed_hosts()  # as last read or saved
 
     def read_hosts(self) -> None:
         """Read the list of hosts. Call it before the node reads snapshots or starts."""
@@ -38,6 +42,25 @@ class HostFiles:
                 if self._seeks_hosts:
                     with path.open("rb") as file:
                         self._native.restore(file.fileno(), False, False)  # without it, nothing is awaited
+
+    def read_listed(self) -> None:
+        """Read what earlier workers knew of the hosts that PEERS lists. Call it before the node starts.
+
+        Without a readable file, each missing host counts as lost, which is safe."""
+        with contextlib.suppress(OSError):
+            if paths := self._files.find(LISTED):
+                self._native.restore_listed_hosts(max(paths, key=os.path.getmtime).read_bytes())
+                self._listed = self._native.listed_hosts()
+
+    def save_listed(self) -> None:
+        """Save what this worker knows of the hosts that PEERS lists, if that has changed."""
+        listed = self._native.listed_hosts()
+        if listed == self._listed:
+            return
+        self._listed = listed
+        if not self._save(LISTED, lambda fd: os.write(fd, listed), "the next start takes stopped hosts for lost"):
+            with contextlib.suppress(OSError):  # the old file may say that a host has left, which has returned since
+                self._files.remove(self._files.find(LISTED))
 
     def claim_spares(self) -> None:
         """Read the spares of this host's former workers, and remove their files. Call it before the node starts."""
@@ -58,6 +81,7 @@ class HostFiles:
 
     def save_hosts(self) -> None:
         """Replace the list of hosts. Call it before the handoff, because a successor may start during that."""
+        self._list_ends = None
         has_hosts, _ = self._native.host_files()
         if self._seeks_hosts and has_hosts:
             self._save(HOSTS, self._native.save_hosts, "the next start may miss sessions until all hosts have joined")
@@ -65,15 +89,17 @@ class HostFiles:
             self._remove_list()
 
     def save_spares(self) -> None:
-        """Save the spares, if there are any. Call it after the node has closed."""
+        """Save the spares, if there are any. Call it after the handoff."""
         _, has_spares = self._native.host_files()
         if has_spares:
             self._save(SPARES, self._native.save_spares, "set values that find no room elsewhere are lost")
 
-    def _save(self, suffix: str, write: Callable[[int], object], consequence: str) -> None:
+    def _save(self, suffix: str, write: Callable[[int], object], consequence: str) -> bool:
         try:
             with self._files.created(suffix) as partial:
                 write(partial.fd)
                 partial.complete()
         except expected(OSError, MemoryError) as error:
             log.warning("A file in %s can't be written (%s), so %s", self._files.folder, str(error), consequence)
+            return False
+        return True

@@ -6,6 +6,7 @@
     FLEET.MASTER.TAG.journal        a sentinel of the journal (journal_folder.py)
     FLEET.MASTER.RANDOM.rejected    of no use to the last worker that tried; kept until the next snapshot
     FLEET.MASTER.last.hosts         the other hosts at the last stop (host_files.py)
+    FLEET.MASTER.last.listed        which hosts of PEERS have had a worker, and how they have gone
     FLEET.MASTER.RANDOM.spares      set values that a worker has also handed off
     witness.any.RANDOM.partial      empty; releases up to 0.8.0 remove it as abandoned, which voids those spares
 
@@ -35,9 +36,10 @@ from .._servers import SERVERS
 ANY_MASTER = "any"
 SNAPSHOT = ".snapshot"
 HOSTS = ".hosts"
+LISTED = ".listed"
 SPARES = ".spares"
 WITNESS = "witness."
-SUFFIXES = SNAPSHOT, HOSTS, SPARES, ".partial", ".journal", ".rejected"
+SUFFIXES = SNAPSHOT, HOSTS, LISTED, SPARES, ".partial", ".journal", ".rejected"
 WAIT_S = 20.0  # the longest wait for another process's lock; servers commonly kill a worker after 30 s
 POLL_S = 0.005
 ABANDONED_S = 600.0  # the age at which a partial file counts as abandoned
@@ -224,8 +226,8 @@ class SnapshotFiles:
         if suffix == SNAPSHOT:
             self.remove(self.find(".rejected"))
         path = self.folder / f"{self.fleet}.{self.next_master()}.{secrets.token_hex(8)}.partial"
-        if suffix == HOSTS:
-            final = path.with_suffix("").with_suffix(f".last{HOSTS}")
+        if suffix in (HOSTS, LISTED):
+            final = path.with_suffix("").with_suffix(f".last{suffix}")
         else:
             final = path.with_suffix(suffix)
         fd = self._create(path, os.O_EXCL)

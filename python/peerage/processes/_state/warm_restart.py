@@ -24,7 +24,9 @@ from .._masters import vouch_for
 from .._role import Role
 from .._servers.base import Heartbeat
 from .._shortage import as_engine_error, is_shortage
+from .._shutdown import shutdown
 from .custody import JOURNAL_FILLING, JOURNAL_OFF, JOURNAL_WHOLE, Custody
+from .early_leave import EarlyLeave
 from .heartbeat_keeper import HeartbeatKeeper
 from .host_files import HostFiles
 from .journal_folder import JournalFolder
@@ -41,6 +43,7 @@ log = logging.getLogger("peerage")
 DRAIN_S_MAX = 5.0  # the longest handoff, as in the engine, unless it goes to successors
 TAKEOVER_S = 3.0  # the wait until a worker that has claimed the snapshots owns their keys
 FILLING_S = 10.0  # the wait until the journal has what a guest has restored
+TICK_S = 1.0  # `catch_up` is called this often, so it may notice a stop this late
 POLL_S = 0.005
 STEP_BACK_POLL_S = 0.05
 
@@ -75,6 +78,9 @@ class WarmRestart:
         self._site: ApplicationSite | None = None
         self._keeper = HeartbeatKeeper(native)
         self._step_back: StepBack | None = None  # while the state is STEPPED_BACK
+        self._has_noticed_stop = False
+        self._closing = greenlets.Wakeup()
+        self._early_leave: EarlyLeave | None = None  # once half of the graceful timeout has passed
         self._successors: Successors | None = None  # of a worker that has a master
         self._host_files: HostFiles | None = None  # of a worker that can save files
         self.stranded: StrandedWrites | None = None
@@ -180,6 +186,7 @@ class WarmRestart:
     def _read_host_files(self, files: SnapshotFiles) -> None:
         host_files = HostFiles(self._native, files, bool(self._settings.get("peers")) or self._has_redis)
         host_files.read_hosts()
+        host_files.read_listed()
         if files.master and not self._role.is_guest:
             self._host_files = host_files
             if self._custody().has_access:
@@ -216,12 +223,14 @@ class WarmRestart:
         """Renew this node's files, and restore the snapshots that members have left since the last call."""
         if self._is_stopped():  # the callback thread must not wait for `close`
             return
+        self._notice_stop()
         with self._lock:
             if self._state is not State.STOPPED and (places := self._places()):
                 self._roster.make()
                 self._keep_journal(places[0])
             if self._state is not State.STOPPED and self._host_files:
                 self._host_files.expire()
+                self._host_files.save_listed()
             if self._state is not State.STOPPED and self._site:
                 self._site.set_claimed(self._custody().has_access or not is_apart(self._native))
             if self._state is not State.STOPPED and self.is_due():
@@ -299,7 +308,7 @@ class WarmRestart:
         The heartbeat's thread calls it, and must not wait for a restore or a close."""
         if self._lock.acquire(False):
             try:
-                if not self._is_stopped():
+                if not self._is_stopped() and not self._early_leave:
                     self._follow(heartbeat.is_overdue())
             finally:
                 self._lock.release()
@@ -309,13 +318,45 @@ class WarmRestart:
 
     def _follow(self, is_overdue: bool) -> None:
         if is_overdue and (self._step_back or self._custody().journal != JOURNAL_WHOLE):
-            self._state = State.STEPPED_BACK
-            self._step_back = self._step_back or StepBack(self._native, self._places())
-            self._step_back.go_on(self._custody().pushes_taken)
+            if not self._step_back:
+                log.warning("gunicorn is about to time this worker out: it hands its entries off")
+            self._stepped_back().go_on(self._custody().pushes_taken)
         elif self._step_back:
             self._state = State.RUNNING
             self._step_back.undo(self._claim_all)
             self._step_back = None
+
+    def _stepped_back(self) -> StepBack:
+        self._state = State.STEPPED_BACK
+        self._step_back = self._step_back or StepBack(self._native, self._places())
+        return self._step_back
+
+    # -- a stop beside open requests -------------------------------------------------------------
+
+    def _notice_stop(self) -> None:
+        """Start the clock of the graceful timeout, if the server has told this worker to stop."""
+        process = self._role.process
+        if self._has_noticed_stop or self._role.is_guest or process.kind != "worker" or process.in_development:
+            return
+        if self._is_used and shutdown.is_stopping():
+            with contextlib.suppress(RuntimeError):  # no more threads
+                greenlets.start_thread("early-leave", self._leave_early, shutdown.grace.timeout / 2)
+                self._has_noticed_stop = True
+
+    def _leave_early(self, half_s: float) -> None:
+        """Wait for half of the graceful timeout, and then protect the entries until the node closes."""
+        pause_s = max(half_s - TICK_S, half_s / 2)
+        while not self._closing.wait(pause_s):
+            pause_s = STEP_BACK_POLL_S
+            with self._lock:
+                if self._is_stopped() or not self._custody().has_access:
+                    return
+                if not self._early_leave:
+                    places = self._places()
+                    volatile = places[0] if self._may_lose(places) else None
+                    self._early_leave = EarlyLeave(self._native, self._host_files, volatile, half_s)
+                if self._early_leave.is_needed():
+                    self._early_leave.go_on(self._stepped_back())
 
     # -- saving ----------------------------------------------------------------------------------
 
@@ -337,17 +378,23 @@ class WarmRestart:
         with self._lock:
             state = self._state
             self._state = State.STOPPED
+            self._closing.set()
+            if state is not State.STOPPED and self._host_files:
+                self._host_files.save_listed()
+            if self._early_leave and self._early_leave.has_handed_off:  # what it still has may be outdated
+                self._native.close(drain_ms)
+                return
             places = []
             if state is not State.STOPPED and drain_ms and self._custody().has_access:
                 places = self._places()
             may_save = not self._role.is_guest or self._guest_may_save(state)
             writable = [files for files in places if files.master and may_save]
-            may_lose = bool(places) and self._role.is_served and not places[0].is_durable and not self._has_redis
+            may_lose = self._may_lose(places)
             if not writable and not (places and self._journal) and not may_lose:
                 self._native.close(drain_ms)
                 return
             with signals_deferred():
-                if self._host_files:
+                if self._host_files and not self._early_leave:
                     self._host_files.save_hosts()
                 if self._successors and state is State.RUNNING and drain_ms >= DRAIN_S_MAX * 1000:
                     self._successors.hand_off()
@@ -363,6 +410,10 @@ class WarmRestart:
                     self._native.close(0)
                     self._host_files.save_spares()
             self._native.close(0 if is_kept or writable else _ms_left(until))
+
+    def _may_lose(self, places: list[SnapshotFiles]) -> bool:
+        """Return whether the set values end with the server, unless another worker stays."""
+        return bool(places) and self._role.is_served and not places[0].is_durable and not self._has_redis
 
     def _guest_may_save(self, state: State) -> bool:
         """Return whether a guest may write a snapshot: there is no worker, and it could read all that was stored."""

@@ -1,0 +1,142 @@
+"""Hosts stop while each has a request that never ends. The test decides when their workers are killed."""
+
+import json
+import os
+import signal
+import socket
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from rig import Process, try_fetch, until
+from rig.hosts import Hosts, why_not
+
+from peerage.processes._pipes import peek
+
+PORT = 8000
+KEYS = 200
+GUNICORN = f"gunicorn -b 0.0.0.0:{PORT} -t 0 --graceful-timeout 600"
+SERVERS = {
+    "sync": f"{GUNICORN} streaming_site:wsgi",
+    "gthread": f"{GUNICORN} --threads 2 streaming_site:wsgi",
+    "gevent": f"{GUNICORN} -k gevent streaming_site:wsgi",
+    "uvicorn_worker": f"{GUNICORN} -k uvicorn_worker.UvicornWorker streaming_site:asgi",
+    "uvicorn": f"uvicorn --host 0.0.0.0 --port {PORT} streaming_site:asgi",
+}
+# peerage believes in a short graceful timeout, and gunicorn keeps its long one.
+AT_IMPORT = """
+from peerage.processes._servers import base, gunicorn
+gunicorn.grace_before_kill = lambda timeout: base.grace_before_kill(timeout / 60)
+"""
+
+
+class Site:
+    """Runs a server with one worker on each host."""
+
+    def __init__(self, hosts, env, folder, stack):
+        self._hosts = hosts
+        self._env = env | {"PEERS": hosts.peers, "AT_IMPORT": AT_IMPORT}
+        self._folder = folder
+        self._stack = stack
+        self._hub = stack.enter_context(ThreadPoolExecutor(1, initializer=hosts.enter_hub))
+        self.servers = {}
+
+    def folder(self, host):
+        return self._folder / str(host)
+
+    def start(self, kind, hosts):
+        for host in hosts:
+            folder = self.folder(host)
+            folder.mkdir(exist_ok=True)
+            address = self._hosts.address(host)
+            env = self._env | {"PEER_LISTEN": address, "PEER_ADVERTISE_ADDR": address, "PEER_STATE_DIR": "state"}
+            command = self._hosts.command(host, sys.executable, "-m", *SERVERS[kind].split())
+            server = Process(command, env | {"HOME": str(folder)}, folder / "log", cwd=folder, start_new_session=True)
+            self.servers[host] = self._stack.enter_context(server)
+        until(lambda: all(self.get(host, "/owners") == len(hosts) for host in hosts))
+
+    def get(self, host, path):
+        answer = until(lambda: self._hub.submit(try_fetch, PORT, path, host=self._hosts.address(host)).result())
+        return json.loads(answer.body)[1]
+
+    def open(self, host, path):
+        client = self._hub.submit(socket.create_connection, (self._hosts.address(host), PORT)).result()
+        self._stack.enter_context(client)
+        client.sendall(f"GET {path} HTTP/1.1\r\nHost: shop\r\n\r\n".encode())
+        assert client.recv(1)
+
+    def stop(self, hosts):
+        for host in hosts:
+            self.open(host, "/stream")
+        for host in hosts:
+            self.servers[host].terminate()
+
+    def use_cache_in_stream(self, host):
+        (self.folder(host) / "go").touch()
+        found = self.folder(host) / "found"
+        return until(lambda: found.exists() and found.read_text())
+
+    def kill(self, hosts):
+        for host in hosts:
+            os.killpg(self.servers[host].pid, signal.SIGKILL)
+        for host in hosts:
+            self.servers[host].close()
+
+
+@pytest.fixture
+def site(peer_env, tmp_path, stack):
+    if why_not():
+        pytest.skip(why_not())
+    hosts = Hosts(3)
+    stack.callback(hosts.close)
+    return Site(hosts, peer_env(), tmp_path, stack)
+
+
+@pytest.mark.parametrize("kind", SERVERS)
+def test_a_scale_down_loses_nothing_and_counts_as_graceful(site, kind):
+    site.start(kind, range(3))
+    site.get(2, f"/fill/0/{KEYS}")
+    site.stop([0, 1])
+    until(lambda: site.get(2, "/owners") == 1)
+    assert site.use_cache_in_stream(0) == "[0, 0] loaded"
+    site.kill([0, 1])
+    until(lambda: site.get(2, "/stats")["hosts_missing"] == 2)
+    assert site.get(2, f"/check/0/{2 * KEYS}") == [0, 0]
+
+    site.servers[2].shut_down()
+    site.start(kind, [2])
+    until(lambda: site.get(2, "/stats")["hosts_missing"] == 2)
+    assert site.get(2, "/stats")["hosts_lost"] == 0
+
+
+@pytest.mark.parametrize("kind", SERVERS)
+def test_a_stop_of_all_hosts_loses_nothing(site, kind):
+    site.start(kind, range(3))
+    site.get(0, f"/fill/0/{KEYS}")
+    site.stop(range(3))
+    until(lambda: any(list(site.folder(host).glob("state/*.snapshot")) for host in range(3)))
+    for host in range(3):
+        assert site.use_cache_in_stream(host) == "[0, 0] loaded"
+    site.kill(range(3))
+    site.start(kind, range(3))
+    assert site.get(1, f"/check/0/{2 * KEYS}") == [0, 0]
+
+
+def test_a_worker_that_is_blocked_in_c_notices_its_stop(site):
+    site.start("sync", range(2))
+    site.open(0, "/query")
+    until((site.folder(0) / "waiting").exists)
+    site.servers[0].terminate()
+    until(lambda: site.get(1, "/owners") == 1)
+
+
+@pytest.mark.quick
+@pytest.mark.skipif(sys.platform != "linux", reason="needs tee")
+def test_a_look_into_a_pipe_takes_nothing_out(stack):
+    out, into = os.pipe()
+    stack.callback(os.close, out)
+    stack.callback(os.close, into)
+    assert peek(out) == b""
+    os.write(into, b"ab")
+    assert peek(out) == b"ab"
+    assert os.read(out, 10) == b"ab"
