@@ -2,10 +2,12 @@
 
 import json
 import os
+import shlex
 import signal
 import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 from rig import Process, try_fetch, until
@@ -22,12 +24,25 @@ SERVERS = {
     "gevent": f"{GUNICORN} -k gevent streaming_site:wsgi",
     "uvicorn_worker": f"{GUNICORN} -k uvicorn_worker.UvicornWorker streaming_site:asgi",
     "uvicorn": f"uvicorn --host 0.0.0.0 --port {PORT} streaming_site:asgi",
+    "granian": f"granian --host 0.0.0.0 --port {PORT} --interface asgi streaming_site:asgi",
+    "hypercorn": f"hypercorn -b 0.0.0.0:{PORT} --graceful-timeout 600 streaming_site:asgi",
+    "uwsgi": f"uwsgi --master -H {sys.prefix} --http-socket 0.0.0.0:{PORT} --worker-reload-mercy 600 "
+    "-w streaming_site:wsgi --hook-master-start 'unix_signal:15 gracefully_kill_them_all'",
 }
-# peerage believes in a short graceful timeout, and gunicorn keeps its long one.
+# peerage believes in a short graceful timeout, and the server keeps its long one.
 AT_IMPORT = """
-from peerage.processes._servers import base, gunicorn
+from peerage.processes._servers import base, gunicorn, hypercorn, uwsgi
 gunicorn.grace_before_kill = lambda timeout: base.grace_before_kill(timeout / 60)
+uwsgi.grace_before_kill = gunicorn.grace_before_kill
+hypercorn.grace_for_requests = lambda timeout: base.grace_for_requests(timeout / 60)
 """
+
+
+def command_of(kind):
+    program, *arguments = shlex.split(SERVERS[kind])
+    if program == "uwsgi":
+        return [Path(sys.executable).with_name(program), *arguments]
+    return [sys.executable, "-m", program, *arguments]
 
 
 class Site:
@@ -50,7 +65,7 @@ class Site:
             folder.mkdir(exist_ok=True)
             address = self._hosts.address(host)
             env = self._env | {"PEER_LISTEN": address, "PEER_ADVERTISE_ADDR": address, "PEER_STATE_DIR": "state"}
-            command = self._hosts.command(host, sys.executable, "-m", *SERVERS[kind].split())
+            command = self._hosts.command(host, *command_of(kind))
             server = Process(command, env | {"HOME": str(folder)}, folder / "log", cwd=folder, start_new_session=True)
             self.servers[host] = self._stack.enter_context(server)
         until(lambda: all(self.get(host, "/owners") == len(hosts) for host in hosts))
@@ -119,6 +134,19 @@ def test_a_stop_of_all_hosts_loses_nothing(site, kind):
         assert site.use_cache_in_stream(host) == "[0, 0] loaded"
     site.kill(range(3))
     site.start(kind, range(3))
+    assert site.get(1, f"/check/0/{2 * KEYS}") == [0, 0]
+
+
+def test_a_request_that_outlasts_the_other_hosts_keeps_its_writes(site):
+    site.start("sync", range(2))
+    site.get(0, f"/fill/0/{KEYS}")
+    site.stop([0])
+    until(lambda: site.get(1, "/owners") == 1)
+    site.servers[1].shut_down()
+    until(lambda: list(site.folder(0).glob("state/*.snapshot")))
+    site.use_cache_in_stream(0)
+    site.kill([0])
+    site.start("sync", range(2))
     assert site.get(1, f"/check/0/{2 * KEYS}") == [0, 0]
 
 

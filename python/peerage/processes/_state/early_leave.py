@@ -37,14 +37,12 @@ class EarlyLeave:
         self._head_start_ends = time.monotonic() + min(left_s / 3, HEAD_START_S_MAX)
         self._has_begun = False
         self._has_drained = False
-        self.has_handed_off = False
+        self._has_handed_off = False
         if host_files:
             host_files.save_hosts()
 
     def is_needed(self) -> bool:
         """Return whether there is anything to do. While the journal has the set values, a kill loses none."""
-        if self.has_handed_off:
-            return False
         return self._has_begun or Custody.of(self._native).journal != JOURNAL_WHOLE
 
     def go_on(self, step_back: StepBack) -> None:
@@ -59,7 +57,7 @@ class EarlyLeave:
             if self._lets_others_go_first(heirs):
                 return
             self._drain()
-        if self.has_handed_off:
+        if heirs and self._has_handed_off:  # once they have left too, the open requests write to this node again
             return
         step_back.keep_snapshot(Custody.of(self._native).pushes_taken)
         if self._volatile:
@@ -73,6 +71,6 @@ class EarlyLeave:
 
     def _drain(self) -> None:
         self._has_drained = True
-        self.has_handed_off = self._native.drain(self._drain_ms)
+        self._has_handed_off = self._native.drain(self._drain_ms)
         if self._host_files:
             self._host_files.save_spares()

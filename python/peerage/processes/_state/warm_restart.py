@@ -381,9 +381,6 @@ class WarmRestart:
             self._closing.set()
             if state is not State.STOPPED and self._host_files:
                 self._host_files.save_listed()
-            if self._early_leave and self._early_leave.has_handed_off:  # what it still has may be outdated
-                self._native.close(drain_ms)
-                return
             places = []
             if state is not State.STOPPED and drain_ms and self._custody().has_access:
                 places = self._places()
