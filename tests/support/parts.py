@@ -15,6 +15,7 @@ TESTS = Path(__file__).resolve().parents[1]
 FULL = {
     "caches": "cache dependent functions keys results",
     "databases": "locks neighbours rows slices tables transactions",
+    "crossing": "crossing",
     "web": "apps demo integrations pages patches responses tenants",
     "fleet": "attacks fleet processes",
     "coordination": "leases messages owned",

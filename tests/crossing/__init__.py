@@ -1,0 +1,1 @@
+"""The test that crosses features. The head of test_crossing.py says what each file does."""

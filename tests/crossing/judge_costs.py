@@ -1,0 +1,53 @@
+"""The second judge: do the same requests, in sequence, cost more than on the last release?"""
+
+import dataclasses
+from collections import Counter
+from collections.abc import Iterator
+
+from crossing import exemptions
+from crossing.fleet import Fleet
+from crossing.model import Request
+from crossing.scenes import Scene
+
+# What a call may cost, as a multiple of its cost on the last release.
+LIMITS = {"runs": 1, "statements": 2, "stored bytes": 2}
+
+
+def totals(fleet: Fleet) -> dict[str, int]:
+    counts = [process("counts") for process in fleet.processes]
+    return {
+        "runs": sum(each["runs"] for each in counts),
+        "statements": fleet.database.statements(),
+        "stored bytes": sum(each["stored bytes"] for each in counts),
+    }
+
+
+def measure(fleet: Fleet, scenes: list[Scene]) -> Counter:
+    """Send the requests one by one, and return their costs by call and unit."""
+    costs = Counter()
+
+    def send(request: Request, units: list[str]) -> None:
+        if exemptions.applies(exemptions.MAY_COST_MORE, fleet, request):
+            return  # it would also change the cost of later requests
+        request = dataclasses.replace(request, delay_s=0, pause_s=0)
+        if fleet.configuration.process == "guest":  # when a guest hears of another's write is a matter of chance
+            request = dataclasses.replace(request, process=0)
+        before = totals(fleet)
+        fleet.serve([request])
+        after = totals(fleet)
+        costs.update({(request.call, unit): after[unit] - before[unit] for unit in units})
+
+    # Bytes are measured before the first write, because invalidated results are freed at no fixed time.
+    for scene in scenes:
+        for request in scene.before + scene.after:
+            send(request, list(LIMITS))
+    for scene in scenes:
+        for request in scene.before + scene.rush + scene.after:
+            send(request, ["runs", "statements"])
+    return costs
+
+
+def findings(costs: Counter, last_costs: Counter) -> Iterator[str]:
+    for (call, unit), cost in costs.items():
+        if cost > LIMITS[unit] * last_costs[call, unit]:
+            yield f"{cost} {unit} for {call}, where the last release has {last_costs[call, unit]}"
