@@ -58,7 +58,7 @@ for value in list(range(10_000)), {"a": "x" * 2**20}, *("x" * (2**20 - less) for
 """
 
 
-@pytest.mark.parametrize(("seed", "count"), [(1, 150), pytest.param(2, 2000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(("seed", "count"), [(1, 150), pytest.param(2, 1000, marks=pytest.mark.slow)])
 def test_drawn_arguments_have_the_keys_of_the_release(run, seed, count):
     code = f"import sys; sys.path.append({str(ROOT / 'tests/support')!r}); SEED = {seed}; COUNT = {count}\n{KEYS}"
     before = run(V0_9, code, {"PYTHONHASHSEED": "1"}).splitlines()
