@@ -1,7 +1,9 @@
 """The checks of `ignore_locks` and `around` under locks. They run inside a worker of box_office.py."""
 
+import asyncio
 import contextlib
 import os
+import threading
 import time
 
 import pytest
@@ -132,12 +134,28 @@ def renderings(name, visits, options):
         return sum(counted(page, RequestFactory().get(f"/{name}"))[1] for _ in range(visits))
 
 
+def responses_made(ignore_locks):
+    """Return how often ResponseCache calls its application for three requests that hold a lock."""
+    from peerage.integrations.responses import ResponseCache
+
+    async def application(scope, _receive, send):
+        body = str(ran(await orm.greenlet_spawn(sql, scope["db"], table.read))).encode()
+        headers = [(b"cache-control", b"max-age=3600"), (b"content-length", b"%d" % len(body))]
+        await send({"type": "http.response.start", "status": 200, "headers": headers})
+        await send({"type": "http.response.body", "body": body})
+
+    def visit(db):
+        scope = {"type": "http", "method": "GET", "scheme": "http", "path": f"/{table.name}", "db": db}
+        orm.await_only(site(scope | {"query_string": b"", "headers": []}, asyncio.Queue().get, asyncio.Queue().put))
+
+    table = Spare().edit()
+    site = ResponseCache(application, tables=True, ignore_locks=ignore_locks)
+    return sum(locked(visit)[1] for _ in range(3))
+
+
 # -- around ----------------------------------------------------------------------------------------------
 
 if not IS_DJANGO:
-    import asyncio
-    import threading
-
     from sqlalchemy.orm import scoped_session, sessionmaker
 
     scoped = scoped_session(sessionmaker(orm.engine), asyncio.current_task if orm.IS_ASYNC else threading.get_ident)
@@ -202,6 +220,19 @@ def around_loses_no_write_silently():
         with pytest.raises(RuntimeError, match="has ended its caller's transaction"), scoped_transaction() as db:
             sql(db, text)
             at_owner("SELECT max(n) FROM concert")
+
+
+@orm.cached(**AT_OWNER)
+def committing():
+    scoped.commit()
+
+
+def around_may_close_what_is_committed():
+    table = Spare()
+    with scoped_transaction() as db:
+        sql(db, table.bump)
+        committing()
+    assert alone(sql, table.read) == 1
 
 
 def around_times_out_on_its_callers_lock():

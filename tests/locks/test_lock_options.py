@@ -22,6 +22,10 @@ def test_the_options_under_a_lock(venue, library):
     [worker] = venue(library, "postgresql").fleet(1)
     for name in CHECKS:
         worker("check", f"option_checks.{name}")
+    if library != "django":
+        worker("check", "option_checks.around_may_close_what_is_committed")
+    if library == "async":
+        assert [worker("check", "option_checks.responses_made", ignores) for ignores in (False, True)] == [3, 1]
 
 
 def test_around_keeps_the_hub_from_a_blocking_driver(venue):
