@@ -121,7 +121,7 @@ class Run(Collector):
 
 def current() -> Run | None:
     """Return the run that the caller works for. A task that a run has begun may go on after it, and then has none."""
-    run = collecting.get()
+    run: Run | None = collecting.get()
     if run is not None and run.is_open:
         return run
     return None

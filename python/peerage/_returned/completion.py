@@ -99,5 +99,6 @@ def _sparing_transaction(session: Any, state: Any) -> contextlib.AbstractContext
     connection = session.connection(bind_arguments={"mapper": state.mapper})
     is_at_risk = connection.dialect.name == "postgresql" and not getattr(connection.connection, "autocommit", False)
     if is_at_risk:
-        return connection.begin_nested()
+        savepoint: contextlib.AbstractContextManager[object] = connection.begin_nested()
+        return savepoint
     return contextlib.nullcontext()

@@ -62,9 +62,7 @@ def inputs_of(node: Node, objects: Objects | None, ignored: list[object], sessio
 def _sessions() -> libraries.SessionAdapter[Any] | None:
     """Return the adapter for SQLAlchemy's sessions, or None if the program has none."""
     adapter: Any = libraries.BY_NAME[libraries.SQLALCHEMY].ages
-    if "sqlalchemy.sessions" in failures:
-        return None
-    return adapter
+    return None if "sqlalchemy.sessions" in failures else adapter
 
 
 class Inputs:

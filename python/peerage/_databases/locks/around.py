@@ -124,7 +124,7 @@ class _SeparateRun:
     def in_greenlet(self) -> Any:
         """Switch directly to a new greenlet and back, so that the hub runs only if the function waits (rule 9)."""
         import gevent  # type: ignore[import-untyped]
-        import greenlet
+        import greenlet  # type: ignore[import-untyped]
 
         child = greenlet.greenlet(self._context.run)
         try:

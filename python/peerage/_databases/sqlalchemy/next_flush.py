@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from sqlalchemy.engine import Dialect
-from sqlalchemy.orm import MANYTOONE, InstanceState, Session, attributes
+from sqlalchemy.orm import MANYTOONE, InstanceState, Session
+from sqlalchemy.orm.base import PASSIVE_NO_INITIALIZE
 
 from ..._patches import Changes
 from ..catalog.refresh import Database
@@ -77,7 +78,7 @@ def _of_row(state: Any) -> Iterator[Write]:
 
 def _has_changed(state: Any, name: str) -> bool:
     """Return whether an attribute may have a new value. A relation that is not loaded has no history."""
-    return name in state.mapper.relationships or state.get_history(name, attributes.PASSIVE_NO_INITIALIZE).has_changes()
+    return name in state.mapper.relationships or state.get_history(name, PASSIVE_NO_INITIALIZE).has_changes()
 
 
 @functools.lru_cache(maxsize=4096)

@@ -112,7 +112,7 @@ class Tracked(Transaction):
         return not self.has_ended and getattr(self.root(), "is_active", False)
 
     def _connection(self) -> Connection | None:
-        connection = getattr(self.root and self.root(), "connection", None)
+        connection: Connection | None = getattr(self.root and self.root(), "connection", None)
         if connection is None or connection.closed or connection.invalidated:
             return None
         return connection

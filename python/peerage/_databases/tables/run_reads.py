@@ -73,7 +73,8 @@ def current() -> Reads | None:
     """Return the `Reads` of the running cached function, or None if none with `tables=True` is running."""
     run = collecting.get()
     if run is not None and run.is_open:
-        return run.tables
+        reads: Reads | None = run.tables
+        return reads
     return None
 
 

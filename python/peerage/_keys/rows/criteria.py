@@ -62,7 +62,8 @@ def _name_of(step: Any) -> str:
     """Return the name of a class or relationship in a path. That of an alias would contain its address."""
     if isinstance(step, str):
         return step
-    return getattr(step, "key", None) or step.class_.__qualname__
+    name: str = getattr(step, "key", None) or step.class_.__qualname__
+    return name
 
 
 def _conditions_of(option: Any) -> dict[str, Any]:

@@ -49,7 +49,8 @@ class Model:
         """
         if self._has_slots:
             return attributes_of(row)
-        return row.__dict__.copy()
+        held: dict[str, Any] = row.__dict__
+        return held.copy()
 
     def context(self, row: Any) -> dict[str, Any]:
         """Return the entries of `loaded` that are no attributes: the database, and all that steers later loads."""
