@@ -75,3 +75,43 @@ def update_one_row_at_once():
     [is_cooperative] = orm.concurrently([lambda: update("spare0")])
     greenlets = gevent.joinall([gevent.spawn(update, "spare1") for _ in range(2)])
     return [str(each.exception) for each in greenlets if each.exception], is_cooperative
+
+
+@orm.cached(tables=True, ignore_locks=True)
+def waived_query(db, text):
+    return sql(db, text)
+
+
+def holder_passes_the_request_of_a_greenlet():
+    """A holder asks for the key for which a greenlet has just asked its owner. No greenlet may run meanwhile."""
+    import gevent
+
+    for number in range(40):  # the other worker owns about half of these keys
+        function = waived_query if number % 2 else query
+        text = f"SELECT n + {number} FROM spare0"
+        with transaction() as db:
+            sql(db, LOCK)
+            reader = gevent.spawn(alone, function, text)
+            gevent.sleep(0)
+            other = gevent.spawn(int)
+            assert function(db, text) == number
+            assert not other.ready()
+        reader.get()
+
+
+def holder_passes_the_request_of_a_task():
+    """A holder blocks its event loop, and asks for the key for which a task has just asked its owner."""
+
+    async def load():
+        return "loaded"
+
+    async def ask_twice(key):
+        reader = asyncio.create_task(orm.cache.aget_or_load(key, load, ttl=60, tables=True))
+        await asyncio.sleep(0)
+        with transaction() as db:
+            sql(db, LOCK)
+            assert orm.cache.get_or_load(key, lambda: "loaded", ttl=60, tables=True) == "loaded"
+        await reader
+
+    for number in range(20):
+        asyncio.run(ask_twice(f"key{number}"))

@@ -103,3 +103,9 @@ def test_a_commit_does_not_deadlock_a_worker_of_gevent(venue, library, kind, dri
     errors, is_cooperative = worker("check", "guest_checks.update_one_row_at_once")
     assert not errors, f"a worker deadlocked: {errors}"
     assert is_cooperative == cooperates
+
+
+@pytest.mark.parametrize(("options", "other"), [("gevent psycopg2", "greenlet"), ("psycopg2", "task")])
+def test_a_holder_does_not_wait_for_a_request_that_it_blocks(venue, options, other):
+    worker, _ = venue("sqlalchemy", "postgresql", options).fleet(2)
+    worker("check", f"guest_checks.holder_passes_the_request_of_a_{other}")

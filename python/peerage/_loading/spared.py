@@ -10,9 +10,11 @@ import functools
 from collections.abc import Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from .. import greenlets
 from .._changes import Place
 from .._databases.tables.invalidation import PREFIX, name_of
-from .._native import LOADS, SKIP_LOADS, STALE, Collector, Hit, Load, Node, header_of
+from .._native import LOADS, NO_WAIT, SKIP_LOADS, STALE, Collector, Hit, Load, Node, header_of
+from ..loops import in_loop
 from ..terms import Request
 from .answers import Failure, Verdict
 from .steps import UNCOUNTED
@@ -87,6 +89,9 @@ async def _find_unwritten(
     found: dict[Hashable, Hit | Load | Failure] = {}
     found_origins = {}
     origins: Any = _Origins()
+    if not caller.is_async and (in_loop() or greenlets.is_hub_held.get()):
+        # It must not join the request of a task or greenlet, whose answer only the blocked loop or hub would read.
+        request = request._replace(flags=request.flags | NO_WAIT)
     answers = await caller.ask_batch(attempt.terms, list(places.values()), request, attempt.claims, origins)
     for key, answer in zip(places, answers, strict=True):
         if type(answer) is Load and attempt.written:
