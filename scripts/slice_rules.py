@@ -48,7 +48,7 @@ REMOVALS = {
         "obstacles[tables[number].name] = _why_uncut(number, ties, occurrences, tables, cuts)",
         "name = tables[number].name; numbers[name].remove(number); obstacles[name] = '' if numbers[name] else 'all'",
     ),
-    "1: no further mention": Removal(QUERIES, " or count != restrictions.count_mentions(self.text, name)", ""),
+    "1: no further mention": Removal(QUERIES, " or count != self.sql.mentions[name]", ""),
     "1: no view or routine": Removal(QUERIES, "if name in self._touched.indirect:", "if False:"),
     "1: no bare OR": Removal(TEXT, 'return "an OR without parentheses"', "pass"),
     "1: no comment": Removal(TEXT, 'return "a comment"', "pass"),
@@ -148,7 +148,8 @@ JOIN_REMOVALS = {
 # This runs in a worker. It gives a module's functions and constants their code from a changed source.
 REPLACE = """
 import ast, gc, importlib, pathlib, types
-from peerage._databases.sql import restrictions
+from peerage._databases.catalog.refresh import databases_of
+from peerage._databases.sql import facts
 from peerage._databases.tables.invalidation import sites
 
 SOURCES = {str(path): path.read_text() for path in pathlib.Path(peerage.__path__[0]).rglob("*.py")}
@@ -171,10 +172,10 @@ def replace(file, text, replacement, *, reads_catalog):
             each.__code__ = codes.get((each.__code__.co_name, each.__code__.co_firstlineno), each.__code__)
     queries = [each for each in tree.body if isinstance(each, ast.Assign) and isinstance(each.value, ast.JoinedStr)]
     exec(compile(ast.Module(queries, []), module.__file__, "exec"), vars(module))
-    restrictions._remembered_doubt_about.cache_clear()
+    facts.forget_all()
     for engine in engines.values():
         engine.clear_compiled_cache()
-    for database in [each for site in sites.values() for each in site.databases if reads_catalog]:
+    for database in [each for site in sites.values() for each in databases_of(site) if reads_catalog]:
         database.reading = None
 """
 

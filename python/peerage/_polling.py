@@ -9,6 +9,7 @@ import os
 import weakref
 from typing import Any
 
+from ._databases.catalog.refresh import catalogs_of
 from ._databases.catalog.touched_tables import Catalog
 from ._databases.polling.choice import Choice
 from ._databases.polling.poller import Poller
@@ -128,7 +129,7 @@ class PolledDatabase:
         return poller.report()
 
     def covers(self, table: str) -> bool:
-        if (catalogs := sites[self._node].catalogs()) != self._resolved[0]:
+        if (catalogs := catalogs_of(sites[self._node])) != self._resolved[0]:
             self._resolved = catalogs, self._choice.resolved(catalogs)
         return self._resolved[1].covers([table])
 

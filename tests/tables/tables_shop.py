@@ -142,10 +142,10 @@ def locks_beyond(line):
         locked.update(new)
         beyond.extend([last[0]] if "*" not in last[1] and not new <= last[1] else [])
 
-    def comparing(record, connection, text, transaction):
+    def comparing(record, connection, facts, transaction):
         compare()
-        needs_after = before(record, connection, text, transaction)
-        last[:] = text, record._last.reads
+        needs_after = before(record, connection, facts, transaction)
+        last[:] = facts.text, record._last.reads
         return needs_after
 
     with contextlib.closing(schemas.connect(KIND, WHERE)) as observer:

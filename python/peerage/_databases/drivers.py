@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
 from .._interruptions import expected, ignoring, is_interruption
+from .sql.transaction_effects import SNAPSHOT_LEVEL
 
 LIBPQ_IDLE = 0
 LIBPQ_ACTIVE = 1
@@ -201,6 +202,11 @@ class Driver(NamedTuple):
             [row] = cursor.fetchall()
         [value] = row.values() if isinstance(row, Mapping) else row
         return value
+
+
+def is_snapshot(isolation_level: object) -> bool:
+    """Return whether a transaction at this level misses what others have committed since it began."""
+    return bool(SNAPSHOT_LEVEL.search(repr(isolation_level)))
 
 
 def text_of(statement: object, connection: object) -> str:

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from .ages.withheld_results import Age
     from .catalog.refresh import Options
     from .moments import Moments
+    from .sql.facts import SqlFacts
     from .transactions.transaction import Transaction
 
 DJANGO, SQLALCHEMY = DATABASE_LIBRARIES.values()
@@ -73,7 +74,7 @@ class TableAdapter(Protocol[Record]):
     def record_for(self, connection: Any, /) -> Record | None:
         """Return a new object that tracks the tables of a connection, or None if its database is not watched."""
 
-    def note_unwatched(self, connection: Any, text: str, /) -> None:
+    def note_unwatched(self, connection: Any, sql: SqlFacts, /) -> None:
         """Handle a statement on a connection for which `record_for` has returned None."""
 
     def tables_of(self, row: object, /) -> Iterable[str]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import time
+import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -48,6 +49,17 @@ _READERS = {
     "mariadb": mysql.read_facts,
     "sqlite": sqlite.read_facts,
 }
+
+_databases: dict[Site, weakref.WeakSet[Database]] = {}
+
+
+def databases_of(site: Site) -> list[Database]:
+    return list(_databases.get(site, ()))
+
+
+def catalogs_of(site: Site) -> list[Catalog]:
+    """Return the last catalog that was read of each database."""
+    return [reading.catalog for database in databases_of(site) if (reading := database.reading) is not None]
 
 
 def read_facts(driver: Driver, *, is_in_transaction: bool) -> list[Fact]:
@@ -100,7 +112,7 @@ class Reading:
         self._distinct: dict[Touched, Touched] = {}
         self._outdated: set[str] = set()  # the statements that `replace_catalog` has taken out of `memo`
         self._characters = 0
-        self._has_forgotten = False  # true once `memo` has been emptied because it was full
+        self._has_forgotten = False  # true once `memo` has had no room for a statement
 
     def touched_by(self, sql: str, kind: Kind) -> Touched:
         if (found := self.memo.get(sql)) is None:
@@ -111,6 +123,9 @@ class Reading:
                 writes |= without(self._skipped, frozenset({HIDDEN}))
             reads = without(self._skipped, found.reads)
             found = found._replace(reads=reads, writes=writes, skips=reads != found.reads)
+            if len(sql) > MEMO_CHARACTERS_MAX:
+                self._has_forgotten = True
+                return found
             if self._characters > MEMO_CHARACTERS_MAX:
                 self.memo, self.plain, self._distinct, self._characters, self._has_forgotten = {}, {}, {}, 0, True
                 self._outdated = set()
@@ -170,7 +185,7 @@ class Database:
         self._doubts = 0
         self._unknown: set[str] = set()  # names that the catalog lacks, and that must not cause another reading
         self._temporary: list[frozenset[Fact]] = []
-        self.site.databases.add(self)
+        _databases.setdefault(self.site, weakref.WeakSet()).add(self)
 
     @property
     def is_unreadable(self) -> bool:
@@ -185,6 +200,12 @@ class Database:
             reading.plain = {}
             return None
         return reading
+
+    def current_keys(self) -> dict[str, Table]:
+        """Return the key columns of each table, or no tables while the schema is unknown."""
+        if (reading := self.current()) is None:
+            return {}
+        return reading.keys
 
     def is_due(self, sql: str) -> bool:
         """Return whether the catalog should be read before this statement is looked up."""

@@ -22,7 +22,6 @@ from django.db.models.sql.where import AND, WhereNode
 from ..._interruptions import expected
 from ..listeners import note_unfollowed_rows
 from ..slices.connection import ConnectionSlices
-from ..sql import restrictions
 from .transactions import tables_of
 
 PATCH = "django.slices"
@@ -150,7 +149,7 @@ class Statement:
             return None
         record = tables_of(connection)
         self._noted = self._compiled[0]
-        if record and restrictions.only_adds_comments(text, self._noted):
+        if record and record.slices and record.slices.only_adds_comments(text, self._noted):
             return record.slices
         return None
 

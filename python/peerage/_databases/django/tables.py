@@ -13,6 +13,7 @@ from ..._interruptions import ignoring
 from ..._keys.rows.prefetches import PREFETCHED
 from ..catalog.refresh import Database, Options
 from ..drivers import Fetched
+from ..sql.facts import SqlFacts
 from ..tables import run_reads
 from ..tables.connection import Connection
 from ..transactions.transaction import Transaction
@@ -43,7 +44,7 @@ class WatchedConnection(Connection[BaseDatabaseWrapper]):
         return blocks_of_test_case(connection) > 0
 
     def execute(
-        self, execute: Callable[[], object], wrapper: CursorWrapper, sql: str, transaction: Transaction | None
+        self, execute: Callable[[], object], wrapper: CursorWrapper, sql: SqlFacts, transaction: Transaction | None
     ) -> object:
         """Run a statement, and then call `after`, whether the statement has succeeded or failed."""
         connection = wrapper.db
@@ -71,7 +72,7 @@ def record_for(connection: BaseDatabaseWrapper) -> WatchedConnection | None:
     return WatchedConnection(_databases.get(address) or _databases.setdefault(address, Database(_options)))
 
 
-def note_unwatched(_connection: BaseDatabaseWrapper, _text: str) -> None:
+def note_unwatched(_connection: BaseDatabaseWrapper, _sql: SqlFacts) -> None:
     """Do nothing, because either all of Django's databases are watched or none is."""
 
 

@@ -24,10 +24,10 @@ from ..._interruptions import INTERRUPTIONS, expected, ignoring, is_interruption
 from ..._native import collecting
 from ..._patches import failures, install
 from .. import own_invalidations
-from ..drivers import Driver, LostConnection, text_of
+from ..drivers import Driver, LostConnection, is_snapshot, text_of
 from ..listeners import guarded
 from ..moments import Moments, moments
-from ..sql.transaction_effects import is_snapshot
+from ..sql.facts import SqlFacts, facts_of
 from ..transactions.callers import keep_from_new_threads
 from ..transactions.invalidations import PastInvalidation, repeat
 from ..transactions.transaction import Transaction, note_query
@@ -366,26 +366,26 @@ class _ConnectionWatch:
     ) -> object:
         connection = context["connection"]
         if isinstance(sql, str):
-            text = sql
+            facts = facts_of(sql)
         else:
-            text = text_of(sql, connection.connection)
-        transaction = self._note_statement(connection, text)
+            facts = facts_of(text_of(sql, connection.connection))
+        transaction = self._note_statement(connection, facts)
         try:
             if tables := self._tables or (LIBRARY.tables and self.tables_of(connection)):
                 if collecting.get() is not None:
-                    tables.note_parameters(text, params)
+                    tables.note_parameters(facts, params)
                 try:
-                    needs_after = tables.before(connection, text, transaction)
+                    needs_after = tables.before(connection, facts, transaction)
                 except LostConnection as lost:
                     with connection.wrap_database_errors:
                         raise lost.error from None
                 if needs_after:
                     statement = functools.partial(execute, sql, params, many, context)
-                    return tables.execute(statement, context["cursor"], text, transaction)
+                    return tables.execute(statement, context["cursor"], facts, transaction)
             return execute(sql, params, many, context)
         except BaseException as error:
             if self._tables is not None and isinstance(error, INTERRUPTIONS) and not expected():
-                self._tables.recover(connection, text, transaction, error)
+                self._tables.recover(connection, facts, transaction, error)
             if transaction is not None:
                 guarded(transaction.note_failed_statement)()
             raise
@@ -397,7 +397,7 @@ class _ConnectionWatch:
         return self._tables
 
     @guarded
-    def _note_statement(self, connection: BaseDatabaseWrapper, sql: str) -> _Atomic | None:
+    def _note_statement(self, connection: BaseDatabaseWrapper, sql: SqlFacts) -> _Atomic | None:
         if (transaction := self.transaction(connection)) is None:
             note_query(None)
             return None

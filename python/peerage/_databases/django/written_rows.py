@@ -10,7 +10,6 @@ from ..slices.keys import VALUES_MAX
 from ..slices.occurrences import UNKNOWN, Occurrence, plain_name
 from ..slices.returning import Returning
 from ..slices.writes import Insert
-from ..sql import restrictions
 from .statements import Statement, conditions_of, guard
 
 
@@ -65,15 +64,16 @@ class ChangeStatement(Statement):
         return result and cursor.cursor  # psycopg returns its cursor, which the application's wrappers may look at
 
     def _take(self, slices: ConnectionSlices) -> Returning | None:
+        sql = slices.facts_of(self._noted)
         query = self.compiler.query
         meta = query.get_meta().concrete_model._meta
         name = plain_name(meta.db_table)
         assigned = [field.column for field, _, _ in getattr(query, "values", ())]
         # A DELETE moves its conditions into a subquery if they join, or use its own table. A row that another
         # transaction has just changed need not meet them any more.
-        has_moved = not assigned and restrictions.count_mentions(self._noted, name) > 1
+        has_moved = not assigned and sql.mentions[name] > 1
         where = Occurrence(name, [] if has_moved else conditions_of(self.compiler, query.where, query.base_table))
         change = slices.take_change(self._noted, where, [each.column for each in meta.local_concrete_fields], assigned)
         if change is None:
             return None
-        return Returning(change, self._noted, has_one_condition=len(list(query.where.leaves())) == 1)
+        return Returning(change, sql, has_one_condition=len(list(query.where.leaves())) == 1)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from ... import greenlets
 from ..catalog.touched_tables import Touched
-from ..sql.locks import Lock, leaves_tables_locked, level_set_by
+from ..sql.facts import SqlFacts
+from ..sql.locks import Lock
 from ..transactions.transaction import Transaction
 from .cooperation import is_cooperative
 from .holders import Holder, StandIn, hold, release
@@ -50,19 +51,19 @@ class ConnectionLocks:
             blocks_hub=self.blocks_hub,
         )
 
-    def note_mysql_statement(self, text: str) -> None:
+    def note_mysql_statement(self, sql: SqlFacts) -> None:
         """Follow LOCK TABLES, which also holds in autocommit mode, and makes the runs of all other callers wait."""
         earlier = self._table_lock
-        if leaves_tables_locked(text, were_locked=earlier is not None):
+        if sql.leaves_tables_locked[earlier is not None]:
             self._table_lock = hold(earlier.transaction if earlier else StandIn(self))
             self._table_lock.note_lock(may_wait=True, hides_rows=True, blocks_hub=self.blocks_hub)
         elif earlier is not None:
             release(earlier.transaction)
             self._table_lock = None
 
-    def note_setting(self, text: str) -> bool:
+    def note_setting(self, sql: SqlFacts) -> bool:
         """Note a statement that may set the isolation level, and return whether it does."""
-        if (found := level_set_by(text)) is None:
+        if (found := sql.level_set) is None:
             return False
         is_serializable, is_lasting = found
         if is_lasting:

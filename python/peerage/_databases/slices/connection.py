@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping
 
 from ..catalog.touched_tables import Touched
-from ..sql import restrictions
+from ..sql.facts import SqlFacts, facts_of
 from .keys import Table
 from .lookups import Pauses
 from .occurrences import Occurrence
@@ -28,20 +28,20 @@ class ConnectionSlices:
         self._pauses = pauses
         self._written = Written()
         self._query: Query | None = None
-        self._write: tuple[str, Touched] | None = None
+        self._write: tuple[SqlFacts, Touched] | None = None
 
     # -- for tables/connection.py ------------------------------------------------------------------
 
-    def note_query(self, text: str, touched: Touched, written: frozenset[str], run: RunSlices) -> Query:
+    def note_query(self, sql: SqlFacts, touched: Touched, written: frozenset[str], run: RunSlices) -> Query:
         """Note a query of a cached function. `written` are the tables that its transaction has written so far."""
-        query = Query(text, touched, Setting(self._tables(), written, self._pauses, run.progress))
+        query = Query(sql, touched, Setting(self._tables(), written, self._pauses, run.progress))
         run.add_query(query)
         self._query = None if touched.writes else query
         return query
 
-    def note_write(self, text: str, touched: Touched) -> None:
+    def note_write(self, sql: SqlFacts, touched: Touched) -> None:
         self._written.add_statement(touched.writes)
-        self._write = text, touched
+        self._write = sql, touched
 
     def names(self) -> Mapping[str, frozenset[str]]:
         return self._written.names()
@@ -51,9 +51,27 @@ class ConnectionSlices:
 
     # -- for the adapters --------------------------------------------------------------------------
 
+    def facts_of(self, text: str) -> SqlFacts:
+        """Return the record of a text. That takes no lookup for a statement that is noted and not yet taken."""
+        return self._noted(text) or facts_of(text)
+
+    def only_adds_comments(self, sent: str, compiled: str) -> bool:
+        """Return whether a text is the statement that the ORM has compiled, with at most comments around it."""
+        if sent == compiled:
+            return True
+        sql = self._noted(sent) or self.facts_of(compiled)
+        return sql.commented == (sent, compiled) or sql.only_adds_comments(sent, compiled)
+
+    def _noted(self, text: str) -> SqlFacts | None:
+        if self._write is not None and self._write[0].text == text:
+            return self._write[0]
+        if self._query is not None and self._query.sql.text == text:
+            return self._query.sql
+        return None
+
     def take_query(self, text: str) -> Query | None:
         query, self._query = self._query, None
-        if query is not None and query.text is text:
+        if query is not None and query.sql.text == text:
             return query
         return None
 
@@ -73,10 +91,10 @@ class ConnectionSlices:
         That is so if a trigger or routine reaches the table too, or if the SQL text may write other rows than the ORM's
         query tree says. If a cascade reaches the table, only a write of no row spares it."""
         write, self._write = self._write, None
-        if write is None or write[0] is not text or name not in (touched := write[1]).writes:
+        if write is None or write[0].text != text or name not in (touched := write[1]).writes:
             return None
         table = self._tables().get(name)
-        if table is None or table.obstacle or not restrictions.is_simple_write(text):
+        if table is None or table.obstacle or not write[0].is_simple_write:
             return None
         if touched.has_calls:  # a routine may write whether or not the statement finds a row
             if name in touched.indirect:

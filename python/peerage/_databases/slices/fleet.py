@@ -19,6 +19,7 @@ import contextlib
 import json
 import weakref
 from collections.abc import Collection, Mapping
+from typing import Protocol
 
 from ... import greenlets
 from ..._changes import Change, Verb
@@ -30,7 +31,6 @@ from ..._warnings import warn_once
 from ...errors import text_of
 from ...keys import MARKS
 from ..catalog.facts import read_with
-from ..catalog.refresh import Database
 from ..catalog.typed_names import Matcher
 from ..drivers import Driver, LostConnection
 from ..tables.invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, Site, Writes
@@ -47,13 +47,17 @@ OLDER_RELEASE = (
 )
 
 
+class KeyedDatabase(Protocol):
+    def current_keys(self) -> Mapping[str, Table]: ...
+
+
 class SiteSlices:
     """Holds one node's state for following rows. It is the entry point to this package for the code in tables/."""
 
     def __init__(self, site: Site) -> None:
         self._site = site
         self._budget = Budget(self._count_members)
-        self._pauses = weakref.WeakKeyDictionary[Database, Pauses]()
+        self._pauses = weakref.WeakKeyDictionary[KeyedDatabase, Pauses]()
         self._met: set[int] = set()  # the ids of the workers whose version of peerage has been checked
         self._has_new_members = True
 
@@ -65,11 +69,8 @@ class SiteSlices:
     def for_run(self, skipped: Matcher) -> RunSlices:
         return RunSlices(skipped)
 
-    def for_connection(self, database: Database) -> ConnectionSlices:
-        return ConnectionSlices(
-            lambda: {} if (reading := database.current()) is None else reading.keys,
-            self._pauses.setdefault(database, Pauses()),
-        )
+    def for_connection(self, database: KeyedDatabase) -> ConnectionSlices:
+        return ConnectionSlices(database.current_keys, self._pauses.setdefault(database, Pauses()))
 
     def read_keys(self, driver: Driver, *, is_in_transaction: bool) -> dict[str, Table]:
         """Read the key columns of a database's tables. If that is not possible, log why and return no tables."""

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from ..catalog.touched_tables import Touched
 from ..catalog.typed_names import Matcher
 from ..drivers import Driver
-from ..sql import restrictions
+from ..sql.facts import SqlFacts
 from . import reasons
 from .cuts import Cut, Joined, own_cut, spread
 from .keys import NO_KEY, Table
@@ -64,8 +64,8 @@ class Query:
 
     `found` is safe at any time. An adapter narrows it by `explain` before the statement, and by `look_up` after it."""
 
-    def __init__(self, text: str, touched: Touched, setting: Setting) -> None:
-        self.text = text
+    def __init__(self, sql: SqlFacts, touched: Touched, setting: Setting) -> None:
+        self.sql = sql
         self._touched = touched
         self._setting = setting
         self.found: dict[str, list[Slices] | str] = dict.fromkeys(
@@ -120,9 +120,9 @@ class Query:
             return reasons.OWN_WRITE
         if name in self._touched.indirect:
             return reasons.INDIRECT
-        if not count or count != restrictions.count_mentions(self.text, name):
+        if not count or count != self.sql.mentions[name]:
             return reasons.MENTIONED
-        doubt = restrictions.doubt_about(self.text)
+        doubt = self.sql.doubt
         return doubt and reasons.DOUBTFUL.format(doubt)
 
     def _follow(self, name: str, cuts: list[tuple[Cut, Cut | None]]) -> None:

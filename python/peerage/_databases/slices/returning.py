@@ -23,7 +23,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
-from ..sql.write_clauses import Clauses, clauses_of
+from ..sql.facts import SqlFacts
+from ..sql.write_clauses import Clauses
 from .cursors import disguised
 from .keys import VALUES_MAX
 from .writes import Change
@@ -41,16 +42,16 @@ Guard = Callable[[], AbstractContextManager[object]]  # an adapter's handler for
 class Returning:
     """Holds the text that is sent in place of one statement, and reports what that has written."""
 
-    def __init__(self, change: Change, text: str, *, has_one_condition: bool) -> None:
+    def __init__(self, change: Change, sql: SqlFacts, *, has_one_condition: bool) -> None:
         self._change = change
-        self.original = text
-        self.text = text
+        self.original = sql.text
+        self.text = sql.text
         self._columns = change.unknown_columns()
         self._earlier = change.overwritten_columns()
         self._is_by_primary = has_one_condition and change.table.primary in change.restricted
         clauses = None
         if self._columns or self._earlier:
-            clauses = clauses_of(text)
+            clauses = sql.clauses
         self._has_own_rows = bool(clauses and clauses.returned)
         # Any statement that is left as it is may write the whole table, and its role may have no SELECT privilege.
         if clauses and change.is_bounded:

@@ -6,12 +6,9 @@ undo the other conditions.
 
 from __future__ import annotations
 
-import functools
 import re
 
 from .lexer import lex
-
-REMEMBERED_CHARACTERS_MAX = 10_000  # answers are cached only for a text of at most this length
 
 _LOGIC = re.compile(r"[();]|\b(?:or|and|where)\b")
 _COMMENT_START = re.compile(r"--|/\*")
@@ -20,30 +17,19 @@ _UPSERT = re.compile(r"\bdo\s+update\b")
 
 def count_mentions(text: str, table: str) -> int:
     """Count how often a text may name a table, also in strings. A name before a dot or after AS reads none."""
-    return (_count_mentions if len(text) > REMEMBERED_CHARACTERS_MAX else _remembered_mentions)(text, table)
-
-
-def _count_mentions(text: str, table: str) -> int:
     name = re.escape(table)  # it comes first in the pattern, because a search for a fixed start is much faster
     return len(re.findall(rf'{name}\b(?<!\w{name})(?<! as {name})(?<! as "{name})(?!"?\.| by\b)', text.casefold()))
-
-
-_remembered_mentions = functools.lru_cache(maxsize=2000)(_count_mentions)
 
 
 def doubt_about_joins(text: str) -> str:
     """Describe what in the text may cancel a condition in the ON of a join. Return "" if nothing can."""
     if " ON " not in text:
         return ""
-    return _doubt_about(text.replace(" ON ", " WHERE "))
+    return doubt_about(text.replace(" ON ", " WHERE "))
 
 
 def doubt_about(text: str) -> str:
     """Describe what in the text may cancel a condition of its WHERE clause. Return "" if nothing can."""
-    return (_doubt_about if len(text) > REMEMBERED_CHARACTERS_MAX else _remembered_doubt_about)(text)
-
-
-def _doubt_about(text: str) -> str:
     code, is_certain = lex(text, "postgresql")
     if not is_certain:
         return "a string whose end depends on a setting"
@@ -65,9 +51,6 @@ def _doubt_about(text: str) -> str:
             if "or" in levels[-1] and len(levels[-1]) > 1 and (len(levels) > 1 or "where" in levels[-1]):
                 return "an OR without parentheses"
     return ""
-
-
-_remembered_doubt_about = functools.lru_cache(maxsize=1000)(_doubt_about)
 
 
 def _has_inner_comment(text: str, code: str) -> bool:

@@ -39,7 +39,7 @@ _END = re.compile(
     r"\s*(?:(?:(?P<commit>commit|end)|rollback)(?:\s+(?:transaction|work))?[\s;]*"
     r"|xa\s+(?:commit|rollback)\b[^;]*;?\s*)"
 )
-_SNAPSHOT = re.compile("repeatable|serializable|snapshot", re.IGNORECASE)
+SNAPSHOT_LEVEL = re.compile("repeatable|serializable|snapshot", re.IGNORECASE)
 _ABOUT_LAST_STATEMENT = re.compile(r"\b(?:found_rows|row_count)\s*\(|@@\S{0,8}(?:warning|error)_count")
 
 
@@ -58,7 +58,7 @@ def effect_of(sql: str, database: str = "") -> tuple[Effect, str]:
         return CHANGE_ROWS
     if word not in _READING or ((word in ("with", "explain") or ";" in sql) and may_write(sql, database)):
         return WRITE
-    if word in ("set", "begin") and is_snapshot(sql):
+    if word in ("set", "begin") and SNAPSHOT_LEVEL.search(sql):
         return Effect.SNAPSHOT, ""
     return READ
 
@@ -68,11 +68,6 @@ def _code_of_control(sql: str, database: str = "") -> str:
     if sql.isascii() and not may_have_comment(sql):
         return sql.lower()
     return lex(sql, database or ("mysql" if "#" in sql else ""))[0]
-
-
-def is_snapshot(isolation_level: object) -> bool:
-    """Return whether a transaction at this level misses what others have committed since it began."""
-    return bool(_SNAPSHOT.search(repr(isolation_level)))
 
 
 def begins(sql: str) -> bool:

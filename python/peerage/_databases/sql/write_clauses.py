@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import functools
 import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
 from .lexer import lex
-from .restrictions import REMEMBERED_CHARACTERS_MAX
 
 _NAME = r'(?:"[^"%]+"|\w+)'
 _TARGET = re.compile(rf"(?:UPDATE|DELETE FROM) ((?:{_NAME}\.)?{_NAME}) (?=(?:SET|USING|WHERE) )")
@@ -26,10 +24,6 @@ class Clauses(NamedTuple):
 
 def clauses_of(text: str) -> Clauses | None:
     """Return the clauses of a statement, or None if it is no UPDATE or DELETE of a table without an alias."""
-    return (_clauses_of if len(text) > REMEMBERED_CHARACTERS_MAX else _remembered_clauses_of)(text)
-
-
-def _clauses_of(text: str) -> Clauses | None:
     if (start := _TARGET.match(text)) is None:
         return None
     target = start[1]
@@ -44,9 +38,6 @@ def _clauses_of(text: str) -> Clauses | None:
     items = [text[first:last].strip(" ,") for first, last in zip(starts, [*starts[1:], None], strict=False)]
     names = [found[1] if (found := _OUTPUT.fullmatch(item)) else "" for item in items]
     return Clauses(target, bool(is_joined), tuple(names))
-
-
-_remembered_clauses_of = functools.lru_cache(maxsize=1000)(_clauses_of)
 
 
 def _outer_marks(code: str, start: int) -> Iterator[re.Match[str]]:

@@ -8,8 +8,7 @@ from sqlalchemy.engine import Connection, Dialect
 from sqlalchemy.pool import PoolProxiedConnection
 
 from ..._interruptions import expected, ignoring
-from ..drivers import Driver, LostConnection
-from ..sql.transaction_effects import is_snapshot
+from ..drivers import Driver, LostConnection, is_snapshot
 
 if TYPE_CHECKING:
     from .tables import WatchedConnection

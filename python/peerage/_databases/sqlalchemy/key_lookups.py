@@ -19,7 +19,7 @@ from ..slices.lookups import PLACEHOLDERS
 from ..slices.returning import NOT_SERIALIZABLE
 from ..slices.unique_keys import UniqueKey
 from ..slices.writes import Change
-from ..sql.write_clauses import clauses_of
+from ..sql.facts import SqlFacts
 from .connections import driver_of
 from .statements import Aborted
 
@@ -99,9 +99,9 @@ def counts_all_rows(context: Any) -> bool:
     return bool(context.dialect.supports_sane_multi_rowcount)
 
 
-def lookup_for(context: Any, change: Change, conditions: int) -> Lookup | None:
+def lookup_for(context: Any, sql: SqlFacts, change: Change, conditions: int) -> Lookup | None:
     """Return the lookup for a statement with so many conditions, or None if it needs none, or can have none."""
-    clauses = clauses_of(context.statement)
+    clauses = sql.clauses
     count = len(context.compiled_parameters)
     if not (clauses and change.unknown_columns() and context.dialect.paramstyle in PLACEHOLDERS) or count > VALUES_MAX:
         return None

@@ -17,15 +17,14 @@ from sqlalchemy.engine import URL, Connection, Dialect
 from ...processes._stacks import callers, package_of
 from ..catalog.refresh import Database, without
 from ..catalog.touched_tables import ALL
-from ..sql.lexer import first_word
+from ..sql.facts import SqlFacts
 from ..sql.names import words_of
-from ..sql.statement_kinds import Kind, kind_of
-from ..sql.transaction_effects import READ, effect_of
+from ..sql.statement_kinds import Kind
+from ..sql.transaction_effects import READ
 from ..sql.writes import scan
 from ..tables import unfollowed
 
 OPTION = "peerage_unwatched"  # the application sets this execution option to turn the warning off
-STATEMENTS_MAX = 1000  # each engine remembers at most this many statements that need no warning
 NAMES_MAX = 10_000  # each engine remembers at most this many names of temporary tables
 
 _BEFORE_NAME = "create", "global", "local", "temp", "temporary", "table", "if", "not", "exists"
@@ -63,11 +62,11 @@ def find(connection: Connection) -> OtherEngine | None:
     return _others.get(dialect)
 
 
-def is_migration(text: str) -> bool:
+def is_migration(sql: SqlFacts) -> bool:
     """Return whether this statement may change the database, and is being run by Alembic."""
     return (
         "alembic" in sys.modules
-        and kind_of(text) not in (Kind.QUERY, Kind.CONTROL)
+        and sql.kind not in (Kind.QUERY, Kind.CONTROL)
         and any(package_of(frame) == "alembic" for frame in callers(sys._getframe()))
     )
 
@@ -78,37 +77,35 @@ class OtherEngine:
     def __init__(self, database: Database) -> None:
         self.database = database
         self._has_reported = False
-        self._harmless: set[str] = set()
+        self._harmless = weakref.WeakSet[SqlFacts]()  # the statements that need no warning
         self._temporary: set[str] = set()  # the names of the temporary tables that this engine has made
 
-    def note_statement(self, connection: Connection, text: str) -> None:
-        if self._has_reported or text in self._harmless or connection.get_execution_options().get(OPTION):
+    def note_statement(self, connection: Connection, sql: SqlFacts) -> None:
+        if self._has_reported or sql in self._harmless or connection.get_execution_options().get(OPTION):
             return
-        followed = without(self.database.options.skipped, self._written_by(text))
+        followed = without(self.database.options.skipped, self._written_by(sql))
         if tables := frozenset(itertools.filterfalse(self.database.site.node.polls, followed)):
             self._has_reported = True
             unfollowed.note_unwatched_write(tables, unfollowed.calling_code(("peerage.", "sqlalchemy.", "sqlmodel.")))
         else:
-            if len(self._harmless) >= STATEMENTS_MAX:
-                self._harmless.clear()
-            self._harmless.add(text)
+            self._harmless.add(sql)
 
-    def _written_by(self, text: str) -> frozenset[str]:
+    def _written_by(self, sql: SqlFacts) -> frozenset[str]:
         """Return the tables that a statement writes, apart from temporary ones.
 
         If the watched engine has not read the catalog yet, the answer comes from the statement's text alone."""
-        kind = kind_of(text)
+        kind = sql.kind
         reading = self.database.reading
         if kind in (Kind.DEFINITION, Kind.DYNAMIC):
-            return self._changed_by_definition(first_word(text), words_of(text.casefold()))
-        if kind is Kind.CONTROL or effect_of(text) is READ:
+            return self._changed_by_definition(sql.first_word, words_of(sql.text.casefold()))
+        if kind is Kind.CONTROL or sql.effect is READ:
             return frozenset()
-        targets = scan(text, "", is_query=False, is_script=False).targets
+        targets = scan(sql.text, "", is_query=False, is_script=False).targets
         if reading is None:
             return targets - self._temporary
         if targets and not any(map(reading.catalog.knows, targets)):
             return frozenset()
-        writes = reading.catalog.touched_by(text, kind).writes
+        writes = reading.catalog.touched_by(sql.text, kind).writes
         if ALL in writes:
             return reading.catalog.tables
         return writes & reading.catalog.tables

@@ -23,7 +23,6 @@ from ..drivers import LostConnection
 from ..slices.connection import ConnectionSlices
 from ..slices.lookups import PLACEHOLDERS
 from ..slices.queries import Query
-from ..sql import restrictions
 from ..tables import run_reads
 from .connections import driver_of, record_of
 from .selects import Selects
@@ -104,18 +103,18 @@ def _on_statement(_cursor: object, text: str, *rest: Any) -> None:
         return
     with guard():
         record = record_of(context.root_connection).tables
-        if record is not None and record.slices is not None and _is_unchanged(context, text, rest[:-1]):
+        if record is not None and record.slices is not None and _is_unchanged(context, record.slices, text, rest[:-1]):
             _explain(context, shape, record.slices, text)
 
 
-def _is_unchanged(context: Any, text: str, parameters: Sequence[object]) -> bool:
+def _is_unchanged(context: Any, slices: ConnectionSlices, text: str, parameters: Sequence[object]) -> bool:
     """Return whether this is the context's own statement, and no listener has replaced it or its parameters."""
     if not hasattr(context, "statement"):  # SQLAlchemy is fetching a column's default before the statement
         return False
     # SQLAlchemy itself makes new SQL and parameters for each batch of a bulk insert, so a difference proves nothing.
     if context.execute_style.name == "INSERTMANYVALUES":
         return True
-    return restrictions.only_adds_comments(text, context.statement) and all(
+    return slices.only_adds_comments(text, context.statement) and all(
         each is context.parameters or each is context.parameters[0] for each in parameters
     )
 

@@ -27,6 +27,7 @@ from ..._patches import install
 from ..catalog.refresh import Database, Options
 from ..drivers import Fetched
 from ..listeners import calling, guarded
+from ..sql.facts import NO_STATEMENT, SqlFacts
 from ..tables import run_reads
 from ..tables.connection import Connection
 from ..tables.invalidation import ANY_WRITES
@@ -63,7 +64,7 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
     def __init__(self, database: Database, *, is_async: bool) -> None:
         super().__init__(database)
         self._is_async = is_async
-        self.last_text = ""
+        self.last_sql = NO_STATEMENT
         self.sessions: list[weakref.ref[Session]] = []  # the sessions that use this connection's current transaction
 
     def wait_for(self, function: Callable[[], object]) -> None:
@@ -95,9 +96,9 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
     def is_flushing_up_to(self, rows: list[object]) -> bool:
         return any(getattr(each(), "_flushing", False) and last_added(each()) in rows for each in self.sessions)
 
-    def follow(self, context: DefaultExecutionContext, sql: str, transaction: Transaction | None) -> None:
+    def follow(self, context: DefaultExecutionContext, sql: SqlFacts, transaction: Transaction | None) -> None:
         """Note a statement that is about to run. If `after` must be called for it, hook that into its `post_exec`."""
-        self.last_text = sql
+        self.last_sql = sql
         if collecting.get() is not None:
             # A context that only fetches a column's default or a sequence's value has no `parameters`.
             parameters = getattr(context, "parameters", ())
@@ -122,23 +123,27 @@ def record_for(connection: sqlalchemy.Connection) -> WatchedConnection | None:
     return WatchedConnection(database, is_async=connection.dialect.is_async)
 
 
-def note_unwatched(connection: sqlalchemy.Connection, text: str) -> None:
+def note_unwatched(connection: sqlalchemy.Connection, sql: SqlFacts) -> None:
     """Let a migration through another engine of a watched database invalidate everything, and report other writes."""
     if (other := other_engines.find(connection)) is None:
         return
-    if other_engines.is_migration(text):
+    if other_engines.is_migration(sql):
         record = record_of(connection)
         record.migration = record.migration or WatchedConnection(other.database, is_async=connection.dialect.is_async)
         record.migration.note_migration()
     else:
-        other.note_statement(connection, text)
+        other.note_statement(connection, sql)
 
 
 class _Statement:
     """Replaces the `post_exec` of a statement's context, to call `WatchedConnection.after` when the statement ends."""
 
     def __init__(
-        self, record: WatchedConnection, context: DefaultExecutionContext, sql: str, transaction: Transaction | None
+        self,
+        record: WatchedConnection,
+        context: DefaultExecutionContext,
+        sql: SqlFacts,
+        transaction: Transaction | None,
     ) -> None:
         self._record = record
         self._context = context
@@ -183,7 +188,7 @@ def _recover(connection: sqlalchemy.Connection, error: BaseException) -> None:
         transaction = None
         if record.transaction and record.transaction.is_open():
             transaction = record.transaction
-        tables.recover(connection, tables.last_text, transaction, error)
+        tables.recover(connection, tables.last_sql, transaction, error)
 
 
 # -- sessions --------------------------------------------------------------------------------------------

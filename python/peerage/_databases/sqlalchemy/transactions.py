@@ -27,10 +27,10 @@ from sqlalchemy.util import await_only
 
 from ..._interruptions import INTERRUPTIONS, ignoring, is_interruption
 from ..._patches import failures, install
-from ..drivers import Driver, Fate, text_of
+from ..drivers import Driver, Fate, is_snapshot, text_of
 from ..listeners import calling, guarded
 from ..moments import Moments
-from ..sql.transaction_effects import begins, ends, is_snapshot
+from ..sql.facts import facts_of
 from ..transactions.callers import followed, keep_from_new_threads
 from ..transactions.held_results import HeldResult
 from ..transactions.invalidations import PastInvalidation
@@ -231,10 +231,10 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
     except NotImplementedError:  # SQLAlchemy is initializing the dialect, on a special connection that has no `info`
         return note_query(None)
     if isinstance(given, str):
-        statement = given
+        sql = facts_of(given)
     else:
-        statement = text_of(given, connection.connection.driver_connection)
-    record.has_own_begin |= begins(statement)
+        sql = facts_of(text_of(given, connection.connection.driver_connection))
+    record.has_own_begin |= sql.begins
     if connection.get_transaction() is None:
         transaction = None
         note_query(None)
@@ -245,17 +245,17 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
             transaction.connect(connection, record)
         if record.level is None and followed and watchers.get() and not transaction.reads_snapshot:
             ask_for_level(connection, record)
-        transaction.note_statement(statement)
+        transaction.note_statement(sql)
     if LIBRARY.tables is not None and (tables := record.tables or tables_of(connection, record)) is not None:
-        tables.follow(context, statement, transaction)
+        tables.follow(context, sql, transaction)
     elif LIBRARY.tables is not None:
-        LIBRARY.tables.note_unwatched(connection, statement)
+        LIBRARY.tables.note_unwatched(connection, sql)
     if transaction is None:
         return
     # If a statement has raised the isolation level, that may last beyond this transaction, so ask the server again.
     if transaction.reads_snapshot:
         record.level = None
-    if transaction.writes and ends(statement, by_commit=True) and has_autocommit_on(connection):
+    if transaction.writes and sql.ends_by_commit and has_autocommit_on(connection):
         context.post_exec = functools.partial(  # type: ignore[method-assign]
             _after_own_commit, context.post_exec, transaction, connection
         )

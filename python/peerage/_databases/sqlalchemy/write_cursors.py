@@ -16,6 +16,9 @@ class Replacement(NamedTuple):
     text: str  # what is sent in place of `original`
     finish: Callable[[Any], Any]  # gets the driver's cursor afterwards, and returns the cursor to show
 
+    def applies_to(self, sent: str) -> bool:
+        return sent == self.original or only_adds_comments(sent, self.original)
+
 
 class WriteCursor:
     """Passes everything on to the driver's cursor, apart from the one statement that `replace` has announced."""
@@ -29,7 +32,7 @@ class WriteCursor:
 
     def execute(self, query: Any, *args: object, **kwargs: object) -> object:
         vars(self)["_shown"], replacement = self._real, self._replacement
-        if not (replacement and isinstance(query, str) and only_adds_comments(query, replacement.original)):
+        if not (replacement and isinstance(query, str) and replacement.applies_to(query)):
             return self._real.execute(query, *args, **kwargs)
         result = self._real.execute(query.replace(replacement.original, replacement.text, 1), *args, **kwargs)
         vars(self)["_replacement"] = None

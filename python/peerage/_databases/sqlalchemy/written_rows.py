@@ -20,6 +20,7 @@ from ..slices.cursors import disguised
 from ..slices.occurrences import UNKNOWN, plain_name
 from ..slices.returning import Returning
 from ..slices.writes import Change, Insert
+from ..sql.facts import SqlFacts, facts_of
 from .connections import has_autocommit_on
 from .key_lookups import counts_all_rows, lookup_for
 from .statements import From, conditions_of, conjuncts_of, guard, occurrence_of, sent_for
@@ -85,8 +86,11 @@ def explain_write(context: Any, write: Write, slices: ConnectionSlices, text: st
     else:
         where = occurrence_of(context, write.where)
         columns = [column.name for column in write.table.columns]
+        sql = slices.facts_of(text)
         if (change := slices.take_change(text, where, columns, write.assigned)) is not None:
-            _explain_change(context, write, change)
+            if text != context.statement:  # a listener has added a comment
+                sql = facts_of(context.statement)
+            _explain_change(context, sql, write, change)
 
 
 def _explain_insert(context: Any, write: Write, insert: Insert) -> None:
@@ -119,18 +123,18 @@ def _await_new_keys(context: Any, write: Write, insert: Insert) -> None:
         insert.finish()
 
 
-def _explain_change(context: Any, write: Write, change: Change) -> None:
+def _explain_change(context: Any, sql: SqlFacts, write: Write, change: Change) -> None:
     for column, values in _given(context, write):
         change.assign(column, values)
     if context.cursor is vars(context).get(CURSOR):
-        returning = Returning(change, context.statement, has_one_condition=write.conditions == 1)
+        returning = Returning(change, sql, has_one_condition=write.conditions == 1)
         finish = functools.partial(returning.finish, guard=guard)
         context.cursor.replace(Replacement(returning.original, returning.text, finish))
     elif not context.executemany or has_autocommit_on(context.root_connection):
         # In autocommit mode, no lock lasts from a lookup to the statement, so another writer could change the keys.
         change.finish()
     else:
-        lookup = lookup_for(context, change, write.conditions)
+        lookup = lookup_for(context, sql, change, write.conditions)
         if lookup is not None and context.isupdate:
             _After.add(context, lookup.after_update)
         elif lookup is not None:

@@ -17,8 +17,8 @@ from datetime import datetime, timezone
 from itertools import islice
 
 from ...usage import Usage
-from ..sql.clock import loads_session, reads_clock
-from ..sql.transaction_effects import READ, effect_of
+from ..sql.facts import SqlFacts
+from ..sql.transaction_effects import READ
 
 PARAMETERS_MAX = 1000  # the most parameters of one query that are looked at
 # A timestamp has a round distance from now if that distance is a multiple of a day, an hour, 15 minutes or a minute.
@@ -61,12 +61,12 @@ class ClockUse:
         """Note that a query has reached a view or routine that uses the present time."""
         self._is_certain = True
 
-    def note_query(self, text: str, parameters: object) -> None:
-        if self._is_certain or effect_of(text) is not READ:
+    def note_query(self, sql: SqlFacts, parameters: object) -> None:
+        if self._is_certain or sql.effect is not READ:
             return
-        self._is_certain = reads_clock(text)
+        self._is_certain = sql.reads_clock
         stamps = [stamp for value in islice(_values_of(parameters), PARAMETERS_MAX) for stamp in _stamps_of(value)]
-        if stamps and not loads_session(text):
+        if stamps and not sql.loads_session:
             self._note_times(stamps)
 
     def _note_times(self, stamps: list[float]) -> None:

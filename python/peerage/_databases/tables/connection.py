@@ -35,12 +35,9 @@ from ..drivers import Cursor, Driver, Fate, LostConnection
 from ..listeners import guarded
 from ..locks.connection import ConnectionLocks
 from ..moments import Moments, moments
-from ..sql import transaction_effects as effects
-from ..sql.lexer import code_of, first_word
-from ..sql.locks import Lock, blocks_readers, lock_of
-from ..sql.statement_kinds import Kind, kind_of, temporary_ddl_in
-from ..sql.system_catalog import changes_catalog, shows_catalog
-from ..sql.two_phase import step_of
+from ..sql.facts import NO_STATEMENT, SqlFacts, facts_of
+from ..sql.locks import Lock
+from ..sql.statement_kinds import Kind, temporary_ddl_in
 from ..transactions.transaction import Transaction
 from . import run_reads
 from .invalidation import NO_WRITES, Writes
@@ -127,22 +124,22 @@ class Connection(Generic[Handle]):
 
     # -- before a statement ------------------------------------------------------------------------
 
-    def before(self, connection: Handle, text: str, transaction: Transaction | None) -> bool:
+    def before(self, connection: Handle, sql: SqlFacts, transaction: Transaction | None) -> bool:
         """Note a statement that is about to run. Return whether the adapter must call `after` when it has run."""
-        needs_after = self._note_tables(connection, text, transaction)
+        needs_after = self._note_tables(connection, sql, transaction)
         if self._last.lock or not self._last.reads:
-            needs_after |= bool(self._note_locks(connection, text, transaction))
+            needs_after |= bool(self._note_locks(connection, sql, transaction))
         if transaction is not self._checked:
             self.check_level(connection, transaction)
-        if needs_after and self.writes.tables and self._may_commit(connection, text):
+        if needs_after and self.writes.tables and self._may_commit(connection, sql):
             self.announce()
         return needs_after
 
-    def _note_tables(self, connection: Handle, text: str, transaction: Transaction | None) -> bool:
+    def _note_tables(self, connection: Handle, sql: SqlFacts, transaction: Transaction | None) -> bool:
         # This is the fast path for a known statement outside of any cached function. A query needs no work there, and
         # neither does a write to tables that the transaction has written already. The path does not check whether the
         # catalog is still current, because the commit does that.
-        if collecting.get() is None and (reading := self.database.reading) and (known := reading.plain.get(text)):
+        if collecting.get() is None and (reading := self.database.reading) and (known := reading.plain.get(sql.text)):
             state = self._state
             written = self.writes.tables
             if known.writes:
@@ -152,22 +149,22 @@ class Connection(Generic[Handle]):
             if needs_nothing:
                 self._last = known
                 if known.writes and self.slices is not None:
-                    self.slices.note_write(text, known)
+                    self.slices.note_write(sql, known)
                 self.note_reads(connection, known.reads, None)
                 return False
         with Overhead():
-            touched = self._examine(connection, text, transaction)
+            touched = self._examine(connection, sql, transaction)
             self._last = touched
         self._sent_at = time.monotonic()
         if touched.writes:
-            self._note_writes(touched, transaction, text)
-            return not (self._state is State.MANAGED and effects.is_plain_write(text)) or self.is_in_test(connection)
+            self._note_writes(touched, transaction, sql)
+            return not (self._state is State.MANAGED and sql.is_plain_write) or self.is_in_test(connection)
         if touched is _PUT_OFF or (self.writes.tables and self._state is State.MANUAL):
             return True
-        may_end_or_begin = not touched.reads or ";" in text
-        return may_end_or_begin and (bool(self.writes.tables) or self._state is not State.IDLE or effects.begins(text))
+        may_end_or_begin = not touched.reads or ";" in sql.text
+        return may_end_or_begin and (bool(self.writes.tables) or self._state is not State.IDLE or sql.begins)
 
-    def _examine(self, connection: Handle, text: str, transaction: Transaction | None) -> Touched:
+    def _examine(self, connection: Handle, sql: SqlFacts, transaction: Transaction | None) -> Touched:
         """Return the tables of a statement, and report those that it reads to the running cached function."""
         reads = run_reads.note_statement()
         try:
@@ -175,25 +172,25 @@ class Connection(Generic[Handle]):
                 not self.writes.tables
                 and self.database.site.has_yet_to_join
                 and (
-                    (self.database.options.skipped is None and effects.is_plain_write(text))
-                    or self._look_up(connection, text, transaction).writes
+                    (self.database.options.skipped is None and sql.is_plain_write)
+                    or self._look_up(connection, sql, transaction).writes
                 )
             ):
                 # Join the other workers before the first write, so that this process is told of later migrations.
                 self.wait_for(self.database.site.join)
                 self.writes = NO_WRITES
-            touched = self._look_up(connection, text, transaction)
+            touched = self._look_up(connection, sql, transaction)
             if reads is not None and touched.lock is Lock.INSERT and self.is_flushing_up_to(reads.callers_rows):
                 reads = None
             if reads is not None:
                 reads.note_effects(touched)
-                if touched.reads_catalog or shows_catalog(text):
+                if touched.reads_catalog or sql.shows_catalog:
                     self._tell_of_catalog(reads, transaction)
             if touched.reads:
                 self.note_reads(connection, touched.reads, reads)
                 if reads is not None:
-                    tables = self._note_query(reads, connection, text, touched)
-                    self._tell(reads, connection, text, tables, transaction)
+                    tables = self._note_query(reads, connection, sql, touched)
+                    self._tell(reads, connection, sql, tables, transaction)
             return touched
         except expected() as error:
             warn_once(f"A statement counts for all tables, because watching it raised {type(error).__name__}")
@@ -201,76 +198,85 @@ class Connection(Generic[Handle]):
                 reads.run.withhold()
             return ANYTHING
 
-    def _note_query(self, reads: run_reads.Reads, connection: Handle, text: str, touched: Touched) -> frozenset[str]:
+    def _note_query(
+        self, reads: run_reads.Reads, connection: Handle, sql: SqlFacts, touched: Touched
+    ) -> frozenset[str]:
         """Report a query's rows and its line to the run, and return the tables that count for the result."""
-        tables = reads.resolve_skipped(self.database, text, touched)
+        tables = reads.resolve_skipped(self.database, sql, touched)
         query = None
         if self.slices is not None and reads.slices is not None:
-            query = self.slices.note_query(text, touched, self.writes.tables, reads.slices)
+            query = self.slices.note_query(sql, touched, self.writes.tables, reads.slices)
         if reads.sample is not None:
             reads.sample.note_query(tables, query, self.driver(connection).database)
         return tables
 
     def _look_up(
-        self, connection: Handle, text: str, transaction: Transaction | None, *, has_run: bool = False
+        self, connection: Handle, sql: SqlFacts, transaction: Transaction | None, *, has_run: bool = False
     ) -> Touched:
         """Return the tables of a statement, and read the catalog first if that is due."""
-        touched = self._look_up_tables(connection, text, transaction, has_run=has_run)
-        if touched is not _PUT_OFF and ALL not in touched.writes and changes_catalog(text):
+        touched = self._look_up_tables(connection, sql, transaction, has_run=has_run)
+        if touched is not _PUT_OFF and ALL not in touched.writes and sql.changes_catalog:
             return touched._replace(writes=touched.writes | {CATALOG})
         return touched
 
     def _look_up_tables(
-        self, connection: Handle, text: str, transaction: Transaction | None, *, has_run: bool
+        self, connection: Handle, sql: SqlFacts, transaction: Transaction | None, *, has_run: bool
     ) -> Touched:
         database = self.database
         redefines = self.writes.redefines
         reading = None if redefines else database.current()
-        if reading is not None and (found := reading.memo.get(text)) is not None and time.monotonic() <= reading.until:
+        if (
+            reading is not None
+            and (found := reading.memo.get(sql.text)) is not None
+            and time.monotonic() <= reading.until
+        ):
             return self._dated(found, reading.moment)
         driver = self.driver(connection)
-        if (kind := kind_of(text, driver.database)) is Kind.CONTROL:
-            if lock := lock_of(text, driver.database):
-                return Touched(lock=lock, blocks_readers=blocks_readers(code_of(text, driver.database)))
-            return self._committed_by(text)
+        if (kind := sql.kind_in[driver.database]) is Kind.CONTROL:
+            if lock := sql.lock_in[driver.database]:
+                return Touched(lock=lock, blocks_readers=sql.blocks_readers_in[driver.database])
+            return self._committed_by(sql)
         if kind in _WITHOUT_CATALOG:
             temporary = None
             if not redefines:
-                temporary = self._look_up_temporary(connection, text, transaction, has_run=has_run)
+                temporary = self._look_up_temporary(connection, sql, transaction, has_run=has_run)
             return temporary or _WITHOUT_CATALOG[kind]
-        is_due = not redefines and time.monotonic() > self._retry_at and database.is_due(text)
-        if is_due and not effects.must_follow_closely(text, driver.database):
+        is_due = not redefines and time.monotonic() > self._retry_at and database.is_due(sql.text)
+        if is_due and not sql.must_follow_closely_in[driver.database]:
             # Don't read the catalog before a write in an SQLite transaction. If a transaction has read before, SQLite
             # fails at once on a busy write lock, and does not wait for it.
             if driver.database == "sqlite" and kind is not Kind.QUERY and not has_run and driver.is_inside():
                 return _PUT_OFF
             with Preparation():
-                self._read_catalog(connection, driver, text, transaction)
+                self._read_catalog(connection, driver, sql, transaction)
             reading = database.current()
         if reading is not None:
-            return self._dated(reading.touched_by(text, kind), reading.moment)
-        return _without_catalog(text, kind, database.reading)
+            return self._dated(reading.touched_by(sql.text, kind), reading.moment)
+        return _without_catalog(sql, kind, database.reading)
 
     def _look_up_temporary(
-        self, connection: Handle, text: str, transaction: Transaction | None, *, has_run: bool
+        self, connection: Handle, sql: SqlFacts, transaction: Transaction | None, *, has_run: bool
     ) -> Touched | None:
         """Return the tables of DDL that concerns only temporary tables, or None if it may be a migration."""
-        if (ddl := temporary_ddl_in(text, self.driver(connection).database)) is None:
+        if (ddl := temporary_ddl_in(sql.text, self.driver(connection).database)) is None:
             return None
         if self.database.reading.catalog.confirms(ddl) if self.database.reading else ddl.changed <= ddl.made:
             # Read the catalog as for a write to the dropped tables, in case an unwatched migration has made one.
             write = "; ".join(f'DELETE FROM "{name}"' for name in sorted(ddl.optional)) or "DELETE"
-            if self._look_up(connection, write, transaction, has_run=has_run) is _PUT_OFF and ddl.names == ddl.made:
+            if (
+                self._look_up(connection, facts_of(write), transaction, has_run=has_run) is _PUT_OFF
+                and ddl.names == ddl.made
+            ):
                 return _PUT_OFF
             if (reading := self.database.current()) is not None:
-                return self._dated(reading.touched_by(text, Kind.SCRIPT), reading.moment)
+                return self._dated(reading.touched_by(sql.text, Kind.SCRIPT), reading.moment)
         if ddl.made and ddl.names == ddl.made and self.database.current():
             return _SHADOWING
         return None
 
-    def _committed_by(self, text: str) -> Touched:
+    def _committed_by(self, sql: SqlFacts) -> Touched:
         """Remember the writes of a two-phase transaction at its PREPARE, and return them at its COMMIT."""
-        phase, name = step_of(text)
+        phase, name = sql.two_phase_step
         if phase == 1:
             self._prepared = name, self.writes
         if phase != 2:
@@ -285,7 +291,7 @@ class Connection(Generic[Handle]):
             self.writes = Writes(self.writes.tables, self.writes.redefines, moment)
         return touched
 
-    def _read_catalog(self, connection: Handle, driver: Driver, text: str, transaction: Transaction | None) -> None:
+    def _read_catalog(self, connection: Handle, driver: Driver, sql: SqlFacts, transaction: Transaction | None) -> None:
         """Read the catalog, or wait for the thread that is reading it.
 
         Do nothing if this connection's transaction has failed, or began before the last change of the schema."""
@@ -301,21 +307,21 @@ class Connection(Generic[Handle]):
         may_block_reader = driver.database == "sqlite" and is_inside
         while not (database.claim() or may_block_reader):
             self.wait_for(functools.partial(time.sleep, POLL_S))
-            if not database.is_due(text):
+            if not database.is_due(sql.text):
                 return
         is_in_transaction = bool(is_inside) or not self.autocommits(connection)
         sees_present = not is_inside or (transaction is not None and transaction.snapshot() is None)
-        if not database.read(text, driver, moment, Circumstances(is_in_transaction, sees_present, self.wait_for)):
+        if not database.read(sql.text, driver, moment, Circumstances(is_in_transaction, sees_present, self.wait_for)):
             self._retry_at = time.monotonic() + RETRY_S
 
-    def _is_replica(self, connection: Handle, text: str, reading: Reading) -> bool | None:
+    def _is_replica(self, connection: Handle, sql: SqlFacts, reading: Reading) -> bool | None:
         """Return whether this connection leads to a replica, or None if the server can't be asked now.
 
         One address may lead to several servers, and a server may change its role. So each connection asks for itself,
         and asks again whenever the catalog has been read anew."""
         if self._server is None or self._server[0] is not reading:
             driver = self.driver(connection)
-            if effects.forbids_probe(text, driver.database):
+            if sql.forbids_probe_in[driver.database]:
                 return driver.reported_as_replica()
             try:
                 with Preparation():
@@ -330,7 +336,7 @@ class Connection(Generic[Handle]):
         self,
         reads: run_reads.Reads,
         connection: Handle,
-        text: str,
+        sql: SqlFacts,
         tables: frozenset[str],
         transaction: Transaction | None,
     ) -> None:
@@ -340,7 +346,7 @@ class Connection(Generic[Handle]):
             reads.run.refuse(run_reads.OTHER_PEERS)
         elif (ALL in tables or reading is None) and self.database.is_unreadable:
             reads.run.refuse(run_reads.UNREADABLE)
-        elif ALL in tables or reading is None or (is_replica := self._is_replica(connection, text, reading)) is None:
+        elif ALL in tables or reading is None or (is_replica := self._is_replica(connection, sql, reading)) is None:
             reads.run.withhold()
         elif is_replica:
             reads.run.refuse(run_reads.REPLICA)
@@ -369,9 +375,9 @@ class Connection(Generic[Handle]):
         """Note that the library is about to commit a transaction that another connection has prepared."""
         self._note_writes(_foreign_commit(), None)
 
-    def _note_writes(self, touched: Touched, transaction: Transaction | None, text: str = "") -> None:
+    def _note_writes(self, touched: Touched, transaction: Transaction | None, sql: SqlFacts = NO_STATEMENT) -> None:
         if self.slices is not None:
-            self.slices.note_write(text, touched)
+            self.slices.note_write(sql, touched)
         if touched.temporary:
             self.database.note_temporary(touched.temporary)
         if touched.cause:
@@ -385,15 +391,15 @@ class Connection(Generic[Handle]):
     # -- locks (locks/) ----------------------------------------------------------------------------
 
     @guarded
-    def _note_locks(self, connection: Handle, text: str, transaction: Transaction | None) -> bool:
+    def _note_locks(self, connection: Handle, sql: SqlFacts, transaction: Transaction | None) -> bool:
         """Note what a statement locks or sets. Return whether `after` must find out if a transaction keeps its lock."""
         last = self._last
         locks = self._locks
         if last.lock and greenlets.are_used():
             locks.note_driver(self.driver(connection).connection)
         if (last.lock is Lock.EXPLICIT or locks.has_table_lock) and self.driver(connection).database in _MYSQL:
-            locks.note_mysql_statement(text)
-        if last.lock is not Lock.INSERT and locks.note_setting(text):
+            locks.note_mysql_statement(sql)
+        if last.lock is not Lock.INSERT and locks.note_setting(sql):
             self.check_level(connection, transaction)
         if last.lock and transaction is not None and transaction.isolates:
             locks.note_lock(last, transaction)
@@ -409,13 +415,13 @@ class Connection(Generic[Handle]):
         self._checked = transaction
 
     @guarded
-    def _may_commit(self, connection: Handle, text: str) -> bool:
+    def _may_commit(self, connection: Handle, sql: SqlFacts) -> bool:
         if self.is_in_test(connection):
             return False
-        if self.autocommits(connection) or effects.may_commit(text) or effects.may_commit_implicitly(text):
+        if self.autocommits(connection) or sql.may_commit or sql.may_commit_implicitly:
             return True
         # If a savepoint has begun the transaction, SQLite commits at its RELEASE.
-        return self._begun is None and first_word(text) == "release" and self.driver(connection).database == "sqlite"
+        return self._begun is None and sql.first_word == "release" and self.driver(connection).database == "sqlite"
 
     @guarded
     def announce(self) -> None:
@@ -434,43 +440,43 @@ class Connection(Generic[Handle]):
 
     @guarded
     def after(
-        self, connection: Handle, text: str, transaction: Transaction | None, error: BaseException | None
+        self, connection: Handle, sql: SqlFacts, transaction: Transaction | None, error: BaseException | None
     ) -> None:
         """Invalidate the writes that a statement has committed. Call it also if the statement has failed."""
         if self._last is _PUT_OFF:
             if error:
                 self._last = ANYTHING
             else:
-                self._last = self._look_up(connection, text, transaction, has_run=True)
+                self._last = self._look_up(connection, sql, transaction, has_run=True)
             self._note_writes(self._last, transaction)
         driver = self.driver(connection)
         reported = None if error else driver.is_inside()
-        state = self._state_after(connection, text, reported)
+        state = self._state_after(connection, sql, reported)
         is_known = error is None or driver.knows_outcome(error, time.monotonic() - self._sent_at)
-        if not is_known and (state is State.IDLE or effects.may_commit(text)):
+        if not is_known and (state is State.IDLE or sql.may_commit):
             self.end(is_outcome_known=False)
         elif state is State.IDLE:
             self.end()
         elif self.is_in_test(connection):
-            self._invalidate(self.writes.tables if first_word(text) == "rollback" else self._last.writes)
+            self._invalidate(self.writes.tables if sql.first_word == "rollback" else self._last.writes)
         else:
             self._state = state
-            if self._begun is None and effects.begins(text):
+            if self._begun is None and sql.begins:
                 self._begun = moments()
                 self.check_level(connection, transaction)
             if transaction is None and self._last.lock:
                 self._locks.note_lock(self._last, None)
-            if effects.may_commit(text) or (reported is None and self._may_have_committed_unseen(text)):
+            if sql.may_commit or (reported is None and self._may_have_committed_unseen(sql)):
                 self._invalidate(self.writes.tables)
 
     @guarded
-    def recover(self, connection: Handle, text: str, transaction: Transaction | None, error: BaseException) -> None:
+    def recover(self, connection: Handle, sql: SqlFacts, transaction: Transaction | None, error: BaseException) -> None:
         """Complete `before` and `after` for a statement that an interruption has ended at an unknown point."""
         if self._last.writes:
             self._note_writes(self._last, transaction)
-        self.after(connection, text, transaction, error)
+        self.after(connection, sql, transaction, error)
 
-    def _state_after(self, connection: Handle, text: str, is_inside: bool | None) -> State:
+    def _state_after(self, connection: Handle, sql: SqlFacts, is_inside: bool | None) -> State:
         """Return the connection's state after a statement.
 
         `is_inside` is the driver's answer to whether a transaction is open. It is None with MySQL and after an error,
@@ -479,15 +485,15 @@ class Connection(Generic[Handle]):
             return State.IDLE
         if not self.autocommits(connection):
             return State.MANAGED
-        has_begun = is_inside or ((self._begun is not None or effects.begins(text)) and not effects.ends(text))
+        has_begun = is_inside or ((self._begun is not None or sql.begins) and not sql.ends)
         return State.MANUAL if has_begun else State.IDLE
 
-    def _may_have_committed_unseen(self, text: str) -> bool:
+    def _may_have_committed_unseen(self, sql: SqlFacts) -> bool:
         """Return whether a statement may have committed, although the transaction seems to be open.
 
         MySQL commits implicitly before many kinds of statement. Also, an application that has sent its own BEGIN may
         have committed through the driver since, so that this write took effect at once."""
-        return effects.may_commit_implicitly(text) or (self._state is State.MANUAL and bool(self._last.writes))
+        return sql.may_commit_implicitly or (self._state is State.MANUAL and bool(self._last.writes))
 
     @guarded
     def commits_after_fetch(self, connection: Handle, cursor: Cursor) -> bool:
@@ -543,15 +549,15 @@ def _foreign_commit() -> Touched:
     return Touched(writes=frozenset({ALL}))
 
 
-def _without_catalog(text: str, kind: Kind, older: Reading | None) -> Touched:
+def _without_catalog(sql: SqlFacts, kind: Kind, older: Reading | None) -> Touched:
     """Return the tables that a statement may touch, when the current catalog is unknown.
 
     An `older` catalog can still tell whether a SELECT or SET calls a routine that writes."""
-    found = (older or Catalog(())).touched_by(text, kind)
-    if not found.writes and (kind is Kind.QUERY or (older is not None and first_word(text) == "set")):
+    found = (older or Catalog(())).touched_by(sql.text, kind)
+    if not found.writes and (kind is Kind.QUERY or (older is not None and sql.first_word == "set")):
         return _UNKNOWN_QUERY._replace(lock=found.lock, blocks_readers=found.blocks_readers)
     if found.redefines:
         return REDEFINITION
-    if older is None and effects.must_follow_closely(text):
+    if older is None and sql.must_follow_closely_in[""]:
         return ANYTHING._replace(cause="a statement with BEGIN or SET came before the catalog could be read")
     return ANYTHING

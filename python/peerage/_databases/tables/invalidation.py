@@ -11,7 +11,6 @@ from __future__ import annotations
 import contextlib
 import logging
 import time
-import weakref
 from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
@@ -20,14 +19,14 @@ from ..._diagnosis.rows import SCHEMA_SOURCE, TABLE_SOURCE
 from ..._native import ClosedError, Error, Node
 from ..._warnings import warn_once
 from ...keys import KEY_BYTES_MAX, MARKS
-from ..catalog.touched_tables import ALL, Catalog
+from ..catalog.touched_tables import ALL
 from ..locks.announcements import Announcements, by_node
 from ..moments import add_node
 from .splits import SplitWatch
 
 if TYPE_CHECKING:
-    from ..catalog.refresh import Database
-    from ..slices.fleet import SiteSlices
+    from ..catalog.typed_names import Matcher
+    from ..slices.reads import RunSlices
 
 log = logging.getLogger("peerage")
 
@@ -62,6 +61,14 @@ class Member(Protocol):
     def polls(self, table: str, /) -> bool: ...
     def on_members(self, function: Callable[[], None], /) -> object: ...
     def each_second(self, function: Callable[[], None], /) -> object: ...
+
+
+class RowFollower(Protocol):
+    """Declares what a site needs of slices/fleet.py, which lies above this module."""
+
+    def for_run(self, skipped: Matcher) -> RunSlices: ...
+    def affordable(self, written: Mapping[str, Collection[str]]) -> Mapping[str, Collection[str]]: ...
+    def count_wide(self, writes: Writes) -> None: ...
 
 
 class Writes(NamedTuple):
@@ -130,8 +137,7 @@ class Site:
         self.node = node
         self.sender = sender
         self.announcements = Announcements(node, sender, self._owed_tables)
-        self.databases: weakref.WeakSet[Database] = weakref.WeakSet()
-        self.slices: SiteSlices | None = None  # set once one of these databases is tracked by row
+        self.slices: RowFollower | None = None  # set once one of the databases is tracked by row
         self._owed: list[Writes] = []  # the invalidations that `catch_up` has yet to send
         # The server may still commit these writes, although their client has stopped waiting. Each maps to the time
         # when the client gave up, and to the time at which its tables are next invalidated again.
@@ -140,10 +146,6 @@ class Site:
         self._lost = node.life, 0
         self._splits = SplitWatch(node.settings.get("split_ttl", 0))
         self._is_failing = False  # true after a failed invalidation, so that a series of failures is logged once
-
-    def catalogs(self) -> list[Catalog]:
-        """Return the last catalog that was read of each database."""
-        return [reading.catalog for database in list(self.databases) if (reading := database.reading) is not None]
 
     def is_redefined_since(self, moment: int) -> bool:
         """Return whether a schema may have changed after `moment`. A node that has not started knows of no change."""

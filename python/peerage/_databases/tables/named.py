@@ -11,6 +11,7 @@ from typing import NamedTuple
 from ... import checks, greenlets
 from ..._native import Error
 from ..catalog import typed_names
+from ..catalog.refresh import catalogs_of, databases_of
 from ..catalog.touched_tables import ALL, HIDDEN, Catalog
 from ..sql.names import names_for
 from .invalidation import Member, sites
@@ -50,7 +51,7 @@ def find(node: Member, tables: Iterable[str]) -> Named:
     own = [
         reading.catalog
         for site in list(sites.values())
-        for database in list(site.databases)
+        for database in databases_of(site)
         if (reading := database.current()) is not None
     ]
     for batch in _batches(given):
@@ -106,7 +107,7 @@ def _ask_workers(node: Member, names: Sequence[str], *, one_is_enough: bool) -> 
 
 def answer(node: Member, names: str) -> bytes | None:
     """Tell another process what some names stand for here. Return None if no catalog has been read."""
-    catalogs = sites[node].catalogs() if node in sites else []
+    catalogs = catalogs_of(sites[node]) if node in sites else []
     if not catalogs:
         return None
     return json.dumps(_look_up(json.loads(names), catalogs)).encode()

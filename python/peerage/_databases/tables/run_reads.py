@@ -15,11 +15,12 @@ from ..._patches import failures, install
 from ...terms import DATABASE_LIBRARIES
 from ...usage import OWN_WRITE, shown
 from .. import libraries
-from ..catalog.refresh import Database, without
+from ..catalog.refresh import Database, databases_of, without
 from ..catalog.touched_tables import ALL, CATALOG, HIDDEN, Touched
 from ..catalog.typed_names import matcher_of
 from ..listeners import guarded
 from ..moments import Moments
+from ..sql.facts import SqlFacts
 from ..sql.locks import Lock
 from ..sql.names import names_for
 from . import middleware, sampling, skipping, unfollowed
@@ -92,11 +93,11 @@ def note_unwatched_query() -> None:
 
 
 @guarded
-def note_parameters(text: str, parameters: object) -> None:
+def note_parameters(sql: SqlFacts, parameters: object) -> None:
     """Check a statement of the running cached function for uses of the present time, which get a warning."""
     reads = current()
     if reads is not None and (clock := reads.unfollowed.clock) is not None:
-        clock.note_query(text, parameters)
+        clock.note_query(sql, parameters)
 
 
 class Reads:
@@ -127,7 +128,7 @@ class Reads:
         run.add_mark(SCHEMA if self.slices is None else ROWS_SCHEMA, SCHEMA)
         run.add_mark(_ALL_NAME, _ALL_NAME)
 
-    def resolve_skipped(self, database: Database, text: str, touched: Touched) -> frozenset[str]:
+    def resolve_skipped(self, database: Database, sql: SqlFacts, touched: Touched) -> frozenset[str]:
         """Read `skip_tables` by the catalog of a query's database. Return the tables that no skipped view hides."""
         if not (self.run.terms.skip_tables or database.options.skip_tables):
             return touched.reads
@@ -135,7 +136,7 @@ class Reads:
         self._skipped = skips.tables
         behind_views: frozenset[str] = frozenset()
         if touched.indirect:
-            behind_views = skips.behind_views(text)
+            behind_views = skips.behind_views(sql)
         if self.slices is not None:
             self.slices.progress.skipped = self._skipped
         self.run.has_unfollowed_reads |= bool(behind_views)
@@ -181,7 +182,7 @@ class Reads:
             reading
             for site in list(sites.values())
             if site.node.native is self.node
-            for database in list(site.databases)
+            for database in databases_of(site)
             if (reading := database.current()) is not None
         ]
         tables: frozenset[str] = frozenset()

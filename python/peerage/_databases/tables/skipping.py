@@ -6,11 +6,9 @@ import weakref
 
 from ..._warnings import warn_once
 from ..catalog import typed_names
-from ..catalog.refresh import Database, Reading
+from ..catalog.refresh import Database, Reading, catalogs_of
 from ..catalog.touched_tables import Catalog
-from ..sql.statement_kinds import kind_of
-
-STATEMENTS_MAX = 256
+from ..sql.facts import SqlFacts
 
 
 class Skips:
@@ -20,18 +18,16 @@ class Skips:
         self.tables = tables
         self._views = views
         self.catalog = catalog
-        self._behind: dict[str, frozenset[str]] = {}
+        self._behind = weakref.WeakKeyDictionary[SqlFacts, frozenset[str]]()
 
-    def behind_views(self, text: str) -> frozenset[str]:
+    def behind_views(self, sql: SqlFacts) -> frozenset[str]:
         """Return the tables that a statement reads only through the skipped views."""
         if not self._views or (catalog := self.catalog) is None:
             return frozenset()
-        if (found := self._behind.get(text)) is None:
-            if len(self._behind) >= STATEMENTS_MAX:
-                self._behind.clear()
-            kind = kind_of(text, catalog.dialect)
-            found = catalog.touched_by(text, kind).reads - catalog.touched_by(text, kind, self._views).reads
-            self._behind[text] = found
+        if (found := self._behind.get(sql)) is None:
+            kind = sql.kind_in[catalog.dialect]
+            found = catalog.touched_by(sql.text, kind).reads - catalog.touched_by(sql.text, kind, self._views).reads
+            self._behind[sql] = found
         return found
 
 
@@ -47,7 +43,7 @@ def skipped_in(database: Database, skip_tables: tuple[str, ...]) -> Skips:
         return Skips(typed_names.matcher_of(skip_tables), frozenset(), None)
     known = _resolved.setdefault(reading, {})
     if skip_tables not in known or known[skip_tables].catalog is not reading.catalog:
-        catalogs = database.site.catalogs()
+        catalogs = catalogs_of(database.site)
         for typed in (*skip_tables, *database.options.skip_tables):
             if doubt := typed_names.doubt_about_skipping(typed, catalogs, with_views=typed in skip_tables):
                 warn_once(f"Check skip_tables or PEERAGE_SKIP_TABLES: {doubt}")

@@ -41,7 +41,7 @@ def watch(
 def _slices_of(site: Site) -> SiteSlices:
     from ..slices.fleet import SiteSlices
 
-    if site.slices is None:
+    if not isinstance(site.slices, SiteSlices):
         site.slices = SiteSlices(site)
         site.slices.start()
     return site.slices

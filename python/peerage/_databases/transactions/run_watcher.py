@@ -12,7 +12,8 @@ from ...greenlets import restore
 from ...terms import Item
 from .. import libraries
 from ..moments import Moments
-from ..sql.locks import Lock, lock_of
+from ..sql.facts import SqlFacts
+from ..sql.locks import Lock
 from .callers import all_open
 from .held_results import HeldResult
 from .invalidations import places_of
@@ -136,9 +137,9 @@ class Watcher(Isolation):
         else:
             self._read[transaction] = None
 
-    def warn_of_lock(self, sql: str) -> None:
+    def warn_of_lock(self, sql: SqlFacts) -> None:
         """Warn if a statement of the run takes a lock. With `tables=True`, such a run is not stored anyway."""
-        if not self._terms.tables and lock_of(sql) is Lock.EXPLICIT:
+        if not self._terms.tables and sql.lock is Lock.EXPLICIT:
             warn_once(
                 f"{self._terms.function_name} takes a database lock, which a hit skips. Take the lock outside of "
                 "the cached function"

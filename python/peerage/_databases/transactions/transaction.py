@@ -17,7 +17,8 @@ from ..._native import Error, collecting
 from .. import own_invalidations
 from ..drivers import Driver, Fate
 from ..moments import Moments, moments
-from ..sql.transaction_effects import CHANGE_ROWS, READ, WRITE, Effect, effect_of
+from ..sql.facts import SqlFacts
+from ..sql.transaction_effects import CHANGE_ROWS, READ, WRITE, Effect
 from .invalidations import EVERYTHING, PastInvalidation, repeat
 
 if TYPE_CHECKING:
@@ -181,7 +182,7 @@ class Transaction:
             if request is not None and request.is_open:
                 request.add(self)
 
-    def note_statement(self, sql: str) -> None:
+    def note_statement(self, sql: SqlFacts) -> None:
         """Record a statement and its effect. Call it before the statement runs."""
         if self not in entered.get():
             self.enter()
@@ -190,10 +191,10 @@ class Transaction:
                 watcher.note_query(self)
             running[-1].warn_of_lock(sql)
         self._before = self.writes, self.is_aborted, None
-        found = effect_of(sql)
+        found = sql.effect
         if found is WRITE and (driver := self.driver()) is not None:
             # Read the text again in this database's dialect, where the verb may be part of a comment or string.
-            found = effect_of(sql, driver.database)
+            found = sql.effect_in[driver.database]
         if found is CHANGE_ROWS:
             self.note_write()
             self._has_changed_rows = True
