@@ -1,5 +1,5 @@
-/* Fuzzes what core/replication/restarts.h reads. The input is a list of hosts, a page of spares, the shortage and the flags
- * of a SYNC, an OFFER, the answer to one, and a request for keys.
+/* Fuzzes what core/replication/restarts.h reads. The input is a list of hosts, a page of spares, the shortage, annex and
+ * flags of a SYNC, an OFFER, the answer to one, and a request for keys.
  * As a replica, it is also a result that may have been shortened. */
 #include <stdlib.h>
 
@@ -40,6 +40,7 @@ static void answer(struct node *node, const struct effect *call, struct blob *in
     m.kind = is_sync ? MESSAGE_SYNC : MESSAGE_DONE;
     m.flags = input->bytes ? input->at[input->bytes - 1] : 0;
     m.key = blob_span(input);
+    m.channel = blob_span(input);
     m.sender_id = PARTNER_ID;
     node_reply(node, call->call_id, &m, is_sync ? call->value : input, now_ms, fx);
     if (call->message.kind == MESSAGE_OFFER) {

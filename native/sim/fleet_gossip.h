@@ -47,6 +47,8 @@ void fleet_stall_requests(struct fleet *, uint32_t nodes, uint32_t ms);
 void fleet_stall_gossip(struct fleet *, unsigned node, uint32_t ms);
 /* Cut the network from one set of nodes to another, in that direction only. */
 void fleet_cut(struct fleet *, uint32_t from, uint32_t to);
+/* Let the frames from these nodes to all others share one link of this speed. No nodes: no link is slow. */
+void fleet_slow_down(struct fleet *, uint32_t nodes, uint32_t bytes_per_ms);
 /* Undo all cuts of the network. */
 void fleet_heal(struct fleet *);
 /* Start the nodes of whole hosts, which serve only once they have met another host. */

@@ -52,6 +52,9 @@ static const char *check_hints(const struct replication *r, const struct partner
 {
     REQUIRE(implies(hint_is_pending(p->sending) || p->page.bytes, r->walk.kind == WALK_HANDOFF),
             "a hint is being delivered without a walk");
+    REQUIRE(implies(hint_is_pending(p->sets.owed), hint_is_pending(p->owed)), "no walk will send owed set values");
+    REQUIRE(implies(hint_is_pending(p->sets.sending), r->walk.sets.state != SETS_IDLE && !partner_is_owed_nothing(p)),
+            "set values are being delivered without a pass");
     if (partner_is_owed_nothing(p))
         return NULL;
     REQUIRE(r->holds && p->member->candidate, "a hint is not between replicas");

@@ -15,7 +15,7 @@
 #include "core/base/address.h"
 #include "core/replication/lifetime.h"
 
-#define LOSSES_MAX 64u
+#define LOSSES_MAX 64u          /* at most 64, because a uint64_t has a bit for each */
 #define LIFETIME_BYTES 16u      /* the size of a lifetime in a SYNC */
 #define ORIGIN_BYTES 6u
 
@@ -44,11 +44,14 @@ struct side {
     uint32_t horizon_ms;
     uint16_t workers;
     struct addr lowest;         /* the lowest address of those workers, which breaks ties */
+    /* The side has a node of release 0.9.0 or earlier, which does not know `is_absent`. */
+    bool has_older_release;
     uint8_t loss_count;
     struct loss {               /* a member that vanished without a goodbye */
         uint64_t node_id, stamp;
         int64_t at_ms;
         bool beyond;            /* The member vanished longer ago than tombstones are kept. */
+        bool is_absent;         /* `workers` was counted after the member had vanished, and before any return. */
     } losses[LOSSES_MAX];
 };
 
@@ -67,6 +70,7 @@ struct side_notes {
     struct growth {
         uint16_t workers;
         struct addr lowest;
+        uint64_t absent;        /* `is_absent` of each loss, as bits */
         uint64_t at_ms;
     } growth;
 };

@@ -90,6 +90,8 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
         {"full-marks", 681},        /* an incr is retried without a timeout, and its first attempt wins */
         {"second-host", 689},       /* an add finds a value in Redis while another worker loads the key */
         {"slow-disk", 361},         /* a read comes while an incr builds on a count that only Redis has */
+        {"long-recycle", 880},      /* two small sides merge first, and then know all losses of the large one */
+        {"long-replace", 825},      /* new workers meet one that emptied itself long ago, just before equal sides meet */
     };
 
     (void)state;
@@ -97,6 +99,13 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
         const struct write_options options = {.fault = courses[i].fault, .explains = true, .out = stdout};
         assert_true(write_chaos(courses[i].seed, 1, &options));
     }
+}
+
+static void the_promises_hold_when_workers_are_replaced_on_a_bad_network(void **state)
+{
+    (void)state;
+    assert_true(write_chaos(1, SEEDS_OF(10u), &(struct write_options){.fault = "slow-link", .out = stdout}));
+    assert_true(write_chaos(1, SEEDS_OF(30u), &(struct write_options){.fault = "long-replace", .out = stdout}));
 }
 
 /* These seeds draw the journal and PEER_BACKUP=false, and the only copy is with a node that does not become a replica. */
@@ -113,7 +122,7 @@ static void a_result_without_an_owner_outlasts_the_warning_of_a_recovery(void **
 static void without_any_one_rule_a_promise_breaks(void **state)
 {
     static const struct {
-        enum replication_rule rule;
+        unsigned rule;
         const char *fault;
         uint64_t seed;
     } needs[] = {
@@ -126,7 +135,7 @@ static void without_any_one_rule_a_promise_breaks(void **state)
         {RULE_TIER_FILES, "long-outage", 2}, {RULE_FILED_SIDES, "long-restart", 2},
         {RULE_FILED_FENCE, "superseded", 19}, {RULE_DOUBT_RESTORED, "late-host", 3},
         {RULE_DOUBT_NEW_HOST, "hosts-in-turn", 2}, {RULE_ARRIVAL_MARKS, "restart", 27},
-        {RULE_ONLY_ZONE, "host-loss", 4},
+        {RULE_ONLY_ZONE, "host-loss", 4}, {RULE_NOTICED_SPLIT, "long-replace", 6}, {RULE_SETS_FIRST, "slow-link", 1},
     };
 
     (void)state;
@@ -236,6 +245,7 @@ int main(void)
         cmocka_unit_test(the_promises_hold_in_rare_schedules),
         cmocka_unit_test(the_promises_hold_in_rare_overlaps),
         cmocka_unit_test(the_promises_hold_in_rare_courses_of_one_fault),
+        cmocka_unit_test(the_promises_hold_when_workers_are_replaced_on_a_bad_network),
         cmocka_unit_test(a_result_without_an_owner_outlasts_the_warning_of_a_recovery),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
         cmocka_unit_test(the_simulator_notices_each_missing_rule_for_torn_writes),
