@@ -36,7 +36,8 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from . import _native, _replica_health, explain as explaining, metrics
+from . import _native, explain as explaining, metrics
+from ._monitoring import replica_health
 from ._commands import redis_values
 from ._config import env_file, environment
 from ._commands import clearing, explaining as explain_command, patterns, tables as tables_command
@@ -226,7 +227,7 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         coordinator = getattr(observer.coordinator(), "address", None)
         schedules = _schedule_status.merge(_schedule_status.ask(observer._node))
         answers = observer._node.native.inquire("counters", b"", True)
-        replication = _replica_health.total([metrics.read(said)[1] for _, said in answers if said])
+        replication = replica_health.total([metrics.read(said)[1] for _, said in answers if said])
     finally:
         observer.close(0)
     told = [describe(address, tables, differences) | {"role": roles[address]} for address in members]
@@ -241,10 +242,10 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         print(f"{len(members)} members, {'all see the same members' if well else 'SOME SEE OTHER MEMBERS'}; "
               f"coordinator: {coordinator or 'none'}; asked from {own}")
         workers = list(roles.values()).count("worker")
-        for line in filter(None, (_replica_health.missing_hosts(replication), _replica_health.loss(replication),
-                                  _replica_health.risk(replication, workers))):
+        for line in filter(None, (replica_health.missing_hosts(replication), replica_health.loss(replication),
+                                  replica_health.risk(replication, workers))):
             print(line)
-        print(_replica_health.crash_cost(replication))
+        print(replica_health.crash_cost(replication))
         if schedules:
             print()
             print_table(_schedule_status.HEADS, [_schedule_status.cells(one) for one in schedules])

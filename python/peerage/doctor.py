@@ -31,7 +31,8 @@ from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
-from . import _native, _replica_health, metrics, settings
+from . import _native, metrics, settings
+from ._monitoring import replica_health
 from ._config import environment
 from ._diagnosis import verdicts
 from ._native import Error, SettingError
@@ -501,8 +502,8 @@ class Doctor:
 
     def _journal(self, observer: Peers, address: str) -> None:
         answers = observer._node.native.inquire("counters", b"", True)
-        counts = _replica_health.total([metrics.read(said)[1] for other, said in answers if said and other == address])
-        if fault := _replica_health.journal_fault(counts):
+        counts = replica_health.total([metrics.read(said)[1] for other, said in answers if said and other == address])
+        if fault := replica_health.journal_fault(counts):
             self.find("fault", address, "journal", fault, 'Search its log for "The journal"')
 
     def _ask_workers(self, observer: Peers, address: str) -> None:

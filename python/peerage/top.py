@@ -14,9 +14,9 @@ from textual.binding import BindingType
 from textual.containers import Horizontal
 from textual.widgets import DataTable, Footer, Sparkline, Static
 
-from . import _usage_text
+from ._monitoring import usage_text
 from ._log_lines import printable
-from ._usage_text import duration, mib, part
+from ._monitoring.usage_text import duration, mib, part
 
 if TYPE_CHECKING:
     from .fleet import Fleet
@@ -120,7 +120,7 @@ class Top(App[None]):
                 "Cache": lambda row: str(row["name"]), "Requests/s": lambda row: rate(row["requests"]),
                 "From cache": lambda row: part(row["hits"], row["requests"]),
             })  # fmt: skip
-        yield Table("usage", _usage_text.identity, _usage_text.COLUMNS, name_width=32)
+        yield Table("usage", usage_text.identity, usage_text.COLUMNS, name_width=32)
         yield Static(id="selected")
         yield Static(id="events")
         yield Footer()
@@ -153,10 +153,10 @@ class Top(App[None]):
     def show_selected(self) -> None:
         """Show the selected row's full name, which its column may cut off. Also show its advice, or that of the fleet."""
         table, usage = self.focused, self.query_one("#usage", Table)
-        lines = _usage_text.advice(list(usage.shown.values()), _usage_text.ADVICE_SHOWN)
+        lines = usage_text.advice(list(usage.shown.values()), usage_text.ADVICE_SHOWN)
         if isinstance(table, Table) and table.id != "workers" and table.is_valid_row_index(table.cursor_row):
             row = table.shown[str(table.ordered_rows[table.cursor_row].key.value)]
-            lines = _usage_text.summary(row) if table is usage else [row["name"], *lines]
+            lines = usage_text.summary(row) if table is usage else [row["name"], *lines]
         self.query_one("#selected", Static).update(Text("\n".join(map(printable, lines))))
 
     @work(thread=True, exclusive=True)

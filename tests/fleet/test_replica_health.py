@@ -10,7 +10,7 @@ from rig import until
 from rig.cluster import Cluster, agree, stalled
 
 import peerage
-from peerage import _replica_health
+from peerage._monitoring import replica_health
 from peerage.fleet import Fleet
 
 KEYS = [f"k{i}" for i in range(40)]
@@ -60,7 +60,7 @@ def test_values_count_as_under_replicated_until_their_repair(cluster):
 
 
 def test_the_shortest_horizon_counts_and_a_single_worker_is_not_at_risk():
-    counts = _replica_health.total([{"horizon_seconds": 900}, {"horizon_seconds": 70}, {}])
-    assert _replica_health.risk(counts, 3) == "Deletes have filled their memory: the horizon is 70 s"
-    assert _replica_health.risk(counts | {"under_replicated": 1200}, 3) == "Values without a second replica: 1,200"
-    assert _replica_health.risk(counts | {"under_replicated": 1200}, 1) is None
+    counts = replica_health.total([{"horizon_seconds": 900}, {"horizon_seconds": 70}, {}])
+    assert replica_health.risk(counts, 3) == "Deletes have filled their memory: the horizon is 70 s"
+    assert replica_health.risk(counts | {"under_replicated": 1200}, 3) == "Values without a second replica: 1,200"
+    assert replica_health.risk(counts | {"under_replicated": 1200}, 1) is None

@@ -21,7 +21,7 @@ from rig.environment import IS_FREE_THREADED
 from rig.seeds import seeds
 
 import peerage
-from peerage._databases import own_invalidations
+from peerage._isolation import own_invalidations
 from peerage._native import decode, encode
 
 pytestmark = pytest.mark.quick

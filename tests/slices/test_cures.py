@@ -7,7 +7,7 @@ import pytest
 from rig import until
 
 from peerage._diagnosis.table_advice import CURES, MOVE_COLUMN, STOP_POLLING
-from peerage._usage_text import report
+from peerage._monitoring.usage_text import report
 
 pytestmark = pytest.mark.timeout(600)
 

@@ -6,9 +6,10 @@ import shlex
 import sys
 from typing import NamedTuple
 
-from .. import _usage_text, checks
+from .. import checks
 from .._diagnosis import inquiry
 from .._diagnosis.rows import Row, is_named
+from .._monitoring import usage_text
 from ..node import Node
 from ..usage import shown
 from .output import print_table, say
@@ -32,7 +33,7 @@ class UsageReport(NamedTuple):
         ]
         of_cache = [row for row in self.rows if row["cache"] == self.name and len(self.rows) > 1]
         for at, row in enumerate(detailed):
-            _say_paragraph(_usage_text.report(row), is_first=not at)
+            _say_paragraph(usage_text.report(row), is_first=not at)
         if of_cache:
             _show_cache(self.name, of_cache, is_first=not detailed)
         if self.silent:
@@ -56,12 +57,12 @@ def _show_cache(cache: str, rows: list[Row], *, is_first: bool) -> None:
     size = sum(row["bytes"] for row in rows)
     entries = sum(row["entries"] for row in rows)
     saved = sum(row["saved_seconds"] for row in rows)
-    balance = f"{'cost' if saved < 0 else 'saved'} {_usage_text.duration(abs(saved))}"
-    totals = f"The cache {cache} has {_usage_text.mib(size)} in {entries:,} entries, and has {balance}."
+    balance = f"{'cost' if saved < 0 else 'saved'} {usage_text.duration(abs(saved))}"
+    totals = f"The cache {cache} has {usage_text.mib(size)} in {entries:,} entries, and has {balance}."
     _say_paragraph([totals, ""], is_first=is_first)
-    columns = _usage_text.COLUMNS
+    columns = usage_text.COLUMNS
     print_table([heading.upper() for heading in columns], [[cell(row) for cell in columns.values()] for row in rows])
-    for line in _usage_text.advice(rows):
+    for line in usage_text.advice(rows):
         _say_paragraph([line])
 
 

@@ -8,8 +8,9 @@
     slices/         narrows tables down to rows
 
 These folders hold the rules, and know no database library. django/ and sqlalchemy/ only report what their library does,
-through the interface in libraries.py. Nothing here imports node.py.
+through the interface in libraries.py. Caches and functions lie below this package. They enter it through entry.py, and
+a miss asks isolation.py, which combines the rules.
 
 A *run* is one execution of a cached function. A *node* is this process's member of the fleet of workers. A *moment* is
-a reading of a node's logical clock (moments.py).
+a reading of a node's logical clock (_isolation/moments.py).
 """

@@ -21,9 +21,9 @@ from .._warnings import warn_once
 from ..terms import DATABASE_LIBRARIES
 
 if TYPE_CHECKING:
+    from .._isolation.moments import Moments
     from .ages.withheld_results import Age
     from .catalog.refresh import Options
-    from .moments import Moments
     from .sql.facts import SqlFacts
     from .transactions.transaction import Transaction
 

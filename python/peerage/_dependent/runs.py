@@ -49,7 +49,7 @@ class Run(Collector):
         # With `tables=True`, the tables that the run has read (`Reads` in _databases/tables/run_reads.py).
         self.tables: Any = None
         self.is_private = False  # it has used data that only its caller may see
-        # When the oldest data that the run may have used was read (_databases/moments.py).
+        # When the oldest data that the run may have used was read (_isolation/moments.py).
         self.oldest_moment: int | None = None
         self.refusal = ""  # why no run of this call can be stored
         self.has_unfollowed_reads = False  # it has read a table that its result does not follow

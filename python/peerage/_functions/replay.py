@@ -14,9 +14,8 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from .._changes import Change
-from .._databases import own_invalidations
-from .._databases.ages.argument_ages import Inputs
-from .._databases.moments import moments
+from .._isolation import databases, own_invalidations
+from .._isolation.moments import moments
 from .._loading import single
 from .._loading.callers import Caller
 from .._loading.work import Work
@@ -73,5 +72,5 @@ class Replay:
         function = functools.update_wrapper(lambda: result, first.function, updated=())
         work = Work(first.terms, function, tags=first.tags, place=first.place)
         work.is_refresh = True
-        work.inputs = Inputs.as_old_as(self._since)
+        work.inputs = databases.load().inputs_as_old_as(self._since)
         return work

@@ -6,8 +6,8 @@ import contextlib
 
 from .. import errors, greenlets
 from .._changes import CHANGES_AT_ONCE, Place
-from .._databases.transactions.isolation import ERROR
 from .._dependent.headers import Header, HeldHeader
+from .._isolation.calls import ERROR
 from .._native import HAS_RESULT, LOADS, PASS_TYPE, WHOLE_BYTES_MAX, Error, Load, Node
 from ..terms import Item, Request, Terms
 

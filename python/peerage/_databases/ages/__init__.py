@@ -6,5 +6,5 @@
 
 The *age* of an argument is the time at which it was loaded. A row is as old as its query, and a session as its
 transaction. Any other such argument is as old as the request. If the call was invalidated after that time,
-`_loading/overtaken.py` *withholds* the result: only callers with the same old objects get it.
+`overtaken.py` *withholds* the result: only callers with the same old objects get it.
 """

@@ -13,14 +13,15 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from ..._changes import Item, Place
+from ..._isolation import own_invalidations
+from ..._isolation.moments import Moments, first_moments, note_first
 from ..._keys.rows.arguments import Objects
 from ..._keys.rows.models import ADAPTERS, Model, behind, model_of
 from ..._keys.rows.versions import ATOMS, RELATED_MAX
 from ..._native import Hit, Node
 from ..._patches import failures
 from ...terms import Terms
-from .. import libraries, own_invalidations
-from ..moments import Moments, add_node, moments
+from .. import libraries
 from ..transactions.invalidations import places_of
 from . import requests, rows
 from .ignored_arguments import search
@@ -29,17 +30,13 @@ from .withheld_results import Age, Result
 GLANCE_VALUES_MAX = 32  # each miss searches at most this many values of an ignored argument for rows
 IGNORED_VALUES_MAX = 10_000  # the limit of a second search, which is made only if the call was ever invalidated
 
-# This is when ages began to be recorded, by each node's clock. Data of unknown age counts as loaded at that time.
-_first_moments: Moments = {}
 _modules_seen = 0
 _unwatched = requests.WATCHERS | {module: functools.partial(rows.watch, name) for module, name in ADAPTERS.items()}
 
 
 def watch(node: Node) -> None:
     """Begin to record when rows are loaded and requests begin, because a cached function may need to know."""
-    if weakref.ref(node) not in _first_moments:
-        add_node(node)
-        _first_moments.update({**moments(), **_first_moments})
+    note_first(node)
     own_invalidations.is_needed = True
     for module in list(_unwatched):
         if module in sys.modules and (start := _unwatched.pop(module, None)):
@@ -52,7 +49,7 @@ def inputs_of(node: Node, objects: Objects | None, ignored: list[object], sessio
     Call it in the caller's context, before the run. `objects` come from the arguments that are part of the key.
     `session` is the plain session that `session=` names."""
     global _modules_seen
-    if _modules_seen != len(sys.modules) or weakref.ref(node) not in _first_moments:
+    if _modules_seen != len(sys.modules) or weakref.ref(node) not in first_moments:
         _modules_seen = len(sys.modules)
         watch(node)  # the program may have imported a database library or framework since the last call
     found = Inputs(objects, ignored, session)
@@ -88,7 +85,7 @@ class Inputs:
             found.append(value)
         self._add(found)
         if session is not None and (sessions := _sessions()) and sessions.has_rows(session):
-            self._ages[sessions.age_of(session) or Age(dict(_first_moments))] = type(session).__name__
+            self._ages[sessions.age_of(session) or Age(dict(first_moments))] = type(session).__name__
         self.need_check = bool(
             self._ages or self.loaded_rows or self._others or self._large or (objects and objects.needs_check)
         )
@@ -148,7 +145,7 @@ class Inputs:
             since = self._request.age.since
         if is_given:
             if not model.is_new(row) and self._counts_as_old(row, is_late=is_late):
-                since = dict(_first_moments)
+                since = dict(first_moments)
             rows.date(type(row))
         if since is None:
             return None
@@ -169,7 +166,7 @@ class Inputs:
 
     def _finish_search(self, node: Node, place: Place, tags: bytes, load_id: int) -> None:
         """Search the large arguments for rows if the call was ever invalidated. Otherwise no row can be outdated."""
-        if self._large and node.invalidated_since(*place, tags, _first_moments.get(weakref.ref(node), 0), load_id):
+        if self._large and node.invalidated_since(*place, tags, first_moments.get(weakref.ref(node), 0), load_id):
             self._search_large()
 
     def _search_large(self) -> None:

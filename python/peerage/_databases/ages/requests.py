@@ -9,10 +9,10 @@ import sys
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from ..._isolation import own_invalidations
+from ..._isolation.moments import moments
 from ..._patches import install
-from .. import own_invalidations
 from ..listeners import listener_of
-from ..moments import moments
 from ..weak_keys import WeakKeys
 from . import rows
 from .withheld_results import Age

@@ -11,10 +11,10 @@ import threading
 import weakref
 from typing import Any
 
+from ..._isolation.moments import Moments
 from ..._keys.rows.models import model_of
 from ..._patches import install
 from .. import libraries
-from ..moments import Moments
 from ..weak_keys import WeakKeys
 from .withheld_results import Age
 

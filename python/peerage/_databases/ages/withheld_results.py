@@ -8,11 +8,11 @@ from typing import NamedTuple
 
 from ..._changes import Item, Place
 from ..._interruptions import expected
+from ..._isolation.moments import Moments
 from ..._keys.rows.versions import ATOMS
 from ..._native import Hit, Node, decode
 from ..._warnings import warn_once
 from ...terms import Terms, new_hit
-from ..moments import Moments
 
 BYTES_MAX = 64 << 20
 BYTES_OF_ENTRY = 500  # the estimated memory of an entry, beside its key and value

@@ -16,10 +16,10 @@ from django.core.exceptions import FieldDoesNotExist
 from django.db import connections
 from django.db.models import FilteredRelation, Model, query, signals
 
+from ..._isolation.moments import Moments, earliest, moments
 from ..._patches import failures, install, note_failure
 from ..ages import rows
 from ..listeners import LIBRARY_HAS_CHANGED, listener_of
-from ..moments import Moments, earliest, moments
 from ..weak_keys import WeakKeys
 from . import LIBRARY
 

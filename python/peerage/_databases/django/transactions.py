@@ -21,12 +21,12 @@ from django.db.backends.signals import connection_created
 from django.db.utils import DatabaseErrorWrapper
 
 from ..._interruptions import INTERRUPTIONS, expected, ignoring, is_interruption
+from ..._isolation import own_invalidations
+from ..._isolation.moments import Moments, moments
 from ..._native import collecting
 from ..._patches import failures, install
-from .. import own_invalidations
 from ..drivers import Driver, LostConnection, is_snapshot, text_of
 from ..listeners import guarded
-from ..moments import Moments, moments
 from ..sql.facts import SqlFacts, facts_of
 from ..transactions.callers import keep_from_new_threads
 from ..transactions.invalidations import PastInvalidation, repeat

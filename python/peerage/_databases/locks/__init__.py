@@ -45,9 +45,3 @@ monotonic clock.
 
 What a transaction gets before its first lock is not covered. docs/TABLES.md lists those cases.
 """
-
-import importlib
-
-# A server's master that still holds an earlier release comes here at its first miss, and must be asked for a restart.
-# A plain import would do nothing, because that master has imported its own `_release.py`.
-importlib.reload(importlib.import_module("peerage._release"))

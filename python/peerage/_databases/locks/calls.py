@@ -1,4 +1,4 @@
-"""Tells the handling of one dependent call what its caller's holders allow. `_loading` uses only this module."""
+"""Tells the handling of one dependent call what its caller's holders allow."""
 
 from __future__ import annotations
 
@@ -8,15 +8,14 @@ from collections.abc import Hashable, Iterable, Mapping
 from typing import Any
 
 from ... import greenlets
-from ..._changes import Item
 from ..._dependent.headers import Header
 from ..._dependent.runs import Run
 from ..._diagnosis import lock_misses
 from ..._diagnosis.rows import TABLE_SOURCE
+from ..._isolation.calls import Calls, Made
 from ..._native import PASS_TYPE, Collector, Hit, Node, header_of, labels_of
 from .. import libraries
 from ..transactions.callers import current
-from ..transactions.isolation import Calls
 from . import announcements, holders, waivers
 from .announcements import UNNAMED, Doubt
 from .own_results import OwnResult, OwnResults
@@ -158,9 +157,7 @@ class CallerLocks:
         if self._unflushed_before_run and run.tables is not None:
             run.tables.callers_rows = [row for each in current(libraries.ALL) if (row := each.last_added())]
 
-    def keep(
-        self, made: Mapping[Hashable, list[Item]], after: CallerLocks, outer: Run | None, run: Run, header: Header
-    ) -> bool:
+    def keep(self, after: CallerLocks, outer: Run | None, made: Made, run: Run, header: Header) -> bool:
         """Keep the results of a run, unless the holders' state has changed in it. Return whether all were kept."""
         if after._state != self._state or run.lock_state not in (None, self._state):
             return False

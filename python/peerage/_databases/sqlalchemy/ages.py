@@ -15,11 +15,11 @@ from typing import Any
 from sqlalchemy import orm
 from sqlalchemy.orm import InstanceState, Mapper, QueryContext, Session, SessionTransaction
 
+from ..._isolation.moments import Moments, earliest, moments
 from ..._patches import failures, install, note_failure
 from ..ages import rows
 from ..ages.withheld_results import Age
 from ..listeners import LIBRARY_HAS_CHANGED, calling, listener_of
-from ..moments import Moments, earliest, moments
 from . import LIBRARY
 from .sessions import SessionRecord, record_of_session
 

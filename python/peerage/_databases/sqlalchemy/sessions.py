@@ -17,8 +17,8 @@ from ..._interruptions import INTERRUPTIONS
 from ..weak_keys import WeakKeys
 
 if TYPE_CHECKING:
+    from ..._isolation.moments import Moments
     from ..ages.withheld_results import Age
-    from ..moments import Moments
     from .tables import Objects
     from .transactions import Tracked
 

@@ -26,10 +26,10 @@ from sqlalchemy.pool import PoolProxiedConnection
 from sqlalchemy.util import await_only
 
 from ..._interruptions import INTERRUPTIONS, ignoring, is_interruption
+from ..._isolation.moments import Moments
 from ..._patches import failures, install
 from ..drivers import Driver, Fate, is_snapshot, text_of
 from ..listeners import calling, guarded
-from ..moments import Moments
 from ..sql.facts import facts_of
 from ..transactions.callers import followed, keep_from_new_threads
 from ..transactions.held_results import HeldResult

@@ -25,6 +25,7 @@ from typing import Generic, TypeVar
 
 from ... import greenlets
 from ..._interruptions import INTERRUPTIONS, expected
+from ..._isolation.moments import Moments, moments
 from ..._log_lines import printable
 from ..._native import collecting
 from ..._warnings import warn_once
@@ -34,7 +35,6 @@ from ..catalog.touched_tables import ALL, ANYTHING, CATALOG, NOTHING, REDEFINITI
 from ..drivers import Cursor, Driver, Fate, LostConnection
 from ..listeners import guarded
 from ..locks.connection import ConnectionLocks
-from ..moments import Moments, moments
 from ..sql.facts import NO_STATEMENT, SqlFacts, facts_of
 from ..sql.locks import Lock
 from ..sql.statement_kinds import Kind, temporary_ddl_in

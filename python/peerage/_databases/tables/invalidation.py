@@ -16,12 +16,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..._changes import DELETE, Change, HastyChange, Outcome, Report, Verb
 from ..._diagnosis.rows import SCHEMA_SOURCE, TABLE_SOURCE
+from ..._isolation.moments import add_node
 from ..._native import ClosedError, Error, Node
 from ..._warnings import warn_once
 from ...keys import KEY_BYTES_MAX, MARKS
 from ..catalog.touched_tables import ALL
 from ..locks.announcements import Announcements, by_node
-from ..moments import add_node
 from .splits import SplitWatch
 
 if TYPE_CHECKING:

@@ -10,6 +10,7 @@ import weakref
 from collections.abc import Iterable
 
 from ..._dependent.runs import Run
+from ..._isolation.moments import Moments
 from ..._native import Node, collecting
 from ..._patches import failures, install
 from ...terms import DATABASE_LIBRARIES
@@ -19,7 +20,6 @@ from ..catalog.refresh import Database, databases_of, without
 from ..catalog.touched_tables import ALL, CATALOG, HIDDEN, Touched
 from ..catalog.typed_names import matcher_of
 from ..listeners import guarded
-from ..moments import Moments
 from ..sql.facts import SqlFacts
 from ..sql.locks import Lock
 from ..sql.names import names_for

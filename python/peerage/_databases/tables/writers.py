@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from ..._changes import Item, Place
+from ..._isolation.calls import Share
 from ..._native import PASS_TYPE, Node
 from ...terms import Terms
 from ..transactions.held_results import HeldResult
-from ..transactions.isolation import Share
 from ..transactions.transaction import Transaction, numbers
 
 

@@ -9,5 +9,5 @@
 5. A result is not stored if it was computed on a snapshot from before the last invalidation of its key.
 
 The rule about `stale` holds for all caches. The other rules hold only for the database libraries that a cache names in
-`Terms.transactions`. The code that handles a miss reaches this package only through `isolation.py`.
+`Terms.transactions`. The code that handles a miss reaches this package only through `../isolation.py`.
 """

@@ -18,11 +18,11 @@ from collections.abc import Callable, Iterator
 
 from ... import greenlets
 from ..._changes import Change
+from ..._isolation.moments import add_node
 from ..._native import Node
 from ..._patches import install
 from ...terms import Terms
 from .. import libraries
-from ..moments import add_node
 from .invalidations import PastInvalidation
 from .transaction import RequestScope, Transaction, entered, invalidating, numbers, present_request, unclaimed, watchers
 
@@ -34,14 +34,11 @@ _is_testing = False  # true once the program has called `peerage.testing.clean`
 _has_middleware = False  # true once the program has made the ASGI middleware `Transactions`
 
 
-def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> set[Transaction]:
-    """Make a cache follow the transactions of these libraries.
-
-    Return the set `invalidating`. While that set is not empty, a hit must first check its caller's transactions."""
+def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> None:
+    """Make a cache follow the transactions of these libraries."""
     terms.transactions = of_libraries
     add_node(node)
     followed.update(of_libraries)
-    return invalidating
 
 
 # -- invalidations ---------------------------------------------------------------------------------------

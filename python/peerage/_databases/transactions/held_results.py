@@ -14,10 +14,10 @@ from collections.abc import Callable
 from ... import errors
 from ..._changes import Place
 from ..._interruptions import expected
+from ..._isolation.calls import ERROR, Share
 from ..._native import Hit, Node, decode
 from ...terms import FOREVER_MS, Item, Terms, new_hit
 from .invalidations import places_of
-from .isolation import ERROR, Share
 from .transaction import Reads, Transaction, watchers
 
 

@@ -1,27 +1,27 @@
-"""Implements `Isolation` for a cache that follows transactions or has `stale`, by watching the queries of one run."""
+"""Watches the queries of one run, for a cache that follows transactions or has `stale`."""
 
 from __future__ import annotations
 
 import weakref
-from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
+from collections.abc import Collection, Hashable, Iterable, Mapping
 
 from ..._changes import Place
+from ..._isolation.calls import ERROR, Calls, Made, Share, Sharer
+from ..._isolation.moments import Moments
 from ..._native import PASS_TYPE, Hit, Node
 from ..._warnings import warn_once
 from ...greenlets import restore
 from ...terms import Item
 from .. import libraries
-from ..moments import Moments
 from ..sql.facts import SqlFacts
 from ..sql.locks import Lock
 from .callers import all_open
 from .held_results import HeldResult
 from .invalidations import places_of
-from .isolation import ERROR, Calls, Isolation, Share
 from .transaction import Reads, Transaction, invalidating, latest, numbers, watchers
 
 
-class Watcher(Isolation):
+class Watcher:
     def __init__(self, node: Node, calls: Calls) -> None:
         self._node = node
         self._calls = calls
@@ -166,6 +166,7 @@ class Watcher(Isolation):
                         self.note_query(transaction)
 
     def oldest_moment(self) -> int | None:
+        """Return when the oldest snapshot or session began that the run has read, or None if none predates the run."""
         self._note_unseen_queries()
         reference = weakref.ref(self._node)
         followed = self._terms.transactions
@@ -196,12 +197,8 @@ class Watcher(Isolation):
         is_useless = self._has_queried and self._runs_everything() and not self._calls.is_refresh
         return bool(self._read or self._holders) and not is_useless
 
-    def hold(
-        self,
-        made: Mapping[Hashable, list[Item]],
-        loads: Mapping[Hashable, int],
-        sharer: Callable[[Hashable], Share | None],
-    ) -> Collection[Hashable]:
+    def hold(self, made: Made, loads: Mapping[Hashable, int], sharer: Sharer) -> Collection[Hashable]:
+        """Give the caller's transactions the results that other callers must not get yet, and return their keys."""
         self._note_unseen_queries()
         read = {each: since for each, since in self._read.copy().items() if each.library in self._terms.transactions}
         writers = {each for each in read if each.has_changes() and not each.has_committed and self._is_callers(each)}

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ... import greenlets
 from ..._changes import Place
 from ..._interruptions import INTERRUPTIONS
+from ..._isolation import databases, own_invalidations
+from ..._isolation.moments import Moments, moments
 from ..._native import Error, collecting
-from .. import own_invalidations
 from ..drivers import Driver, Fate
-from ..moments import Moments, moments
 from ..sql.facts import SqlFacts
 from ..sql.transaction_effects import CHANGE_ROWS, READ, WRITE, Effect
 from .invalidations import EVERYTHING, PastInvalidation, repeat
@@ -35,7 +35,7 @@ numbers = itertools.count(1)
 
 # These transactions have invalidated something, or have changed a watched table. While the set is not empty, even a
 # cache hit must check whether its caller is inside one of them.
-invalidating: set[Transaction] = set()
+invalidating: set[Transaction] = databases.detours
 
 unclaimed: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
 
@@ -44,6 +44,7 @@ entered: ContextVar[tuple[Transaction, ...]] = ContextVar("peerage.transactions"
 present_request: ContextVar[RequestScope | None] = ContextVar("peerage.request", default=None)
 # This has one watcher for each cached function that is running in this context, the outermost first.
 watchers: ContextVar[tuple[Watcher, ...]] = ContextVar("peerage.watchers", default=())
+databases.run_variables.append(watchers)
 
 # `latest.statement` is the greatest `last_statement` of all transactions. It is not a class attribute of Transaction,
 # because assigning to a class makes Python drop its cache of that class's methods.

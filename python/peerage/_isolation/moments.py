@@ -13,6 +13,9 @@ from .._native import Error, Node
 # A point in time is the moment of each node of this process. Such a dict is shared, so it must never be changed.
 Moments = dict["weakref.ref[Node]", int]
 
+# This is when ages began to be recorded, by each node's clock. Data of unknown age counts as loaded at that time.
+first_moments: Moments = {}
+
 _nodes: list[weakref.ref[Node]] = []
 
 
@@ -20,6 +23,13 @@ def add_node(node: Node) -> None:
     """Make `moments` include this node from now on."""
     if weakref.ref(node) not in _nodes:
         _nodes[:] = *(reference for reference in _nodes if reference()), weakref.ref(node)
+
+
+def note_first(node: Node) -> None:
+    """Add a node to `first_moments`, unless it is there."""
+    if weakref.ref(node) not in first_moments:
+        add_node(node)
+        first_moments.update({**moments(), **first_moments})
 
 
 def moments() -> Moments:

@@ -1,0 +1,70 @@
+"""Offers this package to caches and functions, which reach it only through `_isolation/databases.py`."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from .._changes import Change
+from .._native import Node
+from ..terms import Terms
+from . import libraries
+from .ages import argument_ages
+from .ages.argument_ages import Inputs as Inputs
+from .isolation import DatabaseIsolation
+from .transactions import callers
+
+if TYPE_CHECKING:
+    from .sqlalchemy.visits import Visit as Visit
+
+
+class Databases:
+    # -- definitions ---------------------------------------------------------------------------------
+
+    watch_libraries = staticmethod(libraries.watch)
+    watch_ages = staticmethod(argument_ages.watch)
+    follow = staticmethod(callers.follow)
+
+    def follow_all(self, node: Node, terms: Terms) -> None:
+        """Make a cache follow the transactions of all libraries. Raise ImportError if none is supported."""
+        libraries.require()
+        callers.follow(node, terms, libraries.ALL)
+
+    def watch_sessions(self) -> type[Visit]:
+        """Prepare for the option `session=`, and return the class of its calls."""
+        from .sqlalchemy import ages, visits
+
+        ages.watch_sessions()
+        return visits.Visit
+
+    # -- calls ---------------------------------------------------------------------------------------
+
+    isolation = DatabaseIsolation
+    inputs_of = staticmethod(argument_ages.inputs_of)
+    inputs_as_old_as = staticmethod(Inputs.as_old_as)
+    invalidators = staticmethod(callers.invalidators)
+
+    def sees_uncommitted(self, terms: Terms) -> bool:
+        return any(transaction.has_changes() for transaction in callers.current(terms.transactions))
+
+    # -- invalidations -------------------------------------------------------------------------------
+
+    def repeated(
+        self, node: Node, terms: Terms, changes: list[Change], *, is_wide: bool, is_async: bool
+    ) -> contextlib.AbstractContextManager[None]:
+        """Make the caller's transactions repeat the block's invalidation at their commit."""
+        if is_async and terms.transactions == {libraries.DJANGO}:
+            is_wide = False
+        return callers.repeated(node, terms, changes, is_wide=is_wide)
+
+    def own_deletes(self, node: Node, terms: Terms, key: bytes) -> contextlib.AbstractContextManager[None]:
+        """Keep the block's deletes from outdating the snapshots of the caller's own transactions."""
+        return callers.own_deletes(node, callers.current(terms.transactions), [key])
+
+    @contextlib.contextmanager
+    def replacing(self, node: Node, terms: Terms, changes: list[Change], key: bytes) -> Iterator[None]:
+        """Let the block delete a key's shared result, while the caller's transactions keep their refreshed one."""
+        with callers.repeated(node, terms, changes, is_wide=False):
+            yield
+        callers.renew(terms, key)
