@@ -7,7 +7,7 @@ import sys
 
 import pytest
 from restarting.web_servers import GUNICORN, HOOKS, serving
-from rig.releases import LAST, PRESENT, ROOT, V0_2, V0_7, built, since
+from rig.releases import LAST, PRESENT, ROOT, V0_2, V0_7, V0_9, built, since
 
 import peerage
 from peerage import _release
@@ -109,7 +109,29 @@ DEFINED = "f = peerage.cache(**options).cached(name='f', ignore=['row'])(lambda 
     ],
 )
 def test_a_master_of_0_7_asks_for_a_restart_where_it_needs_the_code_for_databases(tmp_path, options, before, after):
-    install(V0_7, tmp_path)
+    assert "the server needs a restart" in last_error(V0_7, tmp_path, options, before, after)
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("", "peerage.cache()"),
+        ("peerage.cache()", DEFINED),
+        (DEFINED, "peerage.cache().cached_many(name='many')(lambda ids: {})"),
+        (DEFINED, "import sqlalchemy.orm as orm; peerage.cache().get_or_load('k', int, session=orm.Session())"),
+    ],
+)
+def test_a_master_of_0_9_asks_for_a_restart_where_it_needs_the_new_way_of_a_miss(tmp_path, before, after):
+    assert "the server needs a restart" in last_error(V0_9, tmp_path, {}, before, after)
+
+
+def test_a_master_of_0_9_goes_on_with_the_plain_functions_that_it_has(tmp_path):
+    assert last_error(V0_9, tmp_path, {}, DEFINED, "f(1), f.invalidate(1), f.refresh(1); exit('done')") == "done"
+
+
+def last_error(release, tmp_path, options, before, after):
+    """Replace the package between two parts of a program, and return the last line of its stderr."""
+    install(release, tmp_path)
     program = f"""
 import importlib, shutil, peerage, peerage.integrations.asgi
 options = {options}
@@ -120,7 +142,7 @@ importlib.invalidate_caches()
 {after}
 """
     said = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, text=True, capture_output=True).stderr
-    assert "the server needs a restart" in said.splitlines()[-1]
+    return said.splitlines()[-1]
 
 
 def test_that_check_knows_the_present_release():
