@@ -9,9 +9,10 @@ These rules keep the results correct:
 
     1. A query depends only on slices of a table if the ORM's query tree restricts each occurrence of the table by
        `key = value` or `IN`, at the top level of its WHERE, or by rule 9. The tree may hold raw SQL, so the SQL text is
-       checked too. The query depends on the whole table if the text names the table more often than the tree, has an OR
-       without parentheses or a comment, or reaches the table through a view, policy or routine (queries.py). Of several
-       restricted keys, any one is enough, so the narrowest is taken (cuts.py).
+       checked too. The query depends on the whole table if the text names the table more often than the tree, has a
+       comment or an OR that may cancel a condition, or reaches the table through a view, policy or routine
+       (queries.py). An OR inside its own parentheses is one more condition, so it only removes rows
+       (sql/restrictions.py). Of several restricted keys, any one is enough, so the narrowest is taken (cuts.py).
     2. A write invalidates the slices that its rows were in before it and are in after it, for every key. It also
        invalidates all results that have read the whole table. If the values of a key are unknown, or more than
        VALUES_MAX, it invalidates all slices of that key. A write of no row invalidates nothing (writes.py).
@@ -22,7 +23,9 @@ These rules keep the results correct:
     5. Every other write, such as raw SQL, an upsert or a cascade, invalidates the whole table.
     6. If a process writes so many slices that the ledger could overflow, it invalidates whole tables (names.py).
     7. A result depends on a whole table if its transaction has written that table, or if it uses objects of that table
-       that an SQLAlchemy session has loaded earlier.
+       that an SQLAlchemy session has loaded earlier. But if the session has changed nothing, and these objects have
+       only their own columns, the result depends on their rows, from the time of their loading
+       (sqlalchemy/held_rows.py).
     8. Processes with and without the option invalidate each other's results (fleet.py).
     9. A join, a correlated equality or an `IN (subquery)` *ties* one occurrence to another (ties.py). If the source of
        a tie is cut to slices, its target is cut to the slices for the values in all rows of the source's slices. The
@@ -42,6 +45,10 @@ returns, so the result is a function of the rows that remain. Let W be the first
 changes those rows. If W came after the lookup, the lookup has seen the values that the query saw, so R depends on W's
 slice. Otherwise, take the first occurrence that any write before the lookup has changed. Its sources were unchanged, so
 its own slices were found correctly, and that write invalidates R. So the lookup need not share the query's snapshot.
+
+An object with only its own columns is the result of an earlier query for its primary key, so R depends on that slice.
+If W invalidates it between the object's loading and the end of the run, R is withheld. From such an object, the run
+reaches others only by a query or by a search of the session, and rule 7 applies again to the tables of each.
 
 An *adapter* is the code for one ORM (django/slices.py, sqlalchemy/slices.py). It *explains* a statement by reporting
 the key values that the statement reads or writes. A statement that is not explained counts as reading or writing its

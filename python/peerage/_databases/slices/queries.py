@@ -66,6 +66,7 @@ class Query:
 
     def __init__(self, sql: SqlFacts, touched: Touched, setting: Setting) -> None:
         self.sql = sql
+        self._may_be_raw = True
         self._touched = touched
         self._setting = setting
         self.found: dict[str, list[Slices] | str] = dict.fromkeys(
@@ -81,6 +82,10 @@ class Query:
     def describe(self, table: str) -> str:
         found = self.found[table]
         return describe(found if isinstance(found, str) else {each.way for each in found})
+
+    def rule_out_raw_sql(self) -> None:
+        """Note that the ORM has written all of the text. Call it before `explain`."""
+        self._may_be_raw = False
 
     def explain(self, occurrences: Mapping[int, Occurrence], ties: Collection[Tie]) -> None:
         """Narrow the query to slices where possible. `occurrences` are all tables in the ORM's query tree."""
@@ -122,7 +127,7 @@ class Query:
             return reasons.INDIRECT
         if not count or count != self.sql.mentions[name]:
             return reasons.MENTIONED
-        doubt = self.sql.doubt
+        doubt = self.sql.doubt if self._may_be_raw else self.sql.doubt_without_raw_sql
         return doubt and reasons.DOUBTFUL.format(doubt)
 
     def _follow(self, name: str, cuts: list[tuple[Cut, Cut | None]]) -> None:

@@ -40,6 +40,11 @@ class RunSlices:
         for table in tables:
             self._whole.setdefault(table, EARLIER_ROWS)
 
+    def add_held(self, found: Iterable[Slices]) -> None:
+        """Add the rows of objects that a session has loaded earlier."""
+        for each in found:
+            self._add_slices(each.table.name, [each])
+
     def _fold(self) -> None:
         for query in [self._queries.pop() for _ in range(len(self._queries))]:
             for table, found in query.found.items():

@@ -99,6 +99,7 @@ class SqlFacts:
 
     # These are for following rows in PostgreSQL.
     doubt = _Fact(restrictions.doubt_about)
+    doubt_without_raw_sql = _Fact(functools.partial(restrictions.doubt_about, may_be_raw=False))
     is_simple_write = _Fact(restrictions.is_simple_write)
     clauses = _Fact(clauses_of)
     mentions = _by_key(restrictions.count_mentions)  # the key is a table

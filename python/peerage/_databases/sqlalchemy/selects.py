@@ -17,6 +17,7 @@ from sqlalchemy.sql.elements import BinaryExpression, ColumnClause, Grouping, La
 from ..slices.occurrences import Occurrence, plain_name
 from ..slices.ties import Equality, Join, Reference, Select, Tie
 from ..sql import restrictions
+from .raw_sql import has_own_sql, has_raw_sql
 from .statements import From, conditions_of, conjuncts_of, is_plain, occurrence_of
 
 SELECT = "peerage_select"  # our key in an entry of a compiler's stack
@@ -40,14 +41,26 @@ class Selects:
     def __init__(self) -> None:
         self._tables: list[tuple[From, str]] = []  # each occurrence, with its table's name in the SQL
         self._compiled: list[tuple[object, Select]] = []  # each SELECT, after the object that it was made from
+        self._parts: list[object] = []  # the tree and the FROM of each SELECT
 
     def add(self, compiler: Any, arguments: Sequence[Any], text: str) -> None:
         """Record the SELECT that the compiler's `_compose_select_body` has just made of these arguments."""
         _, statement, state, columns, froms, *_ = arguments
         select = _select_of(compiler.stack)
         select.text = text
-        _Reader(compiler, select, self._tables, self._compiled).read(statement, columns, froms)
+        self._parts += [statement, *froms]
+        trusts_joins = not (statement._suffixes or self._doubts_joins(text))
+        _Reader(compiler, select, self._tables, self._compiled, trusts_joins).read(statement, columns, froms)
         self._compiled.append((getattr(state, "select_statement", statement), select))
+
+    def _doubts_joins(self, text: str) -> bool:
+        if not restrictions.doubt_about_joins(text):
+            return False
+        return bool(restrictions.doubt_about_joins(text, may_be_raw=has_raw_sql(self._parts)))
+
+    @functools.cached_property
+    def has_raw_sql(self) -> bool:
+        return has_raw_sql(self._parts)
 
     @functools.cached_property
     def ties(self) -> list[Tie]:
@@ -77,14 +90,19 @@ class _Reader:
     """Fills in one `Select` after it and its subqueries have been compiled."""
 
     def __init__(
-        self, compiler: Any, select: Select, tables: list[tuple[From, str]], compiled: list[tuple[object, Select]]
+        self,
+        compiler: Any,
+        select: Select,
+        tables: list[tuple[From, str]],
+        compiled: list[tuple[object, Select]],
+        trusts_joins: bool,
     ) -> None:
         self._compiler = compiler
         self._select = select
         self._tables = tables
         self._compiled = compiled
         self._subqueries = [(made_from, each) for made_from, each in compiled if each.outer is select]
-        self._trusts_joins = False
+        self._trusts_joins = trusts_joins
 
     def read(self, statement: Any, columns: Sequence[str], froms: Sequence[Any]) -> None:
         select = self._select
@@ -92,7 +110,6 @@ class _Reader:
         conjuncts = []
         if not statement._suffixes:
             conjuncts = list(conjuncts_of(statement._where_criteria))
-        self._trusts_joins = not (statement._suffixes or restrictions.doubt_about_joins(select.text))
         for source in froms:
             self._add_source(source, conjuncts)
         if not (statement._suffixes or statement._statement_hints):
@@ -113,7 +130,7 @@ class _Reader:
             sources = self._select.sources
             if (alias := self._alias_of(source)) is None:  # raw SQL, which may hide the aliases of outer queries
                 self._select.outer = None
-            elif not _has_own_sql(source) and alias not in sources:
+            elif not has_own_sql(source) and alias not in sources:
                 sources[alias] = found
             else:
                 sources[alias] = None
@@ -162,7 +179,7 @@ class _Reader:
     def _reference(self, column: Any) -> Reference | None:
         while isinstance(column, (Grouping, Label)):
             column = column.element
-        if not isinstance(column, ColumnClause) or column.is_literal or _has_own_sql(column):
+        if not isinstance(column, ColumnClause) or column.is_literal or has_own_sql(column):
             return None
         found = _COLUMN.fullmatch(self._compiler.process(column))
         return Reference(found[1], found[2]) if found else None
@@ -189,11 +206,6 @@ class _Reader:
                 self._select.required.append(inner)
 
 
-def _has_own_sql(element: object) -> bool:
-    """Return whether `@compiles` has changed a class. Mere subclasses of tables and SELECTs are common and harmless."""
-    return hasattr(type(element), "_compiler_dispatcher")
-
-
 def _unwrapped(element: Any) -> Any:
     while isinstance(element, _WRAPPERS) and is_plain(element):
         element = element.element
@@ -204,6 +216,6 @@ def _made_from(element: Any, compiled: Sequence[tuple[object, Select]]) -> Selec
     """Return the SELECT to which a subquery was compiled. Return None if that has happened several times."""
     statement = _unwrapped(element)
     found = [select for made_from, select in compiled if made_from is statement]
-    if len(found) == 1 and not _has_own_sql(statement):
+    if len(found) == 1 and not has_own_sql(statement):
         return found[0]
     return None

@@ -124,6 +124,8 @@ def _explain(context: Any, shape: _Shape, slices: ConnectionSlices, text: str) -
     if (write := shape.write) is None:
         if (query := slices.take_query(text)) is not None:
             with Overhead():
+                if query.sql.doubt and not shape.selects.has_raw_sql:
+                    query.rule_out_raw_sql()
                 query.explain(shape.selects.occurrences(context), shape.selects.ties)
             if query.needs_lookup and context.dialect.paramstyle in PLACEHOLDERS:
                 # A strong reference would make a cycle, and so delay the connection's return to the pool.

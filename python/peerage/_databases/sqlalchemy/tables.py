@@ -2,7 +2,7 @@
 
 A session answers `get` and many-to-one relations from the objects that it already holds, and a query returns those
 objects as they are, with all their loaded relations. So if a run uses a table of which its session holds objects, its
-result depends on all tables that the session has read before.
+result depends on all tables that the session has read before, unless it can follow those objects' rows (held_rows.py).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from sqlalchemy.orm import Mapper, Session, SessionTransaction
 from sqlalchemy.sql.util import find_tables
 from sqlalchemy.util import await_only
 
-from ..._interruptions import INTERRUPTIONS, expected
+from ..._interruptions import INTERRUPTIONS, expected, ignoring
 from ..._native import collecting
 from ..._patches import install
 from ..catalog.refresh import Database, Options
@@ -36,6 +36,7 @@ from ..transactions.transaction import Transaction
 from . import next_flush, other_engines, serializable, transactions
 from .ages import has_rows
 from .connections import ask_for_level, driver_of, has_autocommit_on, record_of
+from .mappers import names_in
 from .sessions import at_transaction_end, count_unflushed, last_added, record_of_session
 
 STATEMENT = "_peerage_statement"  # the attribute under which an execution context holds our `_Statement`
@@ -201,7 +202,7 @@ class Objects:
     _attached: frozenset[str] = frozenset()  # the tables of the rows that were attached without a query
     _reader: weakref.ref[Reads] | None = None  # the run of a cached function that used the session last
     # These two describe the session at the time when `_reader` first used it. `_held` has the tables of the objects
-    # that it held, and `_earlier` has all tables that it had queried.
+    # that it held and that the run does not follow yet, and `_earlier` has all tables that it had queried.
     _held: frozenset[str] = frozenset()
     _earlier: frozenset[str] = frozenset()
 
@@ -209,7 +210,8 @@ class Objects:
         if reads is not None:
             self._begin_use(session, reads)
             if self._held and not tables.isdisjoint(reads.behind(self._held) or tables):
-                self._add_all(session, reads)
+                used = frozenset(name for name in self._held if not tables.isdisjoint(reads.behind([name]) or tables))
+                self._add_held(session, used, reads)
         else:
             self._reader = None
         if not tables <= self._read:
@@ -217,8 +219,8 @@ class Objects:
 
     def note_lookup(self, session: Session, mapper: Mapper[object], reads: Reads) -> None:
         self._begin_use(session, reads)
-        if not self._held.isdisjoint(_names_in(mapper.base_mapper)):
-            self._add_all(session, reads)
+        if used := self._held & names_in(mapper.base_mapper):
+            self._add_held(session, used, reads)
 
     def note_attached(self, row: object) -> None:
         self._attached = self._attached | tables_of(row)
@@ -227,8 +229,19 @@ class Objects:
     def _begin_use(self, session: Session, reads: Reads) -> None:
         if self._reader is None or self._reader() is not reads:
             classes = {key[0] for key in list(session.identity_map.keys())}
-            self._held = frozenset().union(*(_names_in(sqlalchemy.inspect(cls)) for cls in classes))
+            self._held = frozenset().union(*(names_in(sqlalchemy.inspect(cls)) for cls in classes))
             self._reader, self._earlier = weakref.ref(reads), self._read
+
+    def _add_held(self, session: Session, used: frozenset[str], reads: Reads) -> None:
+        """Make the result depend on the data in the session's objects of these tables."""
+        if reads.slices is not None:
+            from . import held_rows  # a process that follows no rows does not load slices/
+
+            with ignoring():
+                if held_rows.follow(session, used, reads, _databases):
+                    self._held -= used
+                    return
+        self._add_all(session, reads)
 
     def _add_all(self, session: Session, reads: Reads) -> None:
         own = record_of_session(session).transaction
@@ -247,13 +260,6 @@ def _objects_of(session: Session) -> Objects:
     if record.objects is None:
         record.objects = Objects()
     return record.objects
-
-
-def _names_in(mapper: Mapper[object]) -> frozenset[str]:
-    """Return the names of the tables in which a class and its subclasses have their rows."""
-    return frozenset(
-        table.name for each in mapper.self_and_descendants for table in each.tables if hasattr(table, "name")
-    )
 
 
 def tables_of(row: object) -> set[str]:
