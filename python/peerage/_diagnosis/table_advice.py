@@ -34,6 +34,10 @@ STOP_POLLING = (
     "are followed. If no other program writes it, leave it out of the list in "
     "`PEERAGE_WATCH_OTHER_WRITES` or `other_writes=`."
 )
+BOUND_RUNS = (
+    "Each id of a list stores the names of all rows that its run has read. Make the runs shorter, as with "
+    "`cached_many(max_ids=50)`."
+)
 MOVE_COLUMN = (
     "If the writes change only a column that the result does not need, such as a counter, move that to a "
     "table of its own."
@@ -58,6 +62,8 @@ def cure_for(site: QuerySite, total: WorkerRow) -> str:
     """Return the advice for one query. There is none if it misses because its own rows are written."""
     if site.table in total["polled"]:
         return STOP_POLLING
+    if site.cure == "bound_runs":
+        return BOUND_RUNS
     if site.cure == "narrow_writes" and not _is_written_widely(total, site.table):
         return ""
     return CURES.get(site.cure) or _of_not_following(total, site.table)

@@ -15,6 +15,7 @@ _CURED_BY = {
     "add_key": [NO_KEY, reasons.NOT_A_KEY],
     "add_index": [reasons.NO_INDEX],
     "query_apart": [reasons.TOO_MANY_JOINED, reasons.LOOKUP_FAILED],
+    "bound_runs": [reasons.LONG_LIST],
     "query_once": [reasons.MANY_LOOKUPS],
 }
 

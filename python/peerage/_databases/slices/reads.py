@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from ..catalog.typed_names import Matcher
 from . import names
 from .queries import Progress, Query, Slices, describe
-from .reasons import EARLIER_ROWS, TOO_MANY
+from .reasons import EARLIER_ROWS, LONG_LIST, TOO_MANY
 
 # One call of a cached function depends on at most this many slices. Beyond that, it depends on the whole of the tables
 # that have the most slices.
@@ -15,6 +15,7 @@ NAMES_MAX = 10_000
 QUERIES_MAX = 2048  # a call keeps this many queries before it reduces them to their names
 # A call of a `cached_many` function stores all its slices with each of its results. This limits slices times results.
 LIST_NAMES_MAX = 200_000
+SHORT_LIST_MAX = 50  # with more ids and more slices than this, `peerage explain` may advise `max_ids`
 
 
 class RunSlices:
@@ -30,6 +31,7 @@ class RunSlices:
         self._names: dict[str, set[str]] = {}
         self._ways: dict[str, set[str]] = {}  # by which keys and ties each table is read
         self._tied: set[str] = set()
+        self.is_long_list = False  # whether `finish` has given many names to each of many results
 
     def add_query(self, query: Query) -> None:
         if len(self._queries) >= QUERIES_MAX:
@@ -68,11 +70,13 @@ class RunSlices:
         The table's plain name is left out, because the caller has added it already."""
         self._fold()
         left = min(NAMES_MAX, LIST_NAMES_MAX // max(results, 1))
+        too_many = LONG_LIST if results > SHORT_LIST_MAX else TOO_MANY
         # Joined tables come last, because their slices gain nothing if the table that they are tied to counts whole.
         for table in sorted(tables, key=lambda table: (table in self._tied, len(self._names.get(table, ())))):
             used = self._names.get(table)
             if table in self._whole or not used or len(used) > left:
-                yield table, [names.of_whole_table(table)], describe(self._whole.get(table, TOO_MANY))
+                yield table, [names.of_whole_table(table)], describe(self._whole.get(table, too_many))
             else:
                 left -= len(used)
+                self.is_long_list |= min(results, len(used)) > SHORT_LIST_MAX
                 yield table, used, describe(self._ways[table])

@@ -10,6 +10,7 @@ MENTIONED = "a query names it in raw SQL or as a column"
 DOUBTFUL = "a query has {}"
 UNRESTRICTED = "a query does not restrict it by = or IN on {}"
 TOO_MANY = "a run reads too many of its rows"
+LONG_LIST = "a run for a long list of ids reads too many of its rows"
 
 # These are about a table that is joined. Each {} is a table or a column.
 UNTIED = "a query joins it to {}, whose rows are not followed"

@@ -220,6 +220,8 @@ class Reads:
                     self.run.add_mark(name_of(name), label)
                 if len(usage.slices) < LABELS_MAX or table in usage.slices:
                     usage.slices[table] = description
+            if self.slices.is_long_list:
+                usage.note("long_lists", results)
         if self.sample is not None:
             self.sample.finish({table: usage.slices.get(table, "") for table in list(self._tables)})
         if len(usage.tables) < LABELS_MAX and not self._tables <= usage.tables:
