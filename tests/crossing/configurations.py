@@ -46,6 +46,11 @@ class Configuration(NamedTuple):
     following: str
     event: str
 
+    @property
+    def blocks_gevent(self) -> bool:
+        """Whether the driver stops all greenlets while it waits for a lock."""
+        return self.concurrency == "gevent" and self.driver in ("psycopg2", "sqlite")
+
     def __str__(self) -> str:
         return "-".join(self)
 
@@ -68,6 +73,8 @@ def all_pairs() -> list[Configuration]:
     rows = covertable.make(
         DIMENSIONS,
         constraints=[constraint_against(values) for values in IMPOSSIBLE],
+        # With pairs alone, most configurations would have the first value of the short dimensions.
+        sub_models=[{"fields": ["orm", "process", "following"], "strength": 3}],
         presets=[parse(name)._asdict() for name in GATE],
     )
     return sorted(Configuration(**row) for row in rows)

@@ -2,23 +2,16 @@
 
 import contextlib
 import secrets
-import subprocess
 from pathlib import Path
 
 import pytest
+from rig.cluster import preloading
 from rig.servers import make_server, server_ports, servers  # noqa: F401
 
 from crossing import databases
 from crossing.fleet import Fleet
 
 HERE = Path(__file__).parent
-
-
-@pytest.fixture(scope="session")
-def late_messages_library(tmp_path_factory):
-    library = tmp_path_factory.mktemp("preload") / "late_messages.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, HERE / "late_messages.c", "-ldl"], check=True)
-    return library
 
 
 @pytest.fixture
@@ -34,7 +27,7 @@ def database(configuration, servers, tmp_path):  # noqa: F811
 
 
 @pytest.fixture
-def open_shop(request, database, peer_env, launch):
+def open_shop(request, database, peer_env, launch, tmp_path):
     """open_shop(configuration, release, last release) -> a Fleet with new tables and an empty cache."""
 
     def start(configuration, release, last_release):
@@ -46,8 +39,8 @@ def open_shop(request, database, peer_env, launch):
         if configuration.process == "redis_alone":
             environment["PEER_REDIS_URL"] = request.getfixturevalue("redis").url
         if configuration.event == "late_messages":
-            environment["LD_PRELOAD"] = str(request.getfixturevalue("late_messages_library"))
-        fleet = Fleet(configuration, database, release, last_release, environment, launch)
+            environment |= preloading("late_node", tmp_path)
+        fleet = Fleet(configuration, database, release, last_release, environment, launch, tmp_path)
         fleet.start()
         return fleet
 

@@ -10,7 +10,8 @@ from rig.workers import stop
 
 from crossing.fleet import Fleet
 
-LATE_MS = 150
+LATE_S = 0.2
+HEARING_S = 0.03
 FROZEN_S = 2 * PATIENT_S  # the others give up on a worker after PATIENT_S
 
 
@@ -21,9 +22,25 @@ def none(_fleet: Fleet) -> Iterator[None]:
 
 @contextlib.contextmanager
 def late_messages(fleet: Fleet) -> Iterator[None]:
-    fleet.processes[0]("hear_late", LATE_MS)
-    yield
-    fleet.processes[0]("hear_late", 0)
+    """Let the first process hear the others only for a moment after each LATE_S."""
+    deaf = fleet.deaf_file(0)
+    has_ended = threading.Event()
+
+    def listen_now_and_then() -> None:
+        while not has_ended.wait(LATE_S):
+            deaf.unlink()
+            has_ended.wait(HEARING_S)
+            deaf.touch()
+        deaf.unlink()
+
+    deaf.touch()
+    thread = threading.Thread(target=listen_now_and_then)
+    thread.start()
+    try:
+        yield
+    finally:
+        has_ended.set()
+        thread.join()
 
 
 @contextlib.contextmanager
@@ -48,6 +65,6 @@ def restart(fleet: Fleet) -> Iterator[None]:
     """Shut the first process down gracefully. Its successor joins the fleet by the requests of the rush."""
     old = fleet.processes[0].process
     old.stdin.close()
-    fleet.processes[0] = fleet.new_process(fleet.roles[0])
+    fleet.processes[0] = fleet.new_process(0)
     assert old.wait(DEADLINE_S) == 0, old.log.read_text()
     yield

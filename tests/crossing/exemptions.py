@@ -31,6 +31,15 @@ def within_limits(fleet, request: Request) -> Request:
     return request
 
 
+@exemption(AVOIDED, "FRAMEWORKS.md", "a transaction that has locked or written may use only functions with [`tables")
+def writers_take_turns_with_tags_and_a_blocking_driver(fleet, request: Request) -> Request:
+    configuration = fleet.configuration
+    has_tags = configuration.following == "tags" and configuration.process != "no_cache"
+    if request.write and has_tags and configuration.blocks_gevent:
+        return dataclasses.replace(request, process=0, lane=0)
+    return request
+
+
 @exemption(AVOIDED, "DATABASES.md", "without the peer layer, are not told of each other's invalidations")
 def each_tenant_has_one_process_with_redis_alone(fleet, request: Request) -> Request:
     if fleet.configuration.process != "redis_alone":
@@ -64,6 +73,14 @@ def old_worker_has_its_own_faults(_fleet, outcome: Outcome) -> bool:
 def owner_has_lost_its_connection(fleet, outcome: Outcome) -> bool:
     is_at_owner = outcome.request.function.endswith("at_owner")
     return fleet.configuration.event == "lost_connection" and is_at_owner and outcome.is_database_error
+
+
+@exemption(UNJUDGED, "GUIDE.md", "If the second run fails too, all callers that still wait get the second exception.")
+def two_other_callers_have_lost_their_connections(fleet, outcome: Outcome) -> bool:
+    if fleet.configuration.event != "lost_connection" or not outcome.is_database_error:
+        return False
+    others = [each for each in fleet.outcomes if each is not outcome and each.error]
+    return sum(each.began < outcome.ended and outcome.began < each.ended for each in others) >= 2
 
 
 @exemption(MAY_MISS, "GUIDE.md", "A function with `at_owner=True` has no access to the caller's request")
@@ -104,3 +121,8 @@ def unflushed_changes_count_as_writes(fleet, request: Request) -> bool:
 @exemption(MAY_COST_MORE, "UPGRADING.md", "call a dependent function with `around` under a lock | It has its own")
 def around_keeps_its_callers_write(_fleet, request: Request) -> bool:
     return request.function == "closing_at_owner" and request.caller == "has_locked"
+
+
+@exemption(MAY_COST_MORE, "UPGRADING.md", "A hit after a lock or write [asks a worker](TABLES.md#locks) first.")
+def guest_runs_if_the_worker_is_slow(fleet, request: Request) -> bool:
+    return fleet.configuration.process == "guest" and request.caller == "has_locked"

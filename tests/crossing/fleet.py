@@ -5,6 +5,7 @@ import dataclasses
 import signal
 import time
 from collections.abc import Callable
+from pathlib import Path
 
 from rig import DEADLINE_S, Worker, releases, until
 
@@ -36,6 +37,7 @@ class Fleet:
     last_release: str
     environment: dict[str, str]
     launch: Callable[..., Worker]
+    folder: Path
     processes: list[Worker] = dataclasses.field(default_factory=list)
     outcomes: list[Outcome] = dataclasses.field(default_factory=list)
     events: list[tuple[float, float]] = dataclasses.field(default_factory=list)  # when each began and ended
@@ -50,20 +52,26 @@ class Fleet:
     def start(self) -> None:
         self.database.reset()
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            self.processes = list(pool.map(self.new_process, self.roles))
+            self.processes = list(pool.map(self.new_process, range(len(self.roles))))
         for process in reversed(self.processes):  # a guest comes after its workers
             process("start")
         self.settle()
         for process in self.processes:
             process("connect")
 
-    def new_process(self, role: str) -> Worker:
+    def deaf_file(self, number: int) -> Path:
+        """Return the file that keeps a process from hearing others while it exists (support/late_node.c)."""
+        return self.folder / f"deaf-{number}"
+
+    def new_process(self, number: int) -> Worker:
+        role = self.roles[number]
         release = self.last_release if role == "old_worker" else self.release
         variables = {
             "ENABLE_PEERS": str(role != "alone").lower(),
             "PEER_ROLE": "guest" if role == "guest" else "worker",
             "TEST_CONFIGURATION": str(self.configuration),
             "TEST_DATABASE": str(self.database.address),
+            "TEST_DEAF_FILE": str(self.deaf_file(number)),
         }
         *python, code = releases.python(release, "from crossing.shop import server; server.main()")
         if self.configuration.concurrency == "gevent":
@@ -71,8 +79,8 @@ class Fleet:
         return self.launch(self.environment | variables, [*python, f"import gc; gc.disable()\n{code}"])
 
     def settle(self) -> None:
-        workers = [each for each, role in zip(self.processes, self.roles, strict=True) if role.endswith("worker")]
-        until(lambda: all(each("is_settled", len(workers)) for each in workers), what="the workers do not settle")
+        if workers := sum(role.endswith("worker") for role in self.roles):
+            until(lambda: all(each("is_settled", workers) for each in self.processes), what="the fleet is unsettled")
 
     def serve(self, requests: list[Request]) -> None:
         """Send requests at the same time, and add their outcomes to `outcomes`."""

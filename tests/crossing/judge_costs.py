@@ -23,7 +23,7 @@ def totals(fleet: Fleet) -> dict[str, int]:
 
 
 def measure(fleet: Fleet, scenes: list[Scene]) -> Counter:
-    """Send the requests one by one, and return their costs by call and unit."""
+    """Send the requests one by one, and return their costs by call and unit, and the hits by function."""
     costs = Counter()
 
     def send(request: Request, units: list[str]) -> None:
@@ -36,6 +36,7 @@ def measure(fleet: Fleet, scenes: list[Scene]) -> Counter:
         fleet.serve([request])
         after = totals(fleet)
         costs.update({(request.call, unit): after[unit] - before[unit] for unit in units})
+        costs[request.function, "hits"] += after["runs"] == before["runs"]
 
     # Bytes are measured before the first write, because invalidated results are freed at no fixed time.
     for scene in scenes:
@@ -49,5 +50,8 @@ def measure(fleet: Fleet, scenes: list[Scene]) -> Counter:
 
 def findings(costs: Counter, last_costs: Counter) -> Iterator[str]:
     for (call, unit), cost in costs.items():
-        if cost > LIMITS[unit] * last_costs[call, unit]:
+        if unit == "hits":
+            if not cost:
+                yield f"{call} never hits, so this test says nothing about it"
+        elif cost > LIMITS[unit] * last_costs[call, unit]:
             yield f"{cost} {unit} for {call}, where the last release has {last_costs[call, unit]}"

@@ -55,7 +55,7 @@ class Draw:
     def sale(self, call: tuple) -> list[Request]:
         """Return buyers who queue for one lock. Holders of locks get hits only while the tables are still quiet."""
         return [
-            self.request(call, "has_locked", "add_item", process=process, lane=lane, delay_s=0.02 * turn)
+            self.request(call, "has_locked", "add_item", process=process, lane=lane, delay_s=0.03 * turn)
             for turn, (process, lane) in enumerate([(1, 0), (0, 0), (0, 1)])
         ]
 

@@ -38,7 +38,7 @@ def since(version: tuple[int, int], **options) -> dict:
 def load(db, result: str, ids: list[int] | None = None) -> list:
     runs.append(result)
     items = orm.query(db, result, ids)
-    if pause_s.get() and not settings.BLOCKS_GEVENT:
+    if pause_s.get() and not settings.CONFIGURATION.blocks_gevent:
         orm.sleep(pause_s.get())
     return items
 

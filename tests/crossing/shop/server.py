@@ -1,7 +1,6 @@
 """A process of the shop. It takes the commands of a `rig.Worker`, and shuts down when its input ends."""
 
 import asyncio
-import ctypes
 import faulthandler
 import gc
 import json
@@ -40,7 +39,8 @@ class Commands:
     def is_settled(self, workers: int) -> bool:
         peers = peerage.get_peers()
         owners = sum(member.owns and not member.joining for member in peers.members())
-        return owners == workers and not peers.stats()["rebalancing"] and peers._node.native.ledger_is_current()
+        is_rebalancing = peers.stats()["rebalancing"] and not peers._node.is_guest  # a guest always reports that
+        return owners == workers and not is_rebalancing and peers._node.native.ledger_is_current()
 
     def connect(self) -> None:
         def read():
@@ -48,9 +48,6 @@ class Commands:
                 orm.get(db, orm.Shop, model.SHOPS["small"])
 
         as_request(read)
-
-    def hear_late(self, delay_ms: int) -> None:
-        ctypes.CDLL(None).late_messages_set(delay_ms)
 
     def counts(self) -> dict[str, int]:
         return {"runs": len(functions.runs), "stored bytes": peerage.get_peers().stats()["cache_bytes"]}

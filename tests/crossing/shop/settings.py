@@ -12,8 +12,6 @@ HAS_CACHE = CONFIGURATION.process != "no_cache"
 IS_ASYNC = CONFIGURATION.concurrency == "asyncio"
 FOLLOWS_TABLES = CONFIGURATION.following != "tags"
 FOLLOWS_ROWS = CONFIGURATION.following == "rows"
-# Such a driver blocks all greenlets while it waits for a lock.
-BLOCKS_GEVENT = CONFIGURATION.concurrency == "gevent" and CONFIGURATION.driver in ("psycopg2", "sqlite")
 TAG = "/items"  # ResponseCache tags a page with its path
 FOLLOWING = {"tables": True} if FOLLOWS_TABLES else {"tags": [TAG]}
 

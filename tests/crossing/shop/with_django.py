@@ -126,14 +126,14 @@ def transaction(commits: bool):
 def query(_db, result: str, ids: list[int] | None) -> list:
     if result == "columns_of_sql_text":
         return list(Item.objects.raw(settings.sql_text(ids)))
-    items = Item.objects.filter(shop=shop_id()).order_by("id")
+    items = Item.objects.order_by("id")
     if result == "values":
         items = items.values("id", "notes", maker_notes=models.F("maker__notes"))
     elif result == "whole_rows":
         items = items.select_related("maker")
     else:
         items = items.only("notes")
-    return list(items.filter(id__in=ids) if ids else items[:PAGE_SIZE])
+    return list(items.filter(id__in=ids) if ids else items.filter(shop=shop_id())[:PAGE_SIZE])
 
 
 def loaded(row) -> dict:

@@ -125,8 +125,8 @@ def no_transaction():
 def query(db, result: str, ids: list[int] | None) -> list:
     if result == "columns_of_sql_text":
         return list(done(db.scalars(sa.select(Item).from_statement(sa.text(settings.sql_text(ids))))))
-    items = sa.select(Item).where(Item.shop_id == shop_id()).order_by(Item.id)
-    items = items.where(Item.id.in_(ids)) if ids else items.limit(PAGE_SIZE)
+    items = sa.select(Item).order_by(Item.id)
+    items = items.where(Item.id.in_(ids)) if ids else items.where(Item.shop_id == shop_id()).limit(PAGE_SIZE)
     if result == "values":
         values = items.with_only_columns(Item.id, Item.notes, Maker.notes.label("maker_notes")).join(Item.maker)
         return [row._asdict() for row in done(db.execute(values))]
