@@ -148,6 +148,22 @@ def real_lock() -> Any:
     return monkey.get_original("_thread", "allocate_lock")()
 
 
+def locked(lock: Any) -> contextlib.AbstractContextManager[object]:
+    """Return a context manager that holds a lock of `threading`, for which greenlets and real threads may wait."""
+    return _poll_for(lock) if are_used() else lock
+
+
+@contextlib.contextmanager
+def _poll_for(lock: Any) -> Iterator[None]:
+    """Hold a lock that gevent has patched. Such a lock may fail to wake a waiter in another thread."""
+    while not lock.acquire(blocking=False):
+        sys.modules["gevent"].sleep(Wakeup.POLL_S)
+    try:
+        yield
+    finally:
+        lock.release()
+
+
 class Wakeup:
     """A thread or greenlet waits until any thread sets it."""
 

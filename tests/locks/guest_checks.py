@@ -115,3 +115,14 @@ def holder_passes_the_request_of_a_task():
 
     for number in range(20):
         asyncio.run(ask_twice(f"key{number}"))
+
+
+def begin_at_once(*statements):
+    """Let greenlets send the first statements of a process, which joins the fleet by them."""
+
+    def request():
+        with transaction() as db:
+            for text in statements:
+                sql(db, text)
+
+    orm.concurrently([request] * 5)

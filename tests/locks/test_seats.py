@@ -109,3 +109,11 @@ def test_a_commit_does_not_deadlock_a_worker_of_gevent(venue, library, kind, dri
 def test_a_holder_does_not_wait_for_a_request_that_it_blocks(venue, options, other):
     worker, _ = venue("sqlalchemy", "postgresql", options).fleet(2)
     worker("check", f"guest_checks.holder_passes_the_request_of_a_{other}")
+
+
+@pytest.mark.parametrize("first", ["SELECT 1", "SELECT n FROM spare0 FOR UPDATE"])
+def test_greenlets_join_the_fleet_by_their_first_writes(venue, first):
+    place = venue("django", "postgresql", "gevent psycopg2")
+    place.fleet(1)
+    place.worker(PEER_ROLE="guest")("check", "guest_checks.begin_at_once", first, "UPDATE spare0 SET n = n + 1")
+    assert place.rows("SELECT n FROM spare0") == [(5,)]

@@ -173,6 +173,7 @@ class Connection(Generic[Handle]):
                 and self.database.site.has_yet_to_join
                 and (
                     (self.database.options.skipped is None and sql.is_plain_write)
+                    or self._takes_blocking_lock(connection, sql)  # before the lookup, which opens the fast path
                     or self._look_up(connection, sql, transaction).writes
                 )
             ):
@@ -197,6 +198,13 @@ class Connection(Generic[Handle]):
             if reads is not None:
                 reads.run.withhold()
             return ANYTHING
+
+    def _takes_blocking_lock(self, connection: Handle, sql: SqlFacts) -> bool:
+        """Return whether no other greenlet may run after this statement, as one would while the process joins."""
+        if not (greenlets.are_used() and sql.lock):
+            return False
+        self._locks.note_driver(self.driver(connection).connection)
+        return self._locks.blocks_hub
 
     def _note_query(
         self, reads: run_reads.Reads, connection: Handle, sql: SqlFacts, touched: Touched
