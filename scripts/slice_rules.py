@@ -25,6 +25,7 @@ from rig.workers import Worker
 
 TESTS = Path(__file__).resolve().parents[1] / "tests" / "slices"
 sys.path.insert(0, str(TESTS))
+from carts_held import HeldHistory  # noqa: E402
 from carts_histories import History, start_workers  # noqa: E402
 from carts_joins import JoinHistory  # noqa: E402
 
@@ -129,7 +130,7 @@ JOIN_REMOVALS = {
     "tie: SQLAlchemy, no NOT EXISTS": Removal(SQLALCHEMY_SELECTS, "is operators.is_true", "is not operators.exists"),
     "tie: SQLAlchemy, no full join": Removal(SQLALCHEMY_SELECTS, " and not join.full", ""),
     "tie: SQLAlchemy, a left join's values": Removal(SQLALCHEMY_SELECTS, "conjuncts if join.isouter else ", ""),
-    "tie: SQLAlchemy, no bare OR": Removal(SQLALCHEMY_SELECTS, " or restrictions.doubt_about_joins(select.text)", ""),
+    "tie: SQLAlchemy, no bare OR": Removal(SQLALCHEMY_SELECTS, " or self._doubts_joins(text)", ""),
     "tie: SQLAlchemy, no suffix": Removal(
         SQLALCHEMY_SELECTS, "statement._suffixes or statement._statement_hints", "False"
     ),
@@ -143,6 +144,36 @@ JOIN_REMOVALS = {
         SQLALCHEMY_SELECTS, "context.compiled.preparer._render_schema_translates(name, schemas)", "source.table"
     ),
 }
+# The histories of carts_held.py must notice these.
+HELD = "sqlalchemy/held_rows.py"
+RAW_SQL = "sqlalchemy/raw_sql.py"
+HELD_REMOVALS = {
+    "held: no flushed change": Removal(HELD, "own.writes and not own.has_ended", "False"),
+    "held: no unflushed change": Removal(HELD, " or any(count_unflushed(session))", ""),
+    "held: from the time of loading": Removal(HELD, "tables, loaded_since,", "tables, None,"),
+    "held: each object": Removal(HELD, "dialect) for state in states]", "dialect) for state in states[:1]]"),
+    "held: each table that is used": Removal("sqlalchemy/tables.py", "self._held -= used", "self._held = frozenset()"),
+    "held: only columns": Removal(HELD, "not all(name in mapper.columns for name in attributes)", "False"),
+    "held: nothing in the state's info": Removal(HELD, " or any(map(_has_info, states))", ""),
+    "held: no expression": Removal(
+        HELD, "not isinstance(column, sqlalchemy.Column) or column.table is not table", "False"
+    ),
+    "held: no type that loads by SQL": Removal(HELD, "not column.type._has_column_expression", "True"),
+    "held: no key that is sent by SQL": Removal(HELD, "column.type._has_bind_expression", "False"),
+    "held: the key as it is sent": Removal(HELD, "value = process(value)", "pass"),
+    "held: no NULL in the key": Removal(HELD, "if value is None:", "if False:"),
+    "held: a table with keys": Removal(HELD, "if not slices:", "if False:"),
+    "OR: no raw SQL": Removal("sqlalchemy/slices.py", " and not shape.selects.has_raw_sql", ""),
+    "OR: no text": Removal(RAW_SQL, "isinstance(element, TextClause) or ", ""),
+    "OR: no compiler of its own": Removal(RAW_SQL, " or has_own_sql(element)", ""),
+    "OR: no literal column": Removal(RAW_SQL, "element.is_literal", "False"),
+    "OR: no value that is sent by SQL": Removal(RAW_SQL, "element.type._has_bind_expression", "False"),
+    "OR: no operator with words": Removal(RAW_SQL, "not _SYMBOL.fullmatch(operator.opstring)", "False"),
+    "OR: no suffix": Removal(RAW_SQL, "any(map(attributes.get, _RAW_CLAUSES))", "False"),
+    "OR: inside its parentheses": Removal(TEXT, 'return "where" in words and "and" in words', "return False"),
+    "OR: a BETWEEN has one AND": Removal(TEXT, "levels[-1].remove(_BETWEEN)", "pass"),
+}
+REMOVALS |= HELD_REMOVALS
 
 
 # This runs in a worker. It gives a module's functions and constants their code from a changed source.
@@ -188,6 +219,8 @@ def first_failure(removal: Removal, seeds: range, workers: list[Worker], connect
             worker(f"replace({removal.file!r}, {text!r}, {replacement!r}, reads_catalog={number < 2})")
 
     history = JoinHistory if removal in JOIN_REMOVALS.values() else History
+    if removal in HELD_REMOVALS.values():
+        history = HeldHistory
     replace(removal.text, removal.replacement)
     try:
         for seed in seeds:

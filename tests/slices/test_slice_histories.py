@@ -9,6 +9,7 @@ import functools
 from pathlib import Path
 
 import pytest
+from carts_held import HeldHistory
 from carts_histories import History, start_workers
 from carts_joins import JoinHistory
 from rig import pgbouncer, releases
@@ -25,7 +26,7 @@ def run_histories(start, direct, level):
     try:
         program = f"import runpy; runpy.run_path({str(Path(__file__).with_name('carts_shop.py'))!r}, None, '__main__')"
         workers = start_workers(start, direct, {"command": releases.python(releases.V0_8, program)})
-        for kind in History, JoinHistory:
+        for kind in History, JoinHistory, HeldHistory:
             histories = [kind(seed + 1000 * LEVELS.index(level), workers, direct) for seed in SEEDS]
             for history in histories:
                 history.run()
