@@ -58,7 +58,7 @@ LOOSE_ORS = f"""
     {_GROUPED.format("C.n.op('< 0 OR 0 <', precedence=100, is_comparison=True)(C.n)")}
     {_GROUPED.format("Anything()")}
     {_GROUPED.format("C.n < sa.literal(0, OrTrue)")}
-    {_GROUPED.format("sa.select(P.id).suffix_with(') OR (true').exists()")}
+    {_GROUPED.format("C.n == sa.select(0).suffix_with(') OR (true').scalar_subquery()")}
     fetch(mine({{p}}).where(C.n.between(0, sa.or_(C.n, C.id > 0))))
     fetch(CARTS.where(C.n > 0, sa.or_(C.n > 1, sa.and_(C.n == 1, C.person_id == {{p}}))))
     fetch(mine({{p}}).add_columns(L.n).join(L, sa.Grouping(sa.and_(L.cart_id == C.id, sa.text('false OR true')))))
