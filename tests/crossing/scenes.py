@@ -55,8 +55,8 @@ class Draw:
     def sale(self, call: tuple) -> list[Request]:
         """Return buyers who queue for one lock. Holders of locks get hits only while the tables are still quiet."""
         return [
-            self.request(call, "has_locked", "add_item", process=process, lane=lane, delay_s=0.03 * turn)
-            for turn, (process, lane) in enumerate([(1, 0), (0, 0), (0, 1)])
+            self.request(call, "has_locked", "add_item", process=process, lane=lane, delay_s=delay_s)
+            for process, lane, delay_s in [(1, 0, 0), (0, 0, 0.03), (0, 1, 0.03)]
         ]
 
     def crowd(self, call: tuple) -> list[Request]:
