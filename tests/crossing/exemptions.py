@@ -126,3 +126,9 @@ def around_keeps_its_callers_write(_fleet, request: Request) -> bool:
 @exemption(MAY_COST_MORE, "UPGRADING.md", "A hit after a lock or write [asks a worker](TABLES.md#locks) first.")
 def guest_runs_if_the_worker_is_slow(fleet, request: Request) -> bool:
     return fleet.configuration.process == "guest" and request.caller == "has_locked"
+
+
+@exemption(MAY_COST_MORE, "UPGRADING.md", "Each worker computes a stored result again if its rows have loaded anything")
+def releases_share_no_partly_selected_rows(fleet, request: Request) -> bool:
+    is_mixed = fleet.configuration.process == "beside_last"
+    return is_mixed and fleet.configuration.orm == "sqlalchemy" and request.result == "columns_of_sql_text"
