@@ -336,7 +336,8 @@ def test_an_unwatched_trigger_counts_once_the_catalog_is_read_again(shop):
     shop.sql("UPDATE other SET n = 1")
     shop.define(
         "from peerage._databases.tables.invalidation import sites\n"
-        "for each in sites[peers._node].databases: each.reading.until = 0"
+        "from peerage._databases.catalog.refresh import databases_of\n"
+        "for each in databases_of(sites[peers._node]): each.reading.until = 0"
     )
     shop.sql(COUNT)
     until(lambda: shop.do(f"query({AUDIT!r})") == [[7]])
@@ -350,7 +351,8 @@ def test_a_table_that_was_queried_before_its_unwatched_migration_counts_once_the
     shop.sql("INSERT INTO late VALUES (1)")
     shop.define(
         "from peerage._databases.tables.invalidation import sites\n"
-        "for each in sites[peers._node].databases: each.reading.until = 0"
+        "from peerage._databases.catalog.refresh import databases_of\n"
+        "for each in databases_of(sites[peers._node]): each.reading.until = 0"
     )
     shop.sql(COUNT)
     until(lambda: shop.do(late) == [[1]])
