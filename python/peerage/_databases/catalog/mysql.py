@@ -104,11 +104,11 @@ def _as_written(rows: Rows, object_type: str, schema: str, name: str) -> str | N
     MySQL's information_schema drops the escapes from strings: it shows 'it''s' as 'it's'. In that text, a write may
     seem to be part of a string."""
     quoted = ".".join("`" + part.replace("`", "``") + "`" for part in (schema, name))
-    definition: str | None
     [(_, _, definition, *_)] = rows(f"SHOW CREATE {object_type} {quoted}")
     if not definition:
         return None
-    return definition.removeprefix("CREATE")
+    text: str = definition.removeprefix("CREATE")
+    return text
 
 
 def lacks_trigger_privilege(grants: list[str]) -> bool:
