@@ -73,7 +73,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "tables_locked": watched_tables.tables_locked,
     "tables_unfollowed": watched_tables.tables_unfollowed,
     **{f"tables_commit_{count}": partial(watched_tables.tables_commit, workers=count) for count in watched_tables.WORKERS},
-    **{f"shop_requests_{orm}": partial(shop.shop, orm=orm) for orm in shop.ORMS},
+    **{f"shop_requests_{orm}": partial(shop.shop, orm=orm) for orm in (*shop.ORMS, shop.VISITS)},
     "shop_hit": shop.shop_hit,
     "shop_import": shop.shop_import,
     "join_costs": joins.join_costs,

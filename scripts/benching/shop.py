@@ -21,6 +21,7 @@ from .rivals import Missing, Redis
 from .shop_requests import schema
 
 ORMS = {"django": "Django", "sqlalchemy": "SQLAlchemy"}
+VISITS = "visits"  # in place of an ORM: Django's shop in whole requests (shop_visits.py)
 CONTENDERS = {"ours": "rows", "tables": "tables", "tags": "tags", "no cache": "nothing"}
 DJANGO_RIVALS = {"django-cacheops": "cacheops", "django-cachalot": "cachalot"}
 USERS, SHARE_OF_TAGS_MIN = 200, 0.95
@@ -34,9 +35,11 @@ def start_database(stack: contextlib.ExitStack) -> postgres.Postgres:
     return stack.enter_context(contextlib.closing(postgres.Postgres(ports.base)))
 
 
-def _serve(size: Size, orm: str, cache: str, server: postgres.Postgres, redis: Redis) -> dict[str, Any]:
+def _serve(size: Size, program: str, cache: str, server: postgres.Postgres, redis: Redis) -> dict[str, Any]:
     """Let one contender fill its cache and serve the requests. Return its hits, answers and CPU time per request."""
     requests, users = size.calls(5000, 100), size.calls(USERS, 5)
+    if program == VISITS:
+        users = requests // 2  # a visit has at least two requests
     server.execute(schema(users))
     environment = {
         "ENABLE_PEERS": "0",
@@ -44,7 +47,7 @@ def _serve(size: Size, orm: str, cache: str, server: postgres.Postgres, redis: R
         "BENCH_PORT": str(server.port),
         "BENCH_REDIS": f"redis://127.0.0.1:{redis.port}",
     }
-    with contextlib.closing(nodes.Process(environment, f"shop_{orm}")) as process:
+    with contextlib.closing(nodes.Process(environment, f"shop_{program}")) as process:
         process("fill", users)
         pids = [process.pid, process("backend"), *([redis.pid] if cache in DJANGO_RIVALS.values() else [])]
         before = sum(map(cpu_us, pids))

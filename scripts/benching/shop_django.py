@@ -5,6 +5,7 @@ BENCH_CACHE says how it caches. BENCH_PORT is the port of PostgreSQL, and BENCH_
 
 from __future__ import annotations
 
+import inspect
 import os
 import resource
 import time
@@ -63,7 +64,7 @@ from peerage.integrations.django import cached, invalidate_tag  # noqa: E402
 statements: list[object] = []
 
 
-def _note_statement(execute: Callable[..., object], text: object, *rest: object) -> object:
+def note_statement(execute: Callable[..., object], text: object, *rest: object) -> object:
     statements.append(text)
     return execute(text, *rest)
 
@@ -77,11 +78,13 @@ def _to(other: Any) -> object:
     return models.ForeignKey(other, models.DO_NOTHING)
 
 
-Country, Category, Label = (model(title, name=models.TextField()) for title in ("Country", "Category", "Label"))
+Country, Label = (model(title, name=models.TextField()) for title in ("Country", "Label"))
+Category = model("Category", name=models.TextField(), slug=models.SlugField(unique=True))
 Product = model("Product", category=_to(Category), price=models.IntegerField(), labels=models.ManyToManyField(Label))
 Customer = model(
     "Customer",
     country=_to(Country),
+    slug=models.SlugField(unique=True),
     logins=models.IntegerField(),
     wishes=models.ManyToManyField(Product, related_name="wishers"),
 )
@@ -90,18 +93,19 @@ Purchase = model("Purchase", customer=_to(Customer))
 Item = model("Item", purchase=_to(Purchase), price=models.IntegerField())
 
 
-def _cached(function: Callable[[int], object]) -> Callable[[int], object]:
+def _cached(function: Callable[[Any], object]) -> Callable[[Any], object]:
     if CACHE in _SETTINGS:
         return function
     if CACHE == "tags":
-        return cached(ttl="1h", tags=[f"{function.__name__}:{{pk}}"])(function)
+        [parameter] = inspect.signature(function).parameters
+        return cached(ttl="1h", tags=[f"{function.__name__}:{{{parameter}}}"])(function)
     return cached(ttl="1h", tables=True)(function)
 
 
-def _end(function: str, *pks: int) -> None:
+def _end(function: str, *keys: object) -> None:
     """Invalidate results by their tags, if this process is the contender that uses tags."""
-    for pk in pks if CACHE == "tags" else ():
-        invalidate_tag(f"{function}:{pk}")
+    for key in keys if CACHE == "tags" else ():
+        invalidate_tag(f"{function}:{key}")
 
 
 @_cached
@@ -123,13 +127,13 @@ def orders(pk: int) -> object:
 
 
 @_cached
-def wishes(pk: int) -> object:
-    return [(product.pk, product.price) for product in Product.objects.filter(wishers=pk).order_by("pk")]
+def wishes(slug: str) -> object:
+    return [(product.pk, product.price) for product in Product.objects.filter(wishers__slug=slug).order_by("pk")]
 
 
 @_cached
-def catalogue(pk: int) -> object:
-    products = Product.objects.filter(category=pk).order_by("pk").prefetch_related("labels")
+def catalogue(slug: str) -> object:
+    products = Product.objects.filter(category__slug=slug).order_by("pk").prefetch_related("labels")
     return [(product.price, sorted(label.name for label in product.labels.all())) for product in products]
 
 
@@ -160,8 +164,9 @@ def check_out(pk: int, product: int) -> None:
 
 
 def wish(pk: int, product: int) -> None:
-    Customer.objects.get(pk=pk).wishes.add(product)
-    _end("wishes", pk)
+    customer = Customer.objects.get(pk=pk)
+    customer.wishes.add(product)
+    _end("wishes", customer.slug)
 
 
 def change_price(_pk: int, product: int) -> None:
@@ -169,9 +174,9 @@ def change_price(_pk: int, product: int) -> None:
     row.price += 1
     row.save()
     if CACHE == "tags":
-        _end("catalogue", row.category_id)
+        _end("catalogue", row.category.slug)
         _end("cart", *row.line_set.values_list("customer", flat=True))
-        _end("wishes", *row.wishers.values_list("pk", flat=True))
+        _end("wishes", *row.wishers.values_list("slug", flat=True))
 
 
 def backend() -> object:
@@ -222,5 +227,5 @@ def memory() -> float:
 
 def main() -> None:
     shop = Shop(globals())
-    with connection.execute_wrapper(_note_statement):
+    with connection.execute_wrapper(note_statement):
         answer_commands(shop.fill, shop.serve, backend, time_hit, count_quiet_runs, import_orders, start, ready, memory)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import random
 import sys
@@ -16,9 +17,9 @@ WRITES = {"log_in": 25, "add_to_cart": 35, "change_counts": 15, "check_out": 15,
 
 _TABLES = {
     "country": "name text",
-    "category": "name text",
+    "category": "name text, slug text UNIQUE",
     "label": "name text",
-    "customer": "country_id int REFERENCES country, logins int",
+    "customer": "country_id int REFERENCES country, logins int, slug text UNIQUE",
     "product": "category_id int REFERENCES category, price int",
     "product_labels": "product_id int REFERENCES product, label_id int REFERENCES label",
     "customer_wishes": "customer_id int REFERENCES customer, product_id int REFERENCES product",
@@ -32,9 +33,9 @@ def schema(users: int) -> str:
     """Return the SQL that replaces all tables by those of the shop, with an index on each foreign key."""
     rows = {
         "country": (10, "n"),
-        "category": (CATEGORIES, "n"),
+        "category": (CATEGORIES, "n, 'slug-' || n"),
         "label": (LABELS, "n"),
-        "customer": (users, "n % 10 + 1, 0"),
+        "customer": (users, "n % 10 + 1, 0, 'slug-' || n"),
         "product": (PRODUCTS, f"n % {CATEGORIES} + 1, n"),
         "product_labels": (2 * PRODUCTS, f"n % {PRODUCTS} + 1, n % {LABELS} + 1"),
         "customer_wishes": (3 * users, f"n % {users} + 1, n % {PRODUCTS - 1} + 1"),
@@ -54,14 +55,33 @@ def schema(users: int) -> str:
     return "; ".join(statements)
 
 
-class Shop:
-    """Sends requests to the functions of a module. The module appends each of its statements to `statements`."""
+def draw_request(draw: random.Random) -> str:
+    kinds = WRITES if draw.random() < SHARE_OF_WRITES else READS
+    return draw.choices(list(kinds), list(kinds.values()))[0]
 
-    def __init__(self, module: Mapping[str, Any]) -> None:
+
+def argument_of(name: str, user: int) -> object:
+    """Return what a user's request passes to a function that reads. Public pages are found by their slugs."""
+    if name == "catalogue":
+        return f"slug-{user % CATEGORIES + 1}"
+    if name == "wishes":
+        return f"slug-{user}"
+    return user
+
+
+class Shop:
+    """Sends requests to the functions of a module. The module appends each of its statements to `statements`.
+
+    `request` takes a user, and returns the context manager around a read."""
+
+    def __init__(self, module: Mapping[str, Any], request: Callable[[int], Any] = contextlib.nullcontext) -> None:
         self._module, self._statements = module, module["statements"]
+        self._request = request
 
     def _read(self, name: str, user: int) -> object:
-        return self._module[name](user % CATEGORIES + 1 if name == "catalogue" else user)
+        with self._request(user):
+            self._statements.clear()
+            return self._module[name](argument_of(name, user))
 
     def fill(self, users: int) -> None:
         for user in range(1, users + 1):
@@ -69,13 +89,12 @@ class Shop:
                 self._read(name, user)
 
     def serve(self, requests: int, users: int) -> dict[str, object]:
-        """Serve random requests. A read that sends no statement counts as a hit."""
+        """Serve random requests. A function that sends no statement counts as a hit."""
         draw, answers, hits = random.Random(0), [], 0
         for _ in range(requests):
-            user, kinds = draw.randint(1, users), WRITES if draw.random() < SHARE_OF_WRITES else READS
-            [name] = draw.choices(list(kinds), list(kinds.values()))
-            self._statements.clear()
-            if kinds is WRITES:
+            user = draw.randint(1, users)
+            name = draw_request(draw)
+            if name in WRITES:
                 self._module[name](user, draw.randint(1, PRODUCTS))
             else:
                 answers.append(zlib.crc32(repr(self._read(name, user)).encode()))

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
+import inspect
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import sqlalchemy as sa
-from sqlalchemy.orm import DeclarativeBase, joinedload, relationship, selectinload, sessionmaker
+from sqlalchemy.orm import DeclarativeBase, joinedload, relationship, scoped_session, selectinload, sessionmaker
 
 import peerage
 from peerage.integrations.sqlalchemy import watch_tables
@@ -20,6 +22,7 @@ engine = sa.create_engine(f"postgresql+psycopg://postgres@127.0.0.1:{os.environ[
 if CACHE in ("rows", "tables"):
     watch_tables(engine, rows=CACHE == "rows")
 Session, cache = sessionmaker(engine), peerage.cache("shop", ttl="1h")
+db = scoped_session(Session)  # of the requests that read
 statements: list[str] = []
 sa.event.listen(engine, "before_cursor_execute", lambda _connection, _cursor, text, *_: statements.append(text))
 
@@ -41,54 +44,58 @@ Customer = _model(
 Line, Purchase = _model("line", product=relationship(Product)), _model("purchase", items=relationship(Item))
 
 
-def _cached(function: Callable[[int], object]) -> Callable[[int], object]:
+def _cached(function: Callable[[Any], object]) -> Callable[[Any], object]:
     if CACHE == "tags":
-        return cache.cached(tags=[f"{function.__name__}:{{pk}}"])(function)
+        [parameter] = inspect.signature(function).parameters
+        return cache.cached(tags=[f"{function.__name__}:{{{parameter}}}"])(function)
     return function if CACHE == "nothing" else cache.cached(tables=True)(function)
 
 
-def _end(function: str, *pks: int) -> None:
+def _end(function: str, *keys: object) -> None:
     """Invalidate results by their tags, if this process is the contender that uses tags."""
-    for pk in pks if CACHE == "tags" else ():
-        cache.invalidate_tag(f"{function}:{pk}")
+    for key in keys if CACHE == "tags" else ():
+        cache.invalidate_tag(f"{function}:{key}")
+
+
+@contextlib.contextmanager
+def request(pk: int) -> Iterator[None]:
+    """Let the session hold the current user, as a login does."""
+    with db() as session:
+        session.info["user"] = session.get_one(Customer, pk)
+        yield
 
 
 @_cached
 def user(pk: int) -> object:
-    with Session() as session:
-        customer = session.get_one(Customer, pk, options=[joinedload(Customer.country)])
-        return customer.logins, customer.country.name
+    customer = db.get_one(Customer, pk)
+    return customer.logins, customer.country.name
 
 
 @_cached
 def cart(pk: int) -> object:
     query = sa.select(Line).filter_by(customer_id=pk).options(joinedload(Line.product).joinedload(Product.category))
-    with Session() as session:
-        return [
-            (line.product.category.name, line.product.price, line.amount)
-            for line in session.scalars(query.order_by(Line.id))
-        ]
+    return [
+        (line.product.category.name, line.product.price, line.amount) for line in db.scalars(query.order_by(Line.id))
+    ]
 
 
 @_cached
 def orders(pk: int) -> object:
     query = sa.select(Purchase.id, sa.func.sum(Item.price)).outerjoin(Purchase.items).where(Purchase.customer_id == pk)
-    with Session() as session:
-        return list(map(tuple, session.execute(query.group_by(Purchase.id).order_by(Purchase.id))))
+    return list(map(tuple, db.execute(query.group_by(Purchase.id).order_by(Purchase.id))))
 
 
 @_cached
-def wishes(pk: int) -> object:
-    query = sa.select(Product).join(Product.wishers).where(Customer.id == pk).order_by(Product.id)
-    with Session() as session:
-        return [(product.id, product.price) for product in session.scalars(query)]
+def wishes(slug: str) -> object:
+    query = sa.select(Product).join(Product.wishers).where(Customer.slug == slug).order_by(Product.id)
+    return [(product.id, product.price) for product in db.scalars(query)]
 
 
 @_cached
-def catalogue(pk: int) -> object:
-    query = sa.select(Product).filter_by(category_id=pk).options(selectinload(Product.labels)).order_by(Product.id)
-    with Session() as session:
-        return [(product.price, sorted(label.name for label in product.labels)) for product in session.scalars(query)]
+def catalogue(slug: str) -> object:
+    query = sa.select(Product).join(Product.category).filter_by(slug=slug).order_by(Product.id)
+    query = query.options(selectinload(Product.labels))
+    return [(product.price, sorted(label.name for label in product.labels)) for product in db.scalars(query)]
 
 
 def log_in(pk: int, _product: int) -> None:
@@ -121,7 +128,8 @@ def wish(pk: int, product: int) -> None:
     with Session.begin() as session:
         customer = session.get_one(Customer, pk)
         customer.wishes.append(session.get_one(Product, product))
-    _end("wishes", pk)
+        slug = customer.slug
+    _end("wishes", slug)
 
 
 def change_price(_pk: int, product: int) -> None:
@@ -130,9 +138,9 @@ def change_price(_pk: int, product: int) -> None:
         row.price += 1
         session.commit()
         if CACHE == "tags":
-            _end("catalogue", row.category_id)
+            _end("catalogue", row.category.slug)
             _end("cart", *session.scalars(sa.select(Line.customer_id).filter_by(product_id=product)))
-            _end("wishes", *(customer.id for customer in row.wishers))
+            _end("wishes", *(customer.slug for customer in row.wishers))
 
 
 def backend() -> object:
@@ -142,5 +150,5 @@ def backend() -> object:
 
 
 def main() -> None:
-    shop = Shop(globals())
+    shop = Shop(globals(), request)
     answer_commands(shop.fill, shop.serve, backend)

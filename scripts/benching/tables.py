@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from . import joins, large_writes, other_writes
 from .figures import FILE, Figures, read
-from .shop import ORMS
+from .shop import ORMS, VISITS
 from .verbs import LIMITS, READ_LIMITS, WORKERS
 
 UNMEASURED = "–"
@@ -95,7 +95,12 @@ TABLES = {
     "followed_rows": Table(
         "",
         {"following rows": "ours", "whole tables": "tables", "tags, invalidated by hand": "tags"},
-        {"hit rate": "shop_django_hits", "CPU time of worker and database, against no cache": "shop_django_cpu"},
+        {
+            "functions alone, 200 regular users: hit rate": "shop_django_hits",
+            "functions alone, 200 regular users: CPU time": "shop_django_cpu",
+            "whole requests, short visits: hit rate": "shop_visits_hits",
+            "whole requests, short visits: CPU time": "shop_visits_cpu",
+        },
     ),
     "headline": Table(
         "",
@@ -255,7 +260,7 @@ TABLES = {
         {"rows": "ours", **{who: who for who in ("tables", "tags", "django-cacheops", "django-cachalot")}},
         {
             f"{title}: {label}": f"shop_{orm}_{name}"
-            for orm, title in ORMS.items()
+            for orm, title in (ORMS | {VISITS: "short visits"}).items()
             for label, name in (("hits", "hits"), ("wrong answers", "wrong"), ("CPU time", "cpu"))
         },
     ),
