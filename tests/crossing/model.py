@@ -112,6 +112,6 @@ def answer_after(writers: list[Request], request: Request) -> list[dict]:
     for pk in listed_ids(request.tenant):
         if item := item_after(writers, request.tenant, pk):
             answer.append({name: item[name] for name in RESULTS[request.result]})
-        if len(answer) == PAGE_SIZE and request.function != "list_of_ids":
+        if len(answer) == PAGE_SIZE and not request.function.startswith("list_"):
             break
     return answer

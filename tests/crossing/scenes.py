@@ -8,7 +8,17 @@ from dataclasses import dataclass
 from crossing import model
 from crossing.model import Request
 
-FUNCTIONS = ["plain", "with_session", "ignoring_locks", "nested", "list_of_ids", "at_owner", "closing_at_owner", "page"]
+FUNCTIONS = [
+    "plain",
+    "with_session",
+    "ignoring_locks",
+    "nested",
+    "list_of_ids",
+    "list_in_short_runs",
+    "at_owner",
+    "closing_at_owner",
+    "page",
+]
 # The callers, with the writes that each can make.
 WRITES = ["edit_item", "edit_maker", "add_item", "remove_item"]
 CALLERS = {

@@ -86,6 +86,23 @@ def list_of_ids(db, result):
     return items_by_id(model.listed_ids(settings.tenant.get()), db, result).values()
 
 
+RUN_IDS = 120
+BOUND = since((0, 10), max_ids=RUN_IDS)
+
+
+@cached(orm.cached_many, ignore=["db"], **BOUND)
+def items_in_short_runs(ids, db, result):
+    return {serialize(item)["id"]: item for item in load(db, result, ids)}
+
+
+def list_in_short_runs(db, result):
+    """Ask for a list that takes several runs. On a release without `max_ids`, the caller splits it."""
+    ids = model.listed_ids(settings.tenant.get())
+    length = len(ids) if BOUND else RUN_IDS
+    parts = [items_in_short_runs(ids[at : at + length], db, result) for at in range(0, len(ids), length)]
+    return [item for part in parts for item in part.values()]
+
+
 def around(*, closes_any_session: bool):
     """Return an `around` that sets the tenant, and closes the session unless that was in a transaction before."""
 
