@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from . import joins, large_writes, other_writes
 from .figures import FILE, Figures, read
 from .shop import ORMS, VISITS
-from .verbs import LIMITS, READ_LIMITS, WORKERS
+from .verbs import LIMITS
 
 UNMEASURED = "–"
 UNITS = {
@@ -64,8 +64,8 @@ def remote_reads(client: str) -> dict[str, str]:
 
 
 def verb_label(verb: str) -> str:
-    method = verb.removesuffix("_miss").removesuffix("_existing")
-    return f"`{method}`" + {"": "", "_miss": ", missing", "_existing": ", existing"}[verb.removeprefix(method)]
+    method = verb.removesuffix("_miss")
+    return f"`{method}`" + {"": "", "_miss": ", missing"}[verb.removeprefix(method)]
 
 
 def verb_lines(prefix: str, batches: bool) -> dict[str, str]:
@@ -114,11 +114,10 @@ TABLES = {
         },
     ),
     "fastapi": Table(
-        "application",
+        "application_56k",
         FASTAPI | {"a third of the memory": "ours third", "no cache": "nothing"},
         {
-            f"{size}: {what}": f"application_{label}{suffix}"
-            for size, label in (("56 KB", "56k"), ("1 KB", "1k"))
+            what: f"application_56k{suffix}"
             for what, suffix in (("requests", ""), ("p99", "_p99"), ("loads in 10 s", "_loads"), ("memory", "_memory"))
         },
     ),
@@ -126,15 +125,6 @@ TABLES = {
         "django_application",
         DJANGO | {"floor": "floor"},
         {"requests": "django_application", "p99": "django_application_p99", "memory": "django_application_memory"},
-    ),
-    "neighbour_reads": Table(
-        "neighbour_reads",
-        DJANGO | {"ratio": "ratio"},
-        {
-            f"{verb_label(verb)}, {workers} workers": f"neighbour_reads_{workers}_{verb}"
-            for verb in READ_LIMITS
-            for workers in (4, 40)
-        },
     ),
     "verbs": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", False)),
     "batches": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", True)),
@@ -144,23 +134,13 @@ TABLES = {
         {label: name for batches in (False, True) for label, name in verb_lines("verbs_40_", batches).items()},
     ),
     "fleet_size": Table(
-        "verbs",
+        "verbs_4 verbs_40",
         {
             f"{workers}{label}": f"verbs_{workers}_{prefix}{{}}:/django-redis"
             for label, prefix in ((" workers", ""), (", async", "a"))
-            for workers in WORKERS
+            for workers in (4, 40)
         },
         verb_lines("", False) | verb_lines("", True),
-    ),
-    "soak": Table(
-        "write_soak",
-        BASELINE,
-        {"writes in the slowest later minute": "write_soak_rate", "largest growth of a worker": "write_soak_memory"},
-    ),
-    "local": Table(
-        "local_",
-        beside("cachebox", "cachetools", "dict"),
-        {"`get`": "local_hit", "decorated, bytes": "local_hit_decorated"},
     ),
     "ordinary_hit": Table(
         "ordinary_hit",
@@ -206,16 +186,6 @@ TABLES = {
             "50 tuples": "tuples",
             "text of 56 KB": "text",
         },
-    ),
-    "table_route": Table(
-        "table_route",
-        {"peerage, readonly": "ours", "peerage": "ours default"}
-        | {who: who for who in ("cachebox", "cachetools", "a constant")},
-        {"a request": "table_route"},
-    ),
-    "thread_hits": Table("thread_hits", beside("cachebox"), {"one thread": "thread_hits_1", "two": "thread_hits_2"}),
-    "invalidate_all": Table(
-        "invalidate_all", {"a million results": "ours", "1,000 results": "against"}, {"one call": "invalidate_all"}
     ),
     "cached_many": Table(
         "cached_many",
@@ -304,19 +274,13 @@ TABLES = {
         {f"{count:,} tables": f"other_writes_cpu_{count}" for count in other_writes.TABLES},
     ),
     "misses": Table(
-        "miss_cost",
+        "miss_cost_4 miss_cost_rows",
         beside("django-redis")
         | {"ratio": "ratio", "pays from": "{}_pays:ours", "django-redis pays from": "{}_pays:django-redis"},
         {
-            **{
-                f"{label}, {workers} workers": f"miss_cost_{workers}_{kind}"
-                for workers in (4, 40)
-                for label, kind in (
-                    ("a plain function", "plain"),
-                    ("`tables=True`", "tables"),
-                    ("the same with a row as argument", "row"),
-                )
-            },
+            "a plain function, 4 workers": "miss_cost_4_plain",
+            "`tables=True`, 4 workers": "miss_cost_4_tables",
+            "the same with a row as argument, 4 workers": "miss_cost_4_row",
             "rows followed, 4 workers": "miss_cost_rows_followed",
         },
     ),
@@ -344,7 +308,6 @@ TABLES = {
             "a `select` of 20 rows": "row_query_sqlalchemy",
         },
     ),
-    "page_hit": Table("page_hit", beside("Django"), {"a hit": "page_hit"}),
     "page_request": Table(
         "page_request",
         {"a hit": "ours", "a constant": "constant", "ratio": "ratio"},
@@ -370,23 +333,17 @@ TABLES = {
         },
     ),
     "remote_sync": Table(
-        "owner_hit_sync get_many",
+        "owner_hit_sync_1k owner_hit_sync_56k",
         remote_reads("redis-py"),
         {
             "1 KB": "owner_hit_sync_1k",
             "56 KB": "owner_hit_sync_56k",
-            "56 KB, encrypted": "owner_hit_sync_56k_encrypted",
-            "100 keys of 1 KB": "get_many_1k",
         },
     ),
     "remote_async": Table(
-        "owner_hit_async",
+        "owner_hit_async_1k",
         remote_reads("redis.asyncio"),
-        {
-            f"{kb} KB, {loop}": f"owner_hit_async_{kb}k{suffix}"
-            for loop, suffix in (("asyncio", ""), ("uvloop", "_uvloop"))
-            for kb in (1, 56)
-        },
+        {"1 KB, asyncio": "owner_hit_async_1k", "1 KB, uvloop": "owner_hit_async_1k_uvloop"},
     ),
     "floor": Table(
         "owner_floor",
@@ -398,7 +355,6 @@ TABLES = {
         },
         {"56 KB": "owner_floor_56k"},
     ),
-    "load": Table("load_overhead", beside("redis-py", "redis-py TLS"), {"a miss": "load_overhead"}),
     "cpu": Table(
         "owner_cpu",
         beside("redis", "redis TLS", "memcached", "bare TCP")
@@ -413,14 +369,6 @@ TABLES = {
             "the memory that it adds to its worker": "idle_memory",
             "`peerage hold`, resident, with 2,000 idle plain connections": "holder_memory",
         },
-    ),
-    "idle_redis": Table(
-        "idle_redis",
-        {"1,000,000 keys": "ours", "1,000 keys": "1,000 keys"},
-        {"Redis with four idle workers: share of a core": "idle_redis"},
-    ),
-    "unusable_redis": Table(
-        "unusable_redis", BASELINE, {f"`rediss://`, {case}": f"unusable_redis_{case}" for case in ("down", "untrusted")}
     ),
     "entry": Table(
         "memory_per_entry",
@@ -441,20 +389,6 @@ TABLES = {
             "Twitter trace": "hit_ratio_twitter",
             "CloudPhysics trace": "hit_ratio_cloudphysics",
         },
-    ),
-    "shared_memory": Table(
-        "shared_memory",
-        beside("one process"),
-        {
-            **{f"results, {count} workers": f"shared_memory_loads_{count}" for count in (2, 4, 8)},
-            "set values, 4 workers": "shared_memory_sets_4",
-            "room for all, 4 workers": "shared_memory_plenty_4",
-        },
-    ),
-    "repair": Table(
-        "repair",
-        {"100,000 entries": "100,000 entries", "1,000,000 entries": "ours"},
-        {"time per entry": "repair_time", "memory per entry": "repair_memory"},
     ),
     "lock_hold": Table(
         "lock_hold",
@@ -483,104 +417,19 @@ TABLES = {
         },
         {"SIGKILL": "kill", "SIGHUP": "reload"},
     ),
-    "snapshot": Table(
-        "snapshot",
-        {"64 MiB": "ours", "640 MiB": "{}_tenfold:ours"},
-        {"save": "snapshot_save", "restore": "snapshot_restore"},
-    ),
     "journal_set": Table(
         "journal_set",
         beside("no journal", "floor") | {"ratio": "ratio"},
         {"`set`": "journal_set", "`set_many`, 100 keys": "journal_set_many", "`get`": "journal_get"},
     ),
-    "invalidation": Table(
-        "invalidation",
-        {"no journal": "ours", "journal": "journal", "ratio": "ratio"},
-        {f"`{verb}`": f"invalidation_{verb}" for verb in ("invalidate", "invalidate_tag")},
-    ),
-    "journal_recovery": Table(
-        "journal_recovery",
-        {"64 MiB": "ours", "640 MiB": "{}_tenfold:ours", "64 MiB, with discovery": "with discovery"},
-        {"recovery": "journal_recovery"},
-    ),
-    "journal_read_pause": Table(
-        "journal_read_pause",
-        {"peerage": "ours", "limit": "against"},
-        {"longest read": "journal_read_pause", "greatest size of the files": "journal_size"},
-    ),
-    "first_request": Table("first_request", beside("no hooks", "no peers"), {"slowest request": "first_request"}),
     "messages": Table(
-        "bus_",
+        "bus_remote bus_deliveries",
         BASELINE,
         {
             "latency over TCP": "bus_remote",
             "its p99": "bus_remote_p99",
-            "latency over a Unix socket": "bus_host",
             "fan-out, per delivery": "bus_deliveries",
             "the same through Channels": "bus_deliveries_channels",
-            "under load: memory": "bus_load_memory",
-            "under load: local hit": "bus_load_hit",
-            "under load: remote hit": "bus_load_owner_hit",
-            "received per message wanted, 10,000 rooms": "bus_rooms",
-            "subscriptions interrupted by replacing a node": "bus_restart",
-        },
-    ),
-    "group_sends": Table(
-        "bus_group_sends",
-        BASELINE,
-        {"1,000 sends": "bus_group_sends", "waited for a stalled worker": "bus_group_sends_stalled"},
-    ),
-    "presence": Table(
-        "presence presence_",
-        beside(),
-        {
-            "a visitor joins": "presence_join",
-            "leaves": "presence_goodbye",
-            "its worker is killed": "presence_killed",
-            "its host vanishes": "presence_vanished",
-            "a new node learns 100,000 visitors in 1,000 rooms": "presence_records",
-        },
-    ),
-    "leases": Table(
-        "lease",
-        {"holder killed": "lease_killed_{}:ours", "graceful shutdown": "lease_ended_{}:ours"},
-        {"host": "host", "Redis, TTL of 3 s": "redis", "best effort": "workers"},
-    ),
-    "relays": Table(
-        "relay",
-        beside("httpx", "direct"),
-        {"a page of 1 KB": "relay_request", "websocket: added to the direct RTT": "relay_websocket"},
-    ),
-    "entries": Table(
-        "grow_get", beside("dict"), {f"{10**power:,} entries": f"grow_get_{10**power}" for power in (3, 5, 6, 7)}
-    ),
-    "members": Table(
-        "grow_owner",
-        {"new key": "ours", "repeated key": "{}_remembered:ours"},
-        {f"{count:,} members": f"grow_owner_{count}" for count in (2, 24, 1000)},
-    ),
-    "coalescing": Table(
-        "grow_nodes",
-        {f"{count} workers": f"{{}}_{count}:ours" for count in (2, 6, 12, 24)},
-        {"loads per key and TTL": "grow_nodes"},
-    ),
-    "patterns": Table(
-        "delete_pattern",
-        {"100,000 keys": "100,000 keys", "1,000,000 keys": "ours"},
-        {"time per key": "delete_pattern", "peak of the caller's Python heap": "delete_pattern_memory"},
-    ),
-    "large_value": Table(
-        "large_value",
-        {"6 MB": "6 MB", "60 MB": "ours"},
-        {"time": "large_value", "peak memory of all nodes": "large_value_memory"},
-    ),
-    "large_hit": Table(
-        "large_hit",
-        beside("diskcache"),
-        {
-            f"{mb} MB{words}": f"large_hit_{mb}{kind}"
-            for mb in (9, 40)
-            for kind, words in (("", ""), ("_readonly", ", `readonly=True`"), ("_alone", ", a worker that is alone"))
         },
     ),
     "arenas": Table(

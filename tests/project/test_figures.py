@@ -22,7 +22,9 @@ def test_recording_a_row_changes_its_line_and_no_other(tmp_path):
     assert figures.read(file) | {"verbs_4_set": None} == figures.read() | {"verbs_4_set": None}
 
 
-def test_every_table_is_shown_and_their_commands_run_all_rows():
+def test_every_table_is_shown_and_every_row_has_its_command_on_a_page():
     shown = re.findall(r"<!-- figures: (\w+) -->", "".join(tables.pages().values()))
     assert sorted(shown) == sorted([*tables.TABLES, "setups"])
-    assert bench.chosen([name for table in tables.TABLES.values() for name in table.only.split()]) == bench.ROWS
+    unrecorded = Path(tables.__file__).with_name("README.md").read_text()
+    options = re.findall(r"--only (\w+)", "".join([*tables.pages().values(), unrecorded]))
+    assert bench.chosen(options) == bench.ROWS
