@@ -17,6 +17,7 @@ ROOT = Path(__file__).resolve().parents[2]
 # The files outside docs/ that the site includes: the path in the repository, and the path in the site.
 IMPORTED = {
     "README.md": "index.md",
+    "CHANGELOG.md": "CHANGELOG.md",
     "CONTRIBUTING.md": "dev/CONTRIBUTING.md",
     "tests/README.md": "dev/TESTS.md",
     "LICENSE": "LICENSE.txt",

@@ -54,7 +54,7 @@ def former_anchors(page):
 def test_links_lead_to_files_and_headings_that_exist():
     assert not [
         f"{page.name}: {file.name}#{anchor}"
-        for page in (*PAGES, ROOT / "CONTRIBUTING.md")
+        for page in (*PAGES, ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md")
         for file, anchor in links(page)
         if not file.exists() or anchor and anchor not in anchors(file)
     ]

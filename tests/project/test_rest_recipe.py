@@ -28,7 +28,12 @@ class Note(models.Model):
 """
 SERIALIZERS = """
 from rest_framework import serializers
-from .models import Note
+from .models import Note, Tag
+
+class TagSerializer(serializers.ModelSerializer):
+    class Meta:
+        model = Tag
+        fields = ["name"]
 
 class NoteSerializer(serializers.ModelSerializer):
     class Meta:
@@ -41,12 +46,13 @@ django.setup()
 from django.contrib.auth.models import User
 from django.core.management import call_command
 from notes.models import *
-from notes.views import NoteViewSet
+from notes.views import NoteViewSet, TagViewSet
 from rest_framework import permissions, routers, test
 
 logging.getLogger("peerage").addHandler(logging.StreamHandler(sys.stdout))
 call_command("migrate", run_syncdb=True, verbosity=0)
 (router := routers.SimpleRouter()).register("notes", NoteViewSet, "note")
+router.register("tags", TagViewSet)
 urlpatterns, closed = router.urls, set()
 
 class IsOpen(permissions.BasePermission):
@@ -87,6 +93,16 @@ for number, edit in enumerate([
     assert runs("ann") > 0 and runs("bo") == 0, number
 assert [note["text"] for note in client("ann").get("/notes/").json()] == ["more milk"]
 assert client("bo").get("/notes/1/").status_code == 404 and test.APIClient().get("/notes/").status_code == 403
+
+assert client("ann").get("/tags/").json() == client("bo").get("/tags/").json()
+assert TagViewSet.list_data.cache_info().load == 1
+assert test.APIClient().get("/tags/").status_code == 403
+Tag.objects.create(name="shared")
+assert client("bo").get("/tags/").json()[-1] == {"name": "shared"}
+
+User.objects.filter(username="bo").update(last_login=django.utils.timezone.now())
+assert runs("bo") == 5, "a busy column gives the user new keys"
+
 closed.add(1)
 assert client("ann").get("/notes/1/").status_code == 403
 print("right")
@@ -94,7 +110,8 @@ print("right")
 
 
 def test_two_users_get_their_own_pages_and_keep_their_hits(make_server, tmp_path):  # noqa: F811
-    [(_, views)], (_, guide) = blocks(REST_RECIPE, "python"), blocks(ROOT / "docs/DJANGO.md", "python")[0]
+    views = "\n".join(source for _, source in blocks(REST_RECIPE, "python"))
+    _, guide = blocks(ROOT / "docs/DJANGO.md", "python")[0]
     (tmp_path / "settings.py").write_text(SETTINGS.format(port=make_server("postgresql").port) + guide)
     (tmp_path / "notes").mkdir()
     for name, source in ("models", MODELS), ("serializers", SERIALIZERS), ("views", views):
