@@ -101,8 +101,7 @@ static PyObject *load_in_place(struct span packed)
     return value;
 }
 
-/* Return whether this is a result with rows of format 1, of which one has loaded more after its query.
- * It may show columns that the query has not selected (docs/dev/PROTOCOL.md). */
+/* Return whether this is a result with rows of format 1, of which one may have loaded more after its query. */
 static bool may_show_unselected_columns(struct span packed)
 {
     static const char start[] = "\200\4X\10\0\0\0builtinsX\7\0\0\0getattr";
@@ -112,10 +111,21 @@ static bool may_show_unselected_columns(struct span packed)
            memmem(packed.at, packed.bytes, flag, sizeof flag - 1) != NULL;
 }
 
+static PyObject *load_first_format(struct span packed)
+{
+    PyObject *load = module_attribute("peerage._returned.first_format", "load");
+    PyObject *raw = load ? bytes_of_part(packed) : NULL;
+    PyObject *value = raw ? PyObject_CallOneArg(load, raw) : NULL;
+
+    Py_XDECREF(raw);
+    Py_XDECREF(load);
+    return value;
+}
+
 PyObject *unpickling_load(struct span packed)
 {
     if (may_show_unselected_columns(packed))
-        return PyErr_Format(PyExc_LookupError, "an earlier release has stored these rows, perhaps with unselected columns");
+        return load_first_format(packed);
     if (packed.bytes >= LARGE_BYTES_MIN)
         return load_in_place(packed);
     PyObject *raw = bytes_of_part(packed), *value = raw ? PyObject_CallOneArg(state.pickle_loads, raw) : NULL;

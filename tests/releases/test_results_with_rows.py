@@ -68,3 +68,55 @@ def test_unselected_columns_that_0_9_has_stored_are_not_served(run, peer_env, re
     run(PRESENT, "import shop; shop.partial.invalidate(None); shop.show_partial()", env)
     assert shown_by(PRESENT) == ["None", "None"]
     assert shown_by(V0_9)[:2] == ["runs", "None"]
+
+
+ORDERS = """
+import peerage, sqlalchemy as sa
+from sqlalchemy import orm
+
+Base = orm.declarative_base()
+
+class Order(Base):
+    __tablename__ = "orders"
+    id = sa.Column(sa.Integer, primary_key=True)
+    status = sa.Column(sa.String, default="expired")
+    lines = orm.relationship("Line")
+
+class EagerOrder(Base):
+    __table__ = Order.__table__
+    lines = orm.relationship("Line", lazy="selectin", viewonly=True)
+
+class Line(Base):
+    __tablename__ = "line"
+    id = sa.Column(sa.ForeignKey(Order.id), primary_key=True)
+
+Base.metadata.create_all(engine := sa.create_engine("sqlite://"))
+with orm.Session(engine) as db, db.begin():
+    db.add(Order(lines=[Line()]))
+
+@peerage.cache("shop", ttl=600).cached(ignore=["db"], pickle=True)
+def order(db, columns, how):
+    print(columns)
+    query = sa.select(EagerOrder if how == "eager" else Order)
+    if columns == "partial":
+        query = query.from_statement(sa.text("SELECT id FROM orders"))
+    if how == "option":
+        query = query.options(orm.selectinload(Order.lines))
+    row = db.scalar(query)
+    if how == "lazy":
+        row.lines
+    return row
+
+for columns in "whole", "partial":
+    for how in "plain", "lazy", "option", "eager":
+        for _ in range(2):
+            with orm.Session(engine) as db:
+                order(db, columns, how)
+"""
+
+
+def test_whole_rows_that_0_9_has_stored_are_hits_with_their_relations(run, peer_env, redis, tmp_path):
+    (tmp_path / "orders.py").write_text(ORDERS)
+    env = peer_env(PYTHONPATH=tmp_path, ENABLE_PEERS=None, REDIS_URL=redis.url, PEER_TIMEOUT=5)
+    assert run(V0_9, "import orders", env).split() == ["whole"] * 4 + ["partial"] * 4
+    assert run(PRESENT, "import orders", env).split() == ["partial"] * 4
