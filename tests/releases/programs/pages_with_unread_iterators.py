@@ -13,6 +13,9 @@ ITERATORS = {
     "enumerate": lambda: enumerate({"a": 1}.items()),
     "map": lambda: map(str, filter(None, {1})),
     "reversed": lambda: reversed([1, 2]),
+    "range": lambda: iter(range(2)),
+    "countdown": lambda: enumerate(reversed(range(2))),
+    "ranges": lambda: zip(range(2), map(str, range(2)), strict=True),
     "chain": lambda: itertools.islice(itertools.chain([1], (2, 3)), 2),
 }
 

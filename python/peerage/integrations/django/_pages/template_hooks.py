@@ -16,7 +16,7 @@ from django.utils.module_loading import import_string
 from ...._interruptions import expected
 from ...._warnings import warn_once
 from .inputs import OF_FRAMEWORKS
-from .iterators import may_be_used_up
+from .iterators import left_in_ranges, may_be_used_up
 
 DEPTH = 5  # how far the search for iterators follows the items and attributes of a context
 
@@ -43,7 +43,11 @@ def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
         # An error after the rendering has nothing to do with the hooks.
         if getattr(response, "is_rendered", True) or _is_of_io(error):
             raise
-        if any(map(may_be_used_up, _parts_of_context(response))) or not _fails_again(response, error):
+        parts = _parts_of_context(response)
+        if any(map(may_be_used_up, parts)):
+            raise
+        left = sum(map(left_in_ranges, parts))
+        if not _fails_again(response, error) or sum(map(left_in_ranges, parts)) != left:
             raise
         return response
 
