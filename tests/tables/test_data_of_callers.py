@@ -127,6 +127,13 @@ def test_a_caller_with_unflushed_changes_shares_a_run_that_reads_other_tables(pr
     assert printed("-c", CONCURRENT_CALLS) == ["runs", "runs", "0 0 0 1"]
 
 
+def test_a_list_with_unflushed_changes_shares_a_run_that_reads_other_tables(printed):
+    program = CONCURRENT_CALLS.replace(".cached(", ".cached_many(").replace("def sales(", "def sales(ids, ")
+    program = program.replace("db.query(Sale).count()", "{1: db.query(Sale).count()}")
+    program = program.replace("await sales(db)", "(await sales([1], db))[1]")
+    assert printed("-c", program) == ["runs", "runs", "0 0 0 1"]
+
+
 def test_a_page_shows_the_edit_of_a_row_that_middleware_has_loaded(printed):
     shown = json.loads(*printed(Path(__file__).with_name("middleware_site.py")))
     assert shown == {name: ["old", "new"] for name in shown} | {"skipped": ["old", "old"], "unread": ["1", "1"]}

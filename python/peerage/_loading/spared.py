@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Hashable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .. import greenlets
 from .._changes import Place
@@ -23,6 +23,11 @@ if TYPE_CHECKING:
     from .callers import Caller
 
 
+class Spared(NamedTuple):
+    found: dict[Hashable, Hit | Load | Failure]
+    loading: list[Hashable]  # the keys whose loads other callers have
+
+
 class _Origins(dict[bytes, bytes]):
     """Takes the place of an outer run, and keeps the origin of each answer by its key."""
 
@@ -32,7 +37,7 @@ class _Origins(dict[bytes, bytes]):
 
 async def find_spared(
     caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place], why: Restriction, *, may_wait: bool = False
-) -> dict[Hashable, Hit | Load | Failure]:
+) -> Spared:
     """Return the stored answers to these calls that the caller may use. After a lock or write, it waits for no load.
 
     For a call without a stored result, a caller that has only locked gets the load. A writer takes the load, and passes
@@ -40,7 +45,7 @@ async def find_spared(
     (native/core/cache/basis.c).
     """
     if why is Restriction.SERIALIZABLE:
-        return {}
+        return Spared({}, [])
     flags = SKIP_LOADS
     loader = b""
     if why is Restriction.WRITTEN:
@@ -59,19 +64,19 @@ async def find_stale(caller: Caller, attempt: Attempt, places: Mapping[Hashable,
     why = attempt.isolation.restriction()
     if why is None or why is Restriction.UNFLUSHED:
         return None
-    found = await _ask(caller, attempt, places, Request.of(attempt.terms, STALE | SKIP_LOADS), why)
+    found, _ = await _ask(caller, attempt, places, Request.of(attempt.terms, STALE | SKIP_LOADS), why)
     return {key: answer for key, answer in found.items() if type(answer) is Hit}
 
 
 async def _ask(
     caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place], request: Request, why: Restriction
-) -> dict[Hashable, Hit | Load | Failure]:
+) -> Spared:
     """Return the loads that the caller keeps, and the stored answers that its isolation allows."""
     found: dict[Hashable, Hit | Load | Failure] = {}
     origins: dict[Hashable, bytes] = {}
+    loading: list[Hashable] = []
 
     async def look_up() -> tuple[Origins, list[Hashable]]:
-        loading = []
         reported: Any = _Origins()
         common = request
         if not caller.is_async and (in_loop() or greenlets.is_hub_held.get()):
@@ -99,4 +104,4 @@ async def _ask(
             del found[key]
         elif attempt.outer is not None:
             attempt.outer.add_answer(attempt.node, *places[key], origin)
-    return found
+    return Spared(found, loading)
