@@ -8,7 +8,7 @@ from typing import Any
 from ... import _native
 from .. import libraries
 from ..transactions.callers import current
-from ..transactions.transaction import Transaction, entered, present_request
+from ..transactions.transaction import Transaction, entered, present_request, unflushed
 from .own_results import OwnResults
 
 PRUNE_EVERY = 64  # holders
@@ -106,4 +106,4 @@ def of_caller(given: object) -> list[Holder]:
     ]
 
 
-_native.detour_within(holders, entered, present_request)
+_native.detour_within(holders, unflushed, entered, present_request)

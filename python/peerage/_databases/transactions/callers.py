@@ -24,7 +24,17 @@ from ..._patches import install
 from ...terms import Terms
 from .. import libraries
 from .invalidations import PastInvalidation
-from .transaction import RequestScope, Transaction, entered, invalidating, numbers, present_request, unclaimed, watchers
+from .transaction import (
+    RequestScope,
+    Transaction,
+    entered,
+    invalidating,
+    numbers,
+    present_request,
+    unclaimed,
+    unflushed,
+    watchers,
+)
 
 # These are the libraries for which some cache has asked to follow transactions. Other libraries are watched only so
 # that the option `stale` hides no error that has undone a write.
@@ -127,8 +137,9 @@ def written_tables() -> frozenset[str]:
 
 def tables_of_next_flush() -> frozenset[str]:
     """Return the tables that the caller's sessions would write before a query. This is quick while none has changes."""
-    if not any(transaction.unflushed_writes for transaction in list(invalidating)):
+    if not unflushed:
         return frozenset()
+    unflushed.difference_update([each for each in entered.get() if not each.is_open()])
     return frozenset().union(*(each.tables_of_next_flush() for each in current(libraries.ALL) if each.unflushed_writes))
 
 

@@ -36,6 +36,8 @@ numbers = itertools.count(1)
 # These transactions have invalidated something, or have changed a watched table. While the set is not empty, even a
 # cache hit must check whether its caller is inside one of them.
 invalidating: set[Transaction] = databases.detours
+# These have had unflushed changes. Only their own callers' hits are checked.
+unflushed: set[Transaction] = set()
 
 unclaimed: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
 
@@ -217,7 +219,7 @@ class Transaction:
             invalidating.add(self)
             if not self.writes:  # the statement looked like a read, but it calls a stored routine that writes
                 self.note_write()
-        elif not (self.bypasses_anything or self.unflushed_writes):
+        elif not self.bypasses_anything:
             invalidating.discard(self)
 
     def note_unflushed(self, writes: frozenset[Any]) -> None:
@@ -225,7 +227,10 @@ class Transaction:
         if not self.has_ended:
             if not writes <= self.unflushed_writes:
                 self.unflushed_writes |= writes
-            invalidating.add(self)
+            if self not in unflushed:
+                # Nobody ends the transaction of a session that is dropped.
+                unflushed.difference_update([other for other in list(unflushed) if not other.is_open()])
+                unflushed.add(self)
             self.enter()
 
     def note_unseen_writes(self, tables: frozenset[str], /) -> None:
@@ -405,6 +410,7 @@ class Transaction:
             self.invalidations = []
             self._forget()
         invalidating.discard(self)
+        unflushed.discard(self)
 
 
 # For each transaction that a run has read: since when its rows may be outdated, or None if they are current.
