@@ -10,7 +10,7 @@ from typing import Any
 from sqlalchemy import and_, or_
 from sqlalchemy.orm import attributes
 from sqlalchemy.orm.base import ATTR_WAS_SET
-from sqlalchemy.util.concurrency import in_greenlet
+from sqlalchemy.util import concurrency
 
 from .._interruptions import ignoring
 from .lost_columns import lacking_columns
@@ -65,6 +65,7 @@ def _take_all_but(state: Any, shown: set[str]) -> dict[str, object]:
 
 
 def _complete(states: list[Any]) -> None:
+    in_greenlet = getattr(concurrency, "in_greenlet", bool)  # early releases of SQLAlchemy 2.0 lack it
     groups: dict[tuple[Any, Any], list[Any]] = {}
     for state in states:
         if state.async_session is not None and not in_greenlet():  # nothing can be awaited here
