@@ -4,11 +4,14 @@ Without a transaction, the first caller gets the key's load and runs the functio
 result. With a transaction, or with arguments that may be outdated, a miss has these steps:
 
 1. `recall` returns a result that was kept for this caller alone.
-2. Under a `restriction`, the caller takes only the stored results that pass `screen` (_loading/spared.py).
-3. It runs the `bypassed` keys itself, and nobody waits for that. For the others, it asks the node as usual.
+2. A dependent function's caller has a `restriction` if it has changed or locked rows, or is SERIALIZABLE. It takes only
+   the stored results that pass `screen`. Unless it has written, it may get a free load (_loading/spared.py).
+3. It runs the `bypassed` keys itself, and nobody waits for that. They are those left by step 2, and those that its
+   transaction has invalidated. For the others, it asks the node as usual.
 4. The function runs inside `watching`.
 5. `hold` withholds a result that was made of uncommitted rows, or of data from before an invalidation. Its load passes
-   to the next caller. A commit shares a result of the first kind, and a rollback drops it.
+   to the next caller. A commit shares a result of the first kind, and a rollback drops it. With `tables=True`, it
+   also withholds the result of a run that takes a lock, or is SERIALIZABLE.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Hashable, Mapping
@@ -48,7 +51,7 @@ class Isolation:
         return _UNWATCHED
 
     def guard_around(self, work: Any, *, is_async: bool) -> Awaitable[Any] | None:
-        """Return a run that replaces the plain call, if the function's `around` could end the caller's locks."""
+        """Return a run that replaces the plain call, if the function's `around` could end the caller's transaction."""
         return None
 
     def wants_results(self) -> bool:
