@@ -32,6 +32,7 @@ def test_around_keeps_the_hub_from_a_blocking_driver(venue):
     [worker] = venue("django", "postgresql", "gevent psycopg2").fleet(1)
     worker("check", "option_checks.around_spares_a_caller_that_has_locked")
     worker("check", "option_checks.around_lets_no_other_greenlet_run")
+    worker("check", "option_checks.around_times_out_on_its_callers_lock")
 
 
 def test_the_log_and_explain_advise_the_waiver_which_cures_a_page(venue, spawn, peer_env):

@@ -149,7 +149,12 @@ class DatabaseIsolation(Isolation):
         return self._watcher or super().watching(run)
 
     def guard_around(self, work: Any, *, is_async: bool) -> Awaitable[Any] | None:
-        return self._locks.run_with_around(work, is_async=is_async) if self._locks else None
+        guarded: Awaitable[Any] | None = None
+        if self._locks:
+            guarded = self._locks.run_with_around(work, is_async=is_async)
+        elif work.is_private:  # it runs in its caller's transaction, and not at the owner
+            guarded = _part("locks.around").run(work, [], is_async=is_async)
+        return guarded
 
     # -- after the run -------------------------------------------------------------------------------
 

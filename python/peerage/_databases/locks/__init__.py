@@ -29,6 +29,7 @@ sql/locks.py says what takes a lock, and `connection.py` follows that for each c
    That greenlet could wait for the holder's lock, and block the whole thread (`cooperation.py`).
 10. For a caller that has only locked rows, a function with `around` runs on a thread or task of its own, which is a
     holder too. For other holders it runs in place, and raises if it has discarded their locks or writes (`around.py`).
+    If its wait for a lock blocks gevent's hub, a thread cancels that statement at the timeout (`watchdog.py`).
 11. `ignore_locks=True` waives rules 2, 4 and 8, except inside a dependent function without it (`waivers.py`).
 
 So B is safe. It gets the lock after A's commit, and thus after all workers have confirmed A's announcement. When B

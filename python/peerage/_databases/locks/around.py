@@ -15,12 +15,15 @@ from collections.abc import Iterator
 from typing import Any, Protocol
 
 from ... import greenlets
+from ..._interruptions import expected
 from ..._native import LoadTimeout, chain, collecting
 from ..._warnings import warn_once
 from ...processes._connections import async_job_connections, job_connections
 from ...terms import Terms
 from ...tracing import trace_here, within_trace
-from ..transactions.callers import invalidators
+from .. import libraries
+from ..transactions.callers import current, invalidators
+from . import watchdog
 from .holders import Holder, StandIn, hold, release
 
 _tasks: set[asyncio.Task[Any]] = set()  # a cancelled task must live until it has closed its connections
@@ -38,7 +41,7 @@ class Job(Protocol):
 
 async def run(job: Job, holders: list[Holder], *, is_async: bool) -> Any:
     """Run a function with `around` for a caller with these holders, and return its result."""
-    if invalidators(job.terms) or any(each.needs_own_connection for each in holders):
+    if not holders or invalidators(job.terms) or any(each.needs_own_connection for each in holders):
         with _noticing_rollback(job.terms, holders):
             return await job.acall() if is_async else job.call()
     separate = _SeparateRun(job, blocks_hub=any(each.blocks_hub for each in holders))
@@ -51,22 +54,23 @@ async def run(job: Job, holders: list[Holder], *, is_async: bool) -> Any:
 
 @contextlib.contextmanager
 def _noticing_rollback(terms: Terms, holders: list[Holder]) -> Iterator[None]:
-    """Raise RuntimeError if the block discards a lock or a write of these holders. Warn if they had only read."""
-    has_more_than_reads = {
-        each.transaction: each.waits > 0 or each.transaction.has_changes()
-        for each in holders
-        if not isinstance(each.transaction, StandIn)
-    }
+    """Raise RuntimeError if the block discards a lock or a write of its caller.
+
+    If the caller had only read, warn. An edit of a row that its session has lost then raises."""
+    locking = {each.transaction for each in holders if each.waits}
+    has_more_than_reads = {each: each in locking or each.has_changes() for each in current(libraries.ALL)}
+    line = (
+        f"{terms.function_name} has ended its caller's transaction without a commit. Let its around= close "
+        "only a connection or session that it has opened"
+    )
+    guards = {each: each.guard_rows() for each in has_more_than_reads}
     yield
     for transaction, is_loss in has_more_than_reads.items():
-        if not (transaction.is_open() or transaction.has_committed):
-            line = (
-                f"{terms.function_name} has ended its caller's transaction without a commit. Let its around= close "
-                "only a connection or session that it has opened"
-            )
+        if not (transaction.is_open() or transaction.has_committed or transaction.autocommitted):
             if is_loss:
                 raise RuntimeError(line)
             warn_once(line)
+            guards[transaction](line)
 
 
 class _SeparateRun:
@@ -103,8 +107,8 @@ class _SeparateRun:
     def _timeout_error(self) -> LoadTimeout:
         return LoadTimeout(
             f"{self._job.terms.function_name} has not finished within its load_timeout. Because of around=, it has a "
-            "database connection of its own, which may be waiting for its caller's lock. Write locked rows in the "
-            "caller, or raise load_timeout if the function is only slow"
+            "database connection of its own, which may be waiting for its caller's lock, or for the pool. Write locked "
+            "rows in the caller, enlarge the pool, or raise load_timeout if the function is only slow"
         )
 
     def in_thread(self) -> Any:
@@ -127,10 +131,17 @@ class _SeparateRun:
         import greenlet  # type: ignore[import-untyped]
 
         child = greenlet.greenlet(self._context.run)
+        watching = watchdog.Watchdog(child, self._job.around_timeout_s)
+        self._context.run(watchdog.current.set, watching)
         try:
             with gevent.Timeout(self._job.around_timeout_s, self._timeout_error()):
                 return child.switch(self._call)
+        except expected(Exception) as error:
+            if watching.has_cancelled:
+                raise self._timeout_error() from error
+            raise
         finally:
+            watching.stop()
             if not child.dead:
                 child.throw()
 

@@ -7,6 +7,7 @@ from ..catalog.touched_tables import Touched
 from ..sql.facts import SqlFacts
 from ..sql.locks import Lock
 from ..transactions.transaction import Transaction
+from . import watchdog
 from .cooperation import is_cooperative
 from .holders import Holder, StandIn, hold, release
 
@@ -24,6 +25,8 @@ class ConnectionLocks:
     def note_driver(self, connection: object) -> None:
         """Note how the driver's connection waits. Call it only under gevent."""
         self._is_cooperative = is_cooperative(connection)
+        if watching := watchdog.current.get():
+            watching.watch(connection)
 
     @property
     def blocks_hub(self) -> bool:

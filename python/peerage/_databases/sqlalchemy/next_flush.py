@@ -20,6 +20,7 @@ from ..catalog.touched_tables import ALL
 from ..listeners import calling, guarded
 from ..sql.names import names_for
 from ..sql.statement_kinds import Kind
+from ..weak_keys import WeakKeys
 from .sessions import count_unflushed, record_of_session
 
 # With more unflushed rows, all changes that the transaction has noted count, even those that were taken back.
@@ -33,6 +34,7 @@ DELETE = 'DELETE FROM "{}"'
 Write = tuple[str, Any]  # one of these statements, and its table
 
 _databases: Mapping[Dialect, Database] = {}
+_lost_rows: WeakKeys[Any, str] = WeakKeys()  # by a row's state: why it has lost its session
 
 
 def tables_of(session: Session, noted: Iterable[Write]) -> frozenset[str]:
@@ -128,12 +130,19 @@ def watch(patch: Changes, databases: Mapping[Dialect, Database]) -> None:
     patch.wrap(InstanceState, "_modified_event", _noting_edits, takes=("dict_", "attr"))
 
 
+def refuse_edits(states: list[Any], cause: str) -> None:
+    """Make an edit of these rows raise while they are detached, because no flush would save it."""
+    _lost_rows.update(dict.fromkeys(states, cause))
+
+
 def _noting_edits(modify: Callable[..., None]) -> Callable[..., None]:
     @functools.wraps(modify)
     def modified_event(state: Any, dict_: object, attr: Any, *args: object, **kwargs: object) -> None:
         modify(state, dict_, attr, *args, **kwargs)
         if state.session_id and attr is not None:
             _on_edit(state, attr.key)
+        elif state.key and not state.session_id and (cause := _lost_rows.get(state)):
+            raise RuntimeError(f"This edit of a {state.class_.__name__} would be lost, because {cause}")
 
     return modified_event
 

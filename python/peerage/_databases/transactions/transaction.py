@@ -7,6 +7,7 @@ import contextlib
 import itertools
 import types
 import weakref
+from collections.abc import Callable
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -151,6 +152,10 @@ class Transaction:
     def tables_of_next_flush(self) -> frozenset[str]:
         """Return the watched tables that the session would write before its next query."""
         return frozenset()
+
+    def guard_rows(self) -> Callable[[str], None]:
+        """Return a function that makes edits of the session's present rows raise its text, while they are detached."""
+        return lambda _: None
 
     def last_added(self) -> object:
         """Return an object that stands for the last row that was added and is not flushed yet, or None."""
