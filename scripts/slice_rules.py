@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
 import itertools
 import sys
 import tempfile
@@ -25,9 +26,11 @@ from rig.workers import Worker
 
 TESTS = Path(__file__).resolve().parents[1] / "tests" / "slices"
 sys.path.insert(0, str(TESTS))
+import stories_schema  # noqa: E402
 from carts_held import HeldHistory  # noqa: E402
 from carts_histories import History, start_workers  # noqa: E402
 from carts_joins import JoinHistory  # noqa: E402
+from stories_histories import StoryHistory  # noqa: E402
 
 
 class Removal(NamedTuple):
@@ -36,18 +39,26 @@ class Removal(NamedTuple):
     file: str  # in peerage/_databases
     text: str
     replacement: str
+    topic: str = ""  # of the traps in stories_histories.py that must notice it
 
 
 QUERIES, TIES, CUTS, LOOKUPS = (f"slices/{name}.py" for name in ("queries", "ties", "cuts", "lookups"))
 DJANGO_SELECTS, SQLALCHEMY_SELECTS = "django/selects.py", "sqlalchemy/selects.py"
 WRITES, NAMES, CONNECTION = (f"slices/{name}.py" for name in ("writes", "names", "connection"))
 RETURNING, KEY_LOOKUPS, TEXT = "slices/returning.py", "sqlalchemy/key_lookups.py", "sql/restrictions.py"
+PLANS = "slices/plans.py"
+ATTACHED = "slices/attached.py"
+OUTLINE = "sql/outline.py"
+FOREIGN = "slices/foreign_keys.py"
+UNIQUE = "slices/unique_keys.py"
+SEARCHES = "slices/searches.py"
+COMPARED = "sqlalchemy/comparisons.py"
 
 REMOVALS = {
     "1: each occurrence": Removal(
-        QUERIES,
-        "obstacles[tables[number].name] = _why_uncut(number, ties, occurrences, tables, cuts)",
-        "name = tables[number].name; numbers[name].remove(number); obstacles[name] = '' if numbers[name] else 'all'",
+        PLANS,
+        "if uncut := [number for number in numbers if number not in self.cuts]:",
+        "if (uncut := list(numbers)) and not (numbers := self.cuts.keys() & numbers):",
     ),
     "1: no further mention": Removal(QUERIES, " or count != self.sql.mentions[name]", ""),
     "1: no view or routine": Removal(QUERIES, "if name in self._touched.indirect:", "if False:"),
@@ -135,7 +146,7 @@ JOIN_REMOVALS = {
         SQLALCHEMY_SELECTS, "statement._suffixes or statement._statement_hints", "False"
     ),
     "too many names: the whole table's": Removal("../_dependent/runs.py", "*self.widening", 'self.widening[0], b""'),
-    "lookup: needed for another column": Removal(CUTS, "source_column == source.column", "True"),
+    "lookup: needed for another column": Removal(CUTS, "origin.name == source.column", "True"),
     "lookup: complete": Removal(LOOKUPS, "int(count) > ROWS_MAX", "False"),
     "lookup: complete in each step": Removal(LOOKUPS, "for each in _chain(joined) if", "for each in [joined] if"),
     "lookup: whole without one": Removal(QUERIES, "(joined, reason)", "(joined, frozenset())"),
@@ -174,6 +185,68 @@ HELD_REMOVALS = {
     "OR: a BETWEEN has one AND": Removal(TEXT, "levels[-1].remove(_BETWEEN)", "pass"),
 }
 REMOVALS |= HELD_REMOVALS
+STORY_REMOVALS = {
+    "12: not in the WHERE": Removal(OUTLINE, 'in ("where", "group by"', 'in ("group by"', "where"),
+    "12: not in another ON": Removal(OUTLINE, "deciding += self._conditions", "pass", "condition"),
+    "12: no further condition": Removal(OUTLINE, '(condition, ["="])', '(condition, ["=", "and"])[:2]', "condition"),
+    "12: not in a page's order": Removal(OUTLINE, '"limit" in clauses or ', "", "position"),
+    "12: an offset makes a page": Removal(OUTLINE, ' or "offset" in clauses', "", "offset"),
+    "12: no order by position": Removal(OUTLINE, "positions.get(key, key)", "key", "position"),
+    "12: no order by a constant": Removal(OUTLINE, "not any(names_in(key))", "False", "constant"),
+    "12: no order that drops rows": Removal(OUTLINE, " and _is_column(key)", "", "series"),
+    "12: not in an expression": Removal(OUTLINE, "elif not _field_of(each):", "elif False:", "output"),
+    "12: no column without its table": Removal("sql/terms.py", "not _is_call(after)", "False", "bare"),
+    "12: no DISTINCT ON": Removal(OUTLINE, 'selected[:1] == ("on",) or ', "", "distinct"),
+    "12: to many, no groups": Removal(OUTLINE, "(has_groups or is_page", "(is_page", "groups"),
+    "12: to many, no window": Removal(OUTLINE, " or has_window)", ")", "window"),
+    "12: to many, no page": Removal(ATTACHED, "self._is_to_one(join))", "True)", "many"),
+    "12: an inner join needs a key": Removal(ATTACHED, "= not join.is_inner and ", "= ", "inner"),
+    "12: no deciding table behind it": Removal(
+        ATTACHED,
+        "deciding.add(join.source.alias)\n                continue",
+        "pass\n                continue",
+        "further",
+    ),
+    "12: no NULL behind it": Removal(ATTACHED, "not key.is_required or ", "", "null"),
+    "12: no inner join behind a left one": Removal(ATTACHED, " or join.source.alias in optional", "", "optional"),
+    "12: the source's values": Removal(ATTACHED, " if key else ()", "", "partner"),
+    "12: a subquery is only shown": Removal(ATTACHED, "cut.table.name in self.outline.shown and ", "", "subquery"),
+    "12: a validated key": Removal(FOREIGN, "'f' AND convalidated", "'f'", "editor"),
+    "12: an enforced key": Removal(FOREIGN, "tgenabled IN ('D', 'R')", "false", "editor"),
+    "12: the parent's schema": Removal(FOREIGN, "return share_schema and ", "return ", "editor"),
+    "12: the query's schema": Removal(ATTACHED, '.spelling.rpartition(".")[0]', ".spelling[:0]", "schemas"),
+    "12: no skipped table": Removal(QUERIES, " and not self._may_skip_a_table()", "", "where"),
+    "12: all rows at hand": Removal(
+        "slices/returned_rows.py",
+        'getattr(cursor, "name", None) or getattr(cursor, "server_side", False)'
+        " or not 0 <= cursor.rowcount <= ROWS_MAX",
+        "False",
+        "cursor",
+    ),
+    "13: Django, the right table": Removal("django/comparisons.py", " and column.alias == alias", "", "compared"),
+    "13: Django, NOT": Removal("django/comparisons.py", 'found.groups("")', 'found.groups("")[1:]', "compared"),
+    "13: Django, only the top level": Removal(
+        DJANGO_SELECTS, "self._conjuncts, alias", "compiler.where.leaves(), alias", "compared"
+    ),
+    "13: SQLAlchemy, the right table": Removal(COMPARED, " is source._deannotate()", " is not None", "compared"),
+    "13: SQLAlchemy, NOT": Removal(COMPARED, "condition.operator is operators.is_true", "True", "compared"),
+    "13: SQLAlchemy, not SYMMETRIC": Removal(COMPARED, 'condition.modifiers.get("symmetric")', "False", "compared"),
+    "13: SQLAlchemy, the same cast": Removal(COMPARED, '"{}" + cast', '"{}"', "compared"),
+    "13: SQLAlchemy, a bare value": Removal(COMPARED, " and not bind.type._has_bind_expression", "", "compared"),
+    "14: all rows exist": Removal(SEARCHES, " or rows != self.cut.count", "", "missing"),
+    "14: all rows have a key": Removal(SEARCHES, "len(keys))", "len(keys) or 1)", "token"),
+    "14: the whole key": Removal(UNIQUE, "add(tuple(parts))", "add(tuple(parts[-1:]))", "half"),
+    "14: no partial index": Removal(UNIQUE, " AND indpred IS NULL", "", "index"),
+    "14: no invalid index": Removal(UNIQUE, " AND indisvalid", "", "index"),
+    "14: no expression": Removal(
+        UNIQUE, "all(part.column for part in parts)", "parts := [p for p in parts if p.column]", "index"
+    ),
+    "14: the column's collation": Removal(UNIQUE, " AND attcollation = sorting", "", "index"),
+    "14: the column's operator class": Removal(UNIQUE, "index not in odd", "True", "index"),
+    "14: no deferrable index": Removal(UNIQUE, " AND indimmediate", "", "index"),
+    "14: no other cast": Removal(SEARCHES, 'cast not in ("", *kind.casts)', "False", "cast"),
+    "14: no other collation": Removal(SEARCHES, 'not in ("", part.collation)', "is None", "cast"),
+}
 
 
 # This runs in a worker. It gives a module's functions and constants their code from a changed source.
@@ -221,6 +294,8 @@ def first_failure(removal: Removal, seeds: range, workers: list[Worker], connect
     history = JoinHistory if removal in JOIN_REMOVALS.values() else History
     if removal in HELD_REMOVALS.values():
         history = HeldHistory
+    if removal.topic:
+        history = functools.partial(StoryHistory, topic=removal.topic)
     replace(removal.text, removal.replacement)
     try:
         for seed in seeds:
@@ -259,7 +334,8 @@ def main() -> int:
 
         connection = stack.enter_context(psycopg.connect(server.url, autocommit=True))
         workers = start_workers(start, connection)
-        for name, removal in (REMOVALS | JOIN_REMOVALS).items():
+        stories_schema.install(connection, workers)
+        for name, removal in (REMOVALS | STORY_REMOVALS | JOIN_REMOVALS).items():
             if not options.words or any(word in name for word in options.words):
                 found = first_failure(removal, range(options.seed, options.seed + options.seeds), workers, connection)
                 print(f"rule {name}: {found or 'NOT NOTICED'}", flush=True)

@@ -51,7 +51,7 @@ from django.db.models.expressions import RawSQL  # noqa: E402, F401
 # -- Django ----------------------------------------------------------------------------------------------
 
 
-def _model(name, **fields):
+def _model(name, /, **fields):
     meta = type("Meta", (), {"app_label": "peerage", "db_table": name.lower()})
     return type(name, (models.Model,), {"__module__": __name__, "Meta": meta, **fields})
 
@@ -104,7 +104,7 @@ class Base(orm.DeclarativeBase):
     pass
 
 
-def _mapped(name, **columns):
+def _mapped(name, /, **columns):
     return type(
         name,
         (Base,),

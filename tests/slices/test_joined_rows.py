@@ -91,7 +91,7 @@ def test_lookups_are_few_and_unseen_and_may_fail(worker, direct, postgres):
     def count_lookups(read):
         before = len(log.read_text())
         worker(f"answer({read!r})")
-        return log.read_text()[before:].count("SELECT peerage_count_0")
+        return log.read_text()[before:].count("WITH peerage_step_0")
 
     worker("""sql("SET log_statement = 'all'")""")
     assert count_lookups("rows(Person.objects.filter(pk=1), 'cart__line__person__n', 'cart__shop__cart__n')") == 1

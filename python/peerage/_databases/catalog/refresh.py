@@ -311,9 +311,16 @@ class Database:
         if len(self._unknown) > NAMES_MAX:
             self._unknown = set()
         self._unknown.update(self._unknown_in(sql, reading))
-        if earlier is not None and (_has_new_links(earlier.catalog, catalog) or earlier.may_have_missed(catalog)):
+        if earlier is not None and _was_misleading(earlier, reading):
             self.site.invalidate_soon(ANY_WRITES)
         return True
+
+
+def _was_misleading(old: Reading, new: Reading) -> bool:
+    """Return whether results that rely on the old reading may miss a write, because of an unwatched migration."""
+    if any(name in old.keys and not table.has_constraints_of(old.keys[name]) for name, table in new.keys.items()):
+        return True
+    return _has_new_links(old.catalog, new.catalog) or old.may_have_missed(new.catalog)
 
 
 def _has_new_links(old: Catalog, new: Catalog) -> bool:

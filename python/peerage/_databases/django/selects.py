@@ -14,6 +14,7 @@ from django.db.models.sql.query import Query
 
 from ..slices.occurrences import Occurrence, plain_name
 from ..slices.ties import Join, Reference, Select, Tie
+from .comparisons import comparisons_of
 from .statements import Compiled, conditions_of, conjuncts_of, guard
 
 # Only these exact classes count, because a subclass may compile to any SQL.
@@ -56,6 +57,10 @@ class Selects:
         kept = [each for part, times in self._by_text.items() if len(times) == _count(part, text) for each in times]
         occurrences = {number: occurrence for each in kept for number, occurrence in each.occurrences.items()}
         return occurrences, [tie for each in kept for tie in each.select.ties()] if len(occurrences) > 1 else []
+
+    def outermost(self, text: str) -> Select | None:
+        """Return the SELECT that is the whole of the final SQL, if there is one."""
+        return next((each.select for each in self._by_text.get(text, ())), None)
 
 
 class _Compilation:
@@ -103,6 +108,7 @@ class _Compilation:
                 plain_name(name),
                 conditions_of(compiler, compiler.where, alias),
                 compiler.connection.ops.quote_name(name),
+                comparisons=comparisons_of(compiler, self._conjuncts, alias),
             )
             if type(source) is datastructures.Join and source.join_type in (INNER, LOUTER):
                 equalities = [

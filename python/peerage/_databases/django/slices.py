@@ -31,12 +31,12 @@ class _Select(Statement):
         connection = self.compiler.connection
         with Overhead(), guard():
             if (query := slices.take_query(self._noted)) is not None:
-                query.explain(*self.selects.found_in(self._noted))
+                query.explain(*self.selects.found_in(self._noted), self.selects.outermost(self._noted))
         result = send(text)
         if query is not None and query.needs_lookup:
             try:
                 with Overhead(), guard():
-                    query.look_up(driver_of(connection), "%s")
+                    query.look_up(driver_of(connection), "%s", cursor.cursor)
             except LostConnection as lost:
                 with connection.wrap_database_errors:
                     raise lost.error from None

@@ -8,8 +8,8 @@ value in one key, such as the orders of user 7. Like a table, a slice has a name
 These rules keep the results correct:
 
     1. A query depends only on slices of a table if the ORM's query tree restricts each occurrence of the table by
-       `key = value` or `IN`, at the top level of its WHERE, or by rule 9. The tree may hold raw SQL, so the SQL text is
-       checked too. The query depends on the whole table if the text names the table more often than the tree, has a
+       `key = value` or `IN`, at the top level of its WHERE, or by rules 9 to 14. The tree may hold raw SQL, so the text
+       is checked too. The query depends on the whole table if the text names the table more often than the tree, has a
        comment or an OR that may cancel a condition, or reaches the table through a view, policy or routine
        (queries.py). An OR inside its own parentheses is one more condition, so it only removes rows
        (sql/restrictions.py). Of several restricted keys, any one is enough, so the narrowest is taken (cuts.py).
@@ -35,6 +35,14 @@ These rules keep the results correct:
        count whole (lookups.py).
    11. A run that gathers too many names takes whole tables in place of their slices. By rules 2 and 5, each write
        invalidates one of a table's two names. Steps 11 and 12 of native/core/store/ledger.h cover late arrivals.
+   12. A table that only adds columns to a query's rows is *attached*. It is cut to the keys in the returned rows
+       (attached.py). This assumes that validated foreign keys hold. Nothing is attached beside a skipped table, or if a
+       part of the text is not understood (sql/outline.py).
+   13. The lookup leaves out a source's rows that fail a plain comparison in the query's WHERE. The source itself keeps
+       its slices, and these rows count for the lookup's bound.
+   14. If an occurrence gives values for a whole unique key, and each has a row, it is cut to a key of those rows. That
+       key comes from the returned rows, or else from a *search* before the lookup (searches.py). The index must hold
+       for all rows at all times, and compare as the query does (unique_keys.py).
 
 Take a result R that has read a slice, and a write W that changes what R's query returns. By rule 1, W has changed a row
 that is in the slice before or after W. By rules 2, 3 and 5, W invalidates the slice, all slices of its key, or its
@@ -46,6 +54,16 @@ changes those rows. If W came after the lookup, the lookup has seen the values t
 slice. Otherwise, take the first occurrence that any write before the lookup has changed. Its sources were unchanged, so
 its own slices were found correctly, and that write invalidates R. So the lookup need not share the query's snapshot.
 
+Rules 12 to 14 leave out more rows. Each of these can come to matter only after a write that invalidates R:
+
+    12. The tables that are not attached alone decide which of their rows are returned, and no tie leads to them from an
+        attached one. So the returned keys change only by a write that R follows. Along attached joins, the same holds
+        for each next table.
+    13. A row that fails the comparison is in no result, whatever it is joined to. It passes only after a write to it,
+        and it is in a slice of R. That covers a write between the query and the lookup too.
+    14. No other row can take a unique value before a write to the row that has it. If the search finds a row that did
+        not have its value at the query, that row has been written since, and R depends on it.
+
 An object with only its own columns is the result of an earlier query for its primary key, so R depends on that slice.
 If W invalidates it between the object's loading and the end of the run, R is withheld. From such an object, the run
 reaches others only by a query or by a search of the session, and rule 7 applies again to the tables of each.
@@ -56,6 +74,8 @@ whole tables (connection.py). So a hook that fails, or that an ORM no longer cal
 
 Two guarantees are weaker than with whole tables. If a write moves a row to another slice, results of the old slice stay
 until that write's invalidation arrives, even if a later write to the row has been confirmed by then. If the row moved
-between a query and its lookup, the same holds for a later write to the row that it was joined to. And after a write
-that peerage has not seen, a stale result is dropped by the next write to its slices, not by any write to its tables.
+between a query and its lookup, the same holds for a later write to the row that it was joined to. Likewise, while a
+unique value or a place on a page passes to another row, a result may stay until the invalidations of both have arrived.
+And after a write that peerage has not seen, a stale result is dropped by the next write to its slices, not by any write
+to its tables.
 """

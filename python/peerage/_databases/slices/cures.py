@@ -16,7 +16,7 @@ _CURED_BY = {
     "add_index": [reasons.NO_INDEX],
     "query_apart": [reasons.TOO_MANY_JOINED, reasons.LOOKUP_FAILED],
     "bound_runs": [reasons.LONG_LIST],
-    "query_once": [reasons.MANY_LOOKUPS],
+    "query_once": [reasons.MANY_SEARCHES, reasons.MANY_LOOKUPS],
 }
 
 

@@ -6,12 +6,12 @@ Every choice gives right answers. The one that seems to leave the smallest share
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from .keys import READ_VALUES_MAX, VALUES_MAX, Table
 from .occurrences import Occurrence
-from .ties import Tie
+from .ties import Column, Tie
 
 LOOKUP_HANDICAP = 8  # a cut that needs a lookup must be this many times narrower than one that needs none
 
@@ -34,6 +34,7 @@ class Cut:
     values: frozenset[str] | Joined
     count: float  # the number of values, or an estimate of it
     tie: str = ""  # the table and column that the values come from, unless the query gives them itself
+    origin: Column | None = None  # the source of that tie
 
     @property
     def share(self) -> float:
@@ -59,11 +60,13 @@ def own_cut(occurrence: Occurrence, table: Table) -> Cut | None:
 
 
 def spread(
-    own: Mapping[int, Cut], ties: Iterable[Tie], occurrences: Mapping[int, Occurrence], tables: Mapping[int, Table]
+    own: Mapping[int, Cut], ties: Collection[Tie], occurrences: Mapping[int, Occurrence], tables: Mapping[int, Table]
 ) -> dict[int, Cut]:
     """Return a cut for each occurrence in `tables` that has its own, or that ties lead to from such a one.
 
     As in Dijkstra's algorithm, the best offer becomes final, and only a final cut leads on. So there is no cycle."""
+    if not ties:
+        return dict(own)
     usable = [
         (source, target)
         for source, target in ties
@@ -79,19 +82,20 @@ def spread(
         final[best] = offers.pop(best)
         for source, (number, column) in usable:
             if source.occurrence == best and number not in final:
-                cut = _through(final[best], source.name, tables[number], occurrences[number].spelling, column)
+                cut = through(final[best], source, tables[number], occurrences[number].spelling, column)
                 if number in own and (own[number].column == cut.table.primary or cut.count > VALUES_MAX):
                     continue
                 offers[number] = min(offers.get(number, cut), cut, key=_rank)
     return final
 
 
-def _through(source: Cut, source_column: str, table: Table, spelling: str, column: str) -> Cut:
-    tie = f"{source.table.name}.{source_column}"
-    if source_column == source.column:
-        return Cut(table, spelling, column, source.values, source.count, tie)
-    values = Joined(source, source_column, table.keys[column].is_uuid)
-    return Cut(table, spelling, column, values, source.share * source.table.statistics.rows, tie)
+def through(source: Cut, origin: Column, table: Table, spelling: str, column: str) -> Cut:
+    """Return the cut of a tie's target, given the cut of its source."""
+    tie = f"{source.table.name}.{origin.name}"
+    if origin.name == source.column or not source.values:
+        return Cut(table, spelling, column, source.values, source.count, tie, origin)
+    values = Joined(source, origin.name, table.keys[column].is_uuid)
+    return Cut(table, spelling, column, values, source.share * source.table.statistics.rows, tie, origin)
 
 
 def _rank(cut: Cut) -> tuple[bool, float]:

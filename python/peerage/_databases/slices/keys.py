@@ -13,8 +13,9 @@ from typing import NamedTuple
 
 from ..catalog.facts import Rows
 from ..catalog.postgresql import FIRST_OWN_OID
+from .foreign_keys import ForeignKey, read_foreign_keys
 from .statistics import Statistics, read_statistics
-from .unique_keys import UniqueKey, read_unique_keys
+from .unique_keys import Part, UniqueKey, read_unique_keys
 
 VALUES_MAX = 256  # if a write or commit has more values in one key column, they count as unknown
 READ_VALUES_MAX = 8192  # the same for a query, whose names are not sent to all workers
@@ -99,6 +100,11 @@ class Table(NamedTuple):
     statistics: Statistics = Statistics()
     unique: frozenset[UniqueKey] = frozenset()
     logs_only_writes: bool = False  # whether the server logs a statement only if its outermost verb writes
+    searchable: frozenset[tuple[Part, ...]] = frozenset()  # the unique keys on which a result may rely
+    foreign_keys: frozenset[ForeignKey] = frozenset()  # only those that hold for every row
+
+    def has_constraints_of(self, earlier: Table) -> bool:
+        return self.searchable >= earlier.searchable and self.foreign_keys >= earlier.foreign_keys
 
     def count_values(self, key: str) -> int:
         """Estimate how many different values a key can have."""
@@ -132,6 +138,7 @@ def read_tables(rows: Rows) -> dict[str, Table]:
     obstacles = {oid: f"it has {what}" for oid, what in sorted(rows(OBSTACLES))}
     statistics = read_statistics(rows)
     unique = read_unique_keys(rows)
+    foreign_keys = read_foreign_keys(rows)
     tables: dict[str, Table] = {}
     for oid, name, width, may_lock, logs_only_writes in rows(TABLES):
         obstacle = obstacles.get(oid, "" if _PLAIN_NAME.fullmatch(name) else "its name is no plain word")
@@ -147,8 +154,10 @@ def read_tables(rows: Rows) -> dict[str, Table]:
             may_lock,
             oid in referenced,
             statistics.get(oid, Statistics()),
-            unique.get(oid, frozenset()),
+            frozenset(unique[oid].all),
             logs_only_writes,
+            frozenset(unique[oid].searchable),
+            foreign_keys.get(oid, frozenset()),
         )
         if table.name in tables:
             tables[table.name] = _merged(tables[table.name], table)
@@ -178,4 +187,6 @@ def _merged(one: Table, other: Table) -> Table:
         one.statistics.merged(other.statistics),
         one.unique & other.unique,
         one.logs_only_writes,
+        one.searchable & other.searchable,
+        one.foreign_keys & other.foreign_keys,
     )

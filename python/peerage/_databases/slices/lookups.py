@@ -12,7 +12,7 @@ parameter or come from an earlier step. It does the application no harm:
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Hashable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from ..._interruptions import expected
@@ -22,6 +22,7 @@ from ..drivers import Driver, LostConnection
 from . import reasons
 from .cuts import Cut, Joined
 from .keys import READ_VALUES_MAX
+from .occurrences import Comparison
 from .returning import NOT_SERIALIZABLE
 
 ROWS_MAX = READ_VALUES_MAX
@@ -47,12 +48,14 @@ class Pauses:
 
     def reason_for(self, joined: Joined) -> str:
         """Return why these values are not looked up for now, or "" if they may be."""
+        return next(filter(None, (self.reason_for_step(each.source) for each in _chain(joined))), "")
+
+    def reason_for_step(self, step: Cut) -> str:
         if self._paused:
-            for step, *_ in _chain(joined):
-                for key in _hash_of_rows(step), _hash_of_column(step):
-                    until, reason = self._paused.get(key, (0.0, ""))
-                    if until > time.monotonic():
-                        return reason
+            for key in _hash_of_rows(step), _hash_of_column(step):
+                until, reason = self._paused.get(key, (0.0, ""))
+                if until > time.monotonic():
+                    return reason
         return ""
 
     def add(self, step: Cut, reason: str, *, for_all_values: bool = False) -> str:
@@ -81,10 +84,44 @@ def _hash_of_rows(cut: Cut) -> int:
     return hash((_hash_of_column(cut), origin))
 
 
+class Parameters:
+    """Collects the parameters of a statement. They must be added in the order in which its text has them."""
+
+    def __init__(self, placeholder: str) -> None:
+        self._placeholder = placeholder
+        self.values: list[object] = []
+
+    def add(self, value: object) -> str:
+        self.values.append(value)
+        return self._placeholder.format(len(self.values))
+
+    def array(self, members: Iterable[str], kind: str) -> str:
+        text = "{" + ",".join(members) + "}"
+        return f"CAST({self.add(text)} AS text)::{kind}[]"
+
+
+def ask(select: str, parameters: Parameters, driver: Driver) -> Sequence[Any] | None:
+    """Return the row of a SELECT without a FROM. It is empty under SERIALIZABLE, and None after a failure."""
+    text = f"{select} WHERE {NOT_SERIALIZABLE}"
+    try:
+        rows = read_with(
+            lambda rows: rows(text, *parameters.values), driver, is_in_transaction=bool(driver.is_inside())
+        )
+    except expected() as error:
+        if driver.is_lost(error):
+            raise LostConnection(error) from None
+        warn_once(f"A joined table counts whole, because the lookup of its keys raised {type(error).__name__}")
+        return None
+    return next(iter(rows), ())
+
+
 class Lookup:
     """Holds the statement that finds the values of some joined columns."""
 
-    def __init__(self, wanted: Collection[Joined], pauses: Pauses) -> None:
+    def __init__(
+        self, wanted: Collection[Joined], comparisons: Mapping[Cut, Iterable[Comparison]], pauses: Pauses
+    ) -> None:
+        self._comparisons = comparisons
         self._wanted = list(dict.fromkeys(wanted))
         self._pauses = pauses
         self._columns = list(dict.fromkeys(each for joined in wanted for each in _chain(joined)))
@@ -92,52 +129,49 @@ class Lookup:
 
     def send(self, driver: Driver, placeholder: str) -> dict[Joined, frozenset[str] | str]:
         """Return the values of each wanted column, or the reason why they are unknown. May raise LostConnection."""
-        text, parameters = self._statement(placeholder)
-        try:
-            rows = read_with(lambda rows: rows(text, *parameters), driver, is_in_transaction=bool(driver.is_inside()))
-        except expected() as error:
-            if driver.is_lost(error):
-                raise LostConnection(error) from None
-            warn_once(f"A joined table counts whole, because the lookup of its keys raised {type(error).__name__}")
+        parameters = Parameters(placeholder)
+        row = ask(self._statement(parameters), parameters, driver)
+        if row is None:
             return {each: self._pauses.add(each.source, reasons.LOOKUP_FAILED) for each in self._wanted}
-        if rows:
-            return self._values_in(rows[0])
+        if row:
+            return self._values_in(row)
         return dict.fromkeys(self._wanted, reasons.SERIALIZABLE)
 
-    def _statement(self, placeholder: str) -> tuple[str, list[str]]:
-        """Return the SQL and its parameters. Its row has each step's count, and then each wanted column's values."""
-        steps = []
-        parameters = []
-        for number, step in enumerate(self._steps):
-            if isinstance(step.values, Joined):
-                values = f"peerage_values_{self._columns.index(step.values)}"
-                guards = [f"peerage_count_{self._steps.index(step.values.source)} <= {ROWS_MAX}"]
-            else:
-                parameters.append("{" + ",".join(step.values) + "}")
-                kind = _type_of(is_uuid=step.table.keys[step.column].is_uuid)
-                values = f"CAST({placeholder.format(len(parameters))} AS text)::{kind}[]"
-                guards = []
-            steps.append(self._step(number, values, guards))
-        outputs = [f"peerage_count_{number}" for number in range(len(steps))]
-        outputs += [
-            f"array_to_string(peerage_values_{at}, ' ') AS peerage_values_{at}"
-            for at in map(self._columns.index, self._wanted)
-        ]
-        return f"SELECT {', '.join(outputs)} FROM {', '.join(steps)} WHERE {NOT_SERIALIZABLE}", parameters
+    def _statement(self, parameters: Parameters) -> str:
+        """Return the SQL. Its row has each step's count, and then each wanted column's values."""
+        # MATERIALIZED lets each step be planned by itself. In one FROM, the planner would try all orders of the steps.
+        numbers = range(len(self._steps))
+        steps = [f"peerage_step_{number} AS MATERIALIZED ({self._step(number, parameters)})" for number in numbers]
+        outputs = [f"(SELECT peerage_count_{number} FROM peerage_step_{number})" for number in numbers]
+        for each in self._wanted:
+            name = f"peerage_values_{self._columns.index(each)}"
+            number = self._steps.index(each.source)
+            outputs.append(f"(SELECT array_to_string({name}, ' ') AS {name} FROM peerage_step_{number})")
+        return f"WITH {', '.join(steps)} SELECT {', '.join(outputs)}"
 
-    def _step(self, number: int, values: str, guards: list[str]) -> str:
-        """Return a step as a part of the FROM. Its count is NULL if the table has no index and is not small."""
+    def _step(self, number: int, parameters: Parameters) -> str:
+        """Return the SELECT of a step. Its count is NULL if the table has no index and is not small."""
         step = self._steps[number]
+        # In the WHERE, the comparisons would let the step read any number of rows before it reaches its LIMIT.
+        tests = [each.text.format(*map(parameters.add, each.values)) for each in self._comparisons.get(step, ())]
+        if isinstance(step.values, Joined):
+            source = self._steps.index(step.values.source)
+            before = f"peerage_step_{source}, "
+            values = f"peerage_values_{self._columns.index(step.values)}"
+            guards = [f"peerage_count_{source} <= {ROWS_MAX}"]
+        else:
+            before = ""
+            values = parameters.array(step.values, _type_of(is_uuid=step.table.keys[step.column].is_uuid))
+            guards = []
         columns = {at: each for at, each in enumerate(self._columns) if each.source is step}
         if step.is_indexed:
             # Given an order and a limit that it can't foresee, the planner takes the index, however common a value is.
-            before = ""
             count = "count(*)"
             search = f'= ANY ({values}) ORDER BY "{step.column}" LIMIT (SELECT {ROWS_MAX + 1})'
         else:
             is_small = f"peerage_small_{number}"
             name = step.spelling.replace("\\", "\\\\").replace("'", "''")
-            before = f"(SELECT pg_relation_size(E'{name}') <= {SMALL_BYTES} AS {is_small}) size_{number}, "
+            before += f"(SELECT pg_relation_size(E'{name}') <= {SMALL_BYTES} AS {is_small}) size_{number}, "
             count = f"CASE WHEN {is_small} THEN count(*) END"
             guards = [*guards, is_small]
             search = f"IN (SELECT unnest({values}))"
@@ -145,9 +179,12 @@ class Lookup:
         selected = ", ".join(
             f'"{each.column}"::{_type_of(is_uuid=each.is_uuid)} AS peerage_{at}' for at, each in columns.items()
         )
-        arrays = ", ".join(f"array_agg(peerage_{at}) AS peerage_values_{at}" for at in columns)
+        selected += f", {' AND '.join(tests) or 'true'} AS peerage_passes"
+        arrays = ", ".join(
+            f"array_agg(peerage_{at}) FILTER (WHERE peerage_passes) AS peerage_values_{at}" for at in columns
+        )
         return (
-            f"{before}LATERAL (SELECT {count} AS peerage_count_{number}, {arrays} "
+            f"SELECT step_{number}.* FROM {before}LATERAL (SELECT {count} AS peerage_count_{number}, {arrays} "
             f"FROM (SELECT {selected} FROM {step.spelling} WHERE {where}) found) step_{number}"
         )
 

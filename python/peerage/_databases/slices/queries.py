@@ -9,29 +9,19 @@ from ..catalog.touched_tables import Touched
 from ..catalog.typed_names import Matcher
 from ..drivers import Driver
 from ..sql.facts import SqlFacts
-from . import reasons
-from .cuts import Cut, Joined, own_cut, spread
+from . import reasons, searches
+from .attached import Outermost
+from .cuts import Cut, Joined
 from .keys import NO_KEY, Table
 from .lookups import Lookup, Pauses
 from .occurrences import Occurrence
-from .ties import Tie
+from .plans import Plan
+from .plans import Slices as Slices
+from .returned_rows import ReturnedRows
+from .ties import Select, Tie
 
 LOOKUPS_MAX = 32  # of one call of a cached function, so that a loop of queries does not double its statements
-
-
-class Slices(NamedTuple):
-    """Stands for the rows of a table that have one of these values in this column."""
-
-    table: Table
-    column: str
-    values: frozenset[str]
-    tie: str = ""  # the table and column that the values come from, unless the query gives them itself
-
-    @property
-    def way(self) -> str:
-        if self.tie:
-            return f"{self.column} through {self.tie}"
-        return self.column
+SEARCHES_MAX = 32  # the same for unique keys, which must not use up the lookups
 
 
 def describe(read: str | set[str]) -> str:
@@ -48,6 +38,7 @@ class Progress:
         self.skipped = skipped
         self.whole: dict[str, str] = {}  # the tables that the call depends on entirely, each with the first reason
         self.lookups = 0
+        self.searches = 0
 
 
 class Setting(NamedTuple):
@@ -72,12 +63,12 @@ class Query:
         self.found: dict[str, list[Slices] | str] = dict.fromkeys(
             touched.reads, reasons.UNEXPLAINED if setting.tables else reasons.NO_ROWS
         )
-        # For each table that awaits the lookup, the cut of each occurrence, and the cut by its own conditions, if any.
-        self._waiting: dict[str, list[tuple[Cut, Cut | None]]] = {}
+        self._numbers: dict[str, list[int]] = {}  # the occurrences of each table without an obstacle
+        self._waiting: tuple[Plan, Outermost | None] | None = None
 
     @property
     def needs_lookup(self) -> bool:
-        return bool(self._waiting)
+        return self._waiting is not None
 
     def describe(self, table: str) -> str:
         found = self.found[table]
@@ -87,30 +78,27 @@ class Query:
         """Note that the ORM has written all of the text. Call it before `explain`."""
         self._may_be_raw = False
 
-    def explain(self, occurrences: Mapping[int, Occurrence], ties: Collection[Tie]) -> None:
-        """Narrow the query to slices where possible. `occurrences` are all tables in the ORM's query tree."""
+    def explain(self, occurrences: Mapping[int, Occurrence], ties: Collection[Tie], select: Select | None) -> None:
+        """Narrow the query to slices where possible, given all tables in the ORM's tree, and its outermost SELECT."""
         numbers: dict[str, list[int]] = {name: [] for name in self.found}
         for number, occurrence in occurrences.items():
             numbers.get(occurrence.table, []).append(number)
-        obstacles = {name: self._obstacle(name, len(each)) for name, each in numbers.items()}
-        tables = {
-            number: self._setting.tables[name]
-            for name, each in numbers.items()
-            if not obstacles[name]
-            for number in each
-        }
-        own = {number: cut for number, table in tables.items() if (cut := own_cut(occurrences[number], table))}
-        if ties:
-            cuts = spread(own, ties, occurrences, tables)
-        else:
-            cuts = own
-        for number in tables.keys() - cuts.keys():
-            obstacles[tables[number].name] = _why_uncut(number, ties, occurrences, tables, cuts)
+        tables: dict[int, Table] = {}
         for name, each in numbers.items():
-            if obstacles[name]:
-                self._settle(name, obstacles[name])
+            if obstacle := self._obstacle(name, len(each)):
+                self._settle(name, obstacle)
             else:
-                self._follow(name, [(cuts[number], own.get(number)) for number in each])
+                self._numbers[name] = each
+                tables |= dict.fromkeys(each, self._setting.tables[name])
+        plan = Plan(occurrences, ties, tables)
+        if not plan.may_narrow:
+            self._settle_all(plan, {})
+            return
+        outermost = None
+        if select is not None and self.sql.outline is not None:
+            outermost = Outermost(self.sql.outline, select, plan.occurrences, tables)
+        self.found |= {name: plan.slices_of(each, {}) for name, each in self._numbers.items()}
+        self._waiting = plan, outermost
 
     def _obstacle(self, name: str, count: int) -> str:
         """Return why a table that the tree has `count` times can neither be cut nor cut others, or else ""."""
@@ -130,14 +118,65 @@ class Query:
         doubt = self.sql.doubt if self._may_be_raw else self.sql.doubt_without_raw_sql
         return doubt and reasons.DOUBTFUL.format(doubt)
 
-    def _follow(self, name: str, cuts: list[tuple[Cut, Cut | None]]) -> None:
-        """Settle a table whose occurrences all have a cut, or let it await the lookup."""
-        joined = [cut.values for cut, _ in cuts if isinstance(cut.values, Joined)]
-        if joined and not (reason := self._why_no_lookup(name, joined)):
-            self.found[name] = reasons.LOOKUP_FAILED
-            self._waiting[name] = cuts
-        else:
-            self._settle(name, _slices_of(cuts, dict.fromkeys(joined, reason) if joined else {}))
+    def look_up(self, driver: Driver, placeholder: str, cursor: object) -> None:
+        """Narrow the query by the rows in its cursor, and ask the database for the keys that are still unknown.
+
+        Call it directly after the query, on the same connection."""
+        if self._waiting is None:
+            return
+        plan, outermost = self._waiting
+        self._waiting = None
+        returned = ReturnedRows(cursor, outermost.outline.outputs if outermost else ())
+        if plan.searches:
+            shown = outermost.searched(plan.searches, returned) if outermost else {}
+            plan.add_searched(self._search(plan, shown, driver, placeholder))
+        if outermost and plan.ties and not self._may_skip_a_table():
+            outermost.narrow(plan.cuts, returned)
+        self._settle_all(plan, self._find_joined(plan, driver, placeholder))
+
+    def _may_skip_a_table(self) -> bool:
+        """Return whether the returned rows may change without an invalidation. A skipped view hides its tables."""
+        skipped = self._setting.progress.skipped
+        return bool(self._touched.skips or self._touched.indirect or (skipped and any(map(skipped.match, self.found))))
+
+    def _search(self, plan: Plan, shown: Mapping[int, Cut], driver: Driver, placeholder: str) -> dict[int, Cut | str]:
+        """Return the outcomes of the plan's searches. `shown` has those whose rows the query has returned."""
+        _, _, pauses, progress = self._setting
+        outcomes: dict[int, Cut | str] = {}
+        wanted = {}
+        for number, search in plan.searches.items():
+            if number in shown and number not in plan.cuts:
+                outcomes[number] = shown[number]
+            elif progress.searches >= SEARCHES_MAX:
+                outcomes[number] = reasons.MANY_SEARCHES
+            elif number in shown:
+                progress.searches += 1  # a long loop must not replace one slice by too many names
+                outcomes[number] = shown[number]
+            elif self._numbers.keys() <= progress.whole.keys():
+                outcomes[number] = reasons.READ_WHOLE
+            elif reason := pauses.reason_for_step(search.cut):
+                outcomes[number] = reason
+            elif plan.is_worth_a_statement(number, search):
+                wanted[number] = search
+        if wanted:
+            progress.searches += 1
+            outcomes.update(zip(wanted, searches.send(list(wanted.values()), driver, placeholder, pauses), strict=True))
+        return outcomes
+
+    def _find_joined(self, plan: Plan, driver: Driver, placeholder: str) -> dict[Joined, frozenset[str] | str]:
+        """Return the values of the joined columns, or the reasons why they are unknown."""
+        values: dict[Joined, frozenset[str] | str] = {}
+        wanted = []
+        for name, numbers in self._numbers.items():
+            if (joined := plan.joined(numbers)) and all(number in plan.cuts for number in numbers):
+                if reason := self._why_no_lookup(name, joined):
+                    values |= dict.fromkeys(joined, reason)
+                else:
+                    wanted += joined
+        if wanted:
+            self._setting.progress.lookups += 1
+            values |= Lookup(wanted, plan.comparisons(), self._setting.pauses).send(driver, placeholder)
+        return values
 
     def _why_no_lookup(self, name: str, joined: list[Joined]) -> str:
         _, _, pauses, progress = self._setting
@@ -145,52 +184,11 @@ class Query:
             return reasons.MANY_LOOKUPS
         return max(map(pauses.reason_for, joined)) or (reasons.READ_WHOLE if name in progress.whole else "")
 
-    def look_up(self, driver: Driver, placeholder: str) -> None:
-        """Narrow the joined tables by one statement. Call it directly after the query, on the same connection."""
-        waiting, self._waiting = self._waiting, {}
-        self._setting.progress.lookups += 1
-        wanted = [cut.values for cuts in waiting.values() for cut, _ in cuts if isinstance(cut.values, Joined)]
-        values = Lookup(wanted, self._setting.pauses).send(driver, placeholder)
-        for name, cuts in waiting.items():
-            self._settle(name, _slices_of(cuts, values))
+    def _settle_all(self, plan: Plan, joined: Mapping[Joined, frozenset[str] | str]) -> None:
+        for name, numbers in self._numbers.items():
+            self._settle(name, plan.slices_of(numbers, joined))
 
     def _settle(self, name: str, found: list[Slices] | str) -> None:
         self.found[name] = found
         if isinstance(found, str):
             self._setting.progress.whole.setdefault(name, found)
-
-
-def _slices_of(cuts: list[tuple[Cut, Cut | None]], joined: Mapping[Joined, frozenset[str] | str]) -> list[Slices] | str:
-    """Return the slices of a table's occurrences, or the reason why those of one are unknown."""
-    found = []
-    for cut, own in cuts:
-        if isinstance(cut.values, Joined):
-            values = joined[cut.values]
-        else:
-            values = cut.values
-        if not isinstance(values, str):
-            found.append(Slices(cut.table, cut.column, values, cut.tie))
-        elif own is not None and not isinstance(own.values, Joined):
-            found.append(Slices(own.table, own.column, own.values))
-        else:
-            return values
-    return found
-
-
-def _why_uncut(
-    number: int,
-    ties: Collection[Tie],
-    occurrences: Mapping[int, Occurrence],
-    tables: Mapping[int, Table],
-    cuts: Mapping[int, Cut],
-) -> str:
-    """Return the reason why an occurrence without an obstacle has no cut."""
-    table = tables[number]
-    for source, target in ties:
-        if target.occurrence == number and (other := occurrences.get(source.occurrence)) is not None:
-            if source.occurrence in cuts:
-                is_key = target.name in table.keys
-                return reasons.NOT_A_KEY.format(f"{other.table}.{source.name}" if is_key else target.name)
-            if source.occurrence not in tables and other.conditions:
-                return reasons.UNTIED.format(other.table)
-    return reasons.UNRESTRICTED.format(" or ".join(sorted(table.keys)))

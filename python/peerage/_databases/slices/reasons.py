@@ -12,6 +12,14 @@ UNRESTRICTED = "a query does not restrict it by = or IN on {}"
 TOO_MANY = "a run reads too many of its rows"
 LONG_LIST = "a run for a long list of ids reads too many of its rows"
 
+# These are about a query that gives a whole unique key.
+NOT_FOUND = "a query looks for a unique value that no row has"
+SEARCH_FAILED = "the lookup of a unique value has failed, or was in a SERIALIZABLE transaction"
+MANY_SEARCHES = "a run makes too many queries by a unique value"
+
+# This is no reason. It follows the way to a table's rows.
+COSTLY = "(costly: the returned rows don't tell its keys, so each miss looks up and stores hundreds or more)"
+
 # These are about a table that is joined. Each {} is a table or a column.
 UNTIED = "a query joins it to {}, whose rows are not followed"
 NOT_A_KEY = "a query joins it by {}, which is no integer or UUID column of a primary or foreign key"

@@ -83,19 +83,19 @@ class Select:
 
     def _pairs(self) -> Iterator[tuple[Column | None, Column | None]]:
         for source, target in _both_ways(self.equalities):
-            yield self._source(source), self._target(target)
+            yield self.source_of(source), self._target(target)
         for join in self.joins:
             for source, target in _both_ways(join.equalities):
                 if join.restricts(target.alias) and (source.alias in join.left or source.alias in join.right):
-                    yield self._source(source), self._target(target)
+                    yield self.source_of(source), self._target(target)
         for column, inner in self.memberships:
             for label in inner.outputs:
                 yield inner._output_as_source(label), self._target(column)
-                yield self._source(column), inner._output_as_target(label)
+                yield self.source_of(column), inner._output_as_target(label)
         for inner in filter(Select._is_empty_without_match, self.required):
             for source, target in _both_ways(inner.equalities):
                 if inner._owner_of(target.alias) is self:
-                    yield inner._source(source), self._target(target)
+                    yield inner.source_of(source), self._target(target)
 
     def _owner_of(self, alias: str) -> Select | None:
         """Return the SELECT in whose FROM an alias is. SQL searches from the inside out."""
@@ -106,7 +106,7 @@ class Select:
             return None
         return self.outer._owner_of(alias)
 
-    def _source(self, reference: Reference) -> Column | None:
+    def source_of(self, reference: Reference) -> Column | None:
         """Return the table's column from which each value of a reference comes, unless it is NULL."""
         owner = self._owner_of(reference.alias)
         if owner is None or (found := owner.sources[reference.alias]) is None:
@@ -126,7 +126,7 @@ class Select:
     def _output_as_source(self, label: str) -> Column | None:
         if label not in self.outputs:
             return None
-        return self._source(self.outputs[label])
+        return self.source_of(self.outputs[label])
 
     def _output_as_target(self, label: str) -> Column | None:
         if label not in self.outputs or self.is_shared or _COMPARES_ROWS.search(self.text.lower()):

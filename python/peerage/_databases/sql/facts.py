@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Generic, TypeVar
 
 from . import clock, lexer, locks, restrictions, system_catalog, transaction_effects
+from .outline import outline_of
 from .statement_kinds import kind_of
 from .two_phase import step_of
 from .write_clauses import clauses_of
@@ -102,6 +103,7 @@ class SqlFacts:
     doubt_without_raw_sql = _Fact(functools.partial(restrictions.doubt_about, may_be_raw=False))
     is_simple_write = _Fact(restrictions.is_simple_write)
     clauses = _Fact(clauses_of)
+    outline = _Fact(outline_of)
     mentions = _by_key(restrictions.count_mentions)  # the key is a table
     commented = "", ""  # the last two texts that `only_adds_comments` has accepted
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 import re
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from sqlalchemy.sql import operators, selectable
 from sqlalchemy.sql.elements import BinaryExpression, ColumnClause, Grouping, Label, UnaryExpression
@@ -17,6 +17,7 @@ from sqlalchemy.sql.elements import BinaryExpression, ColumnClause, Grouping, La
 from ..slices.occurrences import Occurrence, plain_name
 from ..slices.ties import Equality, Join, Reference, Select, Tie
 from ..sql import restrictions
+from .comparisons import Compared, cast_of, compared_in, comparisons_of
 from .raw_sql import has_own_sql, has_raw_sql
 from .statements import From, conditions_of, conjuncts_of, is_plain, occurrence_of
 
@@ -35,11 +36,21 @@ _WRAPPERS = (
 )
 
 
+class _Table(NamedTuple):
+    """Describes an occurrence, without the values of an execution."""
+
+    source: From
+    name: str  # as the SQL has it
+    casts: list[tuple[str, str]]
+    compared: list[Compared]
+
+
 class Selects:
     """Collects the query and the subqueries of one compiled statement."""
 
     def __init__(self) -> None:
-        self._tables: list[tuple[From, str]] = []  # each occurrence, with its table's name in the SQL
+        self._tables: list[_Table] = []
+        self.outermost: Select | None = None
         self._compiled: list[tuple[object, Select]] = []  # each SELECT, after the object that it was made from
         self._parts: list[object] = []  # the tree and the FROM of each SELECT
 
@@ -52,6 +63,8 @@ class Selects:
         trusts_joins = not (statement._suffixes or self._doubts_joins(text))
         _Reader(compiler, select, self._tables, self._compiled, trusts_joins).read(statement, columns, froms)
         self._compiled.append((getattr(state, "select_statement", statement), select))
+        if len(compiler.stack) == 1:
+            self.outermost = select
 
     def _doubts_joins(self, text: str) -> bool:
         if not restrictions.doubt_about_joins(text):
@@ -69,12 +82,13 @@ class Selects:
     def occurrences(self, context: Any) -> dict[int, Occurrence]:
         """Return the occurrences with the values and schemas of one execution."""
         found = {}
-        for number, (source, name) in enumerate(self._tables):
+        for number, (source, name, casts, compared) in enumerate(self._tables):
             spelling = name
-            if SCHEMA_TOKEN in name and self.ties:
+            if SCHEMA_TOKEN in name:
                 schemas = context.execution_options.get("schema_translate_map", {})
                 spelling = context.compiled.preparer._render_schema_translates(name, schemas)
-            found[number] = Occurrence(source.table, occurrence_of(context, source).conditions, spelling)
+            conditions = occurrence_of(context, source).conditions
+            found[number] = Occurrence(source.table, conditions, spelling, casts, comparisons_of(context, compared))
         return found
 
 
@@ -93,7 +107,7 @@ class _Reader:
         self,
         compiler: Any,
         select: Select,
-        tables: list[tuple[From, str]],
+        tables: list[_Table],
         compiled: list[tuple[object, Select]],
         trusts_joins: bool,
     ) -> None:
@@ -154,7 +168,10 @@ class _Reader:
         else:
             table = source
         if isinstance(table, selectable.TableClause):
-            self._tables.append((From(plain_name(table.name), conditions_of(source, conjuncts)), self._name_of(table)))
+            conditions = conditions_of(source, conjuncts)
+            casts = [(column, cast_of(self._compiler, bind)) for column, bind in conditions]
+            compared = list(compared_in(self._compiler, source, conjuncts))
+            self._tables.append(_Table(From(plain_name(table.name), conditions), self._name_of(table), casts, compared))
             return len(self._tables) - 1
         if not isinstance(source, selectable.CTE):
             body = _made_from(source, self._subqueries)

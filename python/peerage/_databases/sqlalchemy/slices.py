@@ -126,7 +126,7 @@ def _explain(context: Any, shape: _Shape, slices: ConnectionSlices, text: str) -
             with Overhead():
                 if query.sql.doubt and not shape.selects.has_raw_sql:
                     query.rule_out_raw_sql()
-                query.explain(shape.selects.occurrences(context), shape.selects.ties)
+                query.explain(shape.selects.occurrences(context), shape.selects.ties, shape.selects.outermost)
             if query.needs_lookup and context.dialect.paramstyle in PLACEHOLDERS:
                 # A strong reference would make a cycle, and so delay the connection's return to the pool.
                 vars(context)[RESULT] = functools.partial(_look_up, query, weakref.ref(context))
@@ -139,7 +139,7 @@ def _look_up(query: Query, reference: Callable[[], Any], *args: object, **kwargs
     context = reference()
     try:
         with Overhead(), guard():
-            query.look_up(driver_of(context.root_connection), PLACEHOLDERS[context.dialect.paramstyle])
+            query.look_up(driver_of(context.root_connection), PLACEHOLDERS[context.dialect.paramstyle], context.cursor)
     except BaseException as error:
         # SQLAlchemy must discard a lost or interrupted connection, as it does if that happens during the query.
         cause: BaseException
