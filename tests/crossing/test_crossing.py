@@ -73,7 +73,7 @@ def play(fleet, scenes):
 
 
 @pytest.mark.usefixtures("say_how_to_repeat")
-@pytest.mark.parametrize("seed", seeds(2))
+@pytest.mark.parametrize("seed", seeds(4))
 @pytest.mark.parametrize("configuration", NAMED or CONFIGURATIONS + CONTROLS, ids=configurations.pytest_id)
 def test_the_shop_answers_as_without_a_cache(open_shop, configuration, seed):
     fleet = open_shop(configuration, CANDIDATE, LAST)
