@@ -312,6 +312,44 @@ def test_local_hits_of_a_cache_with_pickle_join_too(peers, engine, vary):
     assert len(engine.queries) == 2 and sa.inspect(cache.get("product")).detached
 
 
+@pytest.mark.quick
+@pytest.mark.parametrize("is_async", [False, True])
+@pytest.mark.parametrize("decorator", ["cached", "cached_many"])
+@pytest.mark.parametrize(
+    "find", [lambda db: db.get(Product, 1), lambda db: db.query(Product).filter_by(id=1).one(), shop_with_products]
+)
+def test_verify_finds_an_outdated_row_of_a_session(cache, engine, find, decorator, is_async):
+    def load(pks, db):
+        return {1: find(db)}
+
+    async def aload(pks, db):
+        return load(pks, db)
+
+    def request():
+        with Session(engine) as db, peerage.testing.verify():
+            found = cached((1, 404), db)
+            if is_async:
+                found = asyncio.run(found)
+            assert found[1] in db
+
+    cached = getattr(cache, decorator)(**JOINING)(aload if is_async else load)
+    request()
+    request()
+    write(engine, Product, price=80)
+    with pytest.raises(AssertionError, match=r"\.price was .*, and is 80"):
+        request()
+
+
+@pytest.mark.quick
+def test_verify_accepts_a_row_that_the_caller_has_edited(warm, db):
+    load = warm(lambda db: db.get(Product, 1))
+    with peerage.testing.verify():
+        product = load(db)
+        product.price = 80
+        assert load(db) is product
+    assert product.price == 80
+
+
 def test_verify_and_refresh(warm, cache, engine, db):
     load = warm(lambda db: db.get(Product, 1))
     many = cache.cached_many(**JOINING)(lambda pks, db: {pk: db.get(Product, pk) for pk in pks})

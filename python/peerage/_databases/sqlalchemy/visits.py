@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
 from ... import checks
@@ -56,7 +56,21 @@ class Visit:
         joined = self.join(hit.value)
         return None if joined is None else with_value(hit, joined[0])
 
-    async def load(self, caller: Caller, work: Work, flags: int = LOADS) -> Hit:
+    def preview(self, hit: Hit) -> Hit | None:
+        """Return what `join_hit` would, but leave the session as it is.
+
+        `testing.verify` compares that with a new run, which would find joined rows and return those very objects."""
+        if (prepared := joining.prepare(hit.value, self.session)) is None:
+            return None
+        return with_value(hit, prepared.value)
+
+    async def load(
+        self,
+        caller: Caller,
+        work: Work,
+        flags: int = LOADS,
+        verify: Callable[[Work, Hit], Awaitable[None]] | None = None,
+    ) -> Hit:
         """Get a call's result, as `single.load` does. If the rows of another run can't join, run the function."""
         function = work.function
         is_async = caller.is_async
@@ -66,6 +80,8 @@ class Visit:
                 hit = await single.load(caller, work, flags)
         finally:
             work.function = function
+        if verify is not None and hit.tier != "load" and (previewed := self.preview(hit)):
+            await verify(work, previewed)
         if joined := hit if self._has_run else self.join_hit(hit):
             return joined
         work.count_unshared(held=False)
