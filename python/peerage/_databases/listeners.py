@@ -9,6 +9,7 @@ from typing import ParamSpec, TypeVar
 from .._interruptions import expected
 from .._patches import note_failure
 from .._warnings import warn_once
+from ..usage import begin_overhead, end_overhead
 from . import libraries
 from .drivers import LostConnection
 
@@ -64,6 +65,29 @@ def note_unfollowed_rows(patch: str, error: Exception) -> None:
         note_failure(patch, error)
     else:
         warn_once(f"A statement counts for whole tables, because following its rows raised {type(error).__name__}")
+
+
+class RowsGuard:
+    """Encloses code that follows a statement's rows. Its time counts as peerage's, and an expected error is logged.
+
+    After such an error, the statement counts for its whole tables."""
+
+    __slots__ = ("_overhead",)
+    patch: str
+
+    def __enter__(self) -> None:
+        self._overhead = begin_overhead()
+
+    def __exit__(self, _class: object, error: BaseException | None, _trace: object) -> bool:
+        if self._overhead:
+            end_overhead(*self._overhead)
+        return error is not None and self.absorbs(error)
+
+    def absorbs(self, error: BaseException) -> bool:
+        if not isinstance(error, expected()):
+            return False
+        note_unfollowed_rows(self.patch, error)
+        return True
 
 
 def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:

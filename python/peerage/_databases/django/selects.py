@@ -12,6 +12,7 @@ from django.db.models.sql import datastructures
 from django.db.models.sql.constants import INNER, LOUTER
 from django.db.models.sql.query import Query
 
+from ...usage import OpenOverhead, end_overhead
 from ..slices.occurrences import Occurrence, plain_name
 from ..slices.ties import Join, Reference, Select, Tie
 from .comparisons import comparisons_of
@@ -30,7 +31,7 @@ class Selects:
         self._current: _Compilation | None = None
         self._count = 0  # of occurrences
 
-    def compile(self, compiler: Any, as_sql: Callable[[], Compiled]) -> Compiled:
+    def compile(self, compiler: Any, as_sql: Callable[[], Compiled], overhead: OpenOverhead) -> Compiled:
         """Call a compiler's `as_sql`, and record the SELECT that it makes."""
         outer = self._current
         own = vars(compiler)
@@ -39,6 +40,8 @@ class Selects:
         compilation = _Compilation(compiler, outer.select if outer else None)
         try:
             self._current, own["get_from_clause"] = compilation, compilation.get_from_clause
+            if overhead:
+                end_overhead(*overhead)
             made = as_sql()
         finally:
             self._current = outer

@@ -10,7 +10,7 @@ from django.db.models.sql.compiler import SQLCompiler, SQLDeleteCompiler, SQLIns
 
 from ..._interruptions import expected
 from ..._patches import install
-from ...usage import Overhead
+from ...usage import begin_overhead
 from ..drivers import LostConnection
 from ..listeners import note_unfollowed_rows
 from ..slices.connection import ConnectionSlices
@@ -29,13 +29,13 @@ class _Select(Statement):
     def follow(self, slices: ConnectionSlices, text: str, send: Callable[[str], object], cursor: Any) -> object:
         query = None
         connection = self.compiler.connection
-        with Overhead(), guard():
+        with guard():
             if (query := slices.take_query(self._noted)) is not None:
                 query.explain(*self.selects.found_in(self._noted), self.selects.outermost(self._noted))
         result = send(text)
         if query is not None and query.needs_lookup:
             try:
-                with Overhead(), guard():
+                with guard():
                     query.look_up(driver_of(connection), "%s", cursor.cursor)
             except LostConnection as lost:
                 with connection.wrap_database_errors:
@@ -64,6 +64,7 @@ def _statement_of(compiler: Any) -> Statement | None:
 def _following(execute_sql: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(execute_sql)
     def following(compiler: object, *args: object, **kwargs: object) -> object:
+        overhead = begin_overhead()
         try:
             statement = _statement_of(compiler)
         except expected() as error:
@@ -71,7 +72,7 @@ def _following(execute_sql: Callable[..., object]) -> Callable[..., object]:
             note_unfollowed_rows(PATCH, error)
         if statement is None:
             return execute_sql(compiler, *args, **kwargs)
-        return statement.run(functools.partial(execute_sql, compiler, *args, **kwargs))
+        return statement.run(functools.partial(execute_sql, compiler, *args, **kwargs), overhead)
 
     return following
 
@@ -79,9 +80,10 @@ def _following(execute_sql: Callable[..., object]) -> Callable[..., object]:
 def _noting_select(as_sql: Callable[..., Compiled]) -> Callable[..., Compiled]:
     @functools.wraps(as_sql)
     def noting(compiler: Any, *args: object, **kwargs: object) -> Compiled:
+        overhead = begin_overhead()
         wrappers = run_reads.current() and getattr(compiler.connection, "execute_wrappers", None)
         if wrappers and isinstance(statement := wrappers[-1], _Select):
-            return statement.selects.compile(compiler, functools.partial(as_sql, compiler, *args, **kwargs))
+            return statement.selects.compile(compiler, functools.partial(as_sql, compiler, *args, **kwargs), overhead)
         return as_sql(compiler, *args, **kwargs)
 
     return noting

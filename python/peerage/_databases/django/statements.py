@@ -19,8 +19,8 @@ from django.db.models.expressions import Col
 from django.db.models.fields.related_lookups import RelatedExact, RelatedIn
 from django.db.models.sql.where import AND, WhereNode
 
-from ..._interruptions import expected
-from ..listeners import note_unfollowed_rows
+from ...usage import OpenOverhead, end_overhead
+from ..listeners import RowsGuard
 from ..slices.connection import ConnectionSlices
 from .transactions import tables_of
 
@@ -48,13 +48,9 @@ _PLACEHOLDERS = re.compile(r"\(*%s(?:\)?, \(?%s)*\)*")
 Compiled = tuple[str, Sequence[object]]  # the SQL of a statement, and its parameters
 
 
-@contextlib.contextmanager
-def guard() -> Iterator[None]:
-    """Log an expected error of the enclosed code, and go on. The statement then counts for its whole tables."""
-    try:
-        yield
-    except expected() as error:
-        note_unfollowed_rows(PATCH, error)
+class guard(RowsGuard):  # noqa: N801  (it is used like `contextlib.suppress`)
+    __slots__ = ()
+    patch = PATCH
 
 
 # -- restrictions ----------------------------------------------------------------------------------------
@@ -108,13 +104,15 @@ class Statement:
         self._compiled: Compiled | None = None
         self._noted = ""  # the SQL as the compiler made it, without added comments or RETURNING
 
-    def run(self, execute_sql: Callable[[], object]) -> object:
+    def run(self, execute_sql: Callable[[], object], overhead: OpenOverhead) -> object:
         compiler = self.compiler
         wrappers = self.compiler.connection.execute_wrappers
         spies = self.spies()
         try:
             vars(compiler).update(spies)
             wrappers.append(self)
+            if overhead:
+                end_overhead(*overhead)
             return execute_sql()
         finally:
             if self in wrappers:

@@ -25,6 +25,7 @@ from ..._isolation import own_invalidations
 from ..._isolation.moments import Moments, moments
 from ..._native import collecting
 from ..._patches import failures, install
+from ...usage import begin_overhead, end_overhead
 from ..drivers import Driver, LostConnection, is_snapshot, text_of
 from ..listeners import guarded
 from ..sql.facts import SqlFacts, facts_of
@@ -364,6 +365,7 @@ class _ConnectionWatch:
     def __call__(
         self, execute: Callable[..., object], sql: object, params: object, many: bool, context: dict[str, Any]
     ) -> object:
+        overhead = begin_overhead()
         connection = context["connection"]
         if isinstance(sql, str):
             facts = facts_of(sql)
@@ -381,7 +383,11 @@ class _ConnectionWatch:
                         raise lost.error from None
                 if needs_after:
                     statement = functools.partial(execute, sql, params, many, context)
+                    if overhead:
+                        end_overhead(*overhead)
                     return tables.execute(statement, context["cursor"], facts, transaction)
+            if overhead:
+                end_overhead(*overhead)
             return execute(sql, params, many, context)
         except BaseException as error:
             if self._tables is not None and isinstance(error, INTERRUPTIONS) and not expected():

@@ -18,7 +18,6 @@ from sqlalchemy.sql import crud
 from sqlalchemy.sql.compiler import SQLCompiler
 
 from ..._patches import install, installed
-from ...usage import Overhead
 from ..drivers import LostConnection
 from ..slices.connection import ConnectionSlices
 from ..slices.lookups import PLACEHOLDERS
@@ -123,10 +122,9 @@ def _explain(context: Any, shape: _Shape, slices: ConnectionSlices, text: str) -
     """Report a statement's key values now, or after its execution if the database has to supply some of them."""
     if (write := shape.write) is None:
         if (query := slices.take_query(text)) is not None:
-            with Overhead():
-                if query.sql.doubt and not shape.selects.has_raw_sql:
-                    query.rule_out_raw_sql()
-                query.explain(shape.selects.occurrences(context), shape.selects.ties, shape.selects.outermost)
+            if query.sql.doubt and not shape.selects.has_raw_sql:
+                query.rule_out_raw_sql()
+            query.explain(shape.selects.occurrences(context), shape.selects.ties, shape.selects.outermost)
             if query.needs_lookup and context.dialect.paramstyle in PLACEHOLDERS:
                 # A strong reference would make a cycle, and so delay the connection's return to the pool.
                 vars(context)[RESULT] = functools.partial(_look_up, query, weakref.ref(context))
@@ -138,7 +136,7 @@ def _look_up(query: Query, reference: Callable[[], Any], *args: object, **kwargs
     """Stand in for the method RESULT of a query's execution context, and first look up the keys of joined rows."""
     context = reference()
     try:
-        with Overhead(), guard():
+        with guard():
             query.look_up(driver_of(context.root_connection), PLACEHOLDERS[context.dialect.paramstyle], context.cursor)
     except BaseException as error:
         # SQLAlchemy must discard a lost or interrupted connection, as it does if that happens during the query.

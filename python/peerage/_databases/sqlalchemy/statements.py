@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from sqlalchemy.sql import operators
 from sqlalchemy.sql.elements import BinaryExpression, BindParameter, BooleanClauseList, ColumnClause, Grouping
 
-from ..._interruptions import expected
-from ..listeners import note_unfollowed_rows
+from ..listeners import RowsGuard
 from ..slices.occurrences import UNKNOWN, Occurrence
 
 PATCH = "sqlalchemy.slices"
@@ -20,18 +18,17 @@ class Aborted(Exception):
     """Wraps the driver's error if peerage's query for keys has failed and aborted the application's transaction."""
 
 
-@contextlib.contextmanager
-def guard() -> Iterator[None]:
-    """Log an expected error of the enclosed code, and go on. The statement then counts for its whole tables.
+class guard(RowsGuard):  # noqa: N801  (it is used like `contextlib.suppress`)
+    __slots__ = ()
+    patch = PATCH
 
-    A database error that has aborted the transaction is raised, such as a deadlock or a lock timeout. The application's
-    statement would have met the same error, and can no longer succeed."""
-    try:
-        yield
-    except Aborted as aborted:
-        raise aborted.args[0] from None
-    except expected() as error:
-        note_unfollowed_rows(PATCH, error)
+    def absorbs(self, error: BaseException) -> bool:
+        """Raise a database error that has aborted the transaction, such as a deadlock or a lock timeout.
+
+        The application's statement would have met the same error, and can no longer succeed."""
+        if isinstance(error, Aborted):
+            raise error.args[0] from None
+        return super().absorbs(error)
 
 
 class From(NamedTuple):

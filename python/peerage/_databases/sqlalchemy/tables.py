@@ -24,11 +24,12 @@ from sqlalchemy.util import await_only
 from ..._interruptions import INTERRUPTIONS, expected, ignoring
 from ..._native import collecting
 from ..._patches import install
+from ...usage import Overhead
 from ..catalog.refresh import Database, Options
 from ..drivers import Fetched
 from ..listeners import calling, guarded
 from ..sql.facts import NO_STATEMENT, SqlFacts
-from ..tables import run_reads
+from ..tables import recurring_ddl, run_reads
 from ..tables.connection import Connection
 from ..tables.invalidation import ANY_WRITES
 from ..tables.run_reads import Reads
@@ -129,6 +130,7 @@ def note_unwatched(connection: sqlalchemy.Connection, sql: SqlFacts) -> None:
     if (other := other_engines.find(connection)) is None:
         return
     if other_engines.is_migration(sql):
+        recurring_ddl.note(sql)
         record = record_of(connection)
         record.migration = record.migration or WatchedConnection(other.database, is_async=connection.dialect.is_async)
         record.migration.note_migration()
@@ -298,7 +300,8 @@ def _on_attach(session: Session, row: object) -> None:
 @guarded
 def _on_lookup(session: Session, /, mapper: Mapper[object], *_: object, **__: object) -> None:
     if (reads := run_reads.current()) is not None:
-        _objects_of(session).note_lookup(session, mapper.mapper, reads)
+        with Overhead():
+            _objects_of(session).note_lookup(session, mapper.mapper, reads)
 
 
 with install("sqlalchemy.tables") as _patch:

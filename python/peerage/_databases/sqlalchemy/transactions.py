@@ -28,6 +28,7 @@ from sqlalchemy.util import await_only
 from ..._interruptions import INTERRUPTIONS, ignoring, is_interruption
 from ..._isolation.moments import Moments
 from ..._patches import failures, install
+from ...usage import begin_overhead, end_overhead
 from ..drivers import Driver, Fate, is_snapshot, text_of
 from ..listeners import calling, guarded
 from ..sql.facts import facts_of
@@ -225,6 +226,7 @@ class _Idle(Tracked):
 def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext | None) -> None:
     if (context := rest[-1]) is None:
         return note_query(None)
+    overhead = begin_overhead()
     connection = context.root_connection
     try:
         record = record_of(connection)
@@ -250,6 +252,8 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
         tables.follow(context, sql, transaction)
     elif LIBRARY.tables is not None:
         LIBRARY.tables.note_unwatched(connection, sql)
+    if overhead:
+        end_overhead(*overhead)
     if transaction is None:
         return
     # If a statement has raised the isolation level, that may last beyond this transaction, so ask the server again.

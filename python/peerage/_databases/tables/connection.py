@@ -29,7 +29,7 @@ from ..._isolation.moments import Moments, moments
 from ..._log_lines import printable
 from ..._native import collecting
 from ..._warnings import warn_once
-from ...usage import Overhead, Preparation
+from ...usage import Preparation
 from ..catalog.refresh import RETRY_S, Circumstances, Database, Reading
 from ..catalog.touched_tables import ALL, ANYTHING, CATALOG, NOTHING, REDEFINITION, Catalog, Touched
 from ..drivers import Cursor, Driver, Fate, LostConnection
@@ -39,7 +39,7 @@ from ..sql.facts import NO_STATEMENT, SqlFacts, facts_of
 from ..sql.locks import Lock
 from ..sql.statement_kinds import Kind, temporary_ddl_in
 from ..transactions.transaction import Transaction
-from . import run_reads
+from . import recurring_ddl, run_reads
 from .invalidation import NO_WRITES, Writes
 
 Handle = TypeVar("Handle")  # the library's own object for a connection
@@ -152,9 +152,8 @@ class Connection(Generic[Handle]):
                     self.slices.note_write(sql, known)
                 self.note_reads(connection, known.reads, None)
                 return False
-        with Overhead():
-            touched = self._examine(connection, sql, transaction)
-            self._last = touched
+        touched = self._examine(connection, sql, transaction)
+        self._last = touched
         self._sent_at = time.monotonic()
         if touched.writes:
             self._note_writes(touched, transaction, sql)
@@ -390,6 +389,8 @@ class Connection(Generic[Handle]):
             self.database.note_temporary(touched.temporary)
         if touched.cause:
             warn_once(f"All results with tables=True are invalidated, because {printable(touched.cause)}")
+        elif touched.redefines and not self.writes.redefines:
+            recurring_ddl.note(sql)
         tables, redefines, known_at, _ = self.writes
         self.writes = Writes(tables | touched.writes, redefines or touched.redefines, known_at)
         if transaction is not None and transaction.isolates:
