@@ -9,6 +9,7 @@ import pytest
 from peerage import _call_costs, terms, usage
 from peerage._diagnosis import inquiry, verdicts
 from peerage._diagnosis.rows import Subject, empty_row
+from peerage._monitoring.usage_text import report
 
 pytestmark = pytest.mark.quick
 
@@ -59,6 +60,8 @@ def test_a_function_with_many_hits_can_lose_time_in_its_misses(peers, cache, dec
     )
     row = row_after(150)
     assert (row["saved_seconds"], row["says"]) == (pytest.approx(30, abs=0.5), "")
+    assert row["pays_from"] == pytest.approx(0.75, abs=0.01)
+    assert "  pays            from 76 % hits" in report(row)
 
 
 def test_following_is_a_cost_and_the_catalog_is_no_part_of_any_run(peers, cache):

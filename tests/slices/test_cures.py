@@ -6,7 +6,8 @@ import carts_schema
 import pytest
 from rig import until
 
-from peerage._diagnosis.table_advice import CURES, MOVE_COLUMN, STOP_POLLING
+from peerage._diagnosis import cures
+from peerage._diagnosis.table_advice import CURES, NO_CURE, OF_FOLLOWED_ROWS
 from peerage._monitoring.usage_text import report
 
 pytestmark = pytest.mark.timeout(600)
@@ -16,6 +17,36 @@ import itertools
 from peerage._diagnosis import inquiry
 numbers = itertools.count()
 Tag = _model("Tag", cart=_to(Cart), n=_n())
+Box = _model("Box", box=_n(), n=_n())
+# As in a generic relation, `person` is the kind of the object, and `n` is its id.
+remarks = lines.filter(person=1)
+
+class Keyed(Person):
+    class Meta:
+        app_label = "peerage"
+        proxy = True
+
+    def __cache_key__(self):
+        return self.pk
+
+def for_visitor(argument, times):
+    "Return the row of a function that gets a visitor whose row each request writes."
+    name = f"tried {next(numbers)}"
+    function = cache.cached(name=name, tables=True)(lambda user: own(getattr(user, "pk", user)))
+    for _ in range(times):
+        Person.objects.filter(pk=1).update(n=F("n") + 1)
+        function(eval(argument))
+    return row_of(name)
+
+def under_lock(**options):
+    name = f"tried {next(numbers)}"
+    function = cache.cached(name=name, tables=True, **options)(lambda: own(1))
+    function()
+    for _ in range(25):
+        with transaction.atomic():
+            sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+            function()
+    return row_of(name)
 
 def row_of(name):
     return inquiry.ask_fleet(peers._node, name)[0]
@@ -95,6 +126,32 @@ def test_each_cure_of_a_query_brings_hits(start, direct):
 
     check("restrict", "rows(carts.filter(n=1))", CART, "rows(carts.filter(n=1, person=1))")
     check("restrict", "rows(carts.filter(n=1), 'person__n')", PERSON, "rows(carts.filter(pk=1), 'person__n')")
+    sides = "C.id == 1, C.person_id == 3"
+    check("restrict", f"fetch(CARTS.where(sa.or_({sides})))", CART, f"[fetch(CARTS.where(each)) for each in ({sides})]")
+    loose = "fetch(mine(1).where(sa.text('{}')))"
+    check("enclose_or", loose.format("n = 1 OR n = 7"), CART, loose.format("(n = 1 OR (n > 6 AND n < 8))"))
+    check("fewer_values", "carts.filter(pk__in=[1, *range(5, 9000)]).count()", CART, "carts.filter(person=1).count()")
+    raw = "rows(carts.filter(person=1, pk__in=RawSQL('SELECT id FROM cart WHERE id = 1', [])))"
+    check("name_once", raw, CART, "rows(carts.filter(person=1, pk__in=carts.filter(pk=1)))")
+    migrate("CREATE TABLE box (id int PRIMARY KEY, box int, n int); INSERT INTO box VALUES (1), (2)")
+    worker("Renamed = _mapped('box', size=sa.Column(sa.Integer))", "exec")
+    check(
+        "name_once",
+        "rows(Box.objects.filter(pk=1))",
+        "Box.objects.filter(pk=2).update(n=2)",
+        "fetch(sa.select(Renamed.size).filter_by(id=1))",
+        migration="ALTER TABLE box RENAME box TO size",
+    )
+    check(
+        "query_apart",
+        "[note.person.n for note in Note.objects.filter(pk=2).select_related('person')]",
+        PERSON,
+        "[note.person.n for note in Note.objects.filter(pk=2).prefetch_related('person')]",
+    )
+    worker("held = orm.Session(engines['psycopg']); cart = held.get(C, 1); cart.lines", "exec")
+    worker("def reload(): held.rollback(); cart.lines; cart.n", "exec")
+    check("load_inside", "held.get(C, 1).n", f"{CART}, reload()", "db(lambda session: session.get(C, 1).n)")
+    worker("held.close()")
     check("use_orm", "sql('SELECT * FROM cart WHERE person_id = 1')", CART, OWN)
     check("narrow_writes", OWN, "sql('UPDATE cart SET n = 2 WHERE id = 2')", new_write=CART)
     check("add_key", "rows(Tag.objects.filter(pk=1))", TAG, migration="ALTER TABLE tag ADD PRIMARY KEY (id)")
@@ -110,6 +167,13 @@ def test_each_cure_of_a_query_brings_hits(start, direct):
         PERSON,
         "rows(carts.filter(pk__in=range(3, 40)), 'person__n')",
     )
+    migrate("ALTER TABLE tag ADD UNIQUE (n); INSERT INTO tag SELECT n, 1, n FROM generate_series(5, 1000) n")
+    check(
+        "query_once",
+        "[rows(Tag.objects.filter(n=n), 'cart') for n in range(5, 45)]",
+        TAG,
+        "rows(Tag.objects.filter(n__in=range(5, 45)), 'cart')",
+    )
     migrate("INSERT INTO cart (person_id) SELECT 3 FROM generate_series(1, 20000)")
     check("add_index", JOINED, LINE, migration="CREATE INDEX ON cart (person_id)")
     check(
@@ -119,6 +183,56 @@ def test_each_cure_of_a_query_brings_hits(start, direct):
         "[len(c.line_set.all()) for c in carts.filter(person=3).order_by('pk').prefetch_related('line_set')[:2]]",
     )
     assert cured == CURES.keys()
+
+
+def test_a_query_without_a_cure_is_said_to_have_none(start, direct):
+    worker = start()
+    assert NO_CURE in cure_of(worker, "rows(Note.objects.filter(pk=1))", "Note.objects.filter(pk=2).update(n=2)")
+    direct.execute("UPDATE line SET person_id = 1")
+    for read in "rows(lines.filter(n=1))", "rows(remarks.filter(n=1))":
+        advice = cure_of(worker, read, LINE)
+        assert "generic relation" in advice
+        assert "there is no cure" in advice
+
+
+def test_a_busy_column_of_the_followed_row_is_to_be_moved(start):
+    worker = start()
+    read = "rows(carts.filter(pk=2), 'person')"
+    assert cure_of(worker, read, CART) == OF_FOLLOWED_ROWS
+    assert "".join(report(worker(f"tried({read!r}, {CART!r}, 25)"))).count(cures.MOVE_COLUMN) == 1
+    assert always_hits(worker, read, TAG)
+
+
+@pytest.mark.parametrize("changes", [{}, {"TEST_WHOLE": 1}])
+def test_a_row_that_each_request_writes_is_to_be_passed_by_its_id(start, changes):
+    worker = start(**changes)
+    for text in worker("for_visitor('Person.objects.get(pk=1)', 100)")["says"], worker.log.read_text():
+        assert cures.PASS_ID in text
+        assert "__cache_key__" not in text
+    assert CURES["load_inside"] in worker("for_visitor('Keyed.objects.get(pk=1)', 25)")["says"]
+    assert worker("for_visitor('1', 3)")["runs"] == 1
+
+
+def test_a_function_that_ignores_locks_hits_under_them(start):
+    worker = start()
+    assert cures.IGNORE_LOCKS in worker("under_lock()")["says"]
+    assert worker("under_lock(ignore_locks=True)")["runs"] == 1
+
+
+def test_recurring_ddl_is_logged_once_without_its_text(start):
+    worker = start()
+
+    def lines_after(write, times):
+        assert worker(f"tried({OWN!r}, {write!r}, {times})")["hits"] == 0
+        return [line for line in worker.log.read_text().splitlines() if "are invalidated" in line]
+
+    assert lines_after("sql(f'CREATE TABLE new_{next(numbers)} ()')", 4) == []
+    [line] = lines_after("run(sa.text('CREATE TABLE IF NOT EXISTS tag ()'))", 1)
+    assert "because CREATE TABLE IF NOT EXISTS counts" in line
+    [_, line] = lines_after("sql('CREATE OR REPLACE VIEW secret AS SELECT 1')", 5)
+    assert "a recurring CREATE statement" in line
+    assert "secret" not in line
+    assert always_hits(worker, OWN, "None")
 
 
 def test_a_cure_fits_the_writes_and_stands_once(start):
@@ -133,15 +247,15 @@ def test_a_cure_fits_the_writes_and_stands_once(start):
 def test_each_cure_of_a_function_brings_hits(start):
     worker, read = start(), "carts.count()"
     says = worker(f"tried({read!r}, {CART!r}, 25)")["says"]
-    assert MOVE_COLUMN in says
+    assert cures.MOVE_COLUMN in says
     assert always_hits(worker, read, TAG)
-    assert "name it in `skip_tables=`, and invalidate those results by a tag" in says
+    assert cures.STOP_FOLLOWING.format("") in says
     assert always_hits(worker, read, CART, skip_tables=["cart"], tags=["carts"])
     assert "a short `ttl` in place of `tables=True`" in says
     assert always_hits(worker, read, CART, tables=False, ttl="1m")
 
     writing = f"{TAG}, {read}"
-    assert "Move that write to the caller" in worker(f"tried({writing!r}, '0', 25)")["says"]
+    assert cures.MOVE_WRITE in worker(f"tried({writing!r}, '0', 25)")["says"]
     assert always_hits(worker, read, TAG)
     assert always_hits(worker, writing, "0", skip_tables=["tag"])
 
@@ -157,8 +271,8 @@ def test_a_table_that_is_no_longer_polled_keeps_its_hits(start):
         is_hit = worker(f"probe({OWN!r})")[1]
         return is_hit, {each["table"]: each["cure"] for each in worker("row_of('answer')")["queries"]}
 
-    is_hit, cures = after_polled_writes(["tag", "totals"])  # a view of cart
-    assert (is_hit, cures["cart"]) == (False, STOP_POLLING)
+    is_hit, advice = after_polled_writes(["tag", "totals"])  # a view of cart
+    assert (is_hit, advice["cart"]) == (False, cures.STOP_POLLING)
     assert after_polled_writes(["tag"])[0]
 
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from peerage._diagnosis.table_advice import BOUND_RUNS
+from peerage._diagnosis import cures
 
 TOOLS = """
 from peerage._diagnosis import inquiry
@@ -36,7 +36,7 @@ def test_explain_advises_shorter_runs_and_they_bring_hits(start, direct):
     for case in "400, 2400", "600, 600, 'carts.filter(pk=1).update(n=2)'":
         misses, says = worker(f"tried({case})")
         assert misses >= 600
-        assert BOUND_RUNS in says
+        assert cures.BOUND_RUNS in says
         assert worker(f"tried({case}, max_ids=50)")[0] == 0
 
 

@@ -11,7 +11,8 @@ and whoever wants a verdict adds these descriptions up:
     ledger.py       one worker's rows, from its callers' counts and its store's
     verdicts.py     the sum over the fleet, and the verdict
     gain.py         whether caching pays, and if not, why
-    sentences.py    the verdict and its cure in words
+    sentences.py    the verdict in words
+    cures.py        what it can advise
     queries.py      the queries that cause the misses
     table_advice.py the cures for those
     inquiry.py      asks the other workers for their rows

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from . import cures
 from .rows import CAUSE_TEXTS, Costs, WorkerRow
 
 REQUESTS_MIN = 200  # before that, most caches are still filling
@@ -35,6 +36,26 @@ class Balance(NamedTuple):
         return self.saved - self.added_to_hits - self.added_to_misses
 
 
+def pays_from(total: WorkerRow) -> float | None:
+    """Return the hit rate above which caching saves time. It is 1 if none is enough, and None if that is unknown."""
+    costs = Costs.of(total)
+    if not (total["runs"] and total["timed_misses"]):
+        return None
+    return _break_even(costs, _cost_of_hit(total))
+
+
+def _break_even(costs: Costs, hit: float) -> float:
+    if costs.run <= hit:
+        return 1.0
+    return costs.miss / (costs.miss + costs.run - hit)
+
+
+def _cost_of_hit(total: WorkerRow) -> float:
+    if total["hits"]:
+        return Balance.of(total).added_to_hits / total["hits"]
+    return Costs.of(total).request
+
+
 def describe_loss(total: WorkerRow) -> str:
     """Say that caching loses time and name the main cause, or return "" if it pays or the calls are too few."""
     balance = Balance.of(total)
@@ -49,15 +70,11 @@ def describe_loss(total: WorkerRow) -> str:
         return f"{lost}: a run is too short to measure, and so cheaper than any hit. Stop caching it."
     if hits and balance.added_to_hits >= balance.saved:
         return f"{lost}: {describe_costly_hit(total)}"
-    if hits:
-        hit = balance.added_to_hits / hits
-    else:
-        hit = costs.request
     cause = max(total["misses"], key=total["misses"].__getitem__)
     because = ""
     if total["misses"][cause]:
         because = f", most often because {CAUSE_TEXTS[cause]}"
-    needed = min(max(costs.miss / (costs.miss + max(costs.run - hit, 1e-9)), 0.01), 0.99)
+    needed = min(max(_break_even(costs, _cost_of_hit(total)), 0.01), 0.99)
     return (
         f"{lost}: {1 - hits / total['requests']:.0%} of them miss{because}, and a miss adds {brief(costs.miss)} to "
         f"a run of {brief(costs.run)}. Raise its hit rate above {needed:.0%}, or stop caching it."
@@ -69,14 +86,11 @@ def describe_costly_hit(total: WorkerRow) -> str:
     costs = Costs.of(total)
     hits = total["hits"]
     _, part, cure = max(
-        (costs.key, "its key", "pass smaller arguments, such as an id"),
-        (costs.copy, "copying the result", "pass `readonly=True` if no caller changes the result"),
-        (total["fetch_seconds"] / (hits or 1), "fetching the result from another process", "cache a larger step"),
+        (costs.key, "its key", cures.SMALLER_ARGUMENTS),
+        (costs.copy, "copying the result", cures.READONLY),
+        (total["fetch_seconds"] / (hits or 1), "fetching the result from another process", cures.LARGER_STEP),
     )
-    if hits:
-        hit = Balance.of(total).added_to_hits / hits
-    else:
-        hit = costs.request
+    hit = _cost_of_hit(total)
     if costs.run:
         run = f"only {brief(costs.run)}"
     else:

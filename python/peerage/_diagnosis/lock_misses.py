@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from .._warnings import warn_once
 from ..usage import Usage
+from .cures import IGNORE_LOCKS
 
 MISSES_MIN = 16
 
-_WAIVER = "If the result decides no write, as when it is only shown, pass `ignore_locks=True`."
 # The reasons by their names in `Usage.note`. Each text continues the words "Most runs".
 REASONS = {
     "locked": "are in a transaction that has locked or written, while one of their tables was written in the last ten "
-    f"seconds or another caller was running the function. A stored result might be older than the lock. {_WAIVER}",
-    "serializable": f"are in a SERIALIZABLE transaction, whose reads the database must see. {_WAIVER}",
+    "seconds or another caller was running the function. A stored result might be older than the lock. "
+    f"{IGNORE_LOCKS}",
+    "serializable": f"are in a SERIALIZABLE transaction, whose reads the database must see. {IGNORE_LOCKS}",
 }
 
 

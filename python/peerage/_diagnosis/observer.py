@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from .._row_keys import has_row
 from ..call_keys import Call
 from ..usage import Usage, usages_running
+from . import cures
 from .rows import Subject, WorkerRow
 from .samples import SAMPLE_EVERY, SAMPLES, Samples
 from .timings import Timings
@@ -81,14 +82,21 @@ class Observer:
             return
         # Below a caller that absorbs the repeated calls, no other key would bring hits.
         if usage.totals().hits or not self._find_absorbing([*map(weakref.ref, usages_running())]):
-            usage.report(
-                f"{usage.label}() keeps running for the same row, because a column or attribute keeps changing. "
-                "If the result does not depend on that, pass the row's id, or give its class a __cache_key__()"
-                if has_row(key_text)
-                else f"{usage.label}() keeps running for records with equal fields, because their other attributes "
-                "differ. If that is a timestamp, a random id, a counter or a client's cookie, give their class a "
-                "__cache_key__()"
+            usage.report(f"{usage.label}() {self._describe_variants(key_text)}")
+
+    def _describe_variants(self, key_text: bytes) -> str:
+        if not has_row(key_text):
+            return (
+                "keeps running for records with equal fields, because their other attributes differ. If that is a "
+                "timestamp, a random id, a counter or a client's cookie, give their class a __cache_key__()"
             )
+        cure = cures.PASS_ID
+        if not self._usage.tables:  # a row with `__cache_key__` would add its table, which is being written
+            cure += ", or give its class a __cache_key__()"
+        return (
+            "keeps running for the same row, because a column or attribute keeps changing. "
+            f"If the result does not depend on that, {cure}"
+        )
 
     def describe(self, row: WorkerRow) -> None:
         """Write what the samples show into the function's row, which has its counts already."""

@@ -6,6 +6,7 @@ The text of each `of_` function continues the words "Most runs". tests/slices/te
 from __future__ import annotations
 
 from ..usage import OWN_WRITE
+from .cures import BOUND_RUNS, MOVE_COLUMN, MOVE_WRITE, STOP_FOLLOWING, STOP_POLLING
 from .rows import TABLE_SOURCE, WHOLE, BlamedQuery, QuerySite, WorkerRow
 
 # A function with a single key has at most this many `new` misses: the first one, and another if the key's owner
@@ -13,34 +14,34 @@ from .rows import TABLE_SOURCE, WHOLE, BlamedQuery, QuerySite, WorkerRow
 SOLE_KEY_NEW_MAX = 2
 
 OF_ALL_TABLES = (
-    "follow an invalidation of all tables. The log names its cause, unless that is a change of the "
+    "follow an invalidation of all tables. The log names its cause, unless that is a one-time change of the "
     "schema or a call of `invalidate_tables()`."
 )
 
 CURES = {
     "follow_rows": "If each result needs only a few of its rows, follow rows on PostgreSQL, with PEERAGE_WATCH_ROWS or "
     "watch_tables(rows=True).",
-    "restrict": "Filter it, or the table that it is joined to, by = or IN on a primary or foreign key.",
+    "restrict": "Filter it, or the table that it is joined to, by = or IN on a primary or foreign key that selects few "
+    "of its rows. In place of an OR, make one such query for each side. If the query needs all rows, or goes through "
+    "a generic relation, there is no cure.",
+    "fewer_values": "Pass plain integers or UUIDs. In place of a long list, filter by a foreign key of its rows.",
     "use_orm": "Query the table itself through the ORM, without raw SQL, and filter it by a primary or foreign key.",
-    "add_key": "Filter or join by an integer or UUID column, and make that a primary or foreign key in the database.",
+    "name_once": "If raw SQL names the table, use the ORM there. If a column has its name, rename the column.",
+    "enclose_or": "Put the OR in parentheses, and each AND within it too. Keep a filter by a key beside it.",
+    "add_key": "Filter or join by an integer or UUID column, and make that a primary or foreign key in the database. "
+    "A generic relation can't have such a key, so there is no cure for it.",
+    "load_inside": "Pass ids in place of rows. Let the function load its rows itself, in a session that holds no "
+    "objects yet, and watch all engines with the same `rows=`.",
     "add_index": "Create that index.",
     "query_apart": "Load its rows by a query of their own, as `prefetch_related` and `selectinload` do.",
     "query_once": "Replace the loop of queries by one query with IN.",
     "narrow_writes": "Some writes invalidate all rows of the table, as raw SQL, upserts, cascades and large writes do. "
     "Replace them by writes through the ORM that name a key.",
 }
-STOP_POLLING = (
-    "That table is polled, so each of your own writes invalidates it twice, and as a whole even if rows "
-    "are followed. If no other program writes it, leave it out of the list in "
-    "`PEERAGE_WATCH_OTHER_WRITES` or `other_writes=`."
-)
-BOUND_RUNS = (
-    "Each id of a list stores the names of all rows that its run has read. Make the runs shorter, as with "
-    "`cached_many(max_ids=50)`."
-)
-MOVE_COLUMN = (
-    "If the writes change only a column that the result does not need, such as a counter, move that to a "
-    "table of its own."
+NO_CURE = "There is no cure for this query."
+OF_FOLLOWED_ROWS = (
+    f"Those very rows are written. {MOVE_COLUMN} Otherwise there is no cure, unless the query can filter by a "
+    "narrower key. A generic relation has none, because only its content type is a key."
 )
 
 
@@ -52,21 +53,18 @@ def of_own_writes(total: WorkerRow, cause: str) -> str | None:
     table = max(counts, key=counts.__getitem__, default=None)
     if table is None or 2 * counts[table] < total["misses"][cause]:
         return None
-    return (
-        f"write to the table `{table}` themselves, which ends their own result. Move that write to the caller. If "
-        "the result does not depend on that table, name it in `skip_tables=`."
-    )
+    return f"write to the table `{table}` themselves, which ends their own result. {MOVE_WRITE}"
 
 
 def cure_for(site: QuerySite, total: WorkerRow) -> str:
-    """Return the advice for one query. There is none if it misses because its own rows are written."""
+    """Return the advice for one query. If nothing helps, it says so."""
     if site.table in total["polled"]:
         return STOP_POLLING
     if site.cure == "bound_runs":
         return BOUND_RUNS
     if site.cure == "narrow_writes" and not _is_written_widely(total, site.table):
-        return ""
-    return CURES.get(site.cure) or _of_not_following(total, site.table)
+        return OF_FOLLOWED_ROWS
+    return CURES.get(site.cure) or f"{NO_CURE} {_of_not_following(total, site.table)}"
 
 
 def _is_written_widely(total: WorkerRow, table: str) -> bool:
@@ -88,7 +86,11 @@ def of_busy_table(total: WorkerRow, table: str, blamed: list[BlamedQuery]) -> st
     # A function with only one result usually needs all rows of the table.
     if table in total["tables"] and total["misses"]["new"] <= SOLE_KEY_NEW_MAX:
         sentences.append(MOVE_COLUMN)
-    return " ".join(dict.fromkeys(filter(None, [*sentences, last_resort])))
+    advice = sentences[0]
+    for sentence in *sentences, last_resort:
+        if sentence not in advice:
+            advice += f" {sentence}"
+    return advice
 
 
 def _what_is_read(query: BlamedQuery) -> str:
@@ -103,7 +105,4 @@ def _of_not_following(total: WorkerRow, table: str) -> str:
     where = ""
     if table not in total["tables"]:
         where = " of the cached function that reads it"
-    return (
-        f"To stop following the table, name it in `skip_tables=`{where}, and invalidate those results by a tag, or "
-        "use a short `ttl` in place of `tables=True`."
-    )
+    return STOP_FOLLOWING.format(where)

@@ -136,6 +136,12 @@ def _net_gain(row: Row) -> str:
     return text
 
 
+def _pays(hit_rate: float) -> str:
+    if hit_rate >= 1:
+        return "never, because a hit takes longer than a run"
+    return f"from {math.ceil(100 * hit_rate)} % hits"
+
+
 def report(row: Row) -> list[str]:
     """Return the lines of the full report on one row, with a bar for each cause of its misses."""
     total = _misses(row)
@@ -146,6 +152,7 @@ def report(row: Row) -> list[str]:
         + (f", {duration(row['seconds'] / row['runs'])} on average" if row["runs"] else "")
         + (f"; {row['failed']:,} failed" if row["failed"] else ""),
         "net gain": _net_gain(row),
+        **({"pays": _pays(row["pays_from"])} if row.get("pays_from") else {}),
         "memory": f"{mib(row['bytes'])} in {row['entries']:,} {'entry' if row['entries'] == 1 else 'entries'}",
         **({"tables": ", ".join(row["tables"])} if row["tables"] else {}),
         "misses": f"{total:,}",
@@ -166,12 +173,11 @@ def _queries(row: Row) -> list[str]:
     lines = []
     if row["queries"]:
         lines = ["  queries that cause misses"]
-    for cure in sorted(dict.fromkeys(query["cure"] for query in row["queries"]), key=lambda cure: not cure):
+    for cure in dict.fromkeys(query["cure"] for query in row["queries"]):
         lines += [
             f"    {100 * query['share']:3.0f} %  {query['place']}  {query['table']}: {query['reads']}"
             for query in row["queries"]
             if query["cure"] == cure
         ]
-        if cure:
-            lines.append(f"           {'See the advice below.' if cure in row['says'] else cure}")
+        lines.append(f"           {'See the advice below.' if cure in row['says'] else cure}")
     return lines

@@ -9,12 +9,17 @@ from . import reasons
 from .keys import NO_KEY
 
 # The reasons for reading a whole table, by the name of their cure in _diagnosis/table_advice.py.
+# The first match counts. For any other reason, `peerage explain` says that there is no cure.
 _CURED_BY = {
-    "restrict": [reasons.UNRESTRICTED, reasons.UNTIED],
-    "use_orm": [reasons.UNEXPLAINED, reasons.MENTIONED, reasons.DOUBTFUL, reasons.INDIRECT],
+    "restrict": [reasons.UNRESTRICTED],
+    "fewer_values": [reasons.MANY_VALUES],
+    "enclose_or": [reasons.DOUBTFUL.format("an OR without parentheses")],
+    "name_once": [reasons.MENTIONED],
+    "load_inside": [reasons.EARLIER_ROWS],
+    "use_orm": [reasons.UNEXPLAINED, reasons.DOUBTFUL, reasons.INDIRECT],
     "add_key": [NO_KEY, reasons.NOT_A_KEY],
     "add_index": [reasons.NO_INDEX],
-    "query_apart": [reasons.TOO_MANY_JOINED, reasons.LOOKUP_FAILED],
+    "query_apart": [reasons.UNTIED, reasons.TOO_MANY_JOINED, reasons.LOOKUP_FAILED],
     "bound_runs": [reasons.LONG_LIST],
     "query_once": [reasons.MANY_SEARCHES, reasons.MANY_LOOKUPS],
 }

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from . import reasons
 from .cuts import LOOKUP_HANDICAP, Cut, Joined, own_cut, spread
-from .keys import VALUES_MAX, Table
+from .keys import READ_VALUES_MAX, VALUES_MAX, Table
 from .occurrences import Comparison, Occurrence
 from .searches import Search, search_of, searched_keys
 from .ties import Tie
@@ -112,6 +112,9 @@ class Plan:
                     return reasons.NOT_A_KEY.format(f"{other.table}.{source.name}")
                 if source.occurrence not in self.tables and other.conditions:
                     return reasons.UNTIED.format(other.table)
+        for column, values in self.occurrences[number].conditions:
+            if column in table.keys and table.keys[column].values_of(values, READ_VALUES_MAX) is None:
+                return reasons.MANY_VALUES.format(column)
         return reasons.UNRESTRICTED.format(" or ".join(sorted(table.keys)))
 
 

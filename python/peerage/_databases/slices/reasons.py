@@ -9,6 +9,7 @@ INDIRECT = "a query reaches it through a view, policy or routine"
 MENTIONED = "a query names it in raw SQL or as a column"
 DOUBTFUL = "a query has {}"
 UNRESTRICTED = "a query does not restrict it by = or IN on {}"
+MANY_VALUES = "a query gives more than 8,192 values of {}, or values that are no plain integers or UUIDs"
 TOO_MANY = "a run reads too many of its rows"
 LONG_LIST = "a run for a long list of ids reads too many of its rows"
 

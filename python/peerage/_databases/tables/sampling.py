@@ -24,7 +24,8 @@ SITES_MAX = 512  # of one function
 
 ROWS_ARE_OFF = "rows are not followed"
 NO_POSTGRESQL = "rows can be followed only on PostgreSQL"
-_CURES_WITHOUT_ROWS = {WHOLE + ROWS_ARE_OFF: "follow_rows", WHOLE + NO_POSTGRESQL: ""}
+NO_QUERY = "its rows come from an argument or a session's earlier objects"
+_CURES_WITHOUT_ROWS = {WHOLE + NO_QUERY: "load_inside", WHOLE + ROWS_ARE_OFF: "follow_rows", WHOLE + NO_POSTGRESQL: ""}
 
 
 def sample_of(usage: Usage) -> Sample | None:
@@ -67,6 +68,9 @@ class Sample:
                     reads = query.describe(table)
                 if _cure_of(reads) is not None:
                     by_table.setdefault(table, set()).add((place, reads))
+        if len(self._queries) < QUERIES_MAX:
+            for table in followed.keys() - by_table.keys():
+                by_table[table] = {(self._name, followed[table] or WHOLE + NO_QUERY)}
         for table, found in by_table.items():
             whole = {(place, reads) for place, reads in found if reads.startswith(WHOLE)}
             if not whole and followed[table].startswith(WHOLE):  # the queries have read too much together
