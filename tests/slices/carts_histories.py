@@ -69,6 +69,7 @@ DJANGO_WRITES = """
     carts.filter(person={p}).update(person={q})
     carts.filter(person={p}).update(shop=S[{s}], n={n})
     carts.filter(person=4).update(n={n})
+    carts.filter(pk__in=[*range(400, 660), {c}]).update(n={n})
     carts.filter(n__lt={n}).update(n={n})
     carts.filter(line__person={p}).update(n={n})
     carts.filter(line__person={p}).update(person={q})
