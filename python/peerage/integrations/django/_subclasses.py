@@ -18,6 +18,7 @@ from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..._interruptions import expected, ignoring
+from ..._warnings import warn_once
 from ._key_makers import changes_keys_in_get, member_of
 from ._verbs_through import BASIC, THROUGH, TWINS, Verb
 
@@ -70,6 +71,7 @@ def detour(backend: PeerageCache, name: str, args: tuple[Any, ...]) -> Verb | No
     if has_new_keys:
         return None
     if entry.values and args and _are_converted(backend, entry.values, _values_in(name, args)):
+        _warn_of_skip(backend, name)
         return None
     if name == "get_many" and entry.keys is not None:
         return _entered_as(None, functools.partial(_get_and_note, entry.found), False)
@@ -113,7 +115,16 @@ def _decode_once(backend: PeerageCache, entry: _Entry, get_many: Verb) -> Any:
     except expected(Exception):
         if not entry.found or changes_keys_in_get(backend):
             raise
-    return _entered_as(None, get_many, False)()
+    answer = _entered_as(None, get_many, False)()
+    _warn_of_skip(backend, "get_many")
+    return answer
+
+
+def _warn_of_skip(backend: PeerageCache, name: str) -> None:
+    warn_once(
+        f"A decorator converts the values of {type(backend).__name__}.{name}, so they skip that class's own get, set "
+        "and add. If they need both conversions, write the method so that it calls those"
+    )
 
 
 def route(backend: PeerageCache, base: type) -> None:
