@@ -174,6 +174,12 @@ class Tracked(Transaction):
             return frozenset()
         return tables_of(session, self.unflushed_writes)
 
+    def guard_rows(self) -> Callable[[str], None]:
+        from .next_flush import refuse_edits
+
+        session = self._session()
+        return functools.partial(refuse_edits, [] if session is None else session.identity_map.all_states())
+
     def last_added(self) -> object:
         return sessions.last_added(self._session())
 
