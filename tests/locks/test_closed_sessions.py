@@ -38,6 +38,9 @@ for function in total, followed:
     function.invalidate()
     with pytest.raises(RuntimeError, match="has ended its caller's transaction"):
         function()
+    db.get(Bill, 1, with_for_update=True)
+    with pytest.raises(RuntimeError, match="has ended its caller's transaction"), peerage.bypass():
+        function()
 
 db.connection(execution_options={"isolation_level": "SERIALIZABLE"})
 bill = db.get(Bill, 1)
@@ -52,6 +55,6 @@ Bill.metadata.drop_all(engine)
 """
 
 
-def test_no_edit_is_lost_after_an_invalidation_or_a_serializable_read(servers, peer_env):
+def test_no_edit_is_lost_after_an_invalidation_a_bypass_or_a_serializable_read(servers, peer_env):
     url = f"postgresql+psycopg://postgres@127.0.0.1:{servers('postgresql').port}/postgres"
     assert output_of("-c", PROGRAM, url, env=peer_env(ENABLE_PEERS="false")).split() == ["0", "0", "6"]

@@ -48,6 +48,11 @@ class Databases:
     def sees_uncommitted(self, terms: Terms) -> bool:
         return any(transaction.has_changes() for transaction in callers.current(terms.transactions))
 
+    def noticing_rollback(self, terms: Terms) -> contextlib.AbstractContextManager[None]:
+        from .locks import around, holders
+
+        return around.noticing_rollback(terms, holders.of_caller(None))
+
     # -- invalidations -------------------------------------------------------------------------------
 
     def repeated(

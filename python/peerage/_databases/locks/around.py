@@ -42,7 +42,7 @@ class Job(Protocol):
 async def run(job: Job, holders: list[Holder], *, is_async: bool) -> Any:
     """Run a function with `around` for a caller with these holders, and return its result."""
     if not holders or invalidators(job.terms) or any(each.needs_own_connection for each in holders):
-        with _noticing_rollback(job.terms, holders):
+        with noticing_rollback(job.terms, holders):
             return await job.acall() if is_async else job.call()
     separate = _SeparateRun(job, blocks_hub=any(each.blocks_hub for each in holders))
     if is_async:
@@ -53,7 +53,7 @@ async def run(job: Job, holders: list[Holder], *, is_async: bool) -> Any:
 
 
 @contextlib.contextmanager
-def _noticing_rollback(terms: Terms, holders: list[Holder]) -> Iterator[None]:
+def noticing_rollback(terms: Terms, holders: list[Holder]) -> Iterator[None]:
     """Raise RuntimeError if the block discards a lock or a write of its caller.
 
     If the caller had only read, warn. An edit of a row that its session has lost then raises."""
