@@ -29,7 +29,8 @@ from pathlib import Path
 
 from benching import (
     application, arenas, batches, bus, chart, django_application, figures, first_request, fleet, holder, invalidation,
-    joins, journal, kept, large_writes, leases, local, lock, misses, net_gain, other_writes, owner, page_hits, page_requests,
+    joins, journal, kept, large_tenant,
+    large_writes, leases, local, lock, misses, net_gain, other_writes, owner, page_hits, page_requests,
     patterns, pieces, redis_load, relays, repair, restarts, row_arguments, sessions, shop, tables, transactions,
     verbs, watched_tables,
 )  # fmt: skip
@@ -77,6 +78,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "shop_hit": shop.shop_hit,
     "shop_import": shop.shop_import,
     "join_costs": joins.join_costs,
+    "large_tenant": large_tenant.large_tenant,
     "large_writes": large_writes.large_writes,
     "other_writes_delay": other_writes.other_writes_delay,
     "other_writes_cpu": other_writes.other_writes_cpu,

@@ -10,7 +10,7 @@ from pathlib import Path
 from string import ascii_uppercase
 from typing import Any, NamedTuple
 
-from . import joins, large_writes, other_writes
+from . import joins, large_tenant, large_writes, other_writes
 from .figures import FILE, Figures, read
 from .shop import ORMS, VISITS
 from .verbs import LIMITS
@@ -243,6 +243,16 @@ TABLES = {
         "join_costs",
         {"following joins": "ours", "0.8.0": "0.8.0"},
         {loop.title: f"join_costs_{name}" for name, loop in joins.LOOPS.items()},
+    ),
+    "large_tenant": Table(
+        "large_tenant",
+        {
+            "CPU time": "{}:ours",
+            "with whole tables": "{}:tables",
+            "memory": "{}_memory:ours",
+            "memory with whole tables": "{}_memory:tables",
+        },
+        {query.title: f"large_tenant_{name}" for name, query in large_tenant.QUERIES.items()},
     ),
     "large_writes": Table(
         "large_writes",

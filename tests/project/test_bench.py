@@ -78,6 +78,13 @@ def test_the_benchmark_compares_joined_queries_with_an_earlier_release():
         check_row(row)
 
 
+def test_the_benchmark_measures_misses_in_a_large_tenant():
+    rows = rows_of("--only", "large_tenant")
+    for row in rows.values():
+        check_row(row)
+    assert rows["large_tenant_page_memory"]["ours"] < 2048 < rows["large_tenant_filtered_memory"]["ours"]
+
+
 def test_the_benchmark_compares_results_with_rivals_as_their_manuals_show():
     for needed in ("cachebox", "cachetools", "fastapi"):
         pytest.importorskip(needed)

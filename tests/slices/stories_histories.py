@@ -81,21 +81,21 @@ TRAPS = """
     fetch(FAME.where(~St.is_open)) # compared
     fetch(FAME.where(St.n.between(3, 1, symmetric=True))) # compared
     fetch(FAME.where(St.slug == sa.literal('V1', sa.Text(collation='caseless')))) # compared
-    fetch(FAME.where(St.n < sa.literal(-3, Negated))) # compared
+    fetch(FAME.where(St.n < sa.literal(-3, Absolute))) # compared
     fetch(FAME.outerjoin(Co, sa.and_(Co.story_id == St.id, St.n > 9))) # compared
     rows(authors.filter(name='V{c}')) # missing
     rows(authors.filter(nick__in=['v1', 'V1', 'v5'])) # missing
     fetch(AUTHORS.where(Au.name.in_(['v1', 'v5']))) # missing
     rows(stories.filter(slug='v5'), 'pk', 'author__n') # missing
-    rows(authors.filter(partial='v{c}')) # index
-    rows(authors.filter(odd='v{c}')) # index
-    rows(authors.filter(loose='v{c}')) # index
-    rows(authors.filter(lowered='v{c}')) # index
-    rows(authors.filter(invalid='v{c}')) # index
-    rows(authors.filter(late='v{c}')) # index
+    rows(authors.filter(partial='v1')) # index
+    rows(authors.filter(odd='v1')) # index
+    rows(authors.filter(loose='v1')) # index
+    rows(authors.filter(lowered='v1')) # index
+    rows(authors.filter(invalid='v1')) # index
+    rows(authors.filter(late='v1')) # index
     rows(Story.objects.filter(slug='v{p}'), 'pk') # half
-    fetch(AUTHORS.where(Au.name == sa.literal('v{c}', sa.Text(collation='caseless')))) # cast
-    fetch(AUTHORS.where(Au.name == sa.literal('v{c}', Padded))) # cast
+    fetch(AUTHORS.where(Au.name == sa.literal('v1', sa.Text(collation='caseless')))) # cast
+    fetch(AUTHORS.where(Au.name == sa.literal('v1', Padded))) # cast
     rows(Token.objects.filter(key='v1')) # token
     rows(Token.objects.filter(key='v{c}'), 'n', 'author__home__n') # token"""
 
@@ -114,11 +114,11 @@ WRITES = """
     run(sa.update(Cr).where(Cr.id == {c}).values(story_id={d}))
     Token.objects.filter(key='v{p}').update(n={n})
     rename({c}, 'v5')
-    rename({c}, 'v{d}', ['partial', 'lowered', 'invalid'])
-    as_replica(lambda: rename({c}, 'v{d}', ['late']))
+    rename({c}, 'v1', ['partial', 'lowered', 'invalid'])
+    as_replica(lambda: rename({c}, 'v1', ['late']))
     within('second', 'psycopg', 'City.objects.create(pk=5)')
-    rename({c}, 'V{d}', ['name', 'odd', 'loose'])
-    rename({c}, 'v{d} ', ['name'])"""
+    rename({c}, 'V1', ['name', 'odd', 'loose'])
+    rename({c}, 'v1 ', ['name'])"""
 STEPS = 16
 
 

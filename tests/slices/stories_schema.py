@@ -46,6 +46,7 @@ _ROWS = f"""
     INSERT INTO author SELECT i, i, nullif(i, 1), i, {", ".join(["'v' || i"] * len(TEXTS))}
         FROM generate_series(1, 4) i;
     INSERT INTO story SELECT i, i, 1 + i / 4, i, i, i, 3, 'v' || i FROM generate_series(1, 4) i;
+    UPDATE story SET is_open = false WHERE id = 3;
     INSERT INTO cover SELECT 3, 3, 3, max(id) FROM city;
     INSERT INTO credit SELECT i, i, i, 5 - i FROM generate_series(1, 4) i;
     INSERT INTO token SELECT 'v' || i, i, nullif(i, 1) FROM generate_series(1, 4) i"""

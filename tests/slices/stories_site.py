@@ -77,12 +77,12 @@ OTHER_CITY = sa.table("city", sa.column("id"), sa.column("n"), schema="second")
 AUTHORS = sa.select(Au.id, Au.n)
 
 
-class Negated(sa.TypeDecorator):
+class Absolute(sa.TypeDecorator):
     impl = sa.Integer
     cache_ok = True
 
     def bind_expression(self, value):
-        return -sa.type_coerce(value, sa.Integer)
+        return sa.func.abs(value)
 
 
 class Padded(sa.types.UserDefinedType):
