@@ -238,9 +238,7 @@ STORY_REMOVALS = {
     "14: the whole key": Removal(UNIQUE, "add(tuple(parts))", "add(tuple(parts[-1:]))", "half"),
     "14: no partial index": Removal(UNIQUE, " AND indpred IS NULL", "", "index"),
     "14: no invalid index": Removal(UNIQUE, " AND indisvalid", "", "index"),
-    "14: no expression": Removal(
-        UNIQUE, "all(part.column for part in parts)", "parts := [p for p in parts if p.column]", "index"
-    ),
+    "14: no expression": Removal(UNIQUE, "LEFT JOIN LATERAL", "JOIN LATERAL", "index"),
     "14: the column's collation": Removal(UNIQUE, " AND attcollation = sorting", "", "index"),
     "14: the column's operator class": Removal(UNIQUE, "index not in odd", "True", "index"),
     "14: no deferrable index": Removal(UNIQUE, " AND indimmediate", "", "index"),

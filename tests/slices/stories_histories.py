@@ -73,7 +73,7 @@ TRAPS = """
     listed(stories.annotate(x=best_credit).order_by('-x', 'pk').values_list('pk', 'x')[:1]) # subquery
     listed(stories.annotate(x=Window(Sum(best_credit))).values_list('pk', 'x')[2:]) # output
     listed(bylines.iterator(1)) # cursor
-    fetch(BYLINES.execution_options(yield_per=None if Now.driver == 'autocommit' else 1)) # cursor
+    fetch(BYLINES.execution_options(yield_per=None if Now.driver == 'autocommit' else 1)) # stream
     stories.filter(author__n__gt=9).aggregate(x=Sum('author__n')) # compared
     stories.filter(Q(n__gt=9) | Q(n__lt=3)).exclude(n=2).aggregate(x=Sum('author__n')) # compared
     stories.filter(is_open=False).aggregate(x=Sum('author__n')) # compared

@@ -28,7 +28,10 @@ def test_pages_ranges_and_slugs_follow_only_their_rows(worker):
     lookups = {
         line.format(p=1, c=1): count for count, lines in enumerate([RETURNED, LOOKED_UP]) for line in lines_of(lines)
     }
-    for tenant, driver in ("public", "psycopg"), ("public", "psycopg2"), ("second", "asyncpg"):
+    for tenant, driver in ("public", "psycopg"), ("public", "psycopg2"), ("second", "asyncpg"), ("public", "asyncpg"):
+        if (tenant, driver) == ("public", "asyncpg"):  # the async engine now has psycopg
+            worker("engines.update(asyncpg=create_async_engine(f'postgresql+psycopg{URL}'))")
+            worker("watch_tables(engines['asyncpg'], rows=True)")
         assert {read: worker(f"count_lookups({read!r}, {tenant!r}, {driver!r})") for read in lookups} == lookups
         others = "[each.objects.filter(pk=2).update(n=F('n')) for each in (Author, City, Credit)]"
         check(worker, others, [], lookups, tenant=tenant, driver=driver)

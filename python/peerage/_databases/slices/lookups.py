@@ -153,7 +153,8 @@ class Lookup:
         """Return the SELECT of a step. Its count is NULL if the table has no index and is not small."""
         step = self._steps[number]
         # In the WHERE, the comparisons would let the step read any number of rows before it reaches its LIMIT.
-        tests = [each.text.format(*map(parameters.add, each.values)) for each in self._comparisons.get(step, ())]
+        comparisons = [each for each in self._comparisons.get(step, ()) if each.is_repeatable]
+        tests = [each.text.format(*map(parameters.add, each.values)) for each in comparisons]
         if isinstance(step.values, Joined):
             source = self._steps.index(step.values.source)
             before = f"peerage_step_{source}, "

@@ -44,10 +44,6 @@ class Plan:
         self.cuts = spread(self._own, ties, self.occurrences, tables)
         self.searches = {number: search for number in tables if (search := self._search_of(number))}
         self._not_found: dict[int, str] = {}
-        if ties and (self.searches or self.joined(tables)):
-            for number in tables:
-                comparisons = [each for each in occurrences[number].comparisons if each.is_repeatable]
-                self.occurrences[number] = self.occurrences[number]._replace(comparisons=comparisons)
 
     @property
     def may_narrow(self) -> bool:
@@ -124,4 +120,4 @@ def _evaluated(occurrence: Occurrence, table: Table | None) -> Occurrence:
     if table is not None and occurrence.conditions:
         needed = {part.column for key in searched_keys(occurrence, table) for part in key} | table.keys.keys()
     conditions = [(column, list(values) if column in needed else []) for column, values in occurrence.conditions]
-    return Occurrence(occurrence.table, conditions, occurrence.spelling, occurrence.casts)
+    return Occurrence(occurrence.table, conditions, occurrence.spelling, occurrence.casts, occurrence.comparisons)

@@ -59,6 +59,8 @@ class Search(NamedTuple):
 def searched_keys(occurrence: Occurrence, table: Table) -> list[tuple[Part, ...]]:
     """Return the unique keys whose columns all have a condition. One that consists of keys is left to their slices."""
     columns = {column for column, _ in occurrence.conditions}
+    if columns <= table.keys.keys():
+        return []
     return sorted(
         key
         for key in table.searchable

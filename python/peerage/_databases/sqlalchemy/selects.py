@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import re
+import weakref
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
@@ -88,7 +89,9 @@ class Selects:
                 schemas = context.execution_options.get("schema_translate_map", {})
                 spelling = context.compiled.preparer._render_schema_translates(name, schemas)
             conditions = occurrence_of(context, source).conditions
-            found[number] = Occurrence(source.table, conditions, spelling, casts, comparisons_of(context, compared))
+            # These are evaluated only for a lookup. A strong reference would keep a failed query's connection alive.
+            comparisons = comparisons_of(weakref.proxy(context), compared)
+            found[number] = Occurrence(source.table, conditions, spelling, casts, comparisons)
         return found
 
 
