@@ -43,7 +43,7 @@ LARGER_STEP = "cache a larger step"
 # For tables.
 MOVE_WRITE = "Move that write to the caller. If the result does not depend on that table, name it in `skip_tables=`."
 MOVE_COLUMN = (
-    "If the writes change only a column that the result does not need, such as `last_seen` or a counter, move that "
+    "If the writes change only a column that the result does not need, such as a counter or `last_seen`, move that "
     "to a table of its own."
 )
 STOP_POLLING = (
