@@ -65,12 +65,20 @@ class Plan:
         return number not in self.cuts or search.cut.share * LOOKUP_HANDICAP < self.cuts[number].share
 
     def add_searched(self, outcomes: Mapping[int, Cut | str]) -> None:
-        """Choose all cuts again, given the cut of each search or the reason why it has none."""
+        """Narrow the cuts, given the cut of each search or the reason why it has none."""
         self._not_found = {number: each for number, each in outcomes.items() if isinstance(each, str)}
         if found := {number: each for number, each in outcomes.items() if isinstance(each, Cut)}:
             self._own |= {number: cut for number, cut in self.cuts.items() if not isinstance(cut.values, Joined)}
             self._own |= found
-            self.cuts = spread(self._own, self.ties, self.occurrences, self.tables)
+            ties = [tie for tie in self.ties if self._only_narrows(tie)]
+            self.cuts = spread(self._own, ties, self.occurrences, self.tables)
+
+    def _only_narrows(self, tie: Tie) -> bool:
+        """Return whether a tie's target has no cut, or has it from this very tie.
+
+        A cut by another key would have other rows, such as those of all tenants that use a searched tag."""
+        cut = self.cuts.get(tie.target.occurrence)
+        return cut is None or (cut.origin == tie.source and cut.column == tie.target.name)
 
     def joined(self, numbers: Iterable[int]) -> list[Joined]:
         """Return what must be looked up for these occurrences."""
