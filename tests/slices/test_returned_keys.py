@@ -53,6 +53,14 @@ def test_a_search_takes_any_text_and_loses_nothing_if_it_fails(worker):
     assert worker(f"count_lookups({loop!r})") == 32 + 1
 
 
+def test_a_member_of_a_text_enum_is_searched_by_its_value(worker):
+    worker("import enum\nclass Code(str, enum.Enum):\n    v2 = 'v1'", "exec")
+    reads = ["rows(authors.filter(name=Code.v2), 'n')", "fetch(sa.select(Au.n).where(Au.name == Code.v2))"]
+    for driver in "psycopg", "psycopg2", "asyncpg":
+        check(worker, "authors.filter(pk=2).update(n=F('n') + 1)", [], reads, driver=driver)
+        check(worker, "authors.filter(pk=1).update(n=F('n') + 1)", reads, driver=driver)
+
+
 def test_a_large_tenant_costs_a_page_nothing_and_explain_names_a_costly_query(worker, direct):
     direct.execute("""
         INSERT INTO author (id, n, home_id) SELECT i, i, 1 FROM generate_series(5, 5000) i;

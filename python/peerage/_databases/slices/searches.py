@@ -95,10 +95,17 @@ def _given_for(part: Part, occurrence: Occurrence) -> frozenset[str]:
 def _spelled(given: Iterable[object], kind: _Type) -> Values:
     if kind.python is None:
         return Key(kind.sent_as == "uuid", 0).values_of(given)
-    values = [value for value in given if value is not None]
+    values = [_as_sent(value) for value in given if value is not None]
     if any(type(value) is not kind.python for value in values):
         return None
     return frozenset('"' + str(value).replace("\\", "\\\\").replace('"', '\\"') + '"' for value in values)
+
+
+def _as_sent(value: object) -> object:
+    """Return the plain text of any string. A member of an enum would print its name."""
+    if isinstance(value, str):
+        return str.__str__(value)
+    return value
 
 
 def send(searches: Sequence[Search], driver: Driver, placeholder: str, pauses: Pauses) -> list[Cut | str]:
