@@ -30,8 +30,9 @@ _STATE = "_sa_instance_state"
 
 def follow(session: Session, names: frozenset[str], reads: Reads, databases: Mapping[Dialect, Database]) -> bool:
     """Make a result depend on the rows of a session's objects of these tables. Return False if that is not enough."""
-    own = record_of_session(session).transaction
-    if reads.slices is None or own is None:
+    record = record_of_session(session)
+    own = record.transaction
+    if reads.slices is None or own is None or record.has_undated_rows:
         return False
     if (own.writes and not own.has_ended) or any(count_unflushed(session)):
         return False

@@ -39,6 +39,7 @@ class SessionRecord:
     age: Age | None = None  # since when the session has had a connection or rows, if that was seen
     last_statement: Moments | None = None  # when the session's last statement began
     dialect = ""  # the database system of that statement, such as "sqlite"
+    has_undated_rows = False  # whether the application has attached rows that were loaded at an unknown time
 
 
 _records: WeakKeys[Session, SessionRecord] = WeakKeys()

@@ -291,9 +291,11 @@ def _on_session_connect(session: Session, _transaction: SessionTransaction, conn
 def _on_session_end(session: Session, transaction: SessionTransaction) -> None:
     if transaction.parent is None and (record := record_of_session(session)).objects and not has_rows(session):
         record.objects = None
+        record.has_undated_rows = False
 
 
 def _on_attach(session: Session, row: object) -> None:
+    record_of_session(session).has_undated_rows = True
     _objects_of(session).note_attached(row)
 
 

@@ -45,8 +45,10 @@ class Visit:
         if (prepared := joining.prepare(value, self.session)) is None:
             return None
         if prepared.rows:
-            ages.note_use(self.session, self._since)
+            record = ages.note_use(self.session, self._since)
+            had_undated_rows = record.has_undated_rows
             prepared.join(self.session)
+            record.has_undated_rows = had_undated_rows  # the rows of a hit have the time of this call
             ages.note_joined(self.session, self._since)
             rows.ages.update({row._sa_instance_state: self._since for row in prepared.rows if type(row) in rows.dated})
         return (prepared.value,)
