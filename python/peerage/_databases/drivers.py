@@ -154,6 +154,10 @@ class Driver(NamedTuple):
             return bool(self.connection.info.transaction_status != LIBPQ_IDLE)
         return None
 
+    def is_pipelined(self) -> bool:
+        """Return whether psycopg sends statements without waiting for their outcomes."""
+        return bool(getattr(getattr(self.connection, "pgconn", None), "pipeline_status", 0))
+
     def reported_fate(self) -> Fate:
         """Return the state of a transaction that has changed rows, as the driver reports it. Any thread may ask."""
         with ignoring():

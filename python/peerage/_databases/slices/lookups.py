@@ -129,6 +129,8 @@ class Lookup:
 
     def send(self, driver: Driver, placeholder: str) -> dict[Joined, frozenset[str] | str]:
         """Return the values of each wanted column, or the reason why they are unknown. May raise LostConnection."""
+        if driver.is_pipelined() and driver.connection.autocommit:  # PostgreSQL refuses a savepoint there
+            return dict.fromkeys(self._wanted, reasons.LOOKUP_FAILED)
         parameters = Parameters(placeholder)
         row = ask(self._statement(parameters), parameters, driver)
         if row is None:

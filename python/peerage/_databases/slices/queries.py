@@ -37,7 +37,7 @@ class Progress:
     def __init__(self, skipped: Matcher) -> None:
         self.skipped = skipped
         self.whole: dict[str, str] = {}  # the tables that the call depends on entirely, each with the first reason
-        self.lookups = 0
+        self.lookups = {True: 0, False: 0}  # counted apart by `Query._joins_by_keys`
         self.searches = 0
 
 
@@ -65,6 +65,7 @@ class Query:
         )
         self._numbers: dict[str, list[int]] = {}  # the occurrences of each table without an obstacle
         self._waiting: tuple[Plan, Outermost | None] | None = None
+        self._joins_by_keys = True  # false if only a search can lead to a lookup
 
     @property
     def needs_lookup(self) -> bool:
@@ -128,6 +129,7 @@ class Query:
         self._waiting = None
         returned = ReturnedRows(cursor, outermost.outline.outputs if outermost else ())
         if plan.searches:
+            self._joins_by_keys = bool(plan.joined(plan.tables))
             shown = outermost.searched(plan.searches, returned) if outermost else {}
             plan.add_searched(self._search(plan, shown, driver, placeholder))
         if outermost and plan.ties and not self._may_skip_a_table():
@@ -154,6 +156,8 @@ class Query:
                 outcomes[number] = shown[number]
             elif self._numbers.keys() <= progress.whole.keys():
                 outcomes[number] = reasons.READ_WHOLE
+            elif driver.is_pipelined():  # the search would receive the query's own error
+                outcomes[number] = reasons.SEARCH_FAILED
             elif reason := pauses.reason_for_step(search.cut):
                 outcomes[number] = reason
             elif plan.is_worth_a_statement(number, search):
@@ -174,13 +178,13 @@ class Query:
                 else:
                     wanted += joined
         if wanted:
-            self._setting.progress.lookups += 1
+            self._setting.progress.lookups[self._joins_by_keys] += 1
             values |= Lookup(wanted, plan.comparisons(), self._setting.pauses).send(driver, placeholder)
         return values
 
     def _why_no_lookup(self, name: str, joined: list[Joined]) -> str:
         _, _, pauses, progress = self._setting
-        if progress.lookups >= LOOKUPS_MAX:
+        if progress.lookups[self._joins_by_keys] >= LOOKUPS_MAX:
             return reasons.MANY_LOOKUPS
         return max(map(pauses.reason_for, joined)) or (reasons.READ_WHOLE if name in progress.whole else "")
 
