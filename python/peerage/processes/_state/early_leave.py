@@ -2,7 +2,8 @@
 
 A server closes a worker's node after the last request. With an open download or event stream, the worker is killed
 before that. So when half of the graceful timeout has passed, the worker drains as at a close, but keeps its node open:
-its requests then ask the other workers. If there are none, it stays an owner, and keeps a snapshot.
+its requests then ask the other workers. If there are none, it stays an owner, and keeps a snapshot. That last owner
+also outwaits the workers that have drained, because their requests would otherwise read outdated values.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import logging
 import time
 
 from ... import _native
+from .._shutdown import shutdown
 from .custody import JOURNAL_WHOLE, Custody
 from .host_files import HostFiles
 from .last_worker import warn_if_last
@@ -20,6 +22,17 @@ from .step_back import StepBack
 log = logging.getLogger("peerage")
 
 HEAD_START_S_MAX = 1.5  # workers that were told to stop together notice that within a second
+POLL_S = 0.05
+
+
+def serve_drained_workers(native: _native.Node, until: float) -> None:
+    """Wait while workers that have drained depend on this one as the last owner, at most `until` a monotonic time."""
+    while time.monotonic() < until and not shutdown.is_forced():
+        workers = [member for member in native.members() if not (member.guest or member.observer)]
+        is_last_owner = [member.self for member in workers if member.owns] == [True]
+        if not is_last_owner or not any(member.draining for member in workers):
+            return
+        time.sleep(POLL_S)
 
 
 class EarlyLeave:
