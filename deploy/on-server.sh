@@ -5,6 +5,7 @@
 #
 #   on-server.sh facts FOLDER ENGINE WEB_PORT PEER_PORT PEER_PORT_LAST|- ADDRESS|- PYTHON|-
 #   on-server.sh settings FOLDER ENGINE PYTHON|IMAGE       the variable `given` has the lines of app.env and .env
+#   on-server.sh running-settings FOLDER ENGINE
 #   on-server.sh replace FOLDER ENGINE SECONDS MEMBERS
 #
 # FOLDER has up to three releases: next/ was just sent, current/ is running, previous/ ran before.
@@ -302,19 +303,34 @@ check_settings()
     output=$("${engine}_python" "$1" -c "$read_by_release" "$engine" 2>/dev/null) || echo settings=unread
     refusal=$(sed -n 's/^refused: //p' <<<"$output")
     [ -n "$refusal" ] || return 0
-    echo "the new release refuses a setting ($refusal); the one that runs was left alone" >&2
+    echo "the new release refuses a setting ($refusal)" >&2
     return 1
 }
 
-# next_runner: prints the image or the Python of the release that was just sent
-next_runner()
+# runner RELEASE: prints the image or the Python of a release
+runner()
 {
     if [ "$engine" = compose ]; then
-        setting IMAGE next
-    elif [ -d "$folder/next/venv" ]; then
-        echo "$folder/next/venv/bin/python"
+        setting IMAGE "$1"
+    elif [ -d "$folder/$1/venv" ]; then
+        echo "$folder/$1/venv/bin/python"
     else
-        setting PYTHON next
+        setting PYTHON "$1"
+    fi
+}
+
+check_release() (cd "$folder/$1" && check_settings "$(runner "$1")" "$(release_lines "$1")")     # RELEASE
+
+# running_settings: prints "accepted" or "refused" for the settings of the running release, or "none". One that runs
+# with refused settings replaces them in its code or entrypoint, so the check can't judge its successor either.
+running_settings()
+{
+    if ! "${engine}_running"; then
+        echo none
+    elif [ ! -d "$folder/current" ] || check_release current >/dev/null 2>&1; then
+        echo accepted
+    else
+        echo refused
     fi
 }
 
@@ -375,10 +391,10 @@ replace()
         rm -rf "$folder/next"
         fail "the release could not be prepared; the one that runs was left alone"
     }
-    (cd "$folder/next" && check_settings "$(next_runner)" "$(release_lines next)") || {
+    if ! check_release next && [ "$(running_settings)" = accepted ]; then
         rm -rf "$folder/next"
         exit 1
-    }
+    fi
     free_files
     # if there is no current/, an earlier run was interrupted, and previous/ is the last good release
     if [ -d "$folder/current" ]; then
@@ -412,6 +428,7 @@ case $engine in compose | process) ;; *) fail "unknown engine $engine" ;; esac
 case $command in
 facts) facts "$@" ;;
 settings) check_settings "$1" "${given:?}" ;;
+running-settings) running_settings ;;
 replace) replace "$@" ;;
 *) fail "unknown command $command" ;;
 esac </dev/null

@@ -399,7 +399,15 @@ check_settings()
 }
 
 for host in "${hosts[@]}"; do
-    check_settings "$host" 2>"$errors" || die "$host: $(last_line)"
+    if check_settings "$host" 2>"$errors"; then
+        continue
+    fi
+    case $(server_script "$host" running-settings "${folder[$host]}" "$engine") in
+    refused) ;;
+    none) [ -z "$dry_run" ] || die "$host: $(last_line)" ;;
+    *) die "$host: $(last_line); the one that runs was left alone" ;;
+    esac
+    say "$host: $(last_line); going on, because the application may replace that setting"
 done
 if [ -z "$enable_peers_given" ] && [ ${#sharing[@]} -gt 0 ]; then
     warning="Warning: ENABLE_PEERS is not set, so this deploy turns off the shared cache on ${sharing[*]}, and each"

@@ -410,6 +410,14 @@ END
     [ ! -e "$(server_home 1)/peerage/next" ]
 }
 
+@test "an application that replaces a refused setting by itself is deployed, and deployed again" {
+    find_python
+    echo "$python" >"$(server_home 1)/python"
+    PEER_REDIS_URL=vault://shop/redis deploy "$ONE"
+    PEER_REDIS_URL=vault://shop/new-redis deploy "$ONE"
+    grep -q new-redis "$(server_home 1)/peerage/current/.env"
+}
+
 @test "a deploy that ends a fleet because ENABLE_PEERS is unset says so first and last" {
     deploy "$ONE"
     ENABLE_PEERS=false run deploy --dry-run "$ONE"
