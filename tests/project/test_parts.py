@@ -35,6 +35,10 @@ def test_every_listed_test_exists(name):
         assert named <= set(defined), f"correct tests/{name}"
 
 
+def test_the_runner_explains_its_arguments(root):
+    assert ".ci/run full --list" in subprocess.check_output(["bash", root / ".ci/run", "--help"], text=True)
+
+
 def test_every_file_of_tests_has_a_part():
     files = [*parts.TESTS.rglob("test_*.py"), *parts.TESTS.rglob("*_test.py")]
     assert [file for file in files if not parts.full_part_of(file)] == [], "add its folder to tests/support/parts.py"
