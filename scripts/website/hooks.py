@@ -19,6 +19,7 @@ IMPORTED = {
     "README.md": "index.md",
     "CHANGELOG.md": "CHANGELOG.md",
     "CONTRIBUTING.md": "dev/CONTRIBUTING.md",
+    "deploy/README.md": "DEPLOY_SCRIPTS.md",
     "tests/README.md": "dev/TESTS.md",
     "LICENSE": "LICENSE.txt",
     "python/peerage/dashboard/icon.svg": "icon.svg",

@@ -4,7 +4,7 @@ import pathlib
 import re
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+PAGES = [ROOT / "README.md", ROOT / "deploy/README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 TUTORIAL = ROOT / "docs/TUTORIAL.md"  # test_tutorial.py runs its files and commands
 FASTAPI_GUIDE = ROOT / "docs/FASTAPI.md"  # test_fastapi_guide.py saves its blocks of Python as files, and runs them
 REST_RECIPE = ROOT / "docs/REST_FRAMEWORK.md"  # test_rest_recipe.py runs it in a site
