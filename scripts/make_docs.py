@@ -67,7 +67,7 @@ MODULES = {
 }  # fmt: skip
 # A guide has all that the docstrings of these modules say, so the reference links to it and does not repeat them.
 GUIDES = {
-    django: "DJANGO.md", metrics: "MONITORING.md#prometheus", gunicorn: "FRAMEWORKS.md#gunicorn",
+    metrics: "MONITORING.md#prometheus", gunicorn: "FRAMEWORKS.md#gunicorn",
     asgi: "FRAMEWORKS.md#uvicorn-hypercorn-and-other-asgi-servers", responses: "RESPONSES.md", fastapi: "RESPONSES.md",
     celery: "FRAMEWORKS.md#celery", sqlalchemy: "DATABASES.md", cachelib: "FRAMEWORKS.md#flask",
     dogpile: "FRAMEWORKS.md#dogpilecache", limits: "FRAMEWORKS.md#rate-limits-slowapi-and-flask-limiter",
