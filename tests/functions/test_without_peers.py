@@ -132,6 +132,7 @@ CASES = {
     "tables": ({"tables": True}, "query query write query", 2),
     "skip_tables": ({"tables": True, "skip_tables": ["item"]}, "query write query", 1),
     "acknowledge": ({"tables": True, "acknowledge": ["clock"]}, "query query write query", 2),
+    "ignore_locks": ({"tables": True, "ignore_locks": True}, "query query write query", 2),
 }
 
 
