@@ -6,7 +6,7 @@
 #   on-server.sh facts FOLDER ENGINE WEB_PORT PEER_PORT PEER_PORT_LAST|- ADDRESS|- PYTHON|-
 #   on-server.sh settings FOLDER ENGINE PYTHON|IMAGE       the variable `given` has the lines of app.env and .env
 #   on-server.sh running-settings FOLDER ENGINE
-#   on-server.sh replace FOLDER ENGINE SECONDS MEMBERS
+#   on-server.sh replace FOLDER ENGINE SECONDS MEMBERS check|skip      the last word is for the settings
 #
 # FOLDER has up to three releases: next/ was just sent, current/ is running, previous/ ran before.
 set -euo pipefail
@@ -303,7 +303,7 @@ check_settings()
     output=$("${engine}_python" "$1" -c "$read_by_release" "$engine" 2>/dev/null) || echo settings=unread
     refusal=$(sed -n 's/^refused: //p' <<<"$output")
     [ -n "$refusal" ] || return 0
-    echo "the new release refuses a setting ($refusal)" >&2
+    echo "the new release refuses a setting ($refusal); if the application replaces it, use --skip-settings-check" >&2
     return 1
 }
 
@@ -385,13 +385,13 @@ free_files() { [ "$engine" = compose ] || process_down; }
 
 replace()
 {
-    local seconds=$1 members=$2
+    local seconds=$1 members=$2 settings_check=${3:-check}
     [ -d "$folder/next" ] || fail "no release was sent"
     "${engine}_prepare" || {
         rm -rf "$folder/next"
         fail "the release could not be prepared; the one that runs was left alone"
     }
-    if ! check_release next && [ "$(running_settings)" = accepted ]; then
+    if [ "$settings_check" = check ] && ! check_release next && [ "$(running_settings)" = accepted ]; then
         rm -rf "$folder/next"
         exit 1
     fi

@@ -12,6 +12,7 @@
 #     --wheel FILE               with process: run the demo from this wheel of peerage
 #     --incompatible             the new release can't join the running one, as with another secret, and forms
 #                                a new fleet: each server must see only the servers that were replaced before it
+#     --skip-settings-check      deploy settings that peerage refuses, because the application replaces them
 #     --dry-run                  check everything, change nothing
 #
 # HOST is a name for ssh, which also reads ~/.ssh/config and SSH_OPTIONS. Environment variables and their
@@ -58,6 +59,7 @@ wheel=
 env_file=
 app_env=
 incompatible=
+settings_check=check
 dry_run=
 hosts=()
 while [ $# -gt 0 ]; do
@@ -67,6 +69,7 @@ while [ $# -gt 0 ]; do
     --wheel) wheel=${2:-} && shift ;;
     --env-file) env_file=${2:-} && shift ;;
     --incompatible) incompatible=yes ;;
+    --skip-settings-check) settings_check=skip ;;
     --dry-run) dry_run=yes ;;
     -h | --help) sed -n '2,/^set -e/{/^#/s/^# \{0,1\}//p}' "$0" && exit 0 ;;
     -*) die "unknown option '$1', see --help" ;;
@@ -399,15 +402,15 @@ check_settings()
 }
 
 for host in "${hosts[@]}"; do
-    if check_settings "$host" 2>"$errors"; then
+    if [ "$settings_check" = skip ] || check_settings "$host" 2>"$errors"; then
         continue
     fi
     case $(server_script "$host" running-settings "${folder[$host]}" "$engine") in
     refused) ;;
     none) [ -z "$dry_run" ] || die "$host: $(last_line)" ;;
-    *) die "$host: $(last_line); the one that runs was left alone" ;;
+    *) die "$host: $(last_line); the release that runs was left alone" ;;
     esac
-    say "$host: $(last_line); going on, because the application may replace that setting"
+    say "$host: $(last_line | sed 's/; if the application .*//'); going on, because the application may replace that setting"
 done
 if [ -z "$enable_peers_given" ] && [ ${#sharing[@]} -gt 0 ]; then
     warning="Warning: ENABLE_PEERS is not set, so this deploy turns off the shared cache on ${sharing[*]}, and each"
@@ -453,7 +456,8 @@ for host in "${hosts[@]}"; do
     say "$host: sending the release"
     send "$host" 2>"$errors" || die "$host: the release could not be sent: $(last_line); $rest"
     say "$host: starting the release, waiting until it is healthy${members[$host]:+ and sees $wanted members}"
-    outcome=$(server_script "$host" replace "${folder[$host]}" "$engine" "$HEALTH_SECONDS" "$wanted" 2>"$errors") || outcome=
+    outcome=$(server_script "$host" replace "${folder[$host]}" "$engine" "$HEALTH_SECONDS" "$wanted" \
+        "$settings_check" 2>"$errors") || outcome=
     [[ $outcome != settings=unread* ]] || say "$host: the release could not be asked to read its settings before its start"
     outcome=${outcome##*$'\n'}
     [ "$outcome" = result=healthy ] || cat "$errors" >&2

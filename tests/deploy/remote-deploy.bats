@@ -418,6 +418,20 @@ END
     grep -q new-redis "$(server_home 1)/peerage/current/.env"
 }
 
+@test "a new setting that the release refuses is deployed with the flag that the refusal names" {
+    find_python
+    export PEER_REDIS_URL=vault://shop/redis
+    REMOTE_PYTHON=$python run deploy --engine process --dry-run "$ONE"
+    [[ $status -eq 1 && ${lines[-1]} == *"use --skip-settings-check"* ]]
+    REMOTE_PYTHON=$python deploy --engine process --dry-run --skip-settings-check "$ONE"
+    echo "$python" >"$(server_home 1)/python"
+    PEER_REDIS_URL='' deploy "$ONE"
+    run deploy "$ONE"
+    [[ $status -eq 1 && ${lines[-1]} == *"use --skip-settings-check"* ]]
+    deploy --skip-settings-check "$ONE"
+    grep -q vault "$(server_home 1)/peerage/current/.env"
+}
+
 @test "a deploy that ends a fleet because ENABLE_PEERS is unset says so first and last" {
     deploy "$ONE"
     ENABLE_PEERS=false run deploy --dry-run "$ONE"
