@@ -20,7 +20,7 @@ import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from . import errors
+from . import errors, greenlets
 from ._changes import Change, Outcome, Place, Verb
 from ._interruptions import expected
 from ._native import (
@@ -104,6 +104,8 @@ def _lifetime_ms(ttl_ms: int, stale_ms: int) -> int:
 
 
 def _request(key: bytes, channel: bytes, flags: int, terms: Terms | None = None, label: bytes = b"") -> tuple[Any, ...]:
+    if greenlets.is_hub_held():
+        flags |= NO_WAIT
     return key, channel, label, 0, 0, 0, terms.timeout_ms if terms else 0, flags, bool(terms and terms.pickle), b""
 
 

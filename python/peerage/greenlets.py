@@ -30,7 +30,9 @@ READ = 1        # an event of gevent's loops
 T = TypeVar("T")
 
 _main_hub: Any = None
-is_hub_held = contextvars.ContextVar("peerage.is_hub_held", default=False)      # see `holding_hub`
+_is_hub_held = contextvars.ContextVar("peerage.is_hub_held", default=False)      # see `holding_hub`
+# Each of these returns whether the caller has a lock on which another greenlet could block the whole thread.
+lock_tests: list[Callable[[], bool]] = []
 
 
 def refuse() -> None:
@@ -95,9 +97,21 @@ def main_frame() -> FrameType | None:
     return None if first is None else first.gr_frame
 
 
+def is_hub_held() -> bool:
+    """Return whether the caller's waits for the node let no other greenlet run. It must then wait for nobody's run."""
+    if not (lock_tests and are_used()):
+        return False
+    return _is_hub_held.get() or (any(has_lock() for has_lock in lock_tests) and in_main_hub())
+
+
 def run_blocking(function: Callable[..., T], *arguments: Any) -> T:
-    """Call a function that blocks its thread. With gevent, other greenlets run meanwhile."""
-    if not are_used() or is_hub_held.get():
+    """Call a function that blocks its thread. With gevent, other greenlets run meanwhile, unless the hub is held."""
+    return function(*arguments) if is_hub_held() else run_yielding(function, *arguments)
+
+
+def run_yielding(function: Callable[..., T], *arguments: Any) -> T:
+    """Call a function that blocks its thread, and may wait for other greenlets. So they always run meanwhile."""
+    if not are_used():
         return function(*arguments)
     result: T = _hub().threadpool.apply(function, arguments)
     return result
@@ -110,11 +124,21 @@ def holding_hub(holds: bool) -> contextlib.AbstractContextManager[None]:
 
 @contextlib.contextmanager
 def _hold_hub() -> Iterator[None]:
-    token = is_hub_held.set(True)
+    token = _is_hub_held.set(True)
     try:
         yield
     finally:
         restore(token)
+
+
+def run_in_greenlet(function: Callable[[], T]) -> T:
+    """Call a function in a new greenlet with an empty context. The hub runs only if the function itself waits."""
+    child = sys.modules["greenlet"].greenlet(function)
+    try:
+        return cast(T, child.switch())
+    finally:
+        if not child.dead:
+            child.throw()
 
 
 def run_to_end(coroutine: Coroutine[Any, Any, T]) -> T:

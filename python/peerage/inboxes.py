@@ -72,7 +72,7 @@ class Inboxes:
 def wait(inbox: Inbox) -> None:
     """Wait for a message, at most for a second. With gevent, other greenlets run meanwhile. ClosedError: the peer layer is
     closed, and no message will come."""
-    greenlets.run_blocking(inbox.wait, WAIT_MS)
+    greenlets.run_yielding(inbox.wait, WAIT_MS)
 
 
 def _deliver(inbox: Inbox) -> None:

@@ -31,15 +31,6 @@ def within_limits(fleet, request: Request) -> Request:
     return request
 
 
-@exemption(AVOIDED, "FRAMEWORKS.md", "a transaction that has locked or written may use only functions with [`tables")
-def writers_take_turns_with_tags_and_a_blocking_driver(fleet, request: Request) -> Request:
-    configuration = fleet.configuration
-    has_tags = configuration.following == "tags" and configuration.process != "no_cache"
-    if request.write and has_tags and configuration.blocks_gevent:
-        return dataclasses.replace(request, process=0, lane=0)
-    return request
-
-
 @exemption(AVOIDED, "DATABASES.md", "without the peer layer, are not told of each other's invalidations")
 def each_tenant_has_one_process_with_redis_alone(fleet, request: Request) -> Request:
     if fleet.configuration.process != "redis_alone":

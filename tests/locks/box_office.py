@@ -1,6 +1,6 @@
 """A worker that sells seats. It evaluates the commands of a test.
 
-TEST_LIBRARY is `django`, `sqlalchemy` or `async`. TEST_OPTIONS may name `rows`, `gevent`, `psycopg2`, and
+TEST_LIBRARY is `django`, `sqlalchemy` or `async`. TEST_OPTIONS may name `rows`, `unwatched`, `gevent`, `psycopg2`, and
 `wait_callback`, which makes psycopg2 cooperative.
 """
 

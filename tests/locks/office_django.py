@@ -30,7 +30,7 @@ settings.configure(
     DATABASES={"default": DATABASE, **{str(options): DATABASE | {"OPTIONS": options} for options in STRICT}},
     INSTALLED_APPS=["peerage.integrations.django"],
     CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
-    PEERAGE_WATCH_TABLES=True,
+    PEERAGE_WATCH_TABLES="unwatched" not in OPTIONS,
     PEERAGE_WATCH_ROWS="rows" in OPTIONS,
     PEERAGE_SKIP_TABLES=["skipped"],
 )

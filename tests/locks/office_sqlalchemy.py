@@ -30,7 +30,8 @@ URL = {
 
 def make_engine(**options):
     made = create_async_engine(URL, **options).sync_engine if IS_ASYNC else sa.create_engine(URL, **options)
-    watch_tables(made, skip_tables=["skipped"], rows="rows" in OPTIONS)
+    if "unwatched" not in OPTIONS:
+        watch_tables(made, skip_tables=["skipped"], rows="rows" in OPTIONS)
     return made
 
 

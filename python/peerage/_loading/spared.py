@@ -9,7 +9,6 @@ import functools
 from collections.abc import Hashable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from .. import greenlets
 from .._changes import Place
 from .._isolation.calls import Origins, Restriction
 from .._native import LOADS, NO_WAIT, SKIP_LOADS, STALE, Hit, Load, Node, header_of
@@ -79,8 +78,8 @@ async def _ask(
     async def look_up() -> tuple[Origins, list[Hashable]]:
         reported: Any = _Origins()
         common = request
-        if not caller.is_async and (in_loop() or greenlets.is_hub_held.get()):
-            # It must not join the request of a task or greenlet, whose answer only the blocked loop or hub would read.
+        if not caller.is_async and in_loop():
+            # It must not join the request of a task, whose answer only the blocked loop would read.
             common = request._replace(flags=request.flags | NO_WAIT)
         answers = await caller.ask_batch(attempt.terms, list(places.values()), common, attempt.claims, reported)
         for (key, place), answer in zip(places.items(), answers, strict=True):

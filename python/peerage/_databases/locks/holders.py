@@ -5,10 +5,11 @@ from __future__ import annotations
 import weakref
 from typing import Any
 
-from ... import _native
+from ... import _native, greenlets
 from .. import libraries
 from ..transactions.callers import current
 from ..transactions.transaction import Transaction, entered, present_request, unflushed
+from .cooperation import is_cooperative
 from .own_results import OwnResults
 
 PRUNE_EVERY = 64  # holders
@@ -106,4 +107,18 @@ def of_caller(given: object) -> list[Holder]:
     ]
 
 
+def _has_blocking_lock(transaction: Transaction) -> bool:
+    """Return whether a greenlet that waits for this transaction's locks would stop all others (rule 9)."""
+    holder = holders.get(transaction)
+    has_locked = transaction.has_locked_in_greenlet or (holder is not None and holder.blocks_hub)
+    if not (has_locked and transaction.is_open() and transaction.is_in_reach()):
+        return False
+    driver = transaction.driver()
+    if driver is None:
+        return isinstance(transaction, StandIn)
+    # The record is still open while a commit invalidates, but the locks are free by then.
+    return driver.is_inside() is not False and not is_cooperative(driver.connection)
+
+
+greenlets.lock_tests.append(lambda: any(map(_has_blocking_lock, entered.get())))
 _native.detour_within(holders, unflushed, entered, present_request)

@@ -96,6 +96,7 @@ class Transaction:
     tables: frozenset[str] = frozenset()  # the watched tables that this transaction has written
     unflushed_writes: frozenset[Any] = frozenset()  # all that its session has held back, in the terms of its adapter
     setbacks = 0  # counts the failed statements, and the rollbacks to a savepoint
+    has_locked_in_greenlet = False  # under gevent, one of its statements has locked or written
     _has_changed_rows = False
     _fate = Fate.INTACT  # what the last database error has done to the transaction's writes
 
@@ -210,6 +211,8 @@ class Transaction:
             self._apply(*found)
         if self.writes:
             self.last_statement = latest.statement = next(numbers)
+        if greenlets.are_used() and self.isolates and (self.writes or sql.lock):
+            self.has_locked_in_greenlet = True
 
     def note_write(self) -> None:
         self.writes += 1
