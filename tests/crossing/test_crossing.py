@@ -28,7 +28,9 @@ HISTORY = [*releases.RELEASES, releases.PRESENT]
 CANDIDATE = os.environ.get("PEERAGE_TEST_CANDIDATE", releases.PRESENT)
 LAST = HISTORY[HISTORY.index(CANDIDATE) - 1]
 NAMED = [configurations.parse(name) for name in os.environ.get("PEERAGE_TEST_CONFIGURATIONS", "").split()]
-CONFIGURATIONS = NAMED or configurations.all_pairs()
+# Pairs alone don't bring gevent, a blocking driver and tags together.
+TRIPLES = [configurations.parse("sqlalchemy-psycopg2-gevent-worker-tags-frozen_worker")]
+CONFIGURATIONS = NAMED or configurations.all_pairs() + TRIPLES
 # The shop without peerage must satisfy the first judge. Otherwise that judge would ask too much.
 CONTROLS = [
     configurations.parse("django-psycopg-threads-no_cache-tags-lost_connection"),
