@@ -119,7 +119,9 @@ def guest_runs_if_the_worker_is_slow(fleet, request: Request) -> bool:
     return fleet.configuration.process == "guest" and request.caller == "has_locked"
 
 
-@exemption(MAY_COST_MORE, "UPGRADING.md", "Each worker computes a stored result again if its rows have loaded anything")
+@exemption(
+    MAY_COST_MORE, "UPGRADING.md", "Each worker computes a stored result again if its rows may have such columns"
+)
 def releases_share_no_partly_selected_rows(fleet, request: Request) -> bool:
     is_mixed = fleet.configuration.process == "beside_last"
     return is_mixed and fleet.configuration.orm == "sqlalchemy" and request.result == "columns_of_sql_text"

@@ -1,5 +1,6 @@
 """Takes one rule of `peerage._databases.locks` out of this process, for scripts/lock_rules.py."""
 
+from peerage import greenlets
 from peerage._databases.locks.announcements import Announcements
 from peerage._databases.locks.connection import ConnectionLocks
 from peerage._databases.tables import run_reads
@@ -11,7 +12,7 @@ CHANGES = {
     "4": (ConnectionLocks, "note_level", lambda *_, **__: None),
     "5": (run_reads, "LOCKS", ""),
     "8": (Announcements, "may_lag", lambda _: False),
-    "9": (ConnectionLocks, "blocks_hub", False),
+    "9": (greenlets, "is_hub_held", lambda: False),
 }
 
 
