@@ -21,7 +21,7 @@ RETURNED = """
     rows(authors.filter(mail='V{c}'))
     rows(authors.filter(nick__in=['V{c}', 'v3']))
     fetch(AUTHORS.where(Au.name.in_(['v{c}', 'v3'])))
-    fetch(AUTHORS.where(Au.mail == 'V{c}'))
+    fetch(AUTHORS.where(Au.mail == 'v{c}'))
     fetch(AUTHORS.where(Au.nick == 'V{c}'))"""
 # The same holds for these, after one lookup.
 LOOKED_UP = """
