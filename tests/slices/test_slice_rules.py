@@ -79,7 +79,7 @@ def test_a_query_follows_rows_only_if_tree_and_text_agree(start, direct):
         ("cart", "db(lambda s: s.get(L, 1, options=[orm.selectinload(L.cart)]).n)", "rows by id"),
         ("cart", "rows(carts.filter(pk__in=[1, F('n')]))", "does not restrict it"),
         ("cart", "rows(carts.filter(n=1))", "does not restrict it by = or IN on id or person_id or shop_id"),
-        ("cart", "rows(carts.filter(pk__in=range(8193)))", "does not restrict it"),
+        ("cart", "rows(carts.filter(pk__in=range(8193)))", "more than 8,192 values of id"),
         ("cart", "[rows(carts.filter(pk__in=range(n, n + 6000))) for n in (0, 6000)]", "too many"),
         ("cart", "list(lines.filter(pk=1).select_related('cart')) and 1", "rows by id through line.cart_id"),
         ("cart", of_one("RawSQL('SELECT sum(n) FROM cart', ())"), "names it in raw SQL"),
