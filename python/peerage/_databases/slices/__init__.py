@@ -42,7 +42,8 @@ These rules keep the results correct:
        its slices, and these rows count for the lookup's bound.
    14. If an occurrence gives values for a whole unique key, and each has a row, it is cut to a key of those rows. That
        key comes from the returned rows, or else from a *search* before the lookup (searches.py). The index must hold
-       for all rows at all times, and compare as the query does (unique_keys.py).
+       for all rows at all times, and compare as the query does (unique_keys.py). An occurrence that is already cut by
+       another key keeps that cut (plans.py).
 
 Take a result R that has read a slice, and a write W that changes what R's query returns. By rule 1, W has changed a row
 that is in the slice before or after W. By rules 2, 3 and 5, W invalidates the slice, all slices of its key, or its

@@ -52,17 +52,16 @@ class Plan:
         return bool(self.searches or (self.ties and (has_uncut or self.joined(self.tables))))
 
     def _search_of(self, number: int) -> Search | None:
-        table = self.tables[number]
-        if (search := search_of(self.occurrences[number], table)) is None:
-            return None
-        # The returned rows may show the primary key for free.
-        own = self._own.get(number)
-        if self.is_worth_a_statement(number, search) or (own and table.primary not in (None, own.column)):
+        """Return an occurrence's search, if it has no cut, or if the search narrows its cut within the same key.
+
+        A cut by a tenant stays. By the primary key, its result would end with each bulk write of another tenant."""
+        search = search_of(self.occurrences[number], self.tables[number])
+        cut = self.cuts.get(number)
+        if search is None or cut is None:
+            return search
+        if search.cut.column == cut.column and search.cut.share * LOOKUP_HANDICAP < cut.share:
             return search
         return None
-
-    def is_worth_a_statement(self, number: int, search: Search) -> bool:
-        return number not in self.cuts or search.cut.share * LOOKUP_HANDICAP < self.cuts[number].share
 
     def add_searched(self, outcomes: Mapping[int, Cut | str]) -> None:
         """Narrow the cuts, given the cut of each search or the reason why it has none."""

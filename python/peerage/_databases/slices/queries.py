@@ -147,20 +147,17 @@ class Query:
         outcomes: dict[int, Cut | str] = {}
         wanted = {}
         for number, search in plan.searches.items():
-            if number in shown and number not in plan.cuts:
+            if number in shown:
                 outcomes[number] = shown[number]
             elif progress.searches >= SEARCHES_MAX:
                 outcomes[number] = reasons.MANY_SEARCHES
-            elif number in shown:
-                progress.searches += 1  # a long loop must not replace one slice by too many names
-                outcomes[number] = shown[number]
             elif self._numbers.keys() <= progress.whole.keys():
                 outcomes[number] = reasons.READ_WHOLE
             elif driver.is_pipelined():  # the search would receive the query's own error
                 outcomes[number] = reasons.SEARCH_FAILED
             elif reason := pauses.reason_for_step(search.cut):
                 outcomes[number] = reason
-            elif plan.is_worth_a_statement(number, search):
+            else:
                 wanted[number] = search
         if wanted:
             progress.searches += 1
