@@ -36,7 +36,7 @@ class Check(NamedTuple):
     script: str
     shows: str
     takes_seed: bool = True  # false if the script draws from the module `random`, and has no --seed
-    usual_options: str = ""  # for a script that needs some
+    usual_options: str = ""  # a script's subcommand, unless the user begins with another
 
 
 CHECKS = {
@@ -94,7 +94,8 @@ def verdict_of(script: Path, options: list[str]) -> Verdict:
 def run(name: str, seed: int, options: list[str]) -> Verdict:
     """Run a check, and print its verdict with the command that repeats it."""
     check = CHECKS[name]
-    options = options or check.usual_options.split()
+    if not options or options[0].startswith("-"):
+        options = check.usual_options.split() + options
     seed_option = ["--seed", str(seed)]
     command = shlex.join(["scripts/faults.py", name, *seed_option, *options])
     print(command, file=sys.stderr)  # a run that hangs has told its seed
