@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import zlib
+from collections.abc import Callable
 from http import HTTPStatus
 from http.cookies import SimpleCookie
 from typing import Any
@@ -50,7 +51,7 @@ def view(request: Any, name: str, product: int) -> Any:
 
 
 urlpatterns = [path("<name>/<int:product>", view)]
-application = WSGIHandler()
+application: Callable[..., Any] = WSGIHandler()
 
 
 def _get(browser: Any, url: str) -> bytes:
