@@ -8,16 +8,12 @@ from __future__ import annotations
 
 import functools
 import sys
-from collections.abc import Hashable, Mapping
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
-from .._dependent.runs import Run
 from .._native import Node, chain, collecting
 from ..terms import DATABASE_LIBRARIES, Terms
 from . import moments, own_invalidations
-from .calls import Calls
-from .interface import NO_ISOLATION, Isolation
 
 if TYPE_CHECKING:
     from .._databases.entry import Databases
@@ -39,13 +35,6 @@ def load() -> Databases:
     from .._databases.entry import Databases
 
     return Databases()
-
-
-def isolation_for(node: Node, calls: Calls, inputs: Mapping[Hashable, Inputs], outer: Run | None) -> Isolation:
-    """Return the object that one attempt asks about its caller's databases."""
-    if inputs or calls.terms.dependent or watches_queries(calls.terms):
-        return load().isolation(node, calls, inputs, outer)
-    return NO_ISOLATION
 
 
 def watches_queries(terms: Terms) -> bool:
