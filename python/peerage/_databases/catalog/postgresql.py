@@ -45,6 +45,13 @@ LOCKING = f"""SELECT system_table, oid::int8 FROM {_TREES}
               WHERE tree ~ (SELECT ':hasForUpdate true|:funcid (' || string_agg(oid::text, '|') || ') '
                             FROM pg_catalog.pg_proc WHERE proname ~ '^pg_(try_)?advisory_(xact_)?lock')"""
 ANY_LOCK = "pg_advisory_xact_lock()"  # the text of their facts, which is scanned as a lock and names no table
+_OF_CATALOG = "(^|[.])_?pg_[^.]*$|_description$"  # matches a function's name, with or without its schema
+# This query finds the trees that use a table or function of the system catalog, which pg_depend does not show either.
+READING_CATALOG = f"""SELECT system_table, oid::int8 FROM {_TREES}
+                      WHERE EXISTS (SELECT FROM regexp_matches(tree, ':(rel|func)id ([0-9]+)', 'g') AS used
+                                    WHERE used[2]::int8 BETWEEN 1 AND {FIRST_OWN_OID - 1}
+                                    AND (used[1] = 'rel' OR used[2]::oid::regproc::text ~ '{_OF_CATALOG}'))"""
+ANY_CATALOG = "pg_catalog"  # the text of their facts
 # This query finds the string constants in the stored parse trees of views, rules, policies and routines. A tree lists
 # the bytes of each constant as decimal numbers, of which the first four give its length. The type OIDs 25, 705 and 1043
 # are text, unknown and varchar.
@@ -176,10 +183,11 @@ def _uses(
         if table in relations and (role != "view" or table in views):
             kind = role if role in ("view", "policy") else "trigger"
             users[system_table, oid] = kind, relations[table], VERBS if role == "rule" else ""
-    for system_table, oid in rows(LOCKING):
-        if (user := users.get((system_table, oid))) is not None:
-            kind, name, _ = user
-            yield kind, name, ANY_LOCK
+    for query, text in (LOCKING, ANY_LOCK), (READING_CATALOG, ANY_CATALOG):
+        for system_table, oid in rows(query):
+            if (user := users.get((system_table, oid))) is not None:
+                kind, name, _ = user
+                yield kind, name, text
     uses = rows(USES)
     for system_table, oid, is_routine, used in uses:
         user = users.get((system_table, oid))

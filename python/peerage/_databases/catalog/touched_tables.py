@@ -334,8 +334,7 @@ class _Walk:
     def _follow_step(self, step: _Step) -> None:
         catalog = self._catalog
         code = step.code
-        # PostgreSQL does not record which of its built-in functions and tables a view uses.
-        self._reads_catalog |= names_catalog(code.words) or (step.kind == "view" and catalog.dialect == "postgresql")
+        self._reads_catalog |= names_catalog(code.words)
         named = catalog.relations.among(code.words)
         if step.kind != "statement":
             self._indirect |= named
