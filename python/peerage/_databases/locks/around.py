@@ -56,7 +56,8 @@ async def run(job: Job, holders: list[Holder], *, is_async: bool) -> Any:
 def noticing_rollback(terms: Terms, holders: list[Holder]) -> Iterator[None]:
     """Raise RuntimeError if the block discards a lock or a write of its caller.
 
-    If the caller had only read, warn. An edit of a row that its session has lost then raises."""
+    If the caller had only read, warn. If it is a holder, an edit of a row that its session has lost then raises. Any
+    other caller has always lost its session here, and may add the row to its next one."""
     locking = {each.transaction for each in holders if each.waits}
     has_more_than_reads = {each: each in locking or each.has_changes() for each in current(libraries.ALL)}
     line = (
@@ -70,7 +71,8 @@ def noticing_rollback(terms: Terms, holders: list[Holder]) -> Iterator[None]:
             if is_loss:
                 raise RuntimeError(line)
             warn_once(line)
-            guards[transaction](line)
+            if holders:
+                guards[transaction](line)
 
 
 class _SeparateRun:
