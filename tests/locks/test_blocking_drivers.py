@@ -24,6 +24,8 @@ def test_no_call_yields_after_a_lock_or_write(venue, library, kind, options):
         assert worker("check", "hub_checks.yielding_calls", statement) == []
         worker("check", "hub_checks.stored_results_hit", statement)
         worker("check", "hub_checks.no_run_is_awaited", statement)
+    for name in "tagged", "listed":
+        assert f"{name}() shares no run under a blocking driver's lock" in worker.log.read_text()
     worker("check", "hub_checks.owner_sees_no_uncommitted_row", WRITE)
     assert "at_owner" in worker("check", "hub_checks.yielding_calls", READ)
 
