@@ -24,6 +24,8 @@ WRITES = ["edit_item", "edit_maker", "add_item", "remove_item"]
 CALLERS = {
     "no_transaction": [None],
     "has_read": [None],
+    "is_serializable": [None],
+    "bypasses": [None],
     "has_unflushed": ["add_item"],
     "has_written": WRITES,
     "has_locked": WRITES,

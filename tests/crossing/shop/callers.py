@@ -1,5 +1,6 @@
 """What a request does around its cached call. Each name of `scenes.CALLERS` takes a request and returns its answer."""
 
+import peerage
 from crossing.model import Request
 from crossing.shop import functions, settings
 from crossing.shop.functions import orm
@@ -14,6 +15,21 @@ def has_read(request: Request) -> list[dict]:
     with orm.transaction(request.commits) as db:
         _held_by_the_session = orm.get(db, orm.Maker, request.row)
         return call(db, request)
+
+
+def is_serializable(request: Request) -> list[dict]:
+    with orm.transaction(request.commits) as db:
+        if settings.CONFIGURATION.driver not in ("sqlite", "mariadb"):  # MariaDB's readers would deadlock with writers
+            orm.execute(db, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+        return call(db, request)
+
+
+def bypasses(request: Request) -> list[dict]:
+    with orm.no_transaction() as db, peerage.bypass():
+        maker = orm.get(db, orm.Maker, request.row)
+        answer = call(db, request)
+        maker.notes = str(maker.notes)  # an edit must not raise, even if an `around` has closed the session
+        return answer
 
 
 def has_unflushed(request: Request) -> list[dict]:

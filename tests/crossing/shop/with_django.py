@@ -144,6 +144,11 @@ def get(_db, table, pk: int):
     return table.objects.get(pk=pk)
 
 
+def execute(_db, statement: str) -> None:
+    with connection.cursor() as cursor:
+        cursor.execute(statement)
+
+
 def lock_shop(_db) -> Shop:
     shops = Shop.objects.filter(pk=shop_id())
     if connection.vendor == "sqlite":

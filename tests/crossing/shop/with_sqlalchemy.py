@@ -142,6 +142,10 @@ def get(db, table, pk: int):
     return done(db.get(table, pk))
 
 
+def execute(db, statement: str) -> None:
+    done(db.execute(sa.text(statement)))
+
+
 def lock_shop(db) -> Shop:
     if engine.name == "sqlite":
         done(db.execute(sa.text("BEGIN IMMEDIATE")))
