@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Callable, Container
 from typing import Any
 
@@ -52,9 +53,22 @@ def _note(subject: Session | Connection, *, is_serializable: bool) -> None:
         release(earlier)
 
 
-def _on_close(session: Session, /, *_: object, **__: object) -> None:
+@guarded
+def _on_close(session: Session) -> None:
     if _known and (known := _known.get(session)) is not None:
         known.is_closed = True
+
+
+def _noting_close(close: Callable[..., object]) -> Callable[..., object]:
+    """Wrap `Session.close`. SQLAlchemy's introspection reads the wrapper's own parameters, so it has no `*args`."""
+
+    @functools.wraps(close)
+    def watched(self: Session, **options: object) -> object:
+        result = close(self, **options)
+        _on_close(self)
+        return result
+
+    return watched
 
 
 def watch(patch: Changes, watched: Container[Dialect]) -> None:
@@ -72,9 +86,9 @@ def watch(patch: Changes, watched: Container[Dialect]) -> None:
 
     listeners: list[tuple[type, str, Callable[..., None]]] = [
         (Session, "__init__", on_session),
-        (Session, "close", _on_close),
         (Connection, "__init__", on_connection),
         (Connection, "execution_options", on_connection),
     ]
     for owner, name, listener in listeners:
         patch.wrap(owner, name, calling(after=guarded(listener)))
+    patch.wrap(Session, "close", _noting_close)
