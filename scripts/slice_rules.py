@@ -96,7 +96,10 @@ REMOVALS = {
     "3: the test of xmax": Removal(RETURNING, "AND peerage_old.xmax = {row}.xmin ", ""),
     "3: SQLAlchemy, the lock before a delete": Removal(KEY_LOOKUPS, "' FOR UPDATE'", "''"),
     "3: SQLAlchemy, no query in autocommit mode": Removal(
-        "sqlalchemy/written_rows.py", "executemany or has_autocommit_on(context.root_connection)", "executemany"
+        "sqlalchemy/written_rows.py",
+        "change.finish()",  # the keys must be reported here, because the invalidation follows the statement at once
+        "lookup = context.executemany and context.isdelete and lookup_for(context, sql, change, write.conditions); "
+        "lookup and lookup.before_delete(context); change.finish()",
     ),
     "3: SQLAlchemy, a missing row": Removal(KEY_LOOKUPS, "if len(found) == len(self.rows):", "if True:"),
     "3: SQLAlchemy, the tenant's table": Removal(KEY_LOOKUPS, "clauses.target", "change.table.name"),
