@@ -1,6 +1,7 @@
 """The code of docs/REST_FRAMEWORK.md, with the settings of the Django guide, serves two users rightly."""
 
-from rig import output_of
+import pytest
+from rig import output_of, releases
 from rig.manual import REST_RECIPE, ROOT, blocks
 from rig.servers import make_server, server_ports  # noqa: F401
 
@@ -109,8 +110,13 @@ print("right")
 """
 
 
-def test_two_users_get_their_own_pages_and_keep_their_hits(make_server, tmp_path):  # noqa: F811
-    views = "\n".join(source for _, source in blocks(REST_RECIPE, "python"))
+@pytest.mark.parametrize("release", [*releases.since(releases.V0_9), releases.PRESENT])
+def test_two_users_get_their_own_pages_and_keep_their_hits(release, make_server, tmp_path):  # noqa: F811
+    """The viewsets of an earlier release's recipe replace today's."""
+    pages = [REST_RECIPE]
+    if release != releases.PRESENT:
+        pages.append(releases.source(release) / "docs" / REST_RECIPE.name)
+    views = "\n".join(source for page in pages for _, source in blocks(page, "python"))
     _, guide = blocks(ROOT / "docs/DJANGO.md", "python")[0]
     (tmp_path / "settings.py").write_text(SETTINGS.format(port=make_server("postgresql").port) + guide)
     (tmp_path / "notes").mkdir()

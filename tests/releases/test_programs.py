@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from rig import clean_environment
+from rig.manual import REST_RECIPE
 from rig.releases import FIRST, PRESENT, PROTOCOL_1, since, source
 
 import peerage
@@ -21,6 +22,8 @@ VARIABLES = {"DJANGO_SETTINGS_MODULE": "documented", "DATABASE_URL": "sqlite://"
 def pages_of(release):
     """For each page with examples: (page, line, code) of each."""
     for page in [source(release) / "README.md", *sorted(source(release).glob("docs/*.md"))]:
+        if page.name == REST_RECIPE.name:  # it needs a site, so project/test_rest_recipe.py runs it
+            continue
         text = page.read_text()
         found = re.finditer(r"^```python\n(.*?)^```$", text, re.DOTALL | re.MULTILINE)
         if blocks := [(str(page), text.count("\n", 0, block.start()) + 1, block[1]) for block in found]:
