@@ -83,8 +83,11 @@ class Fleet:
             until(lambda: all(each("is_settled", workers) for each in self.processes), what="the fleet is unsettled")
 
     def serve(self, requests: list[Request]) -> None:
+        """Adapt requests to the limits of the manual, and send them."""
+        self.send([exemptions.within_limits(self, request) for request in requests])
+
+    def send(self, requests: list[Request]) -> None:
         """Send requests at the same time, and add their outcomes to `outcomes`."""
-        requests = [exemptions.within_limits(self, request) for request in requests]
         futures = [self.processes[each.process].ask("request", **dataclasses.asdict(each)) for each in requests]
         concurrent.futures.wait(futures, DEADLINE_S)
         hanging = []

@@ -11,6 +11,9 @@ from crossing.scenes import Scene
 
 # What a call may cost, as a multiple of its cost on the last release.
 LIMITS = {"runs": 1, "statements": 2, "stored bytes": 2}
+# These hear of another process's invalidation at no fixed time, so one process gets all requests. No write waits for a
+# guest, and a process without peers fetches invalidations from Redis after a miss, at most once a second.
+HEARING_LATE = ("guest", "redis_alone")
 
 
 def totals(fleet: Fleet) -> dict[str, int]:
@@ -30,10 +33,11 @@ def measure(fleet: Fleet, scenes: list[Scene]) -> Counter:
         if exemptions.applies(exemptions.MAY_COST_MORE, fleet, request):
             return  # it would also change the cost of later requests
         request = dataclasses.replace(request, delay_s=0, pause_s=0)
-        if fleet.configuration.process == "guest":  # when a guest hears of another's write is a matter of chance
+        request = exemptions.within_limits(fleet, request)
+        if fleet.configuration.process in HEARING_LATE:
             request = dataclasses.replace(request, process=0)
         before = totals(fleet)
-        fleet.serve([request])
+        fleet.send([request])
         after = totals(fleet)
         costs.update({(request.call, unit): after[unit] - before[unit] for unit in units})
         costs[request.function, "hits"] += after["runs"] == before["runs"]
