@@ -100,13 +100,13 @@ class OneHostFaults(Faults):
 
     def _log_in(self) -> None:
         """Set the sessions of all users, and read them often enough for the windows to show them."""
-        self.running[0]("call", "sessions", "set_many", dict.fromkeys(USERS, "in"))
+        self.running[0]("call", "logins", "set_many", dict.fromkeys(USERS, "in"))
         for worker in self.running.values():
-            worker("call", "sessions", "get_many", USERS)
+            worker("call", "logins", "get_many", USERS)
 
     def _log_out(self, workers: list[Worker]) -> None:
-        self.random.choice(workers)("call", "sessions", "delete_many", USERS)
-        self.outlived += sum(len(worker("call", "sessions", "get_many", USERS)) for worker in workers)
+        self.random.choice(workers)("call", "logins", "delete_many", USERS)
+        self.outlived += sum(len(worker("call", "logins", "get_many", USERS)) for worker in workers)
 
     def stall_with_logouts(self, period: Period) -> None:
         node = self.random.choice(NODES)

@@ -145,3 +145,18 @@ def test_no_miss_is_false_and_no_add_wrong_through_a_kill_a_reload_a_recovery_an
         backup("call", "sessions", "set", key, "in")
         assert reader("read", "get", key)[:2] == ["in", 0]
     assert logins.wrong == []
+
+
+@pytest.mark.quick
+def test_the_check_of_logins_reports_its_own_losses_but_not_the_clears_of_other_clients(workers):
+    fleet = settled(workers(2))
+    logins = Logins(seed=1, count=1)
+    logins.churn(fleet, 1, ["set"])
+    for cache in "pages", "sessions":  # the random clients of scripts/window_faults.py clear these
+        fleet[0]("call", cache, "clear")
+    logins.read_all(fleet)
+    assert logins.wrong == []
+
+    fleet[0]("call", "logins", "clear")
+    logins.read_all(fleet)
+    assert len(logins.wrong) == len(fleet)

@@ -4,7 +4,10 @@ import random
 
 
 class Logins:
-    """Knows each user's session, because no two calls overlap. `wrong` lists the answers that were not that session."""
+    """Knows each user's session, because no two calls overlap. `wrong` lists the answers that were not that session.
+
+    The sessions have a cache of their own, "logins", because other clients clear "sessions" at random.
+    """
 
     def __init__(self, seed, count=12):
         self.random = random.Random(seed)
@@ -27,24 +30,25 @@ class Logins:
     def read_all(self, workers):
         wanted = {user: session for user, session in self.sessions.items() if session}
         for worker in workers:
-            self._expect(wanted, worker("call", "sessions", "get_many", list(self.sessions)), worker, "get_many")
+            self._expect(wanted, worker("call", "logins", "get_many", list(self.sessions)), worker, "get_many")
 
     def _read(self, workers, user):
         for worker in self.random.sample(workers, len(workers)):
-            found = worker(*self.random.choice([("read", "get"), ("aread", "aget")]), user)[0]
+            command, method = self.random.choice([("call", "get"), ("acall", "aget")])
+            found = worker(command, "logins", method, user)
             self._expect(self.sessions[user], found, worker, f"get of {user}")
 
     def _write(self, worker, verb, user):
         self._made += 1
         old, new = self.sessions[user], self._made
         if verb == "delete":
-            worker("call", "sessions", "delete", user)
+            worker("call", "logins", "delete", user)
         elif verb == "load":
-            self._expect(old or new, worker("load", "sessions", user, new)[0], worker, f"load of {user}")
+            self._expect(old or new, worker("load", "logins", user, new)[0], worker, f"load of {user}")
         elif verb == "add":
-            self._expect(not old, worker("call", "sessions", "add", user, new), worker, f"add of {user}")
+            self._expect(not old, worker("call", "logins", "add", user, new), worker, f"add of {user}")
         else:
-            worker("call", "sessions", "set", user, new)
+            worker("call", "logins", "set", user, new)
         self.sessions[user] = {"delete": None, "set": new}.get(verb, old or new)
 
     def _expect(self, wanted, found, worker, what):

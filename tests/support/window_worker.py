@@ -12,6 +12,7 @@ from peer_worker import peers
 from rig.windows import windows_of
 
 sessions = write_worker.caches["sessions"]
+write_worker.caches["logins"] = peers.cache("logins", ttl="10h", copies=False)
 SYSTEM_CALLS = {"memfd_create": 319, "set_robust_list": 273, "recvmsg": 47, "fallocate": 285, "reboot": 169}  # x86-64
 VERDICTS = {"fail": 0x50000 | errno.EPERM, "kill": 0x80000000, "kill thread": 0, "trap": 0x30000}
 
@@ -32,6 +33,10 @@ def read(method, *arguments):
 
 async def aread(method, *arguments):
     return counted(counts(), await getattr(sessions, method)(*arguments))
+
+
+async def acall(cache, method, *arguments):
+    return await write_worker.call(cache, method, *arguments)
 
 
 def set_large(key, size):
@@ -88,6 +93,7 @@ def main():
         write_worker.load,
         read,
         aread,
+        acall,
         owners,
         child_has_windows,
         become_another_program,
