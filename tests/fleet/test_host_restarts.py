@@ -13,7 +13,7 @@ pytestmark = pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
 # The releases that write the files of hosts and spares, and those that read them.
 RELEASES = [(PRESENT, PRESENT), *((release, PRESENT) for release in since(V0_9)), (PRESENT, LAST)]
 PROGRAM = """
-import asyncio, os
+import asyncio, os, time
 import peer_worker
 from peer_worker import peers
 from peerage._listing import pages
@@ -32,6 +32,19 @@ stored, fresh, untouched, plain = define("stored"), define("fresh"), define("unt
 @views.cached
 async def awaited():
     return 1
+
+def expect_successors():
+    global expected
+    from peerage.processes._state import successors
+    successors.JOINING_S_MAX = 3600
+    successors._limit_s = lambda has_journal: 3600
+    expected = successors.Successors(peers._node.native, {}, os.getppid())
+
+def count_owners_at_leave(members):
+    while len(peers.members()) < members:
+        time.sleep(0.01)
+    expected.hand_off()
+    return sum(member.owns for member in peers.members())
 
 peer_worker.main({"eval": lambda code: eval(code)})
 """
@@ -125,6 +138,16 @@ def test_what_the_last_host_has_no_room_for_returns_unless_it_was_deleted(start,
     until(lambda: count(workers[0], "a") == 380)
     assert count(workers[0], "b") == count(workers[0], "c") == 0
     assert not list(tmp_path.glob("state*/*.spares"))
+
+
+def test_a_crowded_worker_stays_until_its_replacement_owns_keys(start):
+    old, *_ = settled(start(0, 0, 1))
+    old("eval", "sessions.set_many({str(n): 'x' * 2000 for n in range(800)})")
+    old("eval", "expect_successors()")
+    until(lambda: old("eval", "time.clock_gettime(time.CLOCK_BOOTTIME) > expected._since + 0.02"))  # a tick of /proc
+    owners = old.ask("eval", "count_owners_at_leave(members=4)")
+    start(0)
+    assert owners.result(DEADLINE_S) == 4
 
 
 def test_what_was_deleted_by_pattern_during_a_rollback_does_not_return(start, tmp_path):

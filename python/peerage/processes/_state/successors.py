@@ -1,7 +1,10 @@
-"""Lets a worker with a large cache hand its entries to the workers that replace it at a reload.
+"""Lets a worker with a large or crowded cache hand its entries to the workers that replace it at a reload.
 
 gunicorn stops the old workers as soon as it has forked the new ones. If the old ones left then, the new ones would have
 to recover the journal, and reads would wait for that. During a handoff, reads go on.
+
+uvicorn stops an old worker as soon as the new one serves, which is about a second before that owns keys. If several
+hosts reload together, few owners would be left meanwhile, and these would evict set values.
 
 No server tells a worker that it reloads. So a worker counts as replaced if its master has lately started a process.
 
@@ -30,6 +33,8 @@ from .heartbeat_keeper import KEPT_S_MAX
 
 LARGE_SETS = 50_000  # below both sizes a recovery takes a fraction of a second, less than a worker's boot
 LARGE_BYTES = 256 << 20
+CROWDED_SHARE = 0.25  # a cache that is emptier has room for the entries of three more workers
+JOINING_S_MAX = 2.0  # a member joins for at most 1.5 s, unless it hangs
 RECENT_S = 60.0  # a successor has started at most so long ago: this worker's last requests came in between
 BOOT_S_MAX = 30.0  # a successor that has not joined by this age is not waited for
 UNDECLARED_S = 3.0  # a new worker has this long after its start to show that it is a worker
@@ -48,25 +53,44 @@ class Successors:
         self._others: set[str] = set()  # the pids that are no successors, so that each poll need not read them all
 
     def hand_off(self) -> None:
-        """If the cache is large and this worker is being replaced, wait for the successors that boot, and then hand off
-        as long as that makes progress. The node's usual drain must follow."""
+        """Wait for the successors if this worker is being replaced. The node's usual drain must follow.
+
+        A large cache waits for those that boot, and is then handed off as long as that makes progress. A crowded one
+        waits only for those that are joining."""
         custody = Custody.of(self._native)
         stats = self._native.stats()
         is_large = custody.sets >= LARGE_SETS or stats["cache_bytes"] >= LARGE_BYTES
-        if not is_large or stats["journal_recovering"] or not self._ages(RECENT_S):
+        is_crowded = custody.sets > 0 and stats["cache_bytes"] >= CROWDED_SHARE * stats["cache_bytes_max"]
+        if not (is_large or is_crowded) or stats["journal_recovering"] or not self._ages(RECENT_S):
             return
         until = time.monotonic() + _limit_s(has_journal=custody.journal == JOURNAL_WHOLE)
-        while self._are_booting() and time.monotonic() < until:
+        while is_large and self._are_booting() and time.monotonic() < until:
             time.sleep(POLL_S)
-        self._native.hand_off(max(int((until - time.monotonic()) * 1000), 0))
+        joining_until = min(until, time.monotonic() + JOINING_S_MAX)
+        while is_crowded and self._would_burden_other_hosts() and time.monotonic() < joining_until:
+            time.sleep(POLL_S)
+        if is_large:
+            self._native.hand_off(max(int((until - time.monotonic()) * 1000), 0))
+
+    def _is_local(self, address: str) -> bool:
+        return address.rpartition(":")[0] == self._native.address().rpartition(":")[0]
+
+    def _would_burden_other_hosts(self) -> bool:
+        """Return whether this worker owns keys in a fleet of several hosts, and at least half of the workers that stay
+        on its host are still joining."""
+        workers = [each for each in self._native.members() if not (each.guest or each.observer or each.draining)]
+        local = [each for each in workers if self._is_local(each.address)]
+        if len(local) == len(workers) or not any(each.self and each.owns for each in local):
+            return False
+        joining = sum(each.joining for each in local)
+        return joining > 0 and 2 * joining >= len(local) - 1
 
     def _are_booting(self) -> bool:
         """Return whether some successors are no members yet, and can get a port of the range while this worker stays.
 
         A member does not tell its pid, so they are counted."""
         ages = [age for pid, age in self._ages(BOOT_S_MAX).items() if self._may_be_worker(pid, age)]
-        host = self._native.address().rpartition(":")[0] + ":"
-        local = [member for member in self._native.members() if member.address.startswith(host)]
+        local = [member for member in self._native.members() if self._is_local(member.address)]
         since_ms = (time.time() - max(ages, default=0)) * 1000
         joined = sum(
             member.started_ms >= since_ms and not (member.self or member.guest or member.observer) for member in local
