@@ -46,6 +46,9 @@ def pytest_ignore_collect(collection_path, config):
     chosen = parts.CHOICES.get(config.getoption("part"))
     if chosen and collection_path.match("test_*.py"):
         return None if any(parts.may_have_tests_of(part, collection_path) for part in chosen) else True
+    if chosen and (collection_path / "conftest.py").is_file():  # it may import what only other parts install
+        if all(pytest_ignore_collect(file, config) for file in collection_path.rglob("test_*.py")):
+            return True
     return None
 
 
