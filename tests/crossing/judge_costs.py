@@ -11,8 +11,8 @@ from crossing.scenes import Scene
 
 # What a call may cost, as a multiple of its cost on the last release.
 LIMITS = {"runs": 1, "statements": 2, "stored bytes": 2}
-# These hear of another process's invalidation at no fixed time, so one process gets all requests. No write waits for a
-# guest, and a process without peers fetches invalidations from Redis after a miss, at most once a second.
+# These kinds of processes hear of another's invalidation at no fixed time, so one process gets all requests. No write
+# waits for a guest, and a process without peers fetches invalidations from Redis after a miss, at most once a second.
 HEARING_LATE = ("guest", "redis_alone")
 
 

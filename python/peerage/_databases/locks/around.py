@@ -56,8 +56,8 @@ async def run(job: Job, holders: list[Holder], *, is_async: bool) -> Any:
 def noticing_rollback(terms: Terms, holders: list[Holder]) -> Iterator[None]:
     """Raise RuntimeError if the block discards a lock or a write of its caller.
 
-    If the caller had only read, warn. If it is a holder, an edit of a row that its session has lost then raises. Any
-    other caller has always lost its session here, and may add the row to its next one."""
+    If the caller had only read, warn. If the caller is also a holder, editing a row of the closed session then raises.
+    Any other caller may edit that row, and add it to a new session."""
     locking = {each.transaction for each in holders if each.waits}
     has_more_than_reads = {each: each in locking or each.has_changes() for each in current(libraries.ALL)}
     line = (

@@ -60,7 +60,9 @@ def _on_close(session: Session) -> None:
 
 
 def _noting_close(close: Callable[..., object]) -> Callable[..., object]:
-    """Wrap `Session.close`. SQLAlchemy's introspection reads the wrapper's own parameters, so it has no `*args`."""
+    """Wrap `Session.close`, so that the session is marked as closed.
+
+    The wrapper of `calling` does not fit here, because SQLAlchemy's introspection would see its `*args`."""
 
     @functools.wraps(close)
     def watched(self: Session, **options: object) -> object:

@@ -3,8 +3,8 @@
 gunicorn stops the old workers as soon as it has forked the new ones. If the old ones left then, the new ones would have
 to recover the journal, and reads would wait for that. During a handoff, reads go on.
 
-uvicorn stops an old worker as soon as the new one serves, which is about a second before that owns keys. If several
-hosts reload together, few owners would be left meanwhile, and these would evict set values.
+uvicorn stops an old worker as soon as the new worker serves, but the new worker owns keys only a second later. If
+several hosts reload together, the few remaining owners would have to evict set values.
 
 No server tells a worker that it reloads. So a worker counts as replaced if its master has lately started a process.
 
@@ -34,7 +34,7 @@ from .heartbeat_keeper import KEPT_S_MAX
 LARGE_SETS = 50_000  # below both sizes a recovery takes a fraction of a second, less than a worker's boot
 LARGE_BYTES = 256 << 20
 CROWDED_SHARE = 0.25  # a cache that is emptier has room for the entries of three more workers
-JOINING_S_MAX = 2.0  # a member joins for at most 1.5 s, unless it hangs
+JOINING_S_MAX = 2.0  # joining takes at most 1.5 s, unless the new worker hangs
 RECENT_S = 60.0  # a successor has started at most so long ago: this worker's last requests came in between
 BOOT_S_MAX = 30.0  # a successor that has not joined by this age is not waited for
 UNDECLARED_S = 3.0  # a new worker has this long after its start to show that it is a worker
@@ -55,8 +55,8 @@ class Successors:
     def hand_off(self) -> None:
         """Wait for the successors if this worker is being replaced. The node's usual drain must follow.
 
-        A large cache waits for those that boot, and is then handed off as long as that makes progress. A crowded one
-        waits only for those that are joining."""
+        With a large cache, wait for the successors that are booting, and then hand off as long as that makes progress.
+        With a crowded cache, wait only for the successors that are already joining."""
         custody = Custody.of(self._native)
         stats = self._native.stats()
         is_large = custody.sets >= LARGE_SETS or stats["cache_bytes"] >= LARGE_BYTES
