@@ -134,6 +134,13 @@ def test_a_list_with_unflushed_changes_shares_a_run_that_reads_other_tables(prin
     assert printed("-c", program) == ["runs", "runs", "0 0 0 1"]
 
 
+def test_a_caller_with_unflushed_changes_shares_only_an_exception_that_has_read_other_tables(printed):
+    program = CONCURRENT_CALLS.replace("tables=True", "tables=True, negative_ttl=60")
+    program = program.replace("return db.query(Sale).count()", "raise LookupError(db.query(Sale).count())")
+    program = program.replace("request(Sale()))", "request(Sale()), return_exceptions=True)")
+    assert printed("-c", program) == ["runs", "runs", "0 0 0 1"]
+
+
 def test_a_page_shows_the_edit_of_a_row_that_middleware_has_loaded(printed):
     shown = json.loads(*printed(Path(__file__).with_name("middleware_site.py")))
     assert shown == {name: ["old", "new"] for name in shown} | {"skipped": ["old", "old"], "unread": ["1", "1"]}

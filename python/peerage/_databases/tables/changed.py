@@ -5,7 +5,7 @@ from collections.abc import Hashable, Iterable, Mapping
 
 from ..._changes import Place
 from ..._isolation.calls import Origins
-from ..._native import Collector, Node
+from ..._native import Collector, Node, header_of
 from .invalidation import PREFIX, name_of
 
 
@@ -19,7 +19,10 @@ def without_readers(node: Node, tables: Iterable[str], places: Mapping[Hashable,
 
 def _may_have_read(node: Node, place: Place, origin: bytes, names: set[int]) -> bool:
     with contextlib.closing(Collector(node)) as used:
-        used.add_answer(node, *place, origin)
+        if header := header_of(origin):  # the whole origin of another run's exception has a flaw: its age is unknown
+            used.add_call(node, *place, b"", None, header)
+        else:
+            used.add_answer(node, *place, origin)
         return bool(used.flaws) or not names.isdisjoint(used.names())
 
 
