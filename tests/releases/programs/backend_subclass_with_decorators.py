@@ -32,11 +32,11 @@ class Json(PeerageCache):
         return super().set(key, json.dumps(value), *args, **kwargs)
 
     def get(self, key, default=None, version=None):
-        text = super().get(key, None, version)
-        return default if text is None else json.loads(text)
+        text = super().get(key, default, version)
+        return default if text is default else json.loads(text)
 
 
-cache.set_many({"a": [1]})
+cache.set_many({"a": (1,), "none": None})
 cache.set_many(data={"b": "2"})
 asyncio.run(cache.aset_many({"c": 3}))
 print([cache.get(key) for key in "abc"], cache.get_many(["a", "c", "d"]), cache.get_many(["b"]))

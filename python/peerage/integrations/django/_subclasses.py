@@ -4,8 +4,8 @@ A subclass may add its tenant in `get`, `set` and `add` alone, so no other verb 
 done its part when it calls `super()`. So a wrapper on the instance notes that a call comes from outside, and the verb
 of the base class then takes the detour. Any tracer or mock between the two gets the call as it was made.
 
-A decorator that changes the keys has done its part too. So has one that converts the values, unless the overrides are
-needed to add a tenant.
+A decorator that changes the keys has done its part too. So has one that converts the values as the overrides would,
+unless these are needed to add a tenant.
 """
 
 from __future__ import annotations
@@ -17,8 +17,9 @@ from contextvars import ContextVar
 from types import FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..._interruptions import expected, ignoring
+from ..._interruptions import expected
 from ..._warnings import warn_once
+from ._conversions import decodes_like_get, encodes_for_get
 from ._key_makers import changes_keys_in_get, member_of
 from ._verbs_through import BASIC, THROUGH, TWINS, Verb
 
@@ -70,7 +71,7 @@ def detour(backend: PeerageCache, name: str, args: tuple[Any, ...]) -> Verb | No
     has_new_keys = entry.keys is not None and args and entry.keys != _keys_in(args)
     if has_new_keys:
         return None
-    if entry.values and args and _are_converted(backend, entry.values, _values_in(name, args)):
+    if entry.values and args and encodes_for_get(backend, entry.values, _values_in(name, args)):
         _warn_of_skip(backend, name)
         return None
     if name == "get_many" and entry.keys is not None:
@@ -91,14 +92,6 @@ def _values_in(name: str, args: tuple[Any, ...]) -> list[object]:
     return list(args[1:2]) if name in ("aset", "aadd") else []
 
 
-def _are_converted(backend: PeerageCache, before: list[object], after: list[object]) -> bool:
-    """Return whether a decorator has converted values, and the overrides have nothing left to do."""
-    with ignoring(Exception):  # arrays can't be compared
-        if len(before) != len(after) or before == after:
-            return False
-    return not changes_keys_in_get(backend)
-
-
 def _get_and_note(found: dict[object, object], /, *args: Any, **kwargs: Any) -> Any:
     answer = THROUGH["get_many"][0](*args, **kwargs)
     found.update(answer)
@@ -110,7 +103,7 @@ def _decode_once(backend: PeerageCache, entry: _Entry, get_many: Verb) -> Any:
     try:
         answer = _entered_as(entry, get_many, False)()
         decoded = [answer.get(key, value) for key, value in entry.found.items() if isinstance(answer, Mapping)]
-        if not _are_converted(backend, list(entry.found.values()), decoded):
+        if not decodes_like_get(backend, list(entry.found.values()), decoded):
             return answer
     except expected(Exception):
         if not entry.found or changes_keys_in_get(backend):
