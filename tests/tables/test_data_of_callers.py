@@ -146,6 +146,12 @@ def test_a_page_shows_the_edit_of_a_row_that_middleware_has_loaded(printed):
     assert shown == {name: ["old", "new"] for name in shown} | {"skipped": ["old", "old"], "unread": ["1", "1"]}
 
 
+def test_a_page_varies_on_what_middleware_puts_on_a_row_and_the_logged_cure_restores_its_hits(printed):
+    site = Path(__file__).with_name("marked_rows_site.py")
+    assert "Keep each request's own values on the request" in "".join(printed(site, "row"))
+    assert printed(site, "request")[-1] == "2"
+
+
 def test_a_result_of_a_row_that_was_written_during_its_hit_is_not_shared(printed):
     assert printed("-c", COMMIT_IN_A_HIT) == ["1", "2"]
 

@@ -153,7 +153,10 @@ def _fix_for(first: InputName) -> str:
     if first.kind is InputKind.HEADER:
         return "Remove it from the response's Vary"
     if first.kind is InputKind.ROW_DATA:
-        return "If that changes no page, name the row's table in skip_tables"
+        return (
+            "Keep each request's own values on the request, and not on the row. If the row's data changes no page, "
+            "name its table in skip_tables"
+        )
     if first.kind in (InputKind.WHOLE_SOURCE, InputKind.META_WITHOUT_ADDRESS):
         return "Read the keys that count by their names"
     if first.kind is InputKind.CLIENT_HOST or first.attribute in ADDRESS:
