@@ -67,16 +67,22 @@ def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: b
         if driver.database != "postgresql" or not is_in_transaction:
             return read(rows)
         # Without a savepoint, an error such as a timeout would abort the application's transaction.
-        cursor.execute(f"SAVEPOINT {SAVEPOINT}")
+        _send(f"SAVEPOINT {SAVEPOINT}", driver)
         try:
             return read(rows)
         except Exception:
             with ignoring():  # a failure here or in the RELEASE must not hide the exception that came before it
-                cursor.execute(f"ROLLBACK TO SAVEPOINT {SAVEPOINT}")
+                _send(f"ROLLBACK TO SAVEPOINT {SAVEPOINT}", driver)
             raise
         finally:
             with ignoring():
-                cursor.execute(f"RELEASE SAVEPOINT {SAVEPOINT}")
+                _send(f"RELEASE SAVEPOINT {SAVEPOINT}", driver)
+
+
+def _send(statement: str, driver: Driver) -> None:
+    """Send a statement on a cursor of its own. In a pipeline, its late outcome would pass for the next query's."""
+    with contextlib.closing(driver.cursor()) as cursor:
+        cursor.execute(statement)
 
 
 def as_tuple(row: Iterable[object]) -> tuple[object, ...]:
