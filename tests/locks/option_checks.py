@@ -235,6 +235,38 @@ def around_may_close_what_is_committed():
     assert alone(sql, table.read) == 1
 
 
+@orm.cached(**AT_OWNER | {"around": contextlib.nullcontext})
+def leaving_open(text: str):
+    return sql(scoped, text)
+
+
+def around_leaves_no_session_open():
+    table = Spare()
+    with scoped_transaction() as db:
+        sql(db, LOCK)
+        connections = orm.engine.pool.checkedout()
+        assert leaving_open(table.read) == 0
+        leaving_open("SET LOCAL search_path = public")
+        with pytest.raises(RuntimeError, match="has not committed its writes"):
+            leaving_open(table.bump)
+        assert orm.engine.pool.checkedout() == connections
+
+
+def around_spares_a_session_that_all_threads_share():
+    with transaction() as db:
+        sharing.append(db)
+        sql(db, LOCK)
+        assert sql(db, "SELECT txid_current()") == shared_transaction() == sql(db, "SELECT txid_current()")
+
+
+sharing = []
+
+
+@orm.cached(**AT_OWNER | {"around": contextlib.nullcontext})
+def shared_transaction():
+    return sql(sharing.pop(), "SELECT txid_current()")
+
+
 def around_times_out_on_its_callers_lock():
     with pytest.raises(peerage.LoadTimeout, match="its caller's lock"), scoped_transaction() as db:
         sql(db, LOCK)

@@ -24,6 +24,8 @@ def test_the_options_under_a_lock(venue, library):
         worker("check", f"option_checks.{name}")
     if library != "django":
         worker("check", "option_checks.around_may_close_what_is_committed")
+        worker("check", "option_checks.around_leaves_no_session_open")
+        worker("check", "option_checks.around_spares_a_session_that_all_threads_share")
     if library == "async":
         assert [worker("check", "option_checks.responses_made", ignores) for ignores in (False, True)] == [3, 1]
 

@@ -97,3 +97,9 @@ def test_a_program_behaves_as_on_its_release(command, printed):
         broken = {answer.split(":")[0] for (answer, _), _ in breaks(first, later)}
         assert broken == (BROKEN_IN_0_4.get(program, set()) if release == V0_4 else set()), release
         assert [(old, new) for old, new in breaks(later, present) if old[0] == new[0]] == [], release
+
+
+def test_the_edit_that_is_refused_under_serializable_has_lost_an_update(printed):
+    command = "rows_saved_after_a_closing_around_when_serializable", "raced"
+    assert printed(BY_VERSION["0.9.0"], *command) == [("119", 0)]
+    assert printed(PRESENT, *command) == [("69", 0)]

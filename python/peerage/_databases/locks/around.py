@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from typing import Any, Protocol
 
 from ... import greenlets
-from ..._interruptions import expected
+from ..._interruptions import expected, ignoring
 from ..._native import LoadTimeout, chain, collecting
 from ..._warnings import warn_once
 from ...processes._connections import async_job_connections, job_connections
@@ -25,6 +25,8 @@ from .. import libraries
 from ..transactions.callers import current, invalidators
 from . import watchdog
 from .holders import Holder, StandIn, hold, release
+
+CURE = "To run it in its caller's transaction, replace at_owner= and around= by a with block in the function"
 
 _tasks: set[asyncio.Task[Any]] = set()  # a cancelled task must live until it has closed its connections
 
@@ -86,31 +88,43 @@ class _SeparateRun:
         self._context.run(collecting.set, collecting.get())
         self._context.run(chain.set, chain.get())
 
-    @contextlib.contextmanager
-    def _as_holder(self) -> Iterator[None]:
-        holder = hold(StandIn(self))
-        holder.blocks_hub = self.blocks_hub
+    async def _run_as_holder(self, *, is_async: bool) -> Any:
+        """Run the function, and close the sessions that it has opened and left in a transaction.
+
+        Their thread or task ends here, so they would keep their connections and locks until a garbage collection."""
+        stand_in = StandIn(self)
+        hold(stand_in).blocks_hub = self.blocks_hub
         try:
             with within_trace(self._trace):
-                yield
+                result = await self._job.acall() if is_async else self._job.call()
         finally:
-            release(holder.transaction)
+            release(stand_in)
+            left = [each for each in current(libraries.ALL) if each.has_session_newer_than(stand_in.number)]
+            loses_writes = any(each.has_changes() and (each.tables or each.unflushed_tables()) for each in left)
+            for each in left:
+                with ignoring():
+                    await each.close_session()
+        if loses_writes:
+            raise RuntimeError(
+                f"{self._job.terms.function_name} has not committed its writes. Because of around=, it has a database "
+                f"session of its own, which its caller can't commit. {CURE}"
+            )
+        return result
 
     def _call(self) -> Any:
-        with job_connections(keeps=False), self._as_holder():
-            return self._job.call()
+        with job_connections(keeps=False):
+            return greenlets.run_to_end(self._run_as_holder(is_async=False))
 
     async def _acall(self) -> Any:
         # Like a job that sets a tenant, this one must not borrow the thread of a WSGI request for its queries.
         async with async_job_connections(sets_tenant=True):
-            with self._as_holder():
-                return await self._job.acall()
+            return await self._run_as_holder(is_async=True)
 
     def _timeout_error(self) -> LoadTimeout:
         return LoadTimeout(
             f"{self._job.terms.function_name} has not finished within its load_timeout. Because of around=, it has a "
-            "database connection of its own, which may be waiting for its caller's lock, or for the pool. Write locked "
-            "rows in the caller, enlarge the pool, or raise load_timeout if the function is only slow"
+            f"database connection of its own, which may be waiting for its caller's lock, or for the pool. {CURE}. "
+            "If it is only slow, raise load_timeout"
         )
 
     def in_thread(self) -> Any:

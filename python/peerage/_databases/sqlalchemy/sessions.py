@@ -14,6 +14,7 @@ from sqlalchemy.orm.attributes import instance_state
 from sqlalchemy.util import ScopedRegistry
 
 from ..._interruptions import INTERRUPTIONS
+from ..transactions.transaction import numbers
 from ..weak_keys import WeakKeys
 
 if TYPE_CHECKING:
@@ -41,12 +42,20 @@ class SessionRecord:
     dialect = ""  # the database system of that statement, such as "sqlite"
     has_undated_rows = False  # whether the application has attached rows that were loaded at an unknown time
 
+    def __init__(self) -> None:
+        self.number = next(numbers)  # orders the session's first use among the transactions
+
 
 _records: WeakKeys[Session, SessionRecord] = WeakKeys()
 
 
 def record_of_session(session: Session) -> SessionRecord:
     return _records.get(session) or _records.setdefault(session, SessionRecord())
+
+
+def forget(session: Session) -> None:
+    """Let a closed session count as new at its next use."""
+    _records.pop(session, None)
 
 
 def at_transaction_end(listener: Callable[..., object]) -> Callable[..., None]:

@@ -23,7 +23,7 @@ from sqlalchemy.engine.default import DefaultExecutionContext
 from sqlalchemy.exc import SQLAlchemyError
 from sqlalchemy.orm import Session, SessionTransaction
 from sqlalchemy.pool import PoolProxiedConnection
-from sqlalchemy.util import await_only
+from sqlalchemy.util import await_only, greenlet_spawn
 
 from ..._interruptions import INTERRUPTIONS, ignoring, is_interruption
 from ..._isolation.moments import Moments
@@ -179,6 +179,19 @@ class Tracked(Transaction):
 
         session = self._session()
         return functools.partial(refuse_edits, [] if session is None else session.identity_map.all_states())
+
+    def has_session_newer_than(self, number: int) -> bool:
+        session = self._session()
+        return session is not None and record_of_session(session).number > number
+
+    async def close_session(self) -> None:
+        if (session := self._session()) is None:
+            return
+        if self.is_async:
+            await greenlet_spawn(session.close)
+        else:
+            session.close()
+        sessions.forget(session)  # a registry may give it to the next thread with the same id
 
     def last_added(self) -> object:
         return sessions.last_added(self._session())

@@ -158,6 +158,13 @@ class Transaction:
         """Return a function that makes edits of the session's present rows raise its text, while they are detached."""
         return lambda _: None
 
+    def has_session_newer_than(self, number: int) -> bool:
+        """Return whether this transaction belongs to a session that was first used after that serial number."""
+        return False
+
+    async def close_session(self) -> None:
+        """Close this transaction's session. Only that of an async driver suspends."""
+
     def last_added(self) -> object:
         """Return an object that stands for the last row that was added and is not flushed yet, or None."""
         return None
