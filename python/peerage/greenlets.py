@@ -30,9 +30,9 @@ READ = 1        # an event of gevent's loops
 T = TypeVar("T")
 
 _main_hub: Any = None
-_is_hub_held = contextvars.ContextVar("peerage.is_hub_held", default=False)      # see `holding_hub`
-# Each of these returns whether the caller has a lock on which another greenlet could block the whole thread.
-lock_tests: list[Callable[[], bool]] = []
+# `holding_hub` and `releasing_hub` set this. If it is None, the caller's locks decide.
+_is_hub_held: contextvars.ContextVar[bool | None] = contextvars.ContextVar("peerage.is_hub_held", default=None)
+lock_finders: list[Callable[[], list[Callable[[], bool]]]] = []     # see `blocking_locks`
 
 
 def refuse() -> None:
@@ -97,11 +97,18 @@ def main_frame() -> FrameType | None:
     return None if first is None else first.gr_frame
 
 
+def blocking_locks() -> list[Callable[[], bool]]:
+    """Return the caller's locks on which another greenlet could block the thread. Each tells whether it is still held."""
+    return [lock for find in lock_finders for lock in find()]
+
+
 def is_hub_held() -> bool:
     """Return whether the caller's waits for the node let no other greenlet run. It must then wait for nobody's run."""
-    if not (lock_tests and are_used()):
+    if not (lock_finders and are_used()):
         return False
-    return _is_hub_held.get() or (any(has_lock() for has_lock in lock_tests) and in_main_hub())
+    if (is_held := _is_hub_held.get()) is not None:
+        return is_held
+    return bool(blocking_locks()) and in_main_hub()
 
 
 def run_blocking(function: Callable[..., T], *arguments: Any) -> T:
@@ -119,12 +126,17 @@ def run_yielding(function: Callable[..., T], *arguments: Any) -> T:
 
 def holding_hub(holds: bool) -> contextlib.AbstractContextManager[None]:
     """Return a context manager. If it `holds`, a wait for the node in its block lets no other greenlet run."""
-    return _hold_hub() if holds else contextlib.nullcontext()
+    return _set_hub_held(True) if holds else contextlib.nullcontext()
+
+
+def releasing_hub() -> contextlib.AbstractContextManager[None]:
+    """Return a context manager in whose block a wait for the node lets other greenlets run, even under a lock."""
+    return _set_hub_held(False)
 
 
 @contextlib.contextmanager
-def _hold_hub() -> Iterator[None]:
-    token = _is_hub_held.set(True)
+def _set_hub_held(is_held: bool) -> Iterator[None]:
+    token = _is_hub_held.set(is_held)
     try:
         yield
     finally:

@@ -7,6 +7,8 @@ import gevent
 import gevent.event
 from box_office import autocommit, orm, peerage, ran, runs, sql, transaction
 
+from peerage._loading.locked_runs import SLOW_S
+
 READ = "SELECT n FROM concert WHERE id = 1"
 KEYS = 16  # so that each worker owns some
 numbers = itertools.count()
@@ -32,6 +34,11 @@ def listed(keys, db):
     return compute({key: key for key in keys})
 
 
+@orm.cached(tables=True, ignore_locks=True)
+def waived(db, key):
+    return compute(key)
+
+
 @values.cached(ttl="1h", at_owner=True)
 def at_owner(key):
     with autocommit() as db:
@@ -43,6 +50,7 @@ LOADS = {
     "listed": lambda key: listed([key], None)[key],
     "get_or_load": lambda key: values.get_or_load(str(key), lambda: compute(key), ttl="1h"),
 }
+SHARED = LOADS | {"waived": lambda key: waived(None, key)}
 CALLS = LOADS | {
     "at_owner": at_owner,
     "get": lambda key: values.get(str(key)),
@@ -103,6 +111,64 @@ def no_run_is_awaited(statement):
             assert load(key) == key
         gate.set()
         assert slow.get() == key
+
+
+def begin_holders(name, key, statement):
+    """Let three greenlets make one call after the statement. Whoever runs the function waits at the gate."""
+    calling = []
+
+    def request():
+        with after(statement):
+            calling.append(1)
+            return SHARED[name](key)
+
+    runs.clear()
+    gate.clear()
+    slow_greenlets.clear()
+    slow_greenlets.update(gevent.spawn(request) for _ in range(3))
+    while len(calling) < len(slow_greenlets):
+        gevent.sleep(0.001)
+
+
+def end_holders(key):
+    """Open the gate, and return the number of runs."""
+    gevent.sleep(SLOW_S * 1.5)
+    gate.set()
+    assert {each.get() for each in slow_greenlets} == {key}
+    return len(runs)
+
+
+def holders_share_a_run(statement):
+    for name, key in zip(itertools.cycle(SHARED), new_keys()):
+        begin_holders(name, key, statement)
+        assert end_holders(key) == 1, name
+
+
+def other_runs_release_no_hub(statement):
+    key = next(numbers)
+    begin_holders("tagged", key, statement)
+    assert yielding_calls(statement) == []
+    with after(statement):
+        other = gevent.spawn(int)
+        assert all(waived(None, each) == each for each in new_keys())
+        assert not other.ready()
+    end_holders(key)
+
+
+def a_run_that_has_committed_is_not_awaited(statement):
+    def request():
+        with after(statement) as db:
+            return values.get_or_load("committing", lambda: db.commit() or compute(1), ttl="1h")
+
+    runs.clear()
+    gate.clear()
+    slow = gevent.spawn(request)
+    slow_greenlets.add(slow)
+    while not runs:
+        gevent.sleep(0.001)
+    assert request() == 1
+    gate.set()
+    assert slow.get() == 1
 
 
 def owner_sees_no_uncommitted_row(write):

@@ -27,7 +27,8 @@ sql/locks.py says what takes a lock, and `connection.py` follows that for each c
    function (`witnesses.py`).
 9. Under gevent, no other greenlet runs during an announcement or a holder's lookup, unless the driver is cooperative.
    That greenlet could wait for the holder's lock, and block the whole thread (`cooperation.py`).
-   The same goes for any cache call after a lock or write that peerage has seen, so such a call waits for nobody's run.
+   The same goes for any cache call after a lock or write that peerage has seen. Such a call waits only for a run of
+   this process that has itself yielded under a lock (`_loading/locked_runs.py`).
 10. For a caller that has only locked rows, a function with `around` runs on a thread or task of its own, which is a
     holder too. For other holders it runs in place, and raises if it has discarded their locks or writes (`around.py`).
     If its wait for a lock blocks gevent's hub, a thread cancels that statement at the timeout (`watchdog.py`).

@@ -34,8 +34,8 @@ def locks_of(node: Node, calls: Calls, outer: Run | None) -> CallerLocks | None:
     if not found:
         return None
     is_waived = waivers.is_waived(calls.terms, outer)
-    # A writer shares no run in any case, so it keeps the reuse of its own results. Rule 9 is never waived.
-    if is_waived and not any(each.transaction.tables or each.blocks_hub for each in found):
+    # A writer shares no run in any case, so it keeps the reuse of its own results.
+    if is_waived and not any(each.transaction.tables for each in found):
         return None
     return CallerLocks(node, calls, found, is_waived=is_waived)
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import functools
 import weakref
+from collections.abc import Callable
 from typing import Any
 
 from ... import _native, greenlets
@@ -111,7 +113,7 @@ def _has_blocking_lock(transaction: Transaction) -> bool:
     """Return whether a greenlet that waits for this transaction's locks would stop all others (rule 9)."""
     holder = holders.get(transaction)
     has_locked = transaction.has_locked_in_greenlet or (holder is not None and holder.blocks_hub)
-    if not (has_locked and transaction.is_open() and transaction.is_in_reach()):
+    if not (has_locked and transaction.is_open()):
         return False
     driver = transaction.driver()
     if driver is None:
@@ -120,5 +122,10 @@ def _has_blocking_lock(transaction: Transaction) -> bool:
     return driver.is_inside() is not False and not is_cooperative(driver.connection)
 
 
-greenlets.lock_tests.append(lambda: any(map(_has_blocking_lock, entered.get())))
+def _find_blocking_locks() -> list[Callable[[], bool]]:
+    locks = [functools.partial(_has_blocking_lock, each) for each in entered.get() if each.is_in_reach()]
+    return [is_held for is_held in locks if is_held()]
+
+
+greenlets.lock_finders.append(_find_blocking_locks)
 _native.detour_within(holders, unflushed, entered, present_request)
