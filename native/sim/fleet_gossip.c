@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "core/replication/overstaying.h"
 #include "core/replication/tier.h"
 #include "sim/fleet_files.h"
 #include "sim/fleet_roster.h"
@@ -11,13 +12,15 @@
 
 #define STALL_NOTICED_MS 2500u  /* a node notices a stall of this length, as in shell/loop/loop.c */
 #define DRAIN_POLL_MS 2u
+#define OVERSTAY_POLL_MS 50u      /* as in warm_restart.py */
 #define SWEEP_EVERY_MS 1000u
 #define SWEEP_STEPS 64u
 
 struct fleet_gossip {
     struct sim sim;
     uint64_t sweep_ms;
-    uint32_t stalled, draining;
+    uint32_t stalled, draining, overstaying;
+    uint64_t duty_ms[FLEET_NODES_MAX];      /* when an overstaying node next looks at its duty */
     uint64_t stalled_ms[FLEET_NODES_MAX], wakes_ms[FLEET_NODES_MAX], leaves_ms[FLEET_NODES_MAX];
 };
 
@@ -135,8 +138,11 @@ uint64_t fleet_unheard_step_ms(struct fleet *f, unsigned i)
     return has_read_files ? 0 : min_u64(f->stations[i].unheard_ms, f->stations[i].set_back_ms);
 }
 
+void fleet_overstay(struct fleet *f, uint32_t nodes) { f->gossip->overstaying |= nodes; }
+
 void fleet_shut_down(struct fleet *f, uint32_t nodes)
 {
+    f->gossip->overstaying &= ~nodes;
     f->gossip->draining |= nodes;
     FLEET_EACH(i, nodes) {
         f->gossip->leaves_ms[i] = f->now_ms + DRAIN_MS_MAX;
@@ -149,6 +155,7 @@ static void end_nodes(struct fleet *f, uint32_t nodes, void (*how)(struct sim *,
 {
     f->gossip->stalled &= ~nodes;
     f->gossip->draining &= ~nodes;
+    f->gossip->overstaying &= ~nodes;
     FLEET_EACH(i, nodes) {
         how(&f->gossip->sim, i);
         fleet_kill(f, i);
@@ -226,6 +233,14 @@ static void sweep(struct fleet *f)
     }
 }
 
+static void follow_duty(struct fleet *f, unsigned i)
+{
+    bool drains = overstaying_duty_of(node_replication(fleet_node(f, i))) == OVERSTAYING_DRAINS;
+
+    f->gossip->duty_ms[i] = f->now_ms + OVERSTAY_POLL_MS;
+    sim_announce_stop(&f->gossip->sim, i, drains ? SWIM_OVERSTAYS | SWIM_DRAINING : SWIM_OVERSTAYS);
+}
+
 uint64_t fleet_gossip_tick(struct fleet *f)
 {
     struct fleet_gossip *g = f->gossip;
@@ -242,6 +257,10 @@ uint64_t fleet_gossip_tick(struct fleet *f)
             abort();
     }
     g->sim.now_us = last_us;
+    FLEET_EACH(i, g->overstaying & ~g->stalled) {
+        if (g->duty_ms[i] <= f->now_ms)
+            follow_duty(f, i);
+    }
     FLEET_EACH(i, g->draining & ~g->stalled) {
         bool is_drained = g->leaves_ms[i] <= f->now_ms ||
                           (!fleet_flights(f, i) && (fleet_handed_off(f, i) || fleet_files_lacks_heir(f, i)));
@@ -252,7 +271,7 @@ uint64_t fleet_gossip_tick(struct fleet *f)
     }
     if (g->sweep_ms <= f->now_ms)
         sweep(f);
-    return min_u64(g->draining ? f->now_ms + DRAIN_POLL_MS : NEVER_MS,
+    return min_u64(g->draining || g->overstaying ? f->now_ms + DRAIN_POLL_MS : NEVER_MS,
                    g->sim.heap_count ? g->sim.heap[0].at_us / 1000 : NEVER_MS);
 }
 

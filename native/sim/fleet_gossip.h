@@ -21,6 +21,8 @@ void fleet_boot_guests(struct fleet *, uint32_t nodes);
 void fleet_boot_keeping_zones(struct fleet *, uint32_t nodes);
 /* Set the zone that a node has from its next start on. */
 void fleet_set_zone(struct fleet *, unsigned node, uint32_t zone);
+/* Let nodes overstay until they are shut down or killed (replication/overstaying.h). They save no files. */
+void fleet_overstay(struct fleet *, uint32_t nodes);
 /* Shut nodes down gracefully: they drain, then leave. */
 void fleet_shut_down(struct fleet *, uint32_t nodes);
 /* Kill these nodes. Their hosts stay, and refuse connections to them. */

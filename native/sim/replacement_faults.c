@@ -1,5 +1,5 @@
-/* The faults of write_chaos.h in which workers are replaced on a bad network: over a slow link, or during a long
- * partition. */
+/* The faults of write_chaos.h in which workers are replaced with difficulty: over a slow link, during a long
+ * partition, or beside requests that don't end. */
 #include "sim/write_faults.h"
 
 #define RESULT_BYTES 30000u
@@ -88,8 +88,29 @@ static void long_replace(struct write_run *r, struct fault_period *p)
     clients_work(r, is_early ? LONG_MS_MIN - SHORT_MS_MAX : RUN_REPAIR_MS);
 }
 
+/* Let some workers overstay while all others stop and start again. Some of those may overstay first, too. */
+static void open_requests(struct write_run *r, struct fault_period *p)
+{
+    uint32_t busy = 1 + run_below(r, everybody(r) - 1);
+    uint32_t others = everybody(r) & ~busy;
+
+    p->sides[0] = busy;
+    FLEET_EACH(i, busy | run_below(r, everybody(r) + 1)) {
+        fleet_overstay(r->fleet, 1u << i);
+        clients_work(r, run_below(r, 500));
+    }
+    clients_work(r, short_ms(r));
+    faults_shut_down(r, others & run_below(r, everybody(r) + 1));
+    faults_shut_down(r, others & running(r));
+    clients_work(r, run_below(r, 5000));
+    fleet_boot(r->fleet, others);
+    clients_work(r, RUN_REPAIR_MS);
+    faults_shut_down(r, busy);
+}
+
 const struct fault_kind replacement_faults[] = {
     {"slow-link", LEVEL_CALM, NEEDS_NETWORK, slow_link},
     {"long-replace", LEVEL_SPLIT, NEEDS_NETWORK, long_replace},
+    {"open-requests", LEVEL_CALM, NEEDS_NETWORK, open_requests},
 };
 const unsigned replacement_fault_count = ARRAY_COUNT(replacement_faults);

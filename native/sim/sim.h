@@ -145,6 +145,7 @@ void sim_crash(struct sim *, uint32_t node);       /* its process ends without a
 void sim_vanish(struct sim *, uint32_t node);      /* the same, but its host is gone as well */
 void sim_set_roster(struct sim *, uint32_t node, const struct addr *, size_t count);
 void sim_drain(struct sim *, uint32_t node);
+void sim_announce_stop(struct sim *, uint32_t node, uint16_t flags);    /* SWIM_DRAINING, SWIM_OVERSTAYS or both */
 void sim_leave(struct sim *, uint32_t node);
 void sim_stall(struct sim *, uint32_t node, uint64_t for_ms);
 void sim_stall_host(struct sim *, uint32_t host, uint64_t for_ms);

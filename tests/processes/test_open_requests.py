@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from rig import Process, try_fetch, until
 from rig.hosts import Hosts, why_not
+from rig.releases import PRESENT, V0_9, built
 
 from peerage.processes._pipes import peek
 
@@ -46,7 +47,7 @@ def command_of(kind):
 
 
 class Site:
-    """Runs a server with one worker on each host."""
+    """Runs a server on each host."""
 
     def __init__(self, hosts, env, folder, stack):
         self._hosts = hosts
@@ -59,16 +60,21 @@ class Site:
     def folder(self, host):
         return self._folder / str(host)
 
-    def start(self, kind, hosts):
+    def start(self, kind, hosts, owners=None, release=PRESENT, **settings):
+        """Start the servers of these hosts, and wait for so many `owners`, by default one for each."""
+        if release != PRESENT:
+            settings["PYTHONPATH"] = str(built(release) / "python")
+            settings["AT_IMPORT"] = f"assert peerage.__file__.startswith('{built(release)}')"
         for host in hosts:
             folder = self.folder(host)
             folder.mkdir(exist_ok=True)
             address = self._hosts.address(host)
             env = self._env | {"PEER_LISTEN": address, "PEER_ADVERTISE_ADDR": address, "PEER_STATE_DIR": "state"}
+            env |= settings
             command = self._hosts.command(host, *command_of(kind))
             server = Process(command, env | {"HOME": str(folder)}, folder / "log", cwd=folder, start_new_session=True)
             self.servers[host] = self._stack.enter_context(server)
-        until(lambda: all(self.get(host, "/owners") == len(hosts) for host in hosts))
+        until(lambda: all(self.get(host, "/owners") == (owners or len(hosts)) for host in hosts))
 
     def get(self, host, path):
         answer = until(lambda: self._hub.submit(try_fetch, PORT, path, host=self._hosts.address(host)).result())
@@ -85,6 +91,24 @@ class Site:
             self.open(host, "/stream")
         for host in hosts:
             self.servers[host].terminate()
+
+    def hand_off(self, host, heir, owners=1):
+        """Stop a host beside an open request, and wait until it owns no keys."""
+        self.stop([host])
+        until(lambda: self.get(heir, "/owners") == owners)
+
+    def await_handoff_to(self, heir):
+        until(lambda: self.get(heir, "/draining") == 1 and self.get(heir, "/owners") == 1)
+
+    def await_half_time(self, host):
+        until(lambda: list(self.folder(host).glob("state/*.hosts")))
+
+    def saved(self, host):
+        return [*self.folder(host).glob("state/*.snapshot"), *self.folder(host).glob("state/*.guests.journal")]
+
+    def end_stream(self, host):
+        (self.folder(host) / "end").touch()
+        self.servers[host].wait(60)
 
     def use_cache_in_stream(self, host):
         (self.folder(host) / "go").touch()
@@ -137,17 +161,95 @@ def test_a_stop_of_all_hosts_loses_nothing(site, kind):
     assert site.get(1, f"/check/0/{2 * KEYS}") == [0, 0]
 
 
-def test_a_request_that_outlasts_the_other_hosts_keeps_its_writes(site):
+@pytest.mark.parametrize("state_dir", ["state", ""])
+def test_a_request_that_outlasts_the_other_hosts_gets_no_wrong_answer(site, state_dir):
+    site.start("sync", range(2), PEER_STATE_DIR=state_dir)
+    site.get(0, f"/fill/0/{KEYS}")
+    site.hand_off(0, heir=1)
+    (site.folder(0) / "watch").touch()
+    until(lambda: not (site.folder(0) / "watch").exists())
+    site.servers[1].shut_down()
+    assert site.use_cache_in_stream(0) == "[0, 0] loaded"
+    assert (site.folder(0) / "wrong").read_text() == "0"
+
+    site.start("sync", [2], PEER_STATE_DIR=state_dir)
+    site.await_handoff_to(2)
+    until(lambda: not site.saved(0))
+    site.kill([0])
+    assert site.get(2, f"/check/0/{2 * KEYS}") == [0, 0]
+
+
+@pytest.mark.parametrize("is_killed", [True, False])
+def test_a_logout_of_the_last_request_is_undone_by_no_file_of_another_host(site, is_killed):
     site.start("sync", range(2))
     site.get(0, f"/fill/0/{KEYS}")
-    site.stop([0])
-    until(lambda: site.get(1, "/owners") == 1)
+    site.get(0, "/login")
+    site.hand_off(0, heir=1)
     site.servers[1].shut_down()
-    until(lambda: list(site.folder(0).glob("state/*.snapshot")))
-    site.use_cache_in_stream(0)
-    site.kill([0])
+    assert site.use_cache_in_stream(0) == "[0, 0] loaded"
+    if is_killed:
+        site.kill([0])
+    else:
+        site.end_stream(0)
+    assert not site.saved(1)
     site.start("sync", range(2))
     assert site.get(1, f"/check/0/{2 * KEYS}") == [0, 0]
+    assert site.get(1, "/user") is None
+
+
+def test_values_that_are_handed_back_need_no_further_snapshot(site):
+    only_one_snapshot = """
+from peerage.processes._state.step_back import StepBack
+keep_snapshot = StepBack.keep_snapshot
+StepBack.keep_snapshot = lambda self, taken: keep_snapshot(self, 0)
+"""
+    site.start("sync", range(2), owners=4, WEB_CONCURRENCY="2", AT_IMPORT=AT_IMPORT + only_one_snapshot)
+    site.open(0, "/stream")
+    site.hand_off(0, heir=1, owners=2)
+    site.get(1, f"/fill/0/{KEYS}")
+    site.servers[1].shut_down()
+    site.kill([0])
+    site.start("sync", [0])
+    assert site.get(0, f"/check/0/{KEYS}") == [0, 0]
+
+
+def test_a_request_outlasts_a_host_of_an_earlier_release(site):
+    site.start("sync", [2], release=V0_9)
+    site.start("sync", range(2), owners=3)
+    site.get(0, f"/fill/0/{KEYS}")
+    site.stop(range(2))
+    site.await_half_time(0)
+    site.await_half_time(1)
+    until(lambda: site.get(2, "/owners") <= 2)
+    site.servers[2].shut_down()
+    assert site.use_cache_in_stream(0) == "[0, 0] loaded"
+    assert site.use_cache_in_stream(1) == "[0, 0] loaded"
+
+
+def test_a_scale_down_to_a_host_of_an_earlier_release_loses_nothing(site):
+    site.start("sync", [2], release=V0_9)
+    site.start("sync", range(2), owners=3)
+    site.get(0, f"/fill/0/{KEYS}")
+    site.hand_off(1, heir=2, owners=2)
+    site.stop([0])
+    site.await_half_time(0)
+    site.kill(range(2))
+    assert site.get(2, f"/check/0/{KEYS}") == [0, 0]
+
+
+def test_a_request_outlasts_a_reload_and_a_stop_of_the_only_host(site):
+    settings = {"PEERS": "", "PEER_JOURNAL": "false"}
+    site.start("sync", [0], **settings)
+    site.get(0, f"/fill/0/{KEYS}")
+    site.open(0, "/stream")
+    os.kill(site.servers[0].pid, signal.SIGHUP)
+    site.await_handoff_to(0)
+    os.killpg(site.servers[0].pid, signal.SIGTERM)
+    until(lambda: "Worker exiting" in (site.folder(0) / "log").read_text() and site.saved(0))
+    assert site.use_cache_in_stream(0) == "[0, 0] loaded"
+    site.end_stream(0)
+    site.start("sync", [0], **settings)
+    assert site.get(0, f"/check/0/{2 * KEYS}") == [0, 0]
 
 
 def test_a_worker_that_is_blocked_in_c_notices_its_stop(site):

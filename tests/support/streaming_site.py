@@ -1,6 +1,7 @@
 """Adds requests that never end to the application `restarting.site`.
 
-/stream waits for the file `go`, uses the cache, and writes its findings to `found`. /query blocks in C."""
+/stream waits for the file `go`, uses the cache, and writes its findings to `found`. It ends at the file `end`.
+The file `watch` makes it use the cache while it waits. /query blocks in C."""
 
 import asyncio
 import os
@@ -12,6 +13,7 @@ from restarting import site
 import peerage
 
 KEYS = 200
+SESSIONS = site.CACHES[1]
 
 
 def owners():
@@ -21,12 +23,34 @@ def owners():
 
 
 site.ACTIONS["owners"] = owners
+site.ACTIONS["draining"] = lambda: sum(member.draining for member in peerage.get_peers().members())
+site.ACTIONS["login"] = lambda: bool(SESSIONS.set("user", 1))
+site.ACTIONS["user"] = lambda: SESSIONS.get("user")
+
+
+def watch():
+    """Read and count until the file `go` exists. Write the number of wrong answers to `wrong`."""
+    wrong = 0
+    count = 0
+    SESSIONS.set("count", count)
+    Path("watch").unlink()
+    while not Path("go").exists():
+        count += 1
+        wrong += sum(site.check(0, 10))
+        wrong += SESSIONS.incr("count") != count
+        time.sleep(0.002)
+    Path("wrong").write_text(str(wrong))
 
 
 def next_event():
+    if Path("end").exists():
+        return None
+    if Path("watch").exists():
+        watch()
     if Path("go").exists() and not Path("found").exists():
         found = site.check(0, KEYS)
         site.fill(KEYS, 2 * KEYS)
+        SESSIONS.delete("user")
         Path("found").write_text(f"{found} {site.CACHES[0].get_or_load('late', lambda: 'loaded')}")
     time.sleep(0.1)
     return b"data: tick\n\n"

@@ -117,7 +117,7 @@ bool member_update_put(struct writer *out, const struct member_update *u)
     put_u64(&w, u->m.node_id);
     put_u64(&w, u->m.started_ms);
     put_u64(&w, u->m.version);
-    put_u8(&w, u->m.flags);
+    put_u8(&w, (uint8_t)u->m.flags);
     put_u8(&w, u->m.speaks_min);
     put_u8(&w, u->m.speaks_max);
     if (u->m.state >= SWIM_DEAD)
@@ -128,6 +128,8 @@ bool member_update_put(struct writer *out, const struct member_update *u)
     }
     if (u->m.zone)
         put_u32(&w, u->m.zone);
+    if (u->m.flags & SWIM_OVERSTAYS)
+        put_u8(&w, SWIM_OVERSTAYS >> 8);
     assert(!w.failed);
     if (writer_room(out) < writer_bytes(&w) + 1)
         return false;
@@ -169,6 +171,8 @@ bool member_update_take(struct reader *r, struct member_update *u)
     }
     if (bits & BITS_ZONE)
         u->m.zone = take_u32(&in);
+    if (reader_left(&in) && take_u8(&in) & SWIM_OVERSTAYS >> 8)
+        u->m.flags |= SWIM_OVERSTAYS;
     if (in.failed || u->m.addr.port == 0 || u->m.node_id == 0
         || (u->m.state == SWIM_SUSPECT && u->accuser_count == 0)) {
         r->failed = true;

@@ -54,7 +54,7 @@ static void end_joining_if_due(struct swim *s)
     if (s->now_ms < joining_end_ms(s))
         return;
     s->joining_until_ms = NEVER_MS;
-    swim_renew(s, self_of(s)->flags & (uint8_t)~SWIM_JOINING);
+    swim_renew(s, self_of(s)->flags & (uint16_t)~SWIM_JOINING);
     swim_tell_at_once(s, MEMBER_SELF);      /* it owns from now on: nobody else shall load */
     if (s->phase == SWIM_PHASE_JOINING)
         swim_set_phase(s, SWIM_PHASE_READY);

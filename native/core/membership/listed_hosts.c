@@ -20,8 +20,11 @@ void listed_hosts_name_entry(struct swim *s, size_t entry, struct span name)
 
 /* Reading the member table. */
 
-/* A worker with an endless request hands off, and is then killed by its server. That is a graceful stop too. */
-static bool was_killed_leaving(const struct member *m) { return m->state == SWIM_DEAD && m->flags & SWIM_DRAINING; }
+/* A worker with an endless request hands off or saves, and is then killed by its server. That is graceful too. */
+static bool was_killed_leaving(const struct member *m)
+{
+    return m->state == SWIM_DEAD && m->flags & (SWIM_DRAINING | SWIM_OVERSTAYS);
+}
 
 enum departure listed_hosts_departure(const struct member *m)
 {

@@ -28,7 +28,7 @@ static void become_self(struct swim *s, const struct member *next)
     gossip_queue(&s->gossip, MEMBER_SELF);
 }
 
-void swim_renew(struct swim *s, uint8_t flags)
+void swim_renew(struct swim *s, uint16_t flags)
 {
     struct member next = *self_of(s);
     next.flags = flags;
@@ -368,6 +368,18 @@ static void merge_zone(struct swim *s, uint32_t i, uint32_t zone)
     s->out->news |= SWIM_NEWS_MEMBERS;
 }
 
+/* Releases up to 0.9.0 pass records on without SWIM_OVERSTAYS, so any update of the same version may supply it. */
+static void merge_overstaying(struct swim *s, uint32_t i, struct member *update)
+{
+    struct member *m = members_at(&s->members, i);
+    update->flags |= m->flags & SWIM_OVERSTAYS;
+    if (!(update->flags & ~m->flags & SWIM_OVERSTAYS) || !member_is_live(m))
+        return;
+    m->flags |= SWIM_OVERSTAYS;
+    gossip_queue(&s->gossip, i);
+    s->out->news |= SWIM_NEWS_MEMBERS;
+}
+
 void swim_merge(struct swim *s, const struct member_update *u, struct sender *from)
 {
     if (s->phase == SWIM_PHASE_GONE)
@@ -406,6 +418,8 @@ void swim_merge(struct swim *s, const struct member_update *u, struct sender *fr
     struct member_update it = *u;
     if (same_start && m->zone)
         it.m.zone = m->zone;
+    if (newer == 0)
+        merge_overstaying(s, i, &it.m);
     if (same_start && it.m.state == SWIM_DEAD && member_is_live(m)
         && (from->table || it.age_s >= NEWS_S_MAX)) {
         it.m.state = SWIM_SUSPECT;

@@ -644,16 +644,16 @@ void swim_leave(struct swim *s, uint64_t now_ms, struct swim_out *out)
     swim_set_due(s);
 }
 
-void swim_set_flags(struct swim *s, uint64_t now_ms, uint8_t mask, uint8_t flags,
+void swim_set_flags(struct swim *s, uint64_t now_ms, uint16_t mask, uint16_t flags,
                     struct swim_out *out)
 {
-    uint8_t old = self_of(s)->flags;
-    mask &= (uint8_t)~SWIM_JOINING;
-    uint8_t now = (uint8_t)((old & ~mask) | (flags & mask));
+    uint16_t old = self_of(s)->flags;
+    mask &= (uint16_t)~SWIM_JOINING;
+    uint16_t now = (uint16_t)((old & ~mask) | (flags & mask));
     if (!swim_begin(s, now_ms, out) || now == old)
         return;
     swim_renew(s, now);
-    if ((now & ~old & SWIM_DRAINING) || ((now ^ old) & SWIM_GUEST))
+    if ((now ^ old) & (SWIM_DRAINING | SWIM_GUEST | SWIM_OVERSTAYS))
         swim_tell_at_once(s, MEMBER_SELF);
     if ((now & SWIM_DRAINING) && s->phase != SWIM_PHASE_DISCOVERING)
         swim_set_phase(s, SWIM_PHASE_DRAINING);

@@ -181,7 +181,7 @@ static inline struct member *self_of(const struct swim *s)
 }
 
 /* An observer's tombstone only keeps an old page from bringing the observer back. */
-static inline uint64_t swim_tombstone_ms(const struct swim *s, uint8_t flags)
+static inline uint64_t swim_tombstone_ms(const struct swim *s, uint16_t flags)
 {
     return flags & SWIM_OBSERVER ? DEAD_OBSERVER_KEPT_MS : s->p.dead_member_kept_ms;
 }
@@ -221,7 +221,7 @@ void swim_merge(struct swim *, const struct member_update *, struct sender *);
 void swim_accuse(struct swim *, uint32_t i);
 void swim_declare_dead(struct swim *, uint32_t i);
 void swim_remove(struct swim *, uint32_t i);                /* a tombstone */
-void swim_renew(struct swim *, uint8_t flags);              /* our flags, under a new version */
+void swim_renew(struct swim *, uint16_t flags);             /* our flags, under a new version */
 void swim_set_phase(struct swim *, enum swim_phase);
 
 /* silent_hosts.c */

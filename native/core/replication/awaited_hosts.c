@@ -15,6 +15,7 @@
 static uint64_t wall_ms(const struct replication *r) { return r->wall_ahead_ms + r->now_ms; }
 static bool is_worker(const struct listed_member *m) { return !m->guest && !m->observer; }
 static bool is_owner(const struct listed_member *m) { return !m->guest && m->candidate; }
+static bool is_overstaying_owner(const struct listed_member *m) { return m->overstays && m->candidate; }
 
 static bool has_member(const struct member_list *list, const struct known_host *h, bool (*counts)(const struct listed_member *))
 {
@@ -48,6 +49,8 @@ static void note_presence(struct replication *r, struct known_host *h)
     if (h->state == HOST_PRESENT)
         h->left_ms = r->now_ms;
     h->state = has_member(r->view->list, h, is_worker) ? HOST_PRESENT : HOST_AWAY;
+    if (h->state == HOST_PRESENT)
+        h->keeps_snapshot = has_member(r->view->list, h, is_overstaying_owner);
 }
 
 void awaited_hosts_follow(struct replication *r)
@@ -178,12 +181,13 @@ void awaited_hosts_tick(struct replication *r)
 /* Return whether the host may have files that the fleet needs after a restart.
  *
  * Any present or awaited host may, except a container. A host that has left has handed its entries over. It counts
- * only if it left recently and may have saved spares: values for which the other hosts lacked room (restarts.h). */
+ * only if it left recently and may have saved spares: values for which the other hosts lacked room (restarts.h).
+ * It also counts if it was killed instead, while it kept a snapshot (overstaying.h). */
 static bool may_have_files(const struct replication *r, const struct known_host *h)
 {
     bool has_just_left = h->left_ms && r->now_ms < h->left_ms + r->config.horizon_ms;
 
-    return !h->is_container && (h->state != HOST_AWAY || (has_just_left && shortage_has_spares(r)));
+    return !h->is_container && (h->state != HOST_AWAY || (has_just_left && (shortage_has_spares(r) || h->keeps_snapshot)));
 }
 
 static unsigned count_with_files(struct replication *r)

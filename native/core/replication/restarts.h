@@ -64,6 +64,9 @@ bool spares_exist(const struct replication *);
 /* Export the next page of spares. Returns NULL if the cursor is `done`, or memory is short. Imported spares are
  * freed as they are exported, so export only once, after the node has left. */
 struct blob *spares_export(struct replication *, struct export_cursor *, uint64_t now_ms);
+/* Let a drained node that stays a member drop the values that it has kept for spares_export. No write updates them, so
+ * they must be gone if it owns keys again. */
+void spares_release(struct replication *);
 /* Keep a page that was exported `elapsed_ms` ago until its values have been offered. Returns false if it is malformed,
  * or memory is short. */
 bool spares_import(struct replication *, struct span page, uint64_t elapsed_ms, uint64_t now_ms);

@@ -103,6 +103,12 @@ struct blob *spares_export(struct replication *r, struct export_cursor *cursor, 
     return page_take(&out);
 }
 
+void spares_release(struct replication *r)
+{
+    r->spares.has_crowded_heir = false;
+    partners_due(r, r->now_ms);
+}
+
 bool spares_import(struct replication *r, struct span bytes, uint64_t elapsed_ms, uint64_t now_ms)
 {
     struct reader in = reader_of(bytes);

@@ -13,6 +13,10 @@ bool drain_to_owners(struct peerage *p, uint32_t drain_ms);
  * drain_to_owners must follow. */
 void drain_while_progressing(struct peerage *p, uint32_t ms_max);
 
+/* Announce that this node overstays (replication/overstaying.h). With `drain_ms`, hand its entries off, and wait at
+ * most so long while that is its duty. With 0, own keys. Returns whether others have the entries. */
+bool drain_overstaying(struct peerage *p, uint32_t drain_ms);
+
 /* Hand this node's entries off to workers, or to guests if no worker stays. This is for a node that will write no
  * snapshot. */
 void drain_to_anybody(struct peerage *p, uint32_t drain_ms);

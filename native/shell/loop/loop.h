@@ -72,7 +72,7 @@ int loop_start(struct peerage *, char line[PEERAGE_LINE_MAX]);
 /* Leave, end all connections and waits, join the thread, free. */
 void loop_stop(struct peerage *);
 /* Let the loop thread change what this node says of itself. False: out of memory. */
-bool loop_set_flag(struct peerage *, enum swim_flags, bool is_set);
+bool loop_set_flags(struct peerage *, uint16_t mask, uint16_t flags);
 
 /* Everything below is for the loop thread alone. */
 

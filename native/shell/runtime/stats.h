@@ -35,6 +35,7 @@ struct custody {
     uint64_t writes_stranded, sets;     /* of a guest, which no worker has; set values that it holds */
     bool is_cut_off;                    /* as in replication_stats */
     bool awaits_hosts;                  /* hosts are awaited (replication/restarts.h), and this node lacks no files */
+    int overstaying_duty;               /* enum overstaying_duty */
 };
 struct custody stats_custody(struct peerage *);
 

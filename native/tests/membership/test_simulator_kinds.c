@@ -232,7 +232,7 @@ static void more_news_than_gossip_carries(void **state)
             sim_leave(&sim, node);
         } else {
             struct swim *s = sim.nodes[node].swim;
-            uint8_t unused = 1, flags = swim_self(s)->flags ^ unused;
+            uint16_t unused = 1, flags = swim_self(s)->flags ^ unused;
             swim_set_flags(s, sim_now_ms(&sim), unused, flags, &sim.out);
             swim_out_reset(&sim.out);
         }

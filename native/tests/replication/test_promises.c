@@ -101,10 +101,11 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
     }
 }
 
-static void the_promises_hold_when_workers_are_replaced_on_a_bad_network(void **state)
+static void the_promises_hold_when_workers_are_hard_to_replace(void **state)
 {
     (void)state;
     assert_true(write_chaos(1, SEEDS_OF(10u), &(struct write_options){.fault = "slow-link", .out = stdout}));
+    assert_true(write_chaos(1, SEEDS_OF(10u), &(struct write_options){.fault = "open-requests", .out = stdout}));
     assert_true(write_chaos(1, SEEDS_OF(30u), &(struct write_options){.fault = "long-replace", .out = stdout}));
 }
 
@@ -245,7 +246,7 @@ int main(void)
         cmocka_unit_test(the_promises_hold_in_rare_schedules),
         cmocka_unit_test(the_promises_hold_in_rare_overlaps),
         cmocka_unit_test(the_promises_hold_in_rare_courses_of_one_fault),
-        cmocka_unit_test(the_promises_hold_when_workers_are_replaced_on_a_bad_network),
+        cmocka_unit_test(the_promises_hold_when_workers_are_hard_to_replace),
         cmocka_unit_test(a_result_without_an_owner_outlasts_the_warning_of_a_recovery),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
         cmocka_unit_test(the_simulator_notices_each_missing_rule_for_torn_writes),

@@ -150,6 +150,49 @@ static void nobody_awaits_a_host_that_has_handed_everything_off(void **state)
     fleet_free(f);
 }
 
+static void an_overstaying_host_is_awaited_only_if_it_was_killed_as_an_owner(void **state)
+{
+    (void)state;
+    for (int is_owner = 0; is_owner < 2; is_owner++) {
+        struct fleet *f = three_hosts();
+        fleet_overstay(f, is_owner ? ALL : HOST(0) | HOST(1));
+        fleet_run(f, 2000);
+        fleet_crash(f, HOST(0) | HOST(1));
+        fleet_run(f, 30000);
+        stop(f, HOST(2));
+        start(f, HOST(2));
+        const struct fleet_ask *read = fleet_ask(f, 4, key_of(1), 0, 0, 0);
+        fleet_run(f, 1000);
+        assert_int_equal(read->done, !is_owner);
+        fleet_run(f, START_WAIT_MS);
+        fleet_free(f);
+    }
+}
+
+static void no_spare_returns_when_an_overstaying_worker_owns_keys_again(void **state)
+{
+    struct fleet *f = three_hosts();
+
+    (void)state;
+    log_all_in(f, 0, TTL_MS);
+    stop(f, HOST(1));
+    fleet_overstay(f, HOST(0));
+    fleet_run(f, 2000);
+    FLEET_EACH(i, HOST(0)) {
+        assert_true(spares_exist(node_replication(fleet_node(f, i))));
+        spares_release(node_replication(fleet_node(f, i)));
+    }
+    for (unsigned k = 0; k < SESSIONS; k++) {
+        fleet_delete(f, 4, key_of(k));
+        fleet_run(f, 5);
+    }
+    fleet_run(f, 3 * HORIZON_OF_TEST_MS);
+    fleet_overstay(f, HOST(2));
+    fleet_run(f, 2000);
+    assert_int_equal(count_sessions(f, 0), 0);
+    fleet_free(f);
+}
+
 /* Store more results at a node than it can hold, and return how many set values it has evicted so far. */
 static uint64_t flood(struct fleet *f, unsigned node)
 {
@@ -311,6 +354,8 @@ int main(void)
         cmocka_unit_test(each_rule_is_needed),
         cmocka_unit_test(a_host_that_stays_down_is_awaited_for_twenty_seconds_but_not_by_functions),
         cmocka_unit_test(nobody_awaits_a_host_that_has_handed_everything_off),
+        cmocka_unit_test(an_overstaying_host_is_awaited_only_if_it_was_killed_as_an_owner),
+        cmocka_unit_test(no_spare_returns_when_an_overstaying_worker_owns_keys_again),
         cmocka_unit_test(set_values_go_last_also_at_a_new_worker_until_the_horizon),
         cmocka_unit_test(spares_return_to_a_host_that_has_kept_running),
         cmocka_unit_test(spares_are_kept_for_a_host_that_is_late),

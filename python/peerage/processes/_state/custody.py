@@ -7,6 +7,7 @@ from typing import NamedTuple
 from ... import _native
 
 JOURNAL_OFF, JOURNAL_WHOLE, JOURNAL_FILLING = range(3)  # enum journal_state
+OVERSTAYING_DRAINS, OVERSTAYING_OWNS, OVERSTAYING_SAVES = range(3)  # enum overstaying_duty
 
 
 class Custody(NamedTuple):
@@ -22,6 +23,7 @@ class Custody(NamedTuple):
     sets: int
     is_cut_off: bool
     awaits_hosts: bool
+    overstaying_duty: int
 
     @classmethod
     def of(cls, native: _native.Node) -> Custody:

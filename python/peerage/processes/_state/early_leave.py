@@ -1,38 +1,22 @@
-"""Hands off the entries of a stopping worker whose requests don't end.
+"""Protects the entries of a stopping worker whose requests don't end.
 
 A server closes a worker's node after the last request. With an open download or event stream, the worker is killed
-before that. So when half of the graceful timeout has passed, the worker drains as at a close, but keeps its node open:
-its requests then ask the other workers. If there are none, it stays an owner, and keeps a snapshot. That last owner
-also outwaits the workers that have drained, because their requests would otherwise read outdated values.
+before that. So when half of the graceful timeout has passed, the worker *overstays*: it drains while another worker
+stays, and otherwise owns keys and keeps them in files. native/core/replication/overstaying.h has the argument.
 """
 
 from __future__ import annotations
 
 import logging
-import time
 
 from ... import _native
-from .._shutdown import shutdown
-from .custody import JOURNAL_WHOLE, Custody
+from .custody import JOURNAL_WHOLE, OVERSTAYING_DRAINS, OVERSTAYING_SAVES, Custody
 from .host_files import HostFiles
 from .last_worker import warn_if_last
 from .snapshot_files import SnapshotFiles
 from .step_back import StepBack
 
 log = logging.getLogger("peerage")
-
-HEAD_START_S_MAX = 1.5  # workers that were told to stop together notice that within a second
-POLL_S = 0.05
-
-
-def serve_drained_workers(native: _native.Node, until: float) -> None:
-    """Wait while workers that have drained depend on this one as the last owner, at most `until` a monotonic time."""
-    while time.monotonic() < until and not shutdown.is_forced():
-        workers = [member for member in native.members() if not (member.guest or member.observer)]
-        is_last_owner = [member.self for member in workers if member.owns] == [True]
-        if not is_last_owner or not any(member.draining for member in workers):
-            return
-        time.sleep(POLL_S)
 
 
 class EarlyLeave:
@@ -47,43 +31,52 @@ class EarlyLeave:
         self._host_files = host_files
         self._volatile = volatile
         self._drain_ms = max(int(left_s * 1000 / 3), 1)
-        self._head_start_ends = time.monotonic() + min(left_s / 3, HEAD_START_S_MAX)
-        self._has_begun = False
-        self._has_drained = False
-        self._has_handed_off = False
+        self._duty: int | None = None
+        self._needs_snapshot = False
+        self._taken = 0  # how many entries others have handed to this worker
+        self._taken_at_rest = 0  # the same, when it was last equal in two calls
+        self._epoch = 0  # of the members in the saved list of hosts
         if host_files:
             host_files.save_hosts()
 
     def is_needed(self) -> bool:
         """Return whether there is anything to do. While the journal has the set values, a kill loses none."""
-        return self._has_begun or Custody.of(self._native).journal != JOURNAL_WHOLE
+        return self._duty is not None or Custody.of(self._native).journal != JOURNAL_WHOLE
 
     def go_on(self, step_back: StepBack) -> None:
-        """Hand off if another worker can take the keys, and else save a snapshot.
+        """Hand off if another worker stays, and else own keys and save them.
 
-        Call it often, because the others may be leaving too."""
-        if not self._has_begun:
-            self._has_begun = True
+        Call it often, because a closing worker waits until this one takes its keys."""
+        if self._duty is None:
             log.info("This worker is still busy after half of its graceful timeout: it hands its entries off")
-        heirs = [each.address for each in self._native.members() if each.owns and not (each.guest or each.self)]
-        if heirs and not self._has_drained:
-            if self._lets_others_go_first(heirs):
-                return
-            self._drain()
-        if heirs and self._has_handed_off:  # once they have left too, the open requests write to this node again
-            return
-        step_back.keep_snapshot(Custody.of(self._native).pushes_taken)
-        if self._volatile:
-            warn_if_last(self._native, self._volatile)
+        while (custody := Custody.of(self._native)).overstaying_duty != self._duty:
+            self._duty = custody.overstaying_duty
+            if self._duty == OVERSTAYING_DRAINS:
+                self._drain(step_back)
+            else:
+                self._own_keys(step_back)
+        if custody.pushes_taken == self._taken:
+            self._taken_at_rest = self._taken
+        self._taken = custody.pushes_taken
+        if self._needs_snapshot:  # during a handoff the log suffices, and further snapshots would slow it down
+            step_back.keep_snapshot(self._taken_at_rest)
+        if self._host_files and custody.heir_epoch not in (0, self._epoch):
+            self._epoch = custody.heir_epoch
+            self._host_files.save_hosts()
+        if self._volatile and self._duty == OVERSTAYING_SAVES and custody.sets:
+            warn_if_last(self._native, self._volatile, owners_stay=False)
             self._volatile = None
 
-    def _lets_others_go_first(self, heirs: list[str]) -> bool:
-        """Return whether this is the one worker that waits a little. If all drained at the same moment, no owner would
-        be left for the open requests."""
-        return self._native.address() < min(heirs) and time.monotonic() < self._head_start_ends
-
-    def _drain(self) -> None:
-        self._has_drained = True
-        self._has_handed_off = self._native.drain(self._drain_ms)
+    def _drain(self, step_back: StepBack) -> None:
+        self._needs_snapshot = not self._native.overstay(self._drain_ms)
         if self._host_files:
             self._host_files.save_spares()
+        self._native.release_spares()
+        if not self._needs_snapshot:
+            step_back.discard_files()
+
+    def _own_keys(self, step_back: StepBack) -> None:
+        if self._duty == OVERSTAYING_SAVES:
+            self._needs_snapshot = True
+            step_back.begin_log()
+        self._native.overstay(0)

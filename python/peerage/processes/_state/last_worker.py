@@ -14,12 +14,14 @@ log = logging.getLogger("peerage")
 LOST = "No worker stays, and PEER_STATE_DIR is unset: this worker's set values (%d) are lost%s"
 
 
-def warn_if_last(native: _native.Node, files: SnapshotFiles) -> None:
+def warn_if_last(native: _native.Node, files: SnapshotFiles, *, owners_stay: bool = True) -> None:
     """Warn if no member stays to keep this worker's set values. Call it after the handoff.
 
     `files` count only while their master lives. Without a master, guests take over."""
     sets = Custody.of(native).sets
     staying = [member for member in native.members() if not (member.self or member.draining or member.observer)]
+    if not owners_stay:
+        staying = [member for member in staying if not member.owns]
     has_successor = any(not (member.guest and files.master) for member in staying)
     if not sets or has_successor:
         return

@@ -26,7 +26,7 @@ from .._servers.base import Heartbeat
 from .._shortage import as_engine_error, is_shortage
 from .._shutdown import shutdown
 from .custody import JOURNAL_FILLING, JOURNAL_OFF, JOURNAL_WHOLE, Custody
-from .early_leave import HEAD_START_S_MAX, EarlyLeave, serve_drained_workers
+from .early_leave import EarlyLeave
 from .heartbeat_keeper import HeartbeatKeeper
 from .host_files import HostFiles
 from .journal_folder import JournalFolder
@@ -78,7 +78,7 @@ class WarmRestart:
         self._site: ApplicationSite | None = None
         self._keeper = HeartbeatKeeper(native)
         self._step_back: StepBack | None = None  # while the state is STEPPED_BACK
-        self._stop_noticed_at: float | None = None
+        self._has_noticed_stop = False
         self._closing = greenlets.Wakeup()
         self._early_leave: EarlyLeave | None = None  # once half of the graceful timeout has passed
         self._successors: Successors | None = None  # of a worker that has a master
@@ -336,16 +336,16 @@ class WarmRestart:
     def _notice_stop(self) -> None:
         """Start the clock of the graceful timeout, if the server has told this worker to stop."""
         process = self._role.process
-        if self._stop_noticed_at or self._role.is_guest or process.kind != "worker" or process.in_development:
+        if self._has_noticed_stop or self._role.is_guest or process.kind != "worker" or process.in_development:
             return
         if self._is_used and shutdown.is_stopping():
             with contextlib.suppress(RuntimeError):  # no more threads
                 greenlets.start_thread("early-leave", self._leave_early, shutdown.grace.timeout / 2)
-                self._stop_noticed_at = time.monotonic()
+                self._has_noticed_stop = True
 
     def _leave_early(self, half_s: float) -> None:
         """Wait for half of the graceful timeout, and then protect the entries until the node closes."""
-        pause_s = _early_leave_delay()
+        pause_s = max(half_s - TICK_S, half_s / 2)
         while not self._closing.wait(pause_s):
             pause_s = STEP_BACK_POLL_S
             with self._lock:
@@ -358,15 +358,6 @@ class WarmRestart:
                 if self._early_leave.is_needed():
                     self._early_leave.go_on(self._stepped_back())
 
-    def _outwait_early_leavers(self) -> None:
-        """Stay for the open requests of the workers that were told to stop together with this one.
-
-        A worker does so only if its own early leave is due, whose snapshot makes it safe to be killed meanwhile."""
-        noticed_at = self._stop_noticed_at
-        if noticed_at and time.monotonic() > noticed_at + _early_leave_delay() - HEAD_START_S_MAX:
-            with self._keeper.kept():
-                serve_drained_workers(self._native, noticed_at + shutdown.grace.seconds)
-
     # -- saving ----------------------------------------------------------------------------------
 
     def close(self, drain_ms: int) -> None:
@@ -374,9 +365,7 @@ class WarmRestart:
         try:
             if self.stranded and self._role.is_guest and drain_ms and self._state is not State.STOPPED:
                 self.stranded.await_handoff()
-            if drain_ms and self._state is not State.STOPPED:
-                self._outwait_early_leavers()
-        finally:  # also if a signal ends those waits
+        finally:  # also if a signal ends that wait
             try:
                 with self._keeper.kept():
                     self._close(drain_ms)
@@ -402,7 +391,7 @@ class WarmRestart:
                 self._native.close(drain_ms)
                 return
             with signals_deferred():
-                if self._host_files and not self._early_leave:
+                if self._host_files:
                     self._host_files.save_hosts()
                 if self._successors and state is State.RUNNING and drain_ms >= DRAIN_S_MAX * 1000:
                     self._successors.hand_off()
@@ -412,6 +401,8 @@ class WarmRestart:
                     warn_if_last(self._native, places[0])
                 if is_kept:
                     self._pass_journal_on(places[0])
+                    if self._early_leave and self._step_back:
+                        self._step_back.discard_files()
                 elif writable and not any(map(os.path.exists, self._borrowed)):
                     self._save(writable, until)
                 if self._host_files and writable:
@@ -466,12 +457,6 @@ class WarmRestart:
                     )
                 return
         log.warning("No snapshot was written, so this worker's entries are lost: %s", "; ".join(problems))
-
-
-def _early_leave_delay() -> float:
-    """Return the seconds from noticing a stop until half of the graceful timeout has passed."""
-    half_s = shutdown.grace.timeout / 2
-    return max(half_s - TICK_S, half_s / 2)
 
 
 def _ms_left(until: float) -> int:
