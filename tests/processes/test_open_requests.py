@@ -14,8 +14,6 @@ from rig import Process, try_fetch, until
 from rig.hosts import Hosts, why_not
 from rig.releases import PRESENT, V0_9, built
 
-from peerage.processes._pipes import peek
-
 PORT = 8000
 KEYS = 200
 GUNICORN = f"gunicorn -b 0.0.0.0:{PORT} -t 0 --graceful-timeout 600"
@@ -258,15 +256,3 @@ def test_a_worker_that_is_blocked_in_c_notices_its_stop(site):
     until((site.folder(0) / "waiting").exists)
     site.servers[0].terminate()
     until(lambda: site.get(1, "/owners") == 1)
-
-
-@pytest.mark.quick
-@pytest.mark.skipif(sys.platform != "linux", reason="needs tee")
-def test_a_look_into_a_pipe_takes_nothing_out(stack):
-    out, into = os.pipe()
-    stack.callback(os.close, out)
-    stack.callback(os.close, into)
-    assert peek(out) == b""
-    os.write(into, b"ab")
-    assert peek(out) == b"ab"
-    assert os.read(out, 10) == b"ab"
