@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import functools
 import pickle
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any
 
+from .._interruptions import ignoring
 from .._keys.rows.models import model_of
 from .._warnings import warn_once
 from .lost_columns import has_lost_column, lacking_columns
@@ -37,6 +39,8 @@ class Origin:
 
 # It is set while a call with `session=` stores its result.
 origin: contextvars.ContextVar[Origin | None] = contextvars.ContextVar("peerage.origin", default=None)
+# Inside `together`: a function that completes the rows of all results, once.
+_complete_list: contextvars.ContextVar[Callable[[], None] | None] = contextvars.ContextVar("peerage.list", default=None)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -55,9 +59,12 @@ def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callab
         if flaw := _flaw_of(state, named):
             warn_once(f"A result of {function_name} is not stored, because it holds a {state.class_.__name__} {flaw}")
             return None
-    if named is None and (partial := [state for state in states if lacking_columns(state) and state.persistent]):
+    if named is None and any(map(_is_partial, states)):
         from .completion import completed
 
+        if complete_list := _complete_list.get():
+            complete_list()
+        partial = list(filter(_is_partial, states))
         with completed(partial):
             if failed := next(filter(lacking_columns, partial), None):
                 warn_once(
@@ -76,6 +83,29 @@ def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callab
     if states:
         return _check_of({state.class_ for state in states}) + pickled
     return pickled
+
+
+@contextlib.contextmanager
+def together(results: list[Any]) -> Iterator[None]:
+    """Let the first of these results whose rows lack columns load those of all, so that they share their queries."""
+    waiting = list(results)
+
+    def complete() -> None:
+        from .completion import completed
+
+        states: set[Any] = set()
+        while waiting:
+            with ignoring(Exception):  # a result that can't be pickled is reported in its turn
+                states.update(row._sa_instance_state for row in rows_in(waiting.pop()))
+        stack.enter_context(completed([state for state in states if _is_partial(state) and not _flaw_of(state, None)]))
+
+    with contextlib.ExitStack() as stack:
+        stack.callback(_complete_list.reset, _complete_list.set(complete))
+        yield
+
+
+def _is_partial(state: Any) -> bool:
+    return bool(lacking_columns(state) and state.persistent)
 
 
 def _flaw_of(state: Any, named: Origin | None) -> str:
