@@ -100,7 +100,7 @@ class _SeparateRun:
         finally:
             release(stand_in)
             left = [each for each in current(libraries.ALL) if each.has_session_newer_than(stand_in.number)]
-            loses_writes = any(each.has_changes() and (each.tables or each.unflushed_tables()) for each in left)
+            loses_writes = any(each.has_unsaved_rows() for each in left)
             for each in left:
                 with ignoring():
                     await each.close_session()

@@ -163,6 +163,12 @@ class Tracked(Transaction):
     def has_written(self) -> bool:
         return self.writes > 0 or any(count_unflushed(self._session()))
 
+    def has_unsaved_rows(self) -> bool:
+        session = self._session()
+        if session is not None and (session.new or session.deleted or any(map(session.is_modified, session.dirty))):
+            return True
+        return super().has_unsaved_rows()
+
     def unflushed_tables(self) -> frozenset[str]:
         return sessions.unflushed_tables(self._session())
 

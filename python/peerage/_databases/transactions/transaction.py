@@ -173,6 +173,10 @@ class Transaction:
         """Return whether the transaction sees changes that others must not see yet."""
         return self.isolates and self.has_written()
 
+    def has_unsaved_rows(self) -> bool:
+        """Return whether a rollback would lose changes of rows. A statement such as `SET` makes none."""
+        return self.writes > 0 and (bool(self.tables) or self._has_changed_rows)
+
     def is_lost(self) -> bool:
         """Return whether the transaction has failed or was rolled back, so that its writes will never commit."""
         if not self.is_open():
