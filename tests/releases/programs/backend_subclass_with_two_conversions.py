@@ -1,6 +1,6 @@
 """A subclass stores JSON by its overrides. Its decorators make another conversion, so `set_many` needs both."""
 # release: 0.9.0
-# arguments: Sorting Boxing Pickling Auditing
+# arguments: Sorting Boxing Pickling Auditing Remembering
 
 import asyncio
 import functools
@@ -63,6 +63,15 @@ class Auditing(PeerageCache):
     def set(self, key, *args, **kwargs):
         print("sets", key)
         return super().set(key, *args, **kwargs)
+
+
+class Remembering(Sorting):
+    memory = {}
+
+    def get(self, key, default=None, version=None):
+        if key not in self.memory:
+            self.memory[key] = PeerageCache.get(self, key, default, version)
+        return self.memory[key]
 
 
 cache.set_many({"a": [2, 1]})

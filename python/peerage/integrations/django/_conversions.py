@@ -5,6 +5,8 @@ The subclass's `get` decides. It is called with a key of peerage, and finds a gi
 
 from __future__ import annotations
 
+import hashlib
+import pickle
 from collections.abc import Sequence
 from contextvars import ContextVar
 
@@ -50,13 +52,21 @@ def _is_decoded(backend: BaseCache, given: object, stored: object) -> bool:
 
 def _decoded(backend: BaseCache, value: object) -> object:
     """Return what `get` makes of a stored value, or that value if `get` raises."""
-    token = planted.set({backend.make_key(KEY): value})
+    key = _key_for(value)
+    token = planted.set({backend.make_key(key): value})
     try:
-        return backend.get(KEY)
+        return backend.get(key)
     except expected(Exception):
         return value
     finally:
         planted.reset(token)
+
+
+def _key_for(value: object) -> str:
+    """Return a key that stands for this value alone, because `get` may remember its answers."""
+    with ignoring(Exception):
+        return f"{KEY}.{hashlib.blake2b(pickle.dumps(value), digest_size=8).hexdigest()}"
+    return KEY
 
 
 def _are_equal(one: object, other: object) -> bool:
