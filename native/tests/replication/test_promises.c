@@ -91,6 +91,8 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
         {"second-host", 689},       /* an add finds a value in Redis while another worker loads the key */
         {"slow-disk", 361},         /* a read comes while an incr builds on a count that only Redis has */
         {"long-recycle", 880},      /* two small sides merge first, and then know all losses of the large one */
+        {"open-requests", 947},     /* both replicas leave, the caller loads alone, and a later read finds that load */
+        {"reload", 2345},           /* the same at a guest */
         {"long-replace", 825},      /* new workers meet one that emptied itself long ago, just before equal sides meet */
     };
 
