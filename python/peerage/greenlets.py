@@ -98,7 +98,7 @@ def main_frame() -> FrameType | None:
 
 
 def blocking_locks() -> list[Callable[[], bool]]:
-    """Return the caller's locks on which another greenlet could block the thread. Each tells whether it is still held."""
+    """Return a function for each of the caller's locks that could block the thread. It tests whether the lock is held."""
     return [lock for find in lock_finders for lock in find()]
 
 

@@ -6,9 +6,10 @@
 
 struct peerage;
 
-/* Do drain_overstaying. Returns its result, or ERR_FORKED. */
+/* Announce that this node overstays. Hand its entries off within `drain_ms`, or own keys if that is 0.
+ * Returns whether other nodes have the entries, or ERR_FORKED. */
 int early_leave_overstay(struct peerage *, uint32_t drain_ms);
-/* Do spares_release. */
+/* Let this drained node drop the values that it has kept for its file of spares. */
 void early_leave_release_spares(struct peerage *);
 
 #endif

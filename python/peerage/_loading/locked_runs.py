@@ -3,8 +3,8 @@
 While the hub is held, no cache call yields (_databases/locks, rule 9). So if a greenlet finds another in such a run,
 the function itself has yielded under a lock. A wait for that key then risks no deadlock that a second run would avoid.
 
-No other run shows that. One without a lock may have yielded in an inner cache call. One in another process may be
-stalled by a greenlet that waits there for the caller's lock.
+Waiting for any other run is unsafe. A run without a lock may have yielded in an inner cache call. A run in another
+process may be stalled by a greenlet that waits there for the caller's lock.
 """
 
 from __future__ import annotations

@@ -87,7 +87,7 @@ def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callab
 
 @contextlib.contextmanager
 def together(results: list[Any]) -> Iterator[None]:
-    """Let the first of these results whose rows lack columns load those of all, so that they share their queries."""
+    """Load the lacking columns of all these results at once, when the block first stores a partly loaded row."""
     waiting = list(results)
 
     def complete() -> None:

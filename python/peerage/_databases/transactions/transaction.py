@@ -163,7 +163,7 @@ class Transaction:
         return False
 
     async def close_session(self) -> None:
-        """Close this transaction's session. Only that of an async driver suspends."""
+        """Close this transaction's session. This coroutine suspends only if the driver is async."""
 
     def last_added(self) -> object:
         """Return an object that stands for the last row that was added and is not flushed yet, or None."""

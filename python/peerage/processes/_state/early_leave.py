@@ -34,7 +34,7 @@ class EarlyLeave:
         self._duty: int | None = None
         self._needs_snapshot = False
         self._taken = 0  # how many entries others have handed to this worker
-        self._taken_at_rest = 0  # the same, when it was last equal in two calls
+        self._taken_at_rest = 0  # `_taken` at the last poll that found no new entries
         self._epoch = 0  # of the members in the saved list of hosts
         if host_files:
             host_files.save_hosts()
