@@ -147,6 +147,41 @@ static void a_worker_that_still_joins_reports_a_crash_only_if_there_were_set_val
     }
 }
 
+static uint64_t last_mark_of(struct fleet *f, unsigned i)
+{
+    return store_marks(cache_store(node_cache(fleet_node(f, i))))->last_id;
+}
+
+/* The seeds draw the clocks. If the heir's is behind, its first request for the marks is refused as late. The worker's
+ * goodbye may also overtake the answer to the second. */
+static void the_last_worker_stays_until_its_heir_has_the_marks(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 40; seed++) {
+        const struct fleet_config config = {.nodes = 3, .latency_ms = 3, .spread_ms = 4, .skew_ms = 5000,
+                                            .timeout_ms = 250, .load_timeout_ms = 10000, .backup = true, .seed = seed};
+        struct fleet *f = fleet_on_hosts(&config, two_each, NULL);
+        fleet_boot(f, 6);
+        fleet_run(f, CALM_MS);
+        fleet_mark(f, 1, "pages");
+        fleet_set(f, 1, "(sessions=1", "ann", TTL_MS);
+        fleet_run(f, CALM_MS);
+        uint64_t mark = last_mark_of(f, 1);
+        assert_int_not_equal(mark, 0);
+
+        fleet_shut_down(f, 4);
+        fleet_run(f, CALM_MS);
+        fleet_shut_down(f, 2);
+        fleet_run(f, 100);
+        fleet_boot(f, 1);
+        fleet_run(f, CALM_MS);
+        assert_int_equal(fleet_running(f), 1);
+        assert_true(fleet_holds(f, 0, "(sessions=1"));
+        assert_int_equal(last_mark_of(f, 0), mark);
+        fleet_free(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -154,6 +189,7 @@ int main(void)
         cmocka_unit_test(a_leaving_node_counts_the_set_values_that_have_not_arrived),
         cmocka_unit_test(a_crash_during_a_handoff_is_reported_if_it_loses_values),
         cmocka_unit_test(a_worker_that_still_joins_reports_a_crash_only_if_there_were_set_values),
+        cmocka_unit_test(the_last_worker_stays_until_its_heir_has_the_marks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -93,6 +93,7 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
         {"long-recycle", 880},      /* two small sides merge first, and then know all losses of the large one */
         {"open-requests", 947},     /* both replicas leave, the caller loads alone, and a later read finds that load */
         {"reload", 2345},           /* the same at a guest */
+        {"reload", 1341},           /* an heir's request for the marks is late, and the last old worker is leaving */
         {"long-replace", 825},      /* new workers meet one that emptied itself long ago, just before equal sides meet */
     };
 
