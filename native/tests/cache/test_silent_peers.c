@@ -100,11 +100,39 @@ static void test_a_silence_in_any_state_costs_no_caller_its_two_seconds(void **s
         silence_amid(seed, hows[seed % ARRAY_COUNT(hows)]);
 }
 
+/* Both replicas of a key without copies are silent, so its caller loads it. Then another member leaves. */
+static void test_later_callers_share_one_new_load_after_a_change_of_members(void **state)
+{
+    static const char key[] = "(sessions=k";
+    struct fleet *f = fleet_new(&usual);
+    unsigned owner = fleet_rank(f, key, 0), backup = fleet_rank(f, key, 1), caller = stranger_to(f, key);
+    const struct fleet_ask *asks[5];
+
+    (void)state;
+    fleet_set_load_ms(f, 10000);
+    fleet_silence(f, owner, true);
+    fleet_silence(f, backup, true);
+    fleet_ask(f, caller, key, FLEET_LOADS, TTL, 0);
+    fleet_run(f, 3000);
+    assert_int_equal(fleet_loads(f, key), 1);
+    fleet_set_members(f, caller, 1u << owner | 1u << backup | 1u << caller, 0);
+    for (size_t i = 0; i < ARRAY_COUNT(asks); i++) {
+        fleet_run(f, 50);
+        asks[i] = fleet_ask(f, caller, key, FLEET_LOADS, TTL, 0);
+    }
+    fleet_run(f, 20000);
+    for (size_t i = 0; i < ARRAY_COUNT(asks); i++)
+        assert_int_equal(asks[i]->outcome, OUTCOME_VALUE);
+    assert_int_equal(fleet_loads(f, key), 2);
+    fleet_free(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_silent_permit_holder_holds_nobody_up),
         cmocka_unit_test(test_a_silence_in_any_state_costs_no_caller_its_two_seconds),
+        cmocka_unit_test(test_later_callers_share_one_new_load_after_a_change_of_members),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
