@@ -24,14 +24,17 @@ static bool may_wrap(const struct sigaction *action)
     return !atomic_load(&wrapped) || action->sa_handler == atomic_load(&wrapped);
 }
 
-/* watch_sigterm() wraps the handler of SIGTERM if need be, and returns whether that signal has arrived since. */
+/* watch_sigterm() wraps the handler of SIGTERM if need be, and returns whether that signal has arrived since.
+ *
+ * `signal.signal` removes the wrapper. An earlier signal then counts no more, because the former handler has had it. */
 PyObject *sigterm_watch(PyObject *type, PyObject *unused)
 {
     struct sigaction action;
 
     (void)type;
     (void)unused;
-    if (!atomic_load(&has_arrived) && sigaction(SIGTERM, NULL, &action) == 0 && may_wrap(&action)) {
+    if (sigaction(SIGTERM, NULL, &action) == 0 && may_wrap(&action)) {
+        atomic_store(&has_arrived, false);
         atomic_store(&wrapped, action.sa_handler);
         action.sa_handler = note_sigterm;
         sigaction(SIGTERM, &action, NULL);

@@ -1,6 +1,6 @@
 """A request ends a child process, or the application handles a SIGTERM itself. The worker goes on owning keys."""
 # release: 0.9.0
-# arguments: child handler
+# arguments: child handler restored unprivileged
 
 import multiprocessing
 import os
@@ -30,12 +30,24 @@ def handler():
     signal.raise_signal(signal.SIGTERM)
 
 
+def restored():
+    usual = signal.getsignal(signal.SIGTERM)
+    handler()
+    signal.signal(signal.SIGTERM, usual)
+
+
+def unprivileged():
+    if os.geteuid() == 0:
+        os.setuid(65534)  # as with --user, so that /proc hides the master's files
+    handler()
+
+
 def app(environ, start_response):
     peers.start()
     while sum(member.owns for member in peers.members()) != 2:
         time.sleep(0.05)
-    {"/child": child, "/handler": handler}[environ["PATH_INFO"]]()
-    time.sleep(3)  # longer than the graceful timeout
+    globals()[environ["PATH_INFO"][1:]]()
+    time.sleep(4)  # longer than the graceful timeout
     start_response("200 OK", [])
     return [repr([health(peers)["ready"], [member.owns for member in peers.members()]]).encode()]
 
