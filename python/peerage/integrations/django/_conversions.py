@@ -5,9 +5,9 @@ The subclass's `get` decides. It is called with a key of peerage, and finds a gi
 
 from __future__ import annotations
 
-import hashlib
-import pickle
-from collections.abc import Sequence
+import dataclasses
+import weakref
+from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 
 from django.core.cache.backends.base import BaseCache
@@ -17,8 +17,22 @@ from ._key_makers import changes_keys_in_get
 
 KEY = "peerage.conversion"  # a `get` that remembers its answers must not remember one for the tenant's probe
 
-# While `_decoded` runs: the value that `PeerageCache.get` finds, by the key's whole name.
-planted: ContextVar[dict[str, object] | None] = ContextVar("peerage.django.planted", default=None)
+
+@dataclasses.dataclass
+class Plant:
+    """The value that `PeerageCache.get` finds during a probe."""
+
+    name: str  # the key's whole name
+    value: object
+    was_found: bool = False
+
+    def find(self) -> object:
+        self.was_found = True
+        return self.value
+
+
+planted: ContextVar[Plant | None] = ContextVar("peerage.django.planted", default=None)
+_verdicts: weakref.WeakKeyDictionary[type, dict[str, bool]] = weakref.WeakKeyDictionary()  # by the probe's key
 
 
 def encodes_for_get(backend: BaseCache, before: Sequence[object], after: Sequence[object]) -> bool:
@@ -30,7 +44,7 @@ def encodes_for_get(backend: BaseCache, before: Sequence[object], after: Sequenc
 def decodes_like_get(backend: BaseCache, before: Sequence[object], after: Sequence[object]) -> bool:
     """Return whether a decorator has changed these values just as `get` would."""
     changes = _changes(backend, before, after)
-    return bool(changes) and all(_are_equal(_decoded(backend, old), new) for old, new in changes)
+    return bool(changes) and all(_is_decoded_as(backend, old, new) for old, new in changes)
 
 
 def _changes(backend: BaseCache, before: Sequence[object], after: Sequence[object]) -> list[tuple[object, object]]:
@@ -44,29 +58,36 @@ def _changes(backend: BaseCache, before: Sequence[object], after: Sequence[objec
 
 
 def _is_decoded(backend: BaseCache, given: object, stored: object) -> bool:
-    decoded = _decoded(backend, stored)
-    if decoded is None:  # `get` may take a value that it can't decode for a miss
-        return given is None
-    return not _are_equal(decoded, stored)
+    def judge(decoded: object) -> bool:
+        if decoded is None:  # `get` may take a value that it can't decode for a miss
+            return given is None
+        return not _are_equal(decoded, stored)
+
+    return _probe(backend, f"{KEY}.written", stored, judge)
 
 
-def _decoded(backend: BaseCache, value: object) -> object:
-    """Return what `get` makes of a stored value, or that value if `get` raises."""
-    key = _key_for(value)
-    token = planted.set({backend.make_key(key): value})
+def _is_decoded_as(backend: BaseCache, stored: object, returned: object) -> bool:
+    return _probe(backend, f"{KEY}.read", stored, lambda decoded: _are_equal(decoded, returned))
+
+
+def _probe(backend: BaseCache, key: str, value: object, judge: Callable[[object], bool]) -> bool:
+    """Let `get` find the value, and return the verdict on its answer. If `get` raises, the value itself is judged.
+
+    A `get` that remembers its answers does not look for the value again. Its class's last verdict then stands."""
+    plant = Plant(backend.make_key(key), value)
+    token = planted.set(plant)
     try:
-        return backend.get(key)
+        decoded = backend.get(key)
     except expected(Exception):
-        return value
+        decoded = value
     finally:
         planted.reset(token)
-
-
-def _key_for(value: object) -> str:
-    """Return a key that stands for this value alone, because `get` may remember its answers."""
-    with ignoring(Exception):
-        return f"{KEY}.{hashlib.blake2b(pickle.dumps(value), digest_size=8).hexdigest()}"
-    return KEY
+    verdicts = _verdicts.setdefault(type(backend), {})
+    if not plant.was_found:
+        return verdicts.get(key, False)
+    verdict = judge(decoded)
+    verdicts[key] = verdict
+    return verdict
 
 
 def _are_equal(one: object, other: object) -> bool:
