@@ -53,7 +53,8 @@ def _usual_names(mapper: Any) -> frozenset[str]:
 
 def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callable[[], bytes]) -> bytes | None:
     """Return what to store for a result with rows, or None if a hit could not behave as this run did."""
-    states = [row._sa_instance_state for row in rows_in(value)]
+    rows = rows_in(value)
+    states = [row._sa_instance_state for row in rows]
     named = origin.get()
     for state in states:
         if flaw := _flaw_of(state, named):
@@ -74,15 +75,22 @@ def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callab
                 )
                 return None
             pickled = pickle_again()
-    if named is None and (attached := next((state for state in states if state.session is not None), None)):
+    if named is None:
+        warn_of_attached(rows, function_name)
+    if states:
+        return _check_of({state.class_ for state in states}) + pickled
+    return pickled
+
+
+def warn_of_attached(rows: list[Any], function_name: str) -> None:
+    """Warn if one of the rows that a function without `session=` has returned belongs to a session."""
+    states = (row._sa_instance_state for row in rows)
+    if attached := next((state for state in states if state.session is not None), None):
         warn_once(
             f"{function_name} returns a {attached.class_.__name__} that belongs to a session. On a hit it "
             "belongs to none, so its edits are not saved and its relations don't load. "
             "Name the session with session="
         )
-    if states:
-        return _check_of({state.class_ for state in states}) + pickled
-    return pickled
 
 
 @contextlib.contextmanager

@@ -25,6 +25,11 @@ def insert_unwatched():
     unwatched.execute(sa.insert(Bill).values(id=3, total=3))
 
 
+def insert_in_savepoint():
+    with unwatched.begin_nested():
+        unwatched.add(Bill(id=4, total=4))
+
+
 def change_nothing():
     db.get(Bill, 1).total = 100
 
@@ -34,7 +39,7 @@ def run(name: str):
     globals()[name]()
 
 
-for write in add, delete, insert_unwatched, change_nothing:
+for write in add, delete, insert_unwatched, insert_in_savepoint, change_nothing:
     db.get(Bill, 1, with_for_update=True)
     try:
         run(write.__name__)

@@ -17,6 +17,8 @@ from typing import Any, Protocol
 from ... import greenlets
 from ..._interruptions import expected, ignoring
 from ..._native import LoadTimeout, chain, collecting
+from ..._returned.search import rows_in
+from ..._returned.storing import warn_of_attached
 from ..._warnings import warn_once
 from ...processes._connections import async_job_connections, job_connections
 from ...terms import Terms
@@ -94,6 +96,7 @@ class _SeparateRun:
         Their thread or task ends here, so they would keep their connections and locks until a garbage collection."""
         stand_in = StandIn(self)
         hold(stand_in).blocks_hub = self.blocks_hub
+        result = None
         try:
             with within_trace(self._trace):
                 result = await self._job.acall() if is_async else self._job.call()
@@ -101,6 +104,8 @@ class _SeparateRun:
             release(stand_in)
             left = [each for each in current(libraries.ALL) if each.has_session_newer_than(stand_in.number)]
             loses_writes = any(each.has_unsaved_rows() for each in left)
+            if left:
+                self._warn_of_rows_in(result)
             for each in left:
                 with ignoring():
                     await each.close_session()
@@ -110,6 +115,12 @@ class _SeparateRun:
                 f"session of its own, which its caller can't commit. {CURE}"
             )
         return result
+
+    def _warn_of_rows_in(self, result: Any) -> None:
+        """Warn of returned rows while their session is open. When the result is stored, they belong to none."""
+        if self._job.terms.pickle:
+            with ignoring(Exception):  # storing the result reports that it can't be pickled
+                warn_of_attached(rows_in(result), self._job.terms.function_name)
 
     def _call(self) -> Any:
         with job_connections(keeps=False):

@@ -98,6 +98,7 @@ class Transaction:
     setbacks = 0  # counts the failed statements, and the rollbacks to a savepoint
     has_locked_in_greenlet = False  # under gevent, one of its statements has locked or written
     _has_changed_rows = False
+    _has_unreleased_changes = False  # it has changed rows since its last RELEASE
     _fate = Fate.INTACT  # what the last database error has done to the transaction's writes
 
     def __init__(self, *, isolates: bool = True) -> None:
@@ -218,6 +219,7 @@ class Transaction:
         if found is CHANGE_ROWS:
             self.note_write()
             self._has_changed_rows = True
+            self._has_unreleased_changes = True
         elif found is not READ:
             self._apply(*found)
         if self.writes:
@@ -265,7 +267,7 @@ class Transaction:
         elif effect is Effect.RELEASE:
             # If the savepoint has begun the transaction, SQLite commits at its RELEASE, which `read_status` would take
             # for a rollback. Without this flag, that method does not ask SQLite. Other databases ignore the flag.
-            self._has_changed_rows = False
+            self._has_unreleased_changes = False
             self._savepoints.pop(name, None)
         else:
             if name:
@@ -290,7 +292,7 @@ class Transaction:
     def read_status(self) -> None:
         """Ask the driver whether the transaction has failed, as it may on a raw cursor that peerage does not see."""
         driver = self.driver() if self.writes else None
-        if driver is not None and (self._has_changed_rows or driver.database != "sqlite"):
+        if driver is not None and (self._has_unreleased_changes or driver.database != "sqlite"):
             if (fate := driver.reported_fate()) is not Fate.UNKNOWN:
                 self._note_fate(fate)
 
