@@ -94,7 +94,7 @@ class Site:
         old = self.await_rest()
         for host in random.sample(HOSTS, len(HOSTS)):
             self._servers[host].send_signal(signal.SIGHUP)
-            time.sleep(random.uniform(0, 0.5))
+            time.sleep(random.uniform(0, 1.5))  # often longer than an old worker needs to leave
         until(lambda: not any(Path(f"/proc/{pid}").exists() for pid in old))
 
     def roll(self, release: str = PRESENT) -> None:

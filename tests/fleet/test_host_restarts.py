@@ -36,12 +36,12 @@ async def awaited():
 def expect_successors():
     global expected
     from peerage.processes._state import successors
-    successors.JOINING_S_MAX = 3600
+    successors.JOINING_S_MAX = successors.UNDECLARED_S = successors.BOOT_S_MAX = 3600
     successors._limit_s = lambda has_journal: 3600
     expected = successors.Successors(peers._node.native, {}, os.getppid())
 
-def count_owners_at_leave(members):
-    while len(peers.members()) < members:
+def count_owners_at_leave(members, phase):
+    while len(peers.members()) < members and not (phase == "booting" and expected._are_booting()):
         time.sleep(0.01)
     expected.hand_off()
     return sum(member.owns for member in peers.members())
@@ -140,12 +140,13 @@ def test_what_the_last_host_has_no_room_for_returns_unless_it_was_deleted(start,
     assert not list(tmp_path.glob("state*/*.spares"))
 
 
-def test_a_crowded_worker_stays_until_its_replacement_owns_keys(start):
+@pytest.mark.parametrize("phase", ["booting", "joining"])
+def test_a_crowded_worker_stays_until_its_replacement_owns_keys(start, phase):
     old, *_ = settled(start(0, 0, 1))
     old("eval", "sessions.set_many({str(n): 'x' * 2000 for n in range(800)})")
     old("eval", "expect_successors()")
     until(lambda: old("eval", "time.clock_gettime(time.CLOCK_BOOTTIME) > expected._since + 0.02"))  # a tick of /proc
-    owners = old.ask("eval", "count_owners_at_leave(members=4)")
+    owners = old.ask("eval", f"count_owners_at_leave(members=4, phase={phase!r})")
     start(0)
     assert owners.result(DEADLINE_S) == 4
 

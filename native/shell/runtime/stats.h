@@ -36,6 +36,7 @@ struct custody {
     bool is_cut_off;                    /* as in replication_stats */
     bool awaits_hosts;                  /* hosts are awaited (replication/restarts.h), and this node lacks no files */
     int overstaying_duty;               /* enum overstaying_duty */
+    uint64_t set_bytes;                 /* the memory that its set values take */
 };
 struct custody stats_custody(struct peerage *);
 

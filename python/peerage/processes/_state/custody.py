@@ -24,6 +24,7 @@ class Custody(NamedTuple):
     is_cut_off: bool
     awaits_hosts: bool
     overstaying_duty: int
+    set_bytes: int
 
     @classmethod
     def of(cls, native: _native.Node) -> Custody:

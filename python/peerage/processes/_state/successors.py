@@ -3,8 +3,9 @@
 gunicorn stops the old workers as soon as it has forked the new ones. If the old ones left then, the new ones would have
 to recover the journal, and reads would wait for that. During a handoff, reads go on.
 
-uvicorn stops an old worker as soon as the new worker serves, but the new worker owns keys only a second later. If
-several hosts reload together, the few remaining owners would have to evict set values.
+uvicorn stops an old worker as soon as the new one serves, about a second before the new one owns keys. With either
+server, few owners would be left while several hosts reload together, and these would evict set values. So a worker also
+stays if its cache is *crowded*: set values take a large share of it, and the fleet has several hosts.
 
 No server tells a worker that it reloads. So a worker counts as replaced if its master has lately started a process.
 
@@ -33,7 +34,7 @@ from .heartbeat_keeper import KEPT_S_MAX
 
 LARGE_SETS = 50_000  # below both sizes a recovery takes a fraction of a second, less than a worker's boot
 LARGE_BYTES = 256 << 20
-CROWDED_SHARE = 0.25  # a cache that is emptier has room for the entries of three more workers
+CROWDED_SHARE = 0.25  # below this share, a cache has room for the set values of three more workers
 JOINING_S_MAX = 2.0  # joining takes at most 1.5 s, unless the new worker hangs
 RECENT_S = 60.0  # a successor has started at most so long ago: this worker's last requests came in between
 BOOT_S_MAX = 30.0  # a successor that has not joined by this age is not waited for
@@ -55,16 +56,16 @@ class Successors:
     def hand_off(self) -> None:
         """Wait for the successors if this worker is being replaced. The node's usual drain must follow.
 
-        With a large cache, wait for the successors that are booting, and then hand off as long as that makes progress.
-        With a crowded cache, wait only for the successors that are already joining."""
+        With a large or crowded cache, wait for the successors that are booting. With a crowded one, also wait until
+        they own keys. With a large one, hand off as long as that makes progress."""
         custody = Custody.of(self._native)
         stats = self._native.stats()
         is_large = custody.sets >= LARGE_SETS or stats["cache_bytes"] >= LARGE_BYTES
-        is_crowded = custody.sets > 0 and stats["cache_bytes"] >= CROWDED_SHARE * stats["cache_bytes_max"]
+        is_crowded = custody.set_bytes > CROWDED_SHARE * stats["cache_bytes_max"] and self._has_other_hosts()
         if not (is_large or is_crowded) or stats["journal_recovering"] or not self._ages(RECENT_S):
             return
         until = time.monotonic() + _limit_s(has_journal=custody.journal == JOURNAL_WHOLE)
-        while is_large and self._are_booting() and time.monotonic() < until:
+        while self._are_booting() and time.monotonic() < until:
             time.sleep(POLL_S)
         joining_until = min(until, time.monotonic() + JOINING_S_MAX)
         while is_crowded and self._would_burden_other_hosts() and time.monotonic() < joining_until:
@@ -75,12 +76,16 @@ class Successors:
     def _is_local(self, address: str) -> bool:
         return address.rpartition(":")[0] == self._native.address().rpartition(":")[0]
 
+    def _staying_workers(self) -> list[Any]:
+        return [each for each in self._native.members() if not (each.guest or each.observer or each.draining)]
+
+    def _has_other_hosts(self) -> bool:
+        return not all(self._is_local(each.address) for each in self._staying_workers())
+
     def _would_burden_other_hosts(self) -> bool:
-        """Return whether this worker owns keys in a fleet of several hosts, and at least half of the workers that stay
-        on its host are still joining."""
-        workers = [each for each in self._native.members() if not (each.guest or each.observer or each.draining)]
-        local = [each for each in workers if self._is_local(each.address)]
-        if len(local) == len(workers) or not any(each.self and each.owns for each in local):
+        """Return whether this worker owns keys, and at least half of the workers that stay on its host are joining."""
+        local = [each for each in self._staying_workers() if self._is_local(each.address)]
+        if not any(each.self and each.owns for each in local):
             return False
         joining = sum(each.joining for each in local)
         return joining > 0 and 2 * joining >= len(local) - 1
