@@ -23,9 +23,8 @@ def test_sessions_outlive_a_host(root, arguments):
 
 
 def test_guests_do_no_harm(root):
-    assert re.match(
-        r"3 guests, [1-9]\d* rounds of writes", output_of(root / "scripts/faults.py", "guests", "--guests", 3)
-    )
+    output = output_of(root / "scripts/faults.py", "guests", "--guests", 3)
+    assert re.match(r"3 killed and 3 suspended guests, [1-9]\d* rounds of writes", output)
 
 
 @pytest.mark.parametrize(
