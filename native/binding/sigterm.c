@@ -26,7 +26,7 @@ static bool may_wrap(const struct sigaction *action)
 
 /* watch_sigterm() wraps the handler of SIGTERM if need be, and returns whether that signal has arrived since.
  *
- * `signal.signal` removes the wrapper. An earlier signal then counts no more, because the former handler has had it. */
+ * `signal.signal` removes the wrapper. An earlier SIGTERM is then forgotten, because it went to the old handler. */
 PyObject *sigterm_watch(PyObject *type, PyObject *unused)
 {
     struct sigaction action;

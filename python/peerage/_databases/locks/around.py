@@ -117,7 +117,7 @@ class _SeparateRun:
         return result
 
     def _warn_of_rows_in(self, result: Any) -> None:
-        """Warn of returned rows while their session is open. When the result is stored, they belong to none."""
+        """Warn if the result has rows of a session. Call it before the close, because that detaches the rows."""
         if self._job.terms.pickle:
             with ignoring(Exception):  # storing the result reports that it can't be pickled
                 warn_of_attached(rows_in(result), self._job.terms.function_name)

@@ -73,7 +73,8 @@ def _is_decoded_as(backend: BaseCache, stored: object, returned: object) -> bool
 def _probe(backend: BaseCache, key: str, value: object, judge: Callable[[object], bool]) -> bool:
     """Let `get` find the value, and return the verdict on its answer. If `get` raises, the value itself is judged.
 
-    A `get` that remembers its answers does not look for the value again. Its class's last verdict then stands."""
+    A `get` that remembers its answers does not look for the value again. The last verdict for the backend's class
+    is then returned."""
     plant = Plant(backend.make_key(key), value)
     token = planted.set(plant)
     try:
