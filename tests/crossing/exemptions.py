@@ -45,7 +45,7 @@ def old_worker_serves_one_request_at_a_time(fleet, request: Request) -> Request:
     return dataclasses.replace(request, lane=0)
 
 
-@exemption(AVOIDED, "TABLES.md", "After a write or a table lock, it runs in the caller's transaction, and raises")
+@exemption(AVOIDED, "DATABASES.md", "After a write or a table lock, it runs in the caller's transaction, and raises")
 def around_must_not_close_a_writers_session(fleet, request: Request) -> Request:
     has_locked_all = request.caller == "has_locked" and fleet.configuration.driver == "sqlite"
     if request.function == "closing_at_owner" and (
@@ -79,12 +79,12 @@ def owner_is_outside_the_callers_transaction(_fleet, reader: Outcome, writer: Ou
     return reader is writer and reader.request.function.endswith("at_owner")
 
 
-@exemption(MAY_MISS, "TABLES.md", "The function lacks `tables=True`")
+@exemption(MAY_MISS, "DATABASES.md", "The function lacks `tables=True`")
 def tags_ignore_locks(fleet, reader: Outcome, writer: Outcome) -> bool:
     return fleet.configuration.following == "tags" and reader is not writer and reader.began < writer.ended
 
 
-@exemption(MAY_MISS, "TABLES.md", "or may lack a commit that has just happened")
+@exemption(MAY_MISS, "DATABASES.md", "or may lack a commit that has just happened")
 def function_ignores_locks(_fleet, reader: Outcome, writer: Outcome) -> bool:
     return reader.request.function == "ignoring_locks" and reader is not writer and reader.began < writer.ended
 
@@ -114,7 +114,7 @@ def around_keeps_its_callers_write(_fleet, request: Request) -> bool:
     return request.function == "closing_at_owner" and request.caller == "has_locked"
 
 
-@exemption(MAY_COST_MORE, "UPGRADING.md", "A hit after a lock or write [asks a worker](TABLES.md#locks) first.")
+@exemption(MAY_COST_MORE, "UPGRADING.md", "A hit after a lock or write [asks a worker](DATABASES.md#locks) first.")
 def guest_runs_if_the_worker_is_slow(fleet, request: Request) -> bool:
     return fleet.configuration.process == "guest" and request.caller == "has_locked"
 

@@ -73,6 +73,16 @@ def test_links_into_the_manual_of_the_last_release_still_lead_somewhere():
     ]
 
 
+def test_each_invisible_anchor_stands_for_a_heading_of_the_last_release():
+    old = source(LAST)
+    assert not [
+        f"{page.name}#{anchor}"
+        for page in PAGES
+        for anchor in former_anchors(page)
+        if anchor not in anchors(old / page.relative_to(ROOT))
+    ]
+
+
 def test_every_start_page_links_to_the_rules_for_safety():
     [row] = re.findall(r"^\| start \|.*", (ROOT / "README.md").read_text(), re.MULTILINE)
     safety = ROOT / "docs/SAFETY.md"
