@@ -114,6 +114,22 @@ def test_a_command_waits_for_the_only_worker_while_that_stalls(shell, prefix, se
     assert web("cache.get('price')") is None
 
 
+def test_a_command_still_waits_when_a_stalled_node_has_read_its_datagrams(shell, peer_env):
+    address = "127.0.0.1", int(peer_env()["PEER_PORT"])
+    with socket.create_server(address), socket.socket(type=socket.SOCK_DGRAM) as datagrams:
+        datagrams.bind(address)
+        command = shell(PEER_UNIX_SOCKETS="false")
+        command(f"{PATIENT}; cache.delete('price'); 0")
+        assert f"{UNANSWERED} yet" in command.log.read_text()
+        print("peers.close(); os._exit(0)", file=command.process.stdin, flush=True)
+        datagrams.settimeout(0.01)
+        for _ in range(100):
+            with contextlib.suppress(TimeoutError):
+                datagrams.recv(1)
+        assert command.process.poll() is None
+    assert sum("No worker has taken over" in line for line in command.exit()) == 1
+
+
 def test_a_command_warns_if_the_only_worker_stalls_for_too_long(shell):
     web, command = shell(PEER_ROLE="worker"), shell()
     web("cache.set('price', 1); 0")

@@ -27,7 +27,7 @@ GREETING_S = 0.5  # a running node greets a new connection within this time
 MEETING_S = 0.1
 
 _UNIX_SOCKET = re.compile(r"(/tmp/peerage-\d+/\d+-\S+:(\d+))$", re.MULTILINE)
-_UDP_WITH_BACKLOG = re.compile(r"^ *\d+: \w+:(\w{4}) \S+ \w+ \w+:0*[1-9A-F]", re.MULTILINE)
+_UDP_SOCKET = re.compile(r"^ *\d+: \w+:(\w{4}) \S+ \w+ \w+:(\w+)", re.MULTILINE)  # its port and its unread bytes
 
 
 class StalledNodes:
@@ -45,9 +45,10 @@ class StalledNodes:
         """Return whether a stalled node was found, and has neither joined nor ended since. May block for GREETING_S."""
         host = self._native.address().rpartition(":")[0]
         members = {member.address for member in self._native.members()}
-        unmet = {
-            port: path for port, path in self._list().items() if port in self._ports and f"{host}:{port}" not in members
-        }
+        listed = self._list()
+        if self._stalled - listed.keys():  # /proc can skip a socket while others are being closed
+            listed |= self._list()
+        unmet = {port: path for port, path in listed.items() if port in self._ports and f"{host}:{port}" not in members}
         self._stalled &= unmet.keys()
         if not self._stalled:
             for port, path in unmet.items():
@@ -66,9 +67,12 @@ class StalledNodes:
 
         /proc also lists the sockets of other users, and of a service that has a /tmp of its own. Without Unix sockets,
         this returns the UDP ports with unread datagrams, because a stalled node does not read those of this guest.
+        A node that has stalled stays listed while it holds its port, because it reads the datagrams before it joins.
         """
         if not self._has_unix_sockets:
-            return {int(port, 16): "" for port in _UDP_WITH_BACKLOG.findall(_table("udp") + _table("udp6"))}
+            rows = _UDP_SOCKET.findall(_table("udp") + _table("udp6"))
+            sockets = [(int(port, 16), int(unread, 16)) for port, unread in rows]
+            return {port: "" for port, unread in sockets if unread or port in self._stalled}
         listed = _table("unix") or "\n".join(glob.glob(f"/tmp/peerage-{os.geteuid()}/*"))
         return {int(port): path for path, port in _UNIX_SOCKET.findall(listed)}
 

@@ -95,8 +95,14 @@ class StrandedWrites:
 
     def await_handoff(self) -> None:
         """Wait until a worker has taken the stranded writes, or warn. Call it before the guest leaves."""
-        if self._has_any() and not self.await_worker():
+        if not self._has_any():
+            return
+        if not self.await_worker():
             log.warning("No worker has answered, so this process's writes and deletes are lost")
+            return
+        expects_worker = self._has_warned or self._has_worker()
         until = time.monotonic() + HANDOFF_S
         while self._has_any() and self._has_worker() and time.monotonic() < until:
             time.sleep(POLL_S)
+        if expects_worker and self._has_any():
+            log.warning("No worker has taken over this process's writes and deletes, so they may be lost")
