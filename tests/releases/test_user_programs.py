@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from rig import output_of
+from rig.hosts import why_not
 from rig.processes import with_import_path
 from rig.releases import BY_VERSION, PRESENT, V0_4, built, since
 
@@ -38,7 +39,7 @@ BROKEN_IN_0_4 = {
 
 def header(program):
     """Return the words of each line `# name: words` of a program."""
-    lines = re.findall(r"^# (release|arguments|database): (.*)", (PROGRAMS / f"{program}.py").read_text(), re.M)
+    lines = re.findall(r"^# (release|arguments|database|needs): (.*)", (PROGRAMS / f"{program}.py").read_text(), re.M)
     return {name: words.split() for name, words in lines}
 
 
@@ -88,6 +89,8 @@ def test_a_program_behaves_as_on_its_release(command, printed):
     releases = [*since(BY_VERSION[version]), PRESENT]
     if CANDIDATE not in releases:
         pytest.skip("the program is newer than the candidate")
+    if "hosts" in header(program).get("needs", ()) and (reason := why_not()):
+        pytest.skip(reason)
     first, present = printed(releases[0], program, *arguments), printed(CANDIDATE, program, *arguments)
     assert first and not [answer for answer, _ in first if "the case has failed" in answer]
     assert breaks(first, present)[:5] == []
