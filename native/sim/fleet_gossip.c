@@ -235,8 +235,11 @@ static void sweep(struct fleet *f)
 
 static void follow_duty(struct fleet *f, unsigned i)
 {
-    bool drains = overstaying_duty_of(node_replication(fleet_node(f, i))) == OVERSTAYING_DRAINS;
+    struct replication *r = node_replication(fleet_node(f, i));
+    enum overstaying_duty duty = overstaying_duty_of(r);
+    bool drains = duty == OVERSTAYING_DRAINS;
 
+    overstaying_take_up(r, duty);
     f->gossip->duty_ms[i] = f->now_ms + OVERSTAY_POLL_MS;
     sim_announce_stop(&f->gossip->sim, i, drains ? SWIM_OVERSTAYS | SWIM_DRAINING : SWIM_OVERSTAYS);
 }

@@ -108,9 +108,29 @@ static void open_requests(struct write_run *r, struct fault_period *p)
     faults_shut_down(r, busy);
 }
 
+/* Let all workers overstay except those of one host. Then lose that host, or kill all who overstay. */
+static void busy_loss(struct write_run *r, struct fault_period *p)
+{
+    uint32_t staying = host_among(r, running(r));
+    uint32_t busy = everybody(r) & ~staying;
+
+    FLEET_EACH(i, busy) {
+        fleet_overstay(r->fleet, 1u << i);
+        clients_work(r, run_below(r, 500));
+    }
+    clients_work(r, RUN_REPAIR_MS);
+    p->sides[0] = run_below(r, 2) ? staying : busy;
+    faults_lose(r, p, p->sides[0], false);
+    clients_work(r, 2 * RUN_REPAIR_MS);
+    fleet_boot(r->fleet, p->sides[0]);
+    clients_work(r, RUN_REPAIR_MS);
+    faults_shut_down(r, busy & ~p->sides[0]);
+}
+
 const struct fault_kind replacement_faults[] = {
     {"slow-link", LEVEL_CALM, NEEDS_NETWORK, slow_link},
     {"long-replace", LEVEL_SPLIT, NEEDS_NETWORK, long_replace},
     {"open-requests", LEVEL_CALM, NEEDS_NETWORK, open_requests},
+    {"busy-loss", LEVEL_LOSS, NEEDS_NETWORK, busy_loss},
 };
 const unsigned replacement_fault_count = ARRAY_COUNT(replacement_faults);

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 from rig import Process, try_fetch, until
 from rig.hosts import Hosts, why_not
-from rig.releases import PRESENT, V0_9, built
+from rig.releases import PRESENT, V0_9, V0_10, built
 
 PORT = 8000
 KEYS = 200
@@ -34,6 +34,11 @@ from peerage.processes._servers import base, gunicorn, hypercorn, uwsgi
 gunicorn.grace_before_kill = lambda timeout: base.grace_before_kill(timeout / 60)
 uwsgi.grace_before_kill = gunicorn.grace_before_kill
 hypercorn.grace_for_requests = lambda timeout: base.grace_for_requests(timeout / 60)
+
+import pathlib
+from peerage.processes._state.early_leave import EarlyLeave
+go_on = EarlyLeave.go_on
+EarlyLeave.go_on = lambda *arguments: (go_on(*arguments), pathlib.Path("overstays").touch())
 """
 
 
@@ -90,16 +95,18 @@ class Site:
         for host in hosts:
             self.servers[host].terminate()
 
-    def hand_off(self, host, heir, owners=1):
-        """Stop a host beside an open request, and wait until it owns no keys."""
+    def overstay(self, host):
+        """Stop a host beside an open request, and wait until half of its graceful timeout has passed."""
+        self.stop([host])
+        self.await_half_time(host)
+
+    def hand_off(self, host, heir, owners):
+        """Stop a host beside an open request, and wait until it owns no keys. That takes two hosts that stay."""
         self.stop([host])
         until(lambda: self.get(heir, "/owners") == owners)
 
-    def await_handoff_to(self, heir):
-        until(lambda: self.get(heir, "/draining") == 1 and self.get(heir, "/owners") == 1)
-
     def await_half_time(self, host):
-        until(lambda: list(self.folder(host).glob("state/*.hosts")))
+        until(lambda: (self.folder(host) / "overstays").exists())
 
     def saved(self, host):
         return [*self.folder(host).glob("state/*.snapshot"), *self.folder(host).glob("state/*.guests.journal")]
@@ -134,7 +141,9 @@ def test_a_scale_down_loses_nothing_and_counts_as_graceful(site, kind):
     site.start(kind, range(3))
     site.get(2, f"/fill/0/{KEYS}")
     site.stop([0, 1])
-    until(lambda: site.get(2, "/owners") == 1)
+    site.await_half_time(0)
+    site.await_half_time(1)
+    until(lambda: site.get(2, "/owners") == 2 and not site.get(2, "/stats")["rebalancing"])
     assert site.use_cache_in_stream(0) == "[0, 0] loaded"
     site.kill([0, 1])
     until(lambda: site.get(2, "/stats")["hosts_missing"] == 2)
@@ -163,15 +172,15 @@ def test_a_stop_of_all_hosts_loses_nothing(site, kind):
 def test_a_request_that_outlasts_the_other_hosts_gets_no_wrong_answer(site, state_dir):
     site.start("sync", range(2), PEER_STATE_DIR=state_dir)
     site.get(0, f"/fill/0/{KEYS}")
-    site.hand_off(0, heir=1)
+    site.overstay(0)
     (site.folder(0) / "watch").touch()
     until(lambda: not (site.folder(0) / "watch").exists())
     site.servers[1].shut_down()
     assert site.use_cache_in_stream(0) == "[0, 0] loaded"
     assert (site.folder(0) / "wrong").read_text() == "0"
 
-    site.start("sync", [2], PEER_STATE_DIR=state_dir)
-    site.await_handoff_to(2)
+    site.start("sync", [2], owners=2, PEER_STATE_DIR=state_dir)
+    until(lambda: not site.get(2, "/stats")["rebalancing"])
     until(lambda: not site.saved(0))
     site.kill([0])
     assert site.get(2, f"/check/0/{2 * KEYS}") == [0, 0]
@@ -182,7 +191,7 @@ def test_a_logout_of_the_last_request_is_undone_by_no_file_of_another_host(site,
     site.start("sync", range(2))
     site.get(0, f"/fill/0/{KEYS}")
     site.get(0, "/login")
-    site.hand_off(0, heir=1)
+    site.overstay(0)
     site.servers[1].shut_down()
     assert site.use_cache_in_stream(0) == "[0, 0] loaded"
     if is_killed:
@@ -203,12 +212,42 @@ StepBack.keep_snapshot = lambda self, taken: keep_snapshot(self, 0)
 """
     site.start("sync", range(2), owners=4, WEB_CONCURRENCY="2", AT_IMPORT=AT_IMPORT + only_one_snapshot)
     site.open(0, "/stream")
-    site.hand_off(0, heir=1, owners=2)
+    site.overstay(0)
     site.get(1, f"/fill/0/{KEYS}")
     site.servers[1].shut_down()
     site.kill([0])
     site.start("sync", [0])
     assert site.get(0, f"/check/0/{KEYS}") == [0, 0]
+
+
+def test_the_last_host_that_stays_waits_for_the_snapshot_of_a_busy_one(site):
+    slow_disk = """
+import time
+from peerage.processes._state.step_back import StepBack
+save = StepBack._save
+StepBack._save = lambda *arguments: (time.sleep(1), save(*arguments))
+"""
+    site.start("sync", range(2), AT_IMPORT=AT_IMPORT + slow_disk)
+    site.get(0, f"/fill/0/{KEYS}")
+    site.overstay(0)
+    assert not site.saved(0)
+    site.servers[1].shut_down()
+    site.kill([0])
+    site.start("sync", range(2))
+    assert site.get(0, f"/check/0/{KEYS}") == [0, 0]
+
+
+@pytest.mark.parametrize("release", [V0_10, PRESENT])
+def test_a_busy_host_saves_its_replicas_when_the_only_other_one_crashes(site, release):
+    site.start("sync", [1], release=release)
+    site.start("sync", [0], owners=2)
+    site.get(0, f"/fill/0/{KEYS}")
+    site.overstay(0)
+    site.kill([1])
+    until(lambda: list(site.folder(0).glob("state/*.snapshot")))
+    site.kill([0])
+    site.start("sync", range(2))
+    assert site.get(1, f"/check/0/{KEYS}") == [0, 0]
 
 
 def test_a_request_outlasts_a_host_of_an_earlier_release(site):
@@ -241,7 +280,8 @@ def test_a_request_outlasts_a_reload_and_a_stop_of_the_only_host(site):
     site.get(0, f"/fill/0/{KEYS}")
     site.open(0, "/stream")
     os.kill(site.servers[0].pid, signal.SIGHUP)
-    site.await_handoff_to(0)
+    site.await_half_time(0)
+    until(lambda: site.get(0, "/owners") == 2 and not site.saved(0))
     os.killpg(site.servers[0].pid, signal.SIGTERM)
     until(lambda: "Worker exiting" in (site.folder(0) / "log").read_text() and site.saved(0))
     assert site.use_cache_in_stream(0) == "[0, 0] loaded"
@@ -255,4 +295,4 @@ def test_a_worker_that_is_blocked_in_c_notices_its_stop(site):
     site.open(0, "/query")
     until((site.folder(0) / "waiting").exists)
     site.servers[0].terminate()
-    until(lambda: site.get(1, "/owners") == 1)
+    site.await_half_time(0)

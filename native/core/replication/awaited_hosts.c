@@ -44,13 +44,23 @@ static void add_host(struct replication *r, const struct known_host *host)
         *place = *host;
 }
 
+/* Return whether a worker owns keys and does not overstay. Overstaying workers then keep no snapshots. */
+static bool has_staying_owner(const struct member_list *list)
+{
+    for (const struct listed_member *m = list->members; m < list->members + list->count; m++) {
+        if (is_owner(m) && !m->overstays)
+            return true;
+    }
+    return false;
+}
+
 static void note_presence(struct replication *r, struct known_host *h)
 {
     if (h->state == HOST_PRESENT)
         h->left_ms = r->now_ms;
     h->state = has_member(r->view->list, h, is_worker) ? HOST_PRESENT : HOST_AWAY;
     if (h->state == HOST_PRESENT)
-        h->keeps_snapshot = has_member(r->view->list, h, is_overstaying_owner);
+        h->keeps_snapshot = has_member(r->view->list, h, is_overstaying_owner) && !has_staying_owner(r->view->list);
 }
 
 void awaited_hosts_follow(struct replication *r)

@@ -25,6 +25,8 @@ static uint64_t beyond(uint64_t version, uint64_t steps)
     return (version | 1) + 1 + 2 * steps;
 }
 
+uint64_t versions_just_after(uint64_t version) { return beyond(version, 0); }
+
 uint64_t versions_now(const struct replication *r)
 {
     return max_u64((r->ahead_ms + r->now_ms) << VERSION_TIME_SHIFT, r->last_version);

@@ -17,7 +17,7 @@ struct known_host {
     bool is_named;              /* The PEERS setting has listed this host at some time. */
     /* The address belongs to a container on this machine that shares the state directory. */
     bool is_container;
-    bool keeps_snapshot;        /* When the host was last seen, an overstaying worker owned keys there. */
+    bool keeps_snapshot;        /* When the host was last seen, an overstaying worker saved its keys there. */
     uint64_t left_ms;           /* when it became HOST_AWAY */
 };
 

@@ -5,6 +5,10 @@
  * of receipts it has
  *
  *     version 1 (=1) | the side, as in SYNC | the age of its origin 6
+ *     | since 0.11.0: version of the extension 1 (=1) | a bit for each loss whose member has returned 8
+ *
+ * The extension has a version of its own, because earlier releases would skip the whole record if the first one
+ * changed. They ignore the extension, and its later versions may only append fields.
  *
  * The recorded ages of losses (vanished members) don't grow while the file is on disk. Otherwise hosts that stopped
  * together would seem to have been partitioned.

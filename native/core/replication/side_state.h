@@ -18,6 +18,7 @@
 #define LOSSES_MAX 64u          /* at most 64, because a uint64_t has a bit for each */
 #define LIFETIME_BYTES 16u      /* the size of a lifetime in a SYNC */
 #define ORIGIN_BYTES 6u
+#define RETURNS_BYTES 8u
 
 enum side_state {
     /* The side's workers have not been counted yet, so it ranks as smaller than any counted side. */
@@ -52,6 +53,7 @@ struct side {
         int64_t at_ms;
         bool beyond;            /* The member vanished longer ago than tombstones are kept. */
         bool is_absent;         /* `workers` was counted after the member had vanished, and before any return. */
+        bool has_returned;      /* The member has met a node that knew of this loss. It is then never `is_absent`. */
     } losses[LOSSES_MAX];
 };
 
@@ -66,6 +68,7 @@ struct side_notes {
     uint64_t listed_ms;
     uint64_t woke_ms;           /* when the last stall ended */
     uint64_t before_stall;      /* A version from just before the last stall, or 0 once the view has settled again. */
+    bool ignores_returns;       /* The simulator lets this node act like release 0.10.0, which lacks `has_returned`. */
     /* A measured size of the side, which takes effect at `at_ms`. `workers` is 0 if there is none. */
     struct growth {
         uint16_t workers;

@@ -6,9 +6,12 @@
 
 struct peerage;
 
-/* Announce that this node overstays. Hand its entries off within `drain_ms`, or own keys if that is 0.
+/* Announce that this node overstays. Hand its entries off within `drain_ms`, or own keys with files if that is 0.
  * Returns whether other nodes have the entries, or ERR_FORKED. */
 int early_leave_overstay(struct peerage *, uint32_t drain_ms);
+/* Announce that this node overstays, and owns keys without files. Returns whether the workers that stay have their
+ * replicas, or ERR_FORKED. */
+int early_leave_keep_replicas(struct peerage *);
 /* Let this drained node drop the values that it has kept for its file of spares. */
 void early_leave_release_spares(struct peerage *);
 

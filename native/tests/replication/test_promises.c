@@ -123,6 +123,31 @@ static void a_result_without_an_owner_outlasts_the_warning_of_a_recovery(void **
         assert_true(write_chaos(seeds[i], 1, &options));
 }
 
+static void a_returned_member_does_not_make_a_short_partition_look_long(void **state)
+{
+    struct write_options options = {.fault = "split-recycle", .out = tmpfile()};
+
+    (void)state;
+    assert_true(write_chaos(18, 3, &options));
+    options.older_hosts = 1;
+    assert_true(write_chaos(18, 3, &options));
+    options.older_hosts = 4;
+    assert_false(write_chaos(18, 3, &options));
+    fclose(options.out);
+}
+
+static void redis_keeps_no_count_that_has_lost_a_tie(void **state)
+{
+    (void)state;
+    assert_true(write_chaos(5022, 1, &(struct write_options){.fault = "split-recycle", .explains = true, .out = stdout}));
+}
+
+static void busy_stopping_workers_outlast_the_loss_of_the_other_host(void **state)
+{
+    (void)state;
+    assert_true(write_chaos(1, 8, &(struct write_options){.fault = "busy-loss", .out = stdout}));
+}
+
 static void without_any_one_rule_a_promise_breaks(void **state)
 {
     static const struct {
@@ -251,6 +276,9 @@ int main(void)
         cmocka_unit_test(the_promises_hold_in_rare_courses_of_one_fault),
         cmocka_unit_test(the_promises_hold_when_workers_are_hard_to_replace),
         cmocka_unit_test(a_result_without_an_owner_outlasts_the_warning_of_a_recovery),
+        cmocka_unit_test(a_returned_member_does_not_make_a_short_partition_look_long),
+        cmocka_unit_test(redis_keeps_no_count_that_has_lost_a_tie),
+        cmocka_unit_test(busy_stopping_workers_outlast_the_loss_of_the_other_host),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
         cmocka_unit_test(the_simulator_notices_each_missing_rule_for_torn_writes),
         cmocka_unit_test(a_write_without_copies_takes_two_requests_at_4_and_at_1000_members),

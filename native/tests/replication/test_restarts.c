@@ -169,6 +169,25 @@ static void an_overstaying_host_is_awaited_only_if_it_was_killed_as_an_owner(voi
     }
 }
 
+static void a_drained_host_takes_replicas_again_when_only_one_other_stays(void **state)
+{
+    struct fleet *f = three_hosts();
+
+    (void)state;
+    for (unsigned k = 0; k < SESSIONS; k++) {
+        fleet_set(f, 0, key_of(k), "small", TTL_MS);
+        fleet_run(f, 5);
+    }
+    fleet_overstay(f, HOST(0));
+    fleet_run(f, 2000);
+    assert_int_equal(cache_members(node_cache(fleet_node(f, 4)))->candidates, 4);
+    stop(f, HOST(1));
+    fleet_crash(f, HOST(2));
+    fleet_run(f, 30000);
+    assert_int_equal(count_sessions(f, 0), SESSIONS);
+    fleet_free(f);
+}
+
 static void no_spare_returns_when_an_overstaying_worker_owns_keys_again(void **state)
 {
     struct fleet *f = three_hosts();
@@ -355,6 +374,7 @@ int main(void)
         cmocka_unit_test(a_host_that_stays_down_is_awaited_for_twenty_seconds_but_not_by_functions),
         cmocka_unit_test(nobody_awaits_a_host_that_has_handed_everything_off),
         cmocka_unit_test(an_overstaying_host_is_awaited_only_if_it_was_killed_as_an_owner),
+        cmocka_unit_test(a_drained_host_takes_replicas_again_when_only_one_other_stays),
         cmocka_unit_test(no_spare_returns_when_an_overstaying_worker_owns_keys_again),
         cmocka_unit_test(set_values_go_last_also_at_a_new_worker_until_the_horizon),
         cmocka_unit_test(spares_return_to_a_host_that_has_kept_running),

@@ -1,8 +1,9 @@
 """Protects the entries of a stopping worker whose requests don't end.
 
 A server closes a worker's node after the last request. With an open download or event stream, the worker is killed
-before that. So when half of the graceful timeout has passed, the worker *overstays*: it drains while another worker
-stays, and otherwise owns keys and keeps them in files. native/core/replication/overstaying.h has the argument.
+before that. So when half of the graceful timeout has passed, the worker *overstays*: it drains if the other workers
+can do without its replicas. Otherwise it owns keys, and keeps them in files if no worker stays.
+native/core/replication/overstaying.h has the argument.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 import logging
 
 from ... import _native
-from .custody import JOURNAL_WHOLE, OVERSTAYING_DRAINS, OVERSTAYING_SAVES, Custody
+from .custody import JOURNAL_WHOLE, OVERSTAYING_DRAINS, OVERSTAYING_OWNS, OVERSTAYING_SAVES, Custody
 from .host_files import HostFiles
 from .last_worker import warn_if_last
 from .snapshot_files import SnapshotFiles
@@ -44,17 +45,22 @@ class EarlyLeave:
         return self._duty is not None or Custody.of(self._native).journal != JOURNAL_WHOLE
 
     def go_on(self, step_back: StepBack) -> None:
-        """Hand off if another worker stays, and else own keys and save them.
+        """Hand off, keep the replicas, or own keys and save them, depending on the workers that stay.
 
         Call it often, because a closing worker waits until this one takes its keys."""
         if self._duty is None:
             log.info("This worker is still busy after half of its graceful timeout: it hands its entries off")
         while (custody := Custody.of(self._native)).overstaying_duty != self._duty:
+            had_replicas = self._duty == OVERSTAYING_OWNS
             self._duty = custody.overstaying_duty
             if self._duty == OVERSTAYING_DRAINS:
                 self._drain(step_back)
+            elif self._duty == OVERSTAYING_OWNS:
+                self._keep_replicas(step_back)
             else:
-                self._own_keys(step_back)
+                self._save_keys(step_back, had_replicas)
+        if self._duty == OVERSTAYING_OWNS and self._needs_snapshot:
+            self._keep_replicas(step_back)
         if custody.pushes_taken == self._taken:
             self._taken_at_rest = self._taken
         self._taken = custody.pushes_taken
@@ -75,8 +81,15 @@ class EarlyLeave:
         if not self._needs_snapshot:
             step_back.discard_files()
 
-    def _own_keys(self, step_back: StepBack) -> None:
-        if self._duty == OVERSTAYING_SAVES:
-            self._needs_snapshot = True
-            step_back.begin_log()
+    def _keep_replicas(self, step_back: StepBack) -> None:
+        """Own keys, and discard any files if the workers that stay have their replicas by now."""
+        if self._native.keep_replicas():
+            self._needs_snapshot = False
+            step_back.discard_files()
+
+    def _save_keys(self, step_back: StepBack, had_replicas: bool) -> None:
+        self._needs_snapshot = True
+        step_back.begin_log()
+        if had_replicas:  # no handoff brings those into the log, so a closing worker waits for this snapshot
+            step_back.keep_snapshot(self._taken_at_rest)
         self._native.overstay(0)
