@@ -1,12 +1,15 @@
 """The jobs and owned names that a closing worker waits for can use all of peerage until they end."""
 
 import asyncio
+import contextlib
 import threading
 
 import pytest
+from rig import DEADLINE_S
 from rig.owned_calls import until
 
 import peerage
+from peerage.processes import _closing
 
 pytestmark = pytest.mark.quick
 
@@ -65,3 +68,27 @@ def test_a_running_job_gets_a_lease_during_the_shutdown(peers):
     has_begun.wait()
     peers.close(600)
     assert "held" in steps
+
+
+def test_a_job_waits_for_a_taken_lease_only_as_long_as_it_is_served(peers, monkeypatch):
+    monkeypatch.setattr(_closing, "JOB_GRACE_S", 0.5)
+    has_begun = threading.Event()
+    is_closing = threading.Event()
+    was_refused = threading.Event()
+
+    @peers.every(1)
+    def job():
+        has_begun.set()
+        is_closing.wait()
+        with pytest.raises(peerage.ClosedError, match="is closing"), peers.lease("index").hold():
+            pass
+        was_refused.set()
+
+    peers._node.at_close(lambda drain: is_closing.set())
+    peers.start()
+    has_begun.wait()
+    closer = threading.Thread(target=peers.close, args=[600])
+    with contextlib.suppress(peerage.LeaseLost), peers.lease("index").hold():
+        closer.start()
+        assert was_refused.wait(DEADLINE_S)
+    closer.join()

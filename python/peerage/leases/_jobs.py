@@ -14,6 +14,7 @@ from .. import checks
 from .._keys.signatures import signature_of
 from ..greenlets import Wakeup
 from ..node import Node
+from ..processes import _closing
 from ..processes._connections import async_job_connections, job_connections
 from ..processes._shutdown import shutdown
 from .lease import Held
@@ -46,6 +47,7 @@ def check(function: Any) -> None:
 
 
 def run(function: Callable[[], Any], held: Held, node: Node) -> None:
+    _closing.work.set("job")  # the thread runs nothing else
     with job_connections(keeps=False):
         result = function()
     if inspect.isawaitable(result):

@@ -13,6 +13,7 @@ from .._native import ClosedError, Error, UnsupportedError
 from ..checks import Seconds
 from ..greenlets import Wakeup
 from ..loops import in_loop, next_change
+from ..processes._closing import REFUSAL
 from . import _guard
 from .clock import boot_time
 from .keeper import Claim, Keeper
@@ -135,7 +136,8 @@ class Lease:
             checks.readable("done", done)
         if fence not in (None, "exit"):
             raise ValueError(f"pass another value for fence: None or 'exit', not {checks.shown(fence)}")
-        return Hold(self._keeper(), self.name, limit, lambda note: note == done, done=done, exits=fence is not None)
+        return Hold(self._keeper(), self.name, limit, lambda note: note == done, done=done, exits=fence is not None,
+                    closes_in=self._leases.node.closing.seconds_left())
 
     def _keeper(self) -> Keeper:
         return self._leases.keeper(self._best_effort)
@@ -143,14 +145,16 @@ class Lease:
 
 class Hold:
     """For `with` and `async with`, once. There is nothing to do if `is_done` is true of the text that the arbiter keeps
-    with the name. The texts `begun` and `done` are written before the body and after it."""
+    with the name. The texts `begun` and `done` are written before the body and after it. After `closes_in` seconds, the
+    wait ends with a ClosedError."""
 
     def __init__(
         self, keeper: Keeper, name: str, limit: float, is_done: Callable[[str], bool], *,
-        begun: str | None = None, done: str | None = None, exits: bool = False,
+        begun: str | None = None, done: str | None = None, exits: bool = False, closes_in: float = math.inf,
     ) -> None:  # fmt: skip
         self._keeper, self._name, self._limit, self._is_done = keeper, name, limit, is_done
         self._begun, self._done, self._exits = begun, done, exits
+        self._closes_at = boot_time() + closes_in
         self._claim: Claim | None = None
         self._wakeup, self._has_given_up = Wakeup(), False
 
@@ -171,7 +175,7 @@ class Hold:
         if claim.state != "waiting" or self._has_given_up:
             return 0.0
         limit = self._limit if claim.answers else max(self._limit or math.inf, ANSWER_S)
-        return since + limit - boot_time()
+        return min(since + limit, self._closes_at) - boot_time()
 
     def _enter(self, claim: Claim) -> Held:
         """The end of waiting."""
@@ -182,6 +186,8 @@ class Hold:
             raise UnsupportedError(reason)
         if state == "closed":
             raise ClosedError(reason)
+        if state == "waiting" and boot_time() >= self._closes_at:
+            raise ClosedError(REFUSAL)
         if state == "waiting":
             raise LeaseTimeout(f'the lease "{claim.name}" was not granted: {reason or "no answer yet"}')
         held = Held(self._keeper, claim)

@@ -58,7 +58,7 @@ class Leases:
 
     def close(self, drain: float) -> None:
         """Tell all work to end, and wait for it. Jobs and owned names have had their turn."""
-        self.node.stop_serving()
+        self.node.closing.end()
         keepers, self._keepers = list(self._keepers.values()), {}
         end(keepers, drain)
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
 from ..leases.lease import LeaseLost
+from ..processes._closing import create_owned_task
 from ..processes._connections import acheck_connections, start_check
 
 log = logging.getLogger("peerage")
@@ -98,7 +99,7 @@ class Work:
         if open is None:
             self._begin()
         else:
-            self._opener = asyncio.create_task(self._keep_open(open), name=f"{name} (open)")
+            self._opener = create_owned_task(self._keep_open(open), name=f"{name} (open)")
 
     @property
     def takes_visits(self) -> bool:
@@ -112,7 +113,7 @@ class Work:
     def _begin(self) -> None:
         self.phase, self._has_begun = Phase.OPEN, self._run is None
         if self._run is not None:
-            self._task = asyncio.create_task(self._run_on(self._run), name=f"{self.name} (owned)")
+            self._task = create_owned_task(self._run_on(self._run), name=f"{self.name} (owned)")
 
     async def _keep_open(self, open: Open) -> None:
         """Both halves run in this one task, so locks, task groups and context variables may span the `yield`."""
@@ -162,7 +163,7 @@ class Work:
         coroutine has a second to end. Without `leave`, the name stays until it has ended. A MovedError if it was
         cancelled because the name has left."""
         # The name's function makes what requests need, and its task is created one turn after this object.
-        task = asyncio.create_task(coroutine if self._has_begun else after_a_turn(coroutine))
+        task = create_owned_task(coroutine if self._has_begun else after_a_turn(coroutine))
         self._visits[task] = leave
         try:
             if await ends_cancelled(task):
