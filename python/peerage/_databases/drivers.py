@@ -34,6 +34,7 @@ MARIADB_PROBE = "SELECT @@in_transaction"
 MYSQL_PROBE = "SET SESSION session_track_gtids = @@SESSION.session_track_gtids"
 ER_UNKNOWN_SYSTEM_VARIABLE = 1193
 ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1766
+PSYCOPG2_LEVELS = {1: "READ COMMITTED", 2: "REPEATABLE READ", 3: "SERIALIZABLE", 4: "READ UNCOMMITTED"}
 
 _MYSQL_REPLICA = "SELECT CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF')"
 REPLICA_PROBES = {
@@ -206,6 +207,14 @@ class Driver(NamedTuple):
             [row] = cursor.fetchall()
         [value] = row.values() if isinstance(row, Mapping) else row
         return value
+
+
+def level_of_psycopg(connection: object) -> str | None:
+    """Return the isolation level that a PostgreSQL driver sends with its BEGIN, or None if the server decides."""
+    level: Any = getattr(connection, "isolation_level", None)
+    if isinstance(level, enum.Enum):
+        return level.name.replace("_", " ")
+    return PSYCOPG2_LEVELS.get(level)
 
 
 def is_snapshot(isolation_level: object) -> bool:

@@ -26,7 +26,7 @@ from ..._isolation.moments import Moments, moments
 from ..._native import collecting
 from ..._patches import failures, install
 from ...usage import begin_overhead, end_overhead
-from ..drivers import Driver, LostConnection, is_snapshot, text_of
+from ..drivers import Driver, LostConnection, is_snapshot, level_of_psycopg, text_of
 from ..listeners import guarded
 from ..sql.facts import SqlFacts, facts_of
 from ..transactions.callers import keep_from_new_threads
@@ -123,14 +123,11 @@ def _repeat_in_test(invalidation: PastInvalidation) -> None:
 
 def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
     """Return whether a connection's transactions miss what others commit after they have begun."""
-    if _has_level_of_server(connection):
-        if connection.alias not in _server_levels:
+    if connection.vendor == "postgresql":
+        if _lacks_level(connection):
             _ask_for_level(connection)
-        return is_snapshot(_server_levels.get(connection.alias, "unknown, so perhaps a snapshot"))
-    level = getattr(connection, "isolation_level", None)
-    if connection.vendor == "postgresql" and isinstance(level, int) and not hasattr(level, "name"):
-        return level in (2, 3)  # psycopg2's numbers for REPEATABLE READ and SERIALIZABLE
-    if level:
+        return is_snapshot(_level_of_postgresql(connection) or "unknown, so perhaps a snapshot")
+    if level := getattr(connection, "isolation_level", None):
         return is_snapshot(level)
     return connection.vendor in ("sqlite", "mysql")
 
@@ -140,7 +137,7 @@ def _ask_for_level(connection: BaseDatabaseWrapper) -> None:
     try:
         with connection.connection.cursor() as cursor:
             cursor.execute("SHOW default_transaction_isolation")
-            _server_levels[connection.alias] = cursor.fetchone()[0]
+            _server_levels[connection.alias] = cursor.fetchone()[0].upper()
     except expected() as error:
         errors = connection.wrap_database_errors
         if isinstance(errors, _WatchedErrors) and connection.connection and driver_of(connection).is_lost(error):
@@ -161,20 +158,19 @@ def _learn_level_at_begin(connection: BaseDatabaseWrapper) -> None:
 
 
 def _lacks_level(connection: BaseDatabaseWrapper) -> bool:
-    return connection.alias not in _server_levels and _has_level_of_server(connection)
+    return connection.vendor == "postgresql" and _level_of_postgresql(connection) is None
 
 
-def _has_level_of_server(connection: BaseDatabaseWrapper) -> bool:
-    return connection.vendor == "postgresql" and "isolation_level" not in connection.settings_dict["OPTIONS"]
+def _level_of_postgresql(connection: BaseDatabaseWrapper) -> str | None:
+    """Return the driver's isolation level, which Django's option sets too, or else the server's if that is known."""
+    return level_of_psycopg(connection.connection) or _server_levels.get(connection.alias)
 
 
 def is_set_serializable(connection: BaseDatabaseWrapper) -> bool:
     """Return whether a connection has that level by its options, its driver or its server. It sends no query."""
     if connection.vendor != "postgresql":
         return getattr(connection, "isolation_level", None) == "serializable"
-    if (level := getattr(connection.connection, "isolation_level", None)) is None:
-        return _server_levels.get(connection.alias) == "serializable"
-    return getattr(level, "name", level) in ("SERIALIZABLE", 3)  # psycopg2 has plain numbers
+    return _level_of_postgresql(connection) == "SERIALIZABLE"
 
 
 class _WatchedErrors(DatabaseErrorWrapper):

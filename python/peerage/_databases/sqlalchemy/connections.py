@@ -8,7 +8,7 @@ from sqlalchemy.engine import Connection, Dialect
 from sqlalchemy.pool import PoolProxiedConnection
 
 from ..._interruptions import expected, ignoring
-from ..drivers import Driver, LostConnection, is_snapshot
+from ..drivers import Driver, LostConnection, is_snapshot, level_of_psycopg
 
 if TYPE_CHECKING:
     from .tables import WatchedConnection
@@ -52,6 +52,13 @@ def has_autocommit_on(connection: Connection) -> bool:
         if (driver := connection.connection.dbapi_connection) is not None:
             return getattr(driver, "autocommit", None) is True or connection.dialect.detect_autocommit_setting(driver)
     return bool(getattr(connection, "_is_autocommit_isolation", bool)())
+
+
+def level_of_driver(connection: Connection) -> str | None:
+    """Return the isolation level that is set on PostgreSQL's driver, perhaps without SQLAlchemy's knowledge."""
+    if connection.dialect.name != "postgresql":
+        return None
+    return level_of_psycopg(connection.connection.driver_connection)
 
 
 def ask_for_level(connection: Connection, record: ConnectionRecord) -> None:

@@ -36,7 +36,7 @@ from ..tables.run_reads import Reads
 from ..transactions.transaction import Transaction
 from . import next_flush, other_engines, serializable, transactions
 from .ages import has_rows
-from .connections import ask_for_level, driver_of, has_autocommit_on, record_of
+from .connections import ask_for_level, driver_of, has_autocommit_on, level_of_driver, record_of
 from .mappers import names_in
 from .sessions import at_transaction_end, count_unflushed, last_added, record_of_session
 
@@ -85,6 +85,8 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
             thread.shutdown(wait=False)
 
     def is_set_serializable(self, connection: sqlalchemy.Connection) -> bool:
+        if level_of_driver(connection) == "SERIALIZABLE":
+            return True
         return serializable.is_set_serializable(connection, record_of(connection).level)
 
     def note_reads(self, connection: sqlalchemy.Connection, tables: frozenset[str], reads: Reads | None) -> None:

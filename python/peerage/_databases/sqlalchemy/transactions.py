@@ -37,7 +37,16 @@ from ..transactions.held_results import HeldResult
 from ..transactions.invalidations import PastInvalidation
 from ..transactions.transaction import Savepoint, Transaction, note_query, numbers, watchers
 from . import LIBRARY, sessions
-from .connections import KEY, ConnectionRecord, ask_for_level, driver_in_pool, driver_of, has_autocommit_on, record_of
+from .connections import (
+    KEY,
+    ConnectionRecord,
+    ask_for_level,
+    driver_in_pool,
+    driver_of,
+    has_autocommit_on,
+    level_of_driver,
+    record_of,
+)
 from .sessions import at_transaction_end, count_unflushed, record_of_session
 
 if TYPE_CHECKING:
@@ -156,7 +165,7 @@ class Tracked(Transaction):
             connection.default_isolation_level,
             record_of(connection).level,
         )
-        if self.reads_snapshot or is_snapshot(level):
+        if self.reads_snapshot or is_snapshot(level) or is_snapshot(level_of_driver(connection)):
             return self.began
         return None
 
