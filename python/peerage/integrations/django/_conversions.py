@@ -1,6 +1,7 @@
 """Finds out whether a decorator of a backend's subclass makes the same conversion as that subclass's overrides.
 
 The subclass's `get` decides. It is called with a key of peerage, and finds a given value in place of a stored one.
+During that probe, no backend stores what `get` writes, as when it renews a value or counts its reads.
 """
 
 from __future__ import annotations
