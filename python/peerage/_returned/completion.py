@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import sys
 from collections.abc import Iterator
 from typing import Any
 
 from sqlalchemy import and_, or_
-from sqlalchemy.orm import attributes
 from sqlalchemy.orm.base import ATTR_WAS_SET
 from sqlalchemy.util import concurrency
 
@@ -19,9 +19,14 @@ BATCH_ROWS = 500
 
 
 def load_stored(name: str, value: object, state: Any, _passive: object) -> object:
-    """Give the row of a hit a column at its first read. Stored pickles name this function, so it can't move."""
-    attributes.set_committed_value(state.obj(), name, value)
-    state.manager.dispatch.refresh(state, None, {name})  # a mutable value begins to report its edits
+    """Give the row of a hit a column at its first read. Stored pickles name this function, so it can't move.
+
+    A `copy.copy` of the row shares its state, so the reader's `__dict__` is known only to SQLAlchemy's calling frame.
+    Returning the value would make SQLAlchemy drop this loader, and the next copy would read None."""
+    attributes = sys._getframe(2).f_locals.get("dict_", state.dict)
+    attributes[name] = value
+    if attributes is state.dict:
+        state.manager.dispatch.refresh(state, None, {name})  # a mutable value begins to report its edits
     return ATTR_WAS_SET
 
 
