@@ -102,26 +102,3 @@ def worker_has_stalled(fleet, reader: Outcome, writer: Outcome) -> bool:
     if fleet.configuration.event != "frozen_worker" or reader is writer:
         return False
     return any(began < writer.ended < ended and reader.began < ended + LAG_S for began, ended in fleet.events)
-
-
-@exemption(MAY_COST_MORE, "UPGRADING.md", "It runs if its result has read a table that the flush would write.")
-def unflushed_changes_count_as_writes(fleet, request: Request) -> bool:
-    return fleet.configuration.orm == "sqlalchemy" and request.caller == "has_unflushed"
-
-
-@exemption(MAY_COST_MORE, "UPGRADING.md", "call a dependent function with `around` under a lock | It has its own")
-def around_keeps_its_callers_write(_fleet, request: Request) -> bool:
-    return request.function == "closing_at_owner" and request.caller == "has_locked"
-
-
-@exemption(MAY_COST_MORE, "UPGRADING.md", "A hit after a lock or write [asks a worker](DATABASES.md#locks) first.")
-def guest_runs_if_the_worker_is_slow(fleet, request: Request) -> bool:
-    return fleet.configuration.process == "guest" and request.caller == "has_locked"
-
-
-@exemption(
-    MAY_COST_MORE, "UPGRADING.md", "Each worker computes a stored result again if its rows may have such columns"
-)
-def releases_share_no_partly_selected_rows(fleet, request: Request) -> bool:
-    is_mixed = fleet.configuration.process == "beside_last"
-    return is_mixed and fleet.configuration.orm == "sqlalchemy" and request.result == "columns_of_sql_text"

@@ -55,8 +55,10 @@ class Draw:
         results = self.in_turns(list(model.RESULTS))
         calls = [(function, next(results), tenant) for function in FUNCTIONS for tenant in model.SHOPS]
         self.random.shuffle(calls)
-        opening = ("plain", "values", "small")
-        return [self.scene(opening, self.sale), *(self.scene(call, self.crowd) for call in calls)]
+        return [self.opening("plain"), *(self.scene(call, self.crowd) for call in calls)]
+
+    def opening(self, function: str) -> Scene:
+        return self.scene((function, "values", "small"), self.sale)
 
     def scene(self, call: tuple, rush) -> Scene:
         return Scene(self.readers(call), rush(call), self.readers(call))

@@ -22,7 +22,7 @@ from rig.seeds import seeds
 from crossing import configurations, events, exemptions, judge_costs
 from crossing.fleet import Hang
 from crossing.judge_answers import AnswerJudge
-from crossing.scenes import Draw
+from crossing.scenes import FUNCTIONS, Draw
 
 HISTORY = [*releases.RELEASES, releases.PRESENT]
 CANDIDATE = os.environ.get("PEERAGE_TEST_CANDIDATE", releases.PRESENT)
@@ -37,6 +37,12 @@ CONTROLS = [
     configurations.parse("django-sqlite-gevent-no_cache-tags-none"),
     configurations.parse("sqlalchemy-mariadb-asyncio-no_cache-tags-lost_connection"),
     configurations.parse("sqlalchemy-psycopg2-gevent-no_cache-tags-none"),
+]
+# A sale needs tables that nobody has written lately, so each kind of function opens a shop of its own in these.
+SALES = [
+    configurations.parse("sqlalchemy-psycopg2-threads-guest-tables-late_messages"),
+    configurations.parse("django-psycopg-asyncio-guest-rows-late_messages"),
+    configurations.parse("django-psycopg-threads-worker-tables-late_messages"),
 ]
 SCENES_PER_EVENT = 8
 
@@ -74,17 +80,30 @@ def play(fleet, scenes):
         fleet.serve(scene.after)
 
 
+def judge(fleet, scenes):
+    findings = []
+    try:
+        play(fleet, scenes)
+    except Hang as hang:
+        findings.append(str(hang))
+    fail_on([*findings, *AnswerJudge(fleet).findings()])
+
+
 @pytest.mark.usefixtures("say_how_to_repeat")
 @pytest.mark.parametrize("seed", seeds(4))
 @pytest.mark.parametrize("configuration", NAMED or CONFIGURATIONS + CONTROLS, ids=configurations.pytest_id)
 def test_the_shop_answers_as_without_a_cache(open_shop, configuration, seed):
     fleet = open_shop(configuration, CANDIDATE, LAST)
-    findings = []
-    try:
-        play(fleet, Draw(f"{configuration} {seed}", len(fleet.roles)).scenes())
-    except Hang as hang:
-        findings.append(str(hang))
-    fail_on([*findings, *AnswerJudge(fleet).findings()])
+    judge(fleet, Draw(f"{configuration} {seed}", len(fleet.roles)).scenes())
+
+
+@pytest.mark.usefixtures("say_how_to_repeat")
+@pytest.mark.parametrize("seed", seeds(1))
+@pytest.mark.parametrize("configuration", NAMED or SALES, ids=configurations.pytest_id)
+@pytest.mark.parametrize("function", FUNCTIONS)
+def test_each_kind_of_function_is_right_in_the_opening_sale(open_shop, function, configuration, seed):
+    fleet = open_shop(configuration, CANDIDATE, LAST)
+    judge(fleet, [Draw(f"{configuration} {seed}", len(fleet.roles)).opening(function)])
 
 
 @pytest.mark.usefixtures("say_how_to_repeat")
