@@ -2,7 +2,8 @@
 
 import os
 
-from rig import until
+import pytest
+from rig import output_of, until
 
 SHORTAGE = """
 import contextlib, os, resource, peerage
@@ -20,6 +21,28 @@ def with_free_descriptors(count, function, *arguments):
             return function(*arguments)
         except peerage.Error as error:
             return error.errno
+"""
+FIRST_MISSES = """
+import contextlib, dataclasses, importlib, sys, peerage
+importlib.import_module(sys.argv[1])
+cache = peerage.cache(ttl=60, transactions=sys.argv[1] == "sqlalchemy.orm")
+
+@dataclasses.dataclass
+class Feed:
+    name: str
+
+def fetch(feed: Feed, client=None) -> Feed:
+    return {"news": feed}[feed.name]
+
+options = {}, {"stale": 60}, {"negative_ttl": 60}, {"at_owner": True, "stale": 60, "timeout": 60}
+functions = [cache.cached(name=str(at), ignore=["client"], **each)(fetch) for at, each in enumerate(options)]
+cache.get("warm")
+before = set(sys.modules)
+for function in functions * 2:
+    function(Feed("news"), object())
+    with contextlib.suppress(KeyError):
+        function(Feed("none"))
+print(sorted(sys.modules.keys() - before))
 """
 
 
@@ -53,3 +76,9 @@ def test_a_living_master_does_not_count_as_ended(shell):
     short = short_of_descriptors(shell)
     short(f"from peerage.processes._masters import has_ended, identity; master = identity({os.getpid()}); 0")
     assert short("with_free_descriptors(0, has_ended, master)") is False
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("library", ["json", "sqlalchemy.orm"])
+def test_a_first_miss_imports_nothing(peer_env, library):
+    assert output_of("-c", FIRST_MISSES, library, env=peer_env()).strip() == "[]"

@@ -12,6 +12,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from .._native import Node, chain, collecting
+from ..processes._shortage import is_shortage
 from ..terms import DATABASE_LIBRARIES, Terms
 from . import moments, own_invalidations
 
@@ -63,7 +64,13 @@ def expect_objects(node: Node) -> None:
 def inputs_of(node: Node, objects: Objects | None, ignored: list[object], session: object) -> Inputs | None:
     """Return the arguments that may be older than a call, or None. Only the call's `Isolation` looks into them."""
     if _has_ages():
-        return load().inputs_of(node, objects, ignored, session)
+        try:
+            loaded = load()
+        except OSError as error:  # the library was imported after the function's definition; the next miss tries again
+            if not is_shortage(error):
+                raise
+            return None
+        return loaded.inputs_of(node, objects, ignored, session)
     expect_objects(node)
     return None
 
