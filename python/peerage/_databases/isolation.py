@@ -16,9 +16,10 @@ import contextlib
 import functools
 import importlib
 from collections.abc import Awaitable, Collection, Hashable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._dependent.runs import Run
+from .._diagnosis import lock_misses
 from .._isolation.calls import Calls, LookUp, Made, Origins, Restriction, Sharer, Withheld
 from .._isolation.databases import watches_queries
 from .._isolation.interface import Isolation
@@ -28,9 +29,7 @@ from .ages.overtaken import Overtaken, may_keep
 from .locks.calls import CallerLocks, locks_of
 from .locks.witnesses import Ask
 from .transactions.callers import invalidators, tables_of_next_flush, written_tables
-
-if TYPE_CHECKING:
-    from .transactions.run_watcher import Watcher
+from .transactions.run_watcher import Watcher
 
 
 @functools.cache  # only the first miss pays for the import
@@ -65,7 +64,7 @@ class DatabaseIsolation(Isolation):
 
     def _renew_watcher(self) -> None:
         if watches_queries(self._terms):
-            self._watcher = _part("transactions.run_watcher").Watcher(self._node, self._calls)
+            self._watcher = Watcher(self._node, self._calls)
 
     # -- before the run ------------------------------------------------------------------------------
 
@@ -97,7 +96,10 @@ class DatabaseIsolation(Isolation):
     async def screen(self, look_up: LookUp, ask: Ask) -> Collection[Hashable]:
         if self._locks is None:
             origins, _ = await look_up()
-            return self._unchanged(origins)
+            unchanged = self._unchanged(origins)
+            if not self._written and (lost := len(origins) - len(unchanged)):
+                lock_misses.note(self._terms.usage, self._terms.function_name, "unflushed", lost)
+            return unchanged
         with self._locks.waiting():
             doubt = self._locks.doubt()
             origins, loading = await look_up()

@@ -26,6 +26,7 @@ SAME_CODE = "If it goes on, check that all workers have the same code and `PEER_
 # For results that are not shared or not stored.
 AFTER_COMMIT = "Call it outside the transaction or after the commit, and with newly loaded arguments."
 IGNORE_LOCKS = "If the result decides no write, as when it is only shown, pass `ignore_locks=True`."
+NO_AUTOFLUSH = "If the function need not see those changes, call it inside `with session.no_autoflush`."
 CACHE_DATA = "Cache its data instead."
 PLAIN_VALUES = "return plain values or declare their class, and pass arguments that have a key."
 REMEMBER_ERROR = (
@@ -50,6 +51,10 @@ STOP_POLLING = (
     "That table is polled, so each of your own writes invalidates it twice, and as a whole even if rows "
     "are followed. If no other program writes it, leave it out of the list in "
     "`PEERAGE_WATCH_OTHER_WRITES` or `other_writes=`."
+)
+UNWRAP_ROW = (
+    "An input of the page holds a row inside another object, so the page can't vary on that row's version. Put the "
+    "row itself on the request, or put its id there and load the row in the view."
 )
 BOUND_RUNS = (
     "Each id of a list stores the names of all rows that its run has read. Make the runs shorter, as with "

@@ -1,10 +1,10 @@
-"""Counts the misses that database locks cause, and logs a function or page that loses most of its hits to them."""
+"""Counts the misses that database locks or unflushed changes cause, and logs a function that loses most of its hits."""
 
 from __future__ import annotations
 
 from .._warnings import warn_once
 from ..usage import Usage
-from .cures import IGNORE_LOCKS
+from .cures import IGNORE_LOCKS, NO_AUTOFLUSH
 
 MISSES_MIN = 16
 
@@ -14,11 +14,13 @@ REASONS = {
     "seconds or another caller was running the function. A stored result might be older than the lock. "
     f"{IGNORE_LOCKS}",
     "serializable": f"are in a SERIALIZABLE transaction, whose reads the database must see. {IGNORE_LOCKS}",
+    "unflushed": "are made while a session has unflushed changes to one of their tables, which a query might flush. "
+    f"{NO_AUTOFLUSH}",
 }
 
 
 def loses_most_hits(usage: Usage) -> bool:
-    """Return whether locks have caused more misses than there were hits. One run of a long list is not enough."""
+    """Return whether the REASONS explain more misses than there were hits. One run of a long list is not enough."""
     lost = sum(usage.notes.get(reason, 0) for reason in REASONS)
     return min(lost, usage.runs + 1) >= MISSES_MIN and lost > usage.totals().hits
 
@@ -28,4 +30,7 @@ def note(usage: Usage, name: str, reason: str, count: int) -> None:
     usage.note(reason, count)
     if loses_most_hits(usage):
         cause = REASONS[reason].replace("`", "").removesuffix(".")
-        warn_once(f"Database locks cost {name} most of its hits: its calls {cause}")
+        if reason == "unflushed":
+            warn_once(f"Unflushed changes cost {name} most of its hits: its calls {cause}")
+        else:
+            warn_once(f"Database locks cost {name} most of its hits: its calls {cause}")

@@ -6,7 +6,7 @@ The text of each `of_` function continues the words "Most runs". tests/slices/te
 from __future__ import annotations
 
 from ..usage import OWN_WRITE
-from .cures import BOUND_RUNS, MOVE_COLUMN, MOVE_WRITE, STOP_FOLLOWING, STOP_POLLING
+from .cures import BOUND_RUNS, MOVE_COLUMN, MOVE_WRITE, STOP_FOLLOWING, STOP_POLLING, UNWRAP_ROW
 from .rows import TABLE_SOURCE, WHOLE, BlamedQuery, QuerySite, WorkerRow
 
 # A function with a single key has at most this many `new` misses: the first one, and another if the key's owner
@@ -60,6 +60,8 @@ def cure_for(site: QuerySite, total: WorkerRow) -> str:
     """Return the advice for one query. If nothing helps, it says so."""
     if site.table in total["polled"]:
         return STOP_POLLING
+    if site.cure == "load_inside" and total["kind"] == "view":
+        return UNWRAP_ROW
     if site.cure == "bound_runs":
         return BOUND_RUNS
     if site.cure == "narrow_writes" and not _is_written_widely(total, site.table):

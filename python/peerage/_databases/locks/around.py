@@ -10,6 +10,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import contextvars
+import sys
 import threading
 from collections.abc import Iterator
 from typing import Any, Protocol
@@ -25,10 +26,12 @@ from ...terms import Terms
 from ...tracing import trace_here, within_trace
 from .. import libraries
 from ..transactions.callers import current, invalidators
+from ..transactions.transaction import Transaction
 from . import watchdog
 from .holders import Holder, StandIn, hold, release
 
 CURE = "To run it in its caller's transaction, replace at_owner= and around= by a with block in the function"
+POOL_TIMEOUTS = {"sqlalchemy.exc": "TimeoutError", "psycopg_pool": "PoolTimeout"}
 
 _tasks: set[asyncio.Task[Any]] = set()  # a cancelled task must live until it has closed its connections
 
@@ -63,7 +66,7 @@ def noticing_rollback(terms: Terms, holders: list[Holder]) -> Iterator[None]:
     If the caller had only read, warn. If the caller is also a holder, editing a row of the closed session then raises.
     Any other caller may edit that row, and add it to a new session."""
     locking = {each.transaction for each in holders if each.waits}
-    has_more_than_reads = {each: each in locking or each.has_changes() for each in current(libraries.ALL)}
+    has_more_than_reads = {each: each in locking or _has_writes(each) for each in current(libraries.ALL)}
     line = (
         f"{terms.function_name} has ended its caller's transaction without a commit. Let its around= close "
         "only a connection or session that it has opened"
@@ -77,6 +80,17 @@ def noticing_rollback(terms: Terms, holders: list[Holder]) -> Iterator[None]:
             warn_once(line)
             if holders:
                 guards[transaction](line)
+
+
+def _has_writes(transaction: Transaction) -> bool:
+    """Return whether a rollback would lose a write. Assigning a row the value that it has is none."""
+    return transaction.has_changes() and (transaction.writes > 0 or transaction.has_unsaved_rows())
+
+
+def _is_pool_timeout(error: BaseException) -> bool:
+    """Return whether an error says that a pool had no free connection. Django wraps the error of psycopg's pool."""
+    classes = tuple(getattr(sys.modules.get(module), name, ()) for module, name in POOL_TIMEOUTS.items())
+    return isinstance(error, classes) or isinstance(error.__cause__, classes)
 
 
 class _SeparateRun:
@@ -100,6 +114,13 @@ class _SeparateRun:
         try:
             with within_trace(self._trace):
                 result = await self._job.acall() if is_async else self._job.call()
+        except Exception as error:
+            if _is_pool_timeout(error):
+                warn_once(
+                    f"{self._job.terms.function_name} has found no free connection in the pool. Because of around=, "
+                    f"it needs a second one while its caller holds a lock, so enlarge the pool. {CURE}"
+                )
+            raise
         finally:
             release(stand_in)
             left = [each for each in current(libraries.ALL) if each.has_session_newer_than(stand_in.number)]
@@ -135,7 +156,7 @@ class _SeparateRun:
         return LoadTimeout(
             f"{self._job.terms.function_name} has not finished within its load_timeout. Because of around=, it has a "
             f"database connection of its own, which may be waiting for its caller's lock, or for the pool. {CURE}. "
-            "If it is only slow, raise load_timeout"
+            "If it is only slow, raise load_timeout. If the pool has no second connection, enlarge it"
         )
 
     def in_thread(self) -> Any:

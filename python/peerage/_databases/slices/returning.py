@@ -23,6 +23,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
+from ..._warnings import warn_once
 from ..sql.facts import SqlFacts
 from ..sql.write_clauses import Clauses
 from .cursors import disguised
@@ -57,7 +58,13 @@ class Returning:
         if clauses and change.is_bounded:
             self.text = self._extended(clauses, [self._keys(clauses.target, clauses.target, "NULL") + " AS peerage"])
         elif clauses and (change.restricted or clauses.is_joined) and all(clauses.returned):
-            if not change.table.logs_only_writes:
+            if change.table.logs_only_writes:
+                warn_once(
+                    f"A write to {change.table.name!r} can invalidate the results of the whole table, because asking "
+                    "for its keys would hide it from log_statement = mod. Filter the write by a primary or unique key, "
+                    "or choose another log_statement"
+                )
+            else:
                 self.text = self._counted(clauses)
 
     def _extended(self, clauses: Clauses, items: Iterable[str]) -> str:
