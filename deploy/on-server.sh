@@ -281,17 +281,32 @@ facts()
 
 # ---- settings: would the new release refuse them?
 
-# It starts no node. A file in a volume, or beside the release's folder, is out of its reach.
+# It starts no node. A file in a volume, or beside the release's folder, is out of its reach, and so are the
+# addresses of a container. Earlier releases run it too, of which some have no leases.
 read_by_release='
-import os, sys, peerage
+import errno, os, socket, sys, peerage
 path = os.environ.get("PEER_SECRET_FILE")
 if path and not os.path.exists(path) and (sys.argv[1] == "compose" or not os.path.isabs(path)):
     del os.environ["PEER_SECRET_FILE"]
     os.environ["PEER_SECRET"] = os.urandom(32).hex()
 try:
-    peerage.Peers.from_env()
+    peers = peerage.Peers.from_env()
 except peerage.SettingError as error:
     print("refused:", error)
+    sys.exit()
+if "://" in os.environ.get("PEER_ARBITER", "") and hasattr(getattr(peers, "_leases", None), "check_arbiter"):
+    try:
+        peers._leases.check_arbiter(False, "a lease")
+    except peerage.Error as error:
+        print("refused:", error)
+        sys.exit()
+listen = os.environ.get("PEER_LISTEN", "").strip(" []")
+if listen and peers.enabled and sys.argv[1] == "process":
+    try:
+        socket.socket(socket.AF_INET6 if ":" in listen else socket.AF_INET).bind((listen, 0))
+    except OSError as error:
+        if error.errno in (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
+            print(f"refused: PEER_LISTEN: got {listen}, takes an address of this host")
 '
 
 # check_settings PYTHON|IMAGE LINES: fails if the release refuses a setting. One that can't be asked, such as an image
