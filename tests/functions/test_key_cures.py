@@ -88,6 +88,18 @@ def test_an_object_with_a_timestamp(tried):
     check(cures.OWN_KEY, before, tried(lambda f, n: f(KeyedVisitor(1, n))))
 
 
+def test_a_dict_with_one_item_that_keeps_changing(tried):
+    class Forwarded:
+        def __init__(self, headers):
+            self.headers = headers
+
+        def __cache_key__(self):
+            return {name: value for name, value in self.headers.items() if name != "request-id"}
+
+    before = tried(lambda f, n: f({"accept": "text/html", "request-id": n}))
+    check(cures.WRAPPER, before, tried(lambda f, n: f(Forwarded({"accept": "text/html", "request-id": n}))))
+
+
 def test_a_vary_that_keeps_changing(tried):
     check(cures.CHECK_VARY, tried(vary=numbers.__next__), tried(vary=int))
 

@@ -14,6 +14,10 @@ ROUND = "is a time, round it"
 IGNORE = "If it does not change the result, name it in `ignore=`."
 PASS_PARTS = "pass only the other parts"
 OWN_KEY = "give its class a `__cache_key__()` without that part"
+WRAPPER = (
+    "If the function needs that part, as with one item of a dict, pass a wrapper of your own whose `__cache_key__()` "
+    "leaves it out."
+)
 PASS_ID = "pass the row's id"
 
 # For results that have ended.

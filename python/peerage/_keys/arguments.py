@@ -14,8 +14,9 @@ from collections.abc import Iterable, Set
 from typing import Any, NamedTuple
 
 from .._values.library_types import form_of
-from .._values.modules import is_made, is_of_library, package_of
+from .._values.modules import is_made
 from .._values.plain import BOOKKEEPING, CONTENTS, DATA, DICTS, attributes_of, base_of
+from .keyless import KeylessError, why_keyless
 from .variants import UncachedError
 
 # These standard modules have classes whose str() describes an object completely.
@@ -125,18 +126,10 @@ def _of_container(value: Any) -> Any:
             and not getattr(value, "__dict__", None)
             and not any(getattr(ancestor, "__slots__", None) for ancestor in cls.__mro__)
         )
-        raise (UncachedError if is_in_c else TypeError)(why_keyless(cls))
+        if is_in_c:
+            raise UncachedError(why_keyless(cls))
+        raise KeylessError.of(cls)
     return _contents(value, base)
-
-
-def why_keyless(cls: type) -> str:
-    """Return the message that a class has no key, with what the application can do about it."""
-    if is_of_library(cls):
-        return (
-            f"{cls.__name__} is a class of {package_of(cls)} without a key. Pass an id instead, or a wrapper of your "
-            "own that has a method __cache_key__()"
-        )
-    return f"{cls.__name__} needs a method __cache_key__()"
 
 
 def _contents(value: Any, base: type) -> Any:
