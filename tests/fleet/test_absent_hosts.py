@@ -4,6 +4,7 @@ import pytest
 from rig import Process, until
 from rig.cluster import Cluster, agree
 from rig.hosts import HUB, why_not
+from rig.releases import LAST, PRESENT, V0_10, since
 
 pytestmark = pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
 
@@ -15,9 +16,9 @@ def cluster(peer_env, tmp_path, stack):
     return made
 
 
-def start(cluster, host):
+def start(cluster, host, release=PRESENT):
     cluster.env["PEER_STATE_DIR"] = str(cluster.folder / f"state{host}")
-    return cluster.start([host])[0]
+    return cluster.start_nodes(cluster.spawn([host], release))[0]
 
 
 def missing_and_lost(worker):
@@ -59,6 +60,21 @@ def test_a_graceful_leave_outlasts_restarts_unless_its_file_is_damaged(cluster):
     file.write_bytes(file.read_bytes()[:-1])
     green = start(cluster, 1)
     until(lambda: missing_and_lost(green) == (1, 1))
+
+
+@pytest.mark.parametrize(("writer", "reader"), [*((release, PRESENT) for release in since(V0_10)), (PRESENT, LAST)])
+def test_another_release_reads_that_a_host_has_left_gracefully(cluster, writer, reader):
+    blue = start(cluster, 0, writer)
+    green = start(cluster, 1, writer)
+    until(lambda: agree([blue, green]))
+    blue("call", "sessions", "set", "ann", "in")
+    blue("close")
+    until(lambda: missing_and_lost(green) == (1, 0))
+    green("close")
+    assert list(cluster.folder.glob("state1/*.listed"))
+    green = start(cluster, 1, reader)
+    until(lambda: missing_and_lost(green) == (1, 0))
+    assert green("call", "sessions", "get", "ann") == "in"
 
 
 @pytest.mark.parametrize("is_list_deleted", [False, True])

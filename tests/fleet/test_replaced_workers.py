@@ -7,7 +7,7 @@ import pytest
 from rig import settled, until
 from rig.cluster import Cluster, agree
 from rig.hosts import Hosts, run, why_not
-from rig.releases import PRESENT, V0_9, python
+from rig.releases import PRESENT, V0_9, V0_10, python
 
 pytestmark = pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
 
@@ -100,16 +100,18 @@ def pass_horizon(workers):
         advanced.result(60)
 
 
-@pytest.mark.parametrize("older", ["none", "small", "large"])
-def test_one_side_empties_itself_although_the_smaller_has_replaced_its_worker(hosts, start, older):
+@pytest.mark.parametrize(
+    ("on_small", "on_large"), [(PRESENT, PRESENT), (V0_9, PRESENT), (PRESENT, V0_9), (V0_10, PRESENT), (PRESENT, V0_10)]
+)
+def test_one_side_empties_itself_although_the_smaller_has_replaced_its_worker(hosts, start, on_small, on_large):
     first = start(0)
-    large = [start(1), start(2, V0_9 if older == "large" else PRESENT)]
+    large = [start(1), start(2, on_large)]
     settle([first, *large])
     others = f"{{ {hosts.address(1)}, {hosts.address(2)} }}"
     hosts.filter(0, f"input ip saddr {others} drop", f"output ip daddr {others} drop")
     settle(large)
     settle([first])
-    small = start(0, V0_9 if older == "small" else PRESENT)
+    small = start(0, on_small)
     settle([first, small])
     first.process.kill()
     settle([small])
@@ -121,7 +123,7 @@ def test_one_side_empties_itself_although_the_smaller_has_replaced_its_worker(ho
 
     emptied = until(lambda: verdict([small, *large]))
     assert small("count") == (SESSIONS if emptied == "small" else 0)
-    if older == "none":
+    if V0_9 not in (on_small, on_large):
         assert emptied == "small"
 
 
