@@ -42,6 +42,7 @@ class Check(NamedTuple):
 CHECKS = {
     "writes": Check("write_faults.py", "writes keep their guarantees on three hosts that crash, stall and split"),
     "windows": Check("window_faults.py", "they do so too where workers read each other's memory"),
+    "functions": Check("function_faults.py", "cached functions keep their guarantees while upstreams hang and fail"),
     "crashes": Check("crashes.py", "a web server that is killed or reloaded loses no confirmed write"),
     "restarts": Check("restarts.py", "each kind of web server keeps its cache over a restart", takes_seed=False),
     "overlaps": Check("overlaps.py", "two containers on one volume lose nothing during a deploy"),

@@ -1,0 +1,6 @@
+"""Checks the guarantees for cached functions. docs/dev/CHECKS.md explains the method.
+
+plan.py -> real.py, worker.py --.
+                                +--> history.py -> timeline.py -> rules.py -> exemptions.py -> verdict.py
+peerage-sim -> simulated.py ----'
+"""

@@ -1,0 +1,123 @@
+"""A worker that makes its visits of a plan, and reports what has happened. It takes the commands of `rig.Worker`."""
+
+from __future__ import annotations
+
+import _thread
+import asyncio
+import dataclasses
+import json
+import logging
+import os
+import sys
+import threading
+import time
+from collections.abc import Callable
+from typing import Any
+
+import peerage
+from shielding.application import Feed, Recorder
+from shielding.history import Key
+from shielding.plan import FLEETS, SECONDS, Plan, uses_gevent
+
+HEARTBEAT = 0.02
+STALL = 0.02  # a heartbeat that is later than this shows a stall
+
+
+class LogKeeper(logging.Handler):
+    def __init__(self) -> None:
+        super().__init__(logging.WARNING)
+        self.lines: list[str] = []
+
+    def handle(self, record: logging.LogRecord) -> bool:
+        self.lines.append(self.format(record))
+        return True
+
+
+class Commands:
+    def __init__(self, seed: int, fleet: str, number: int) -> None:
+        self._plan = Plan(seed, FLEETS[fleet])
+        self._uses_gevent = uses_gevent(seed)
+        self._recorder = Recorder(number)
+        self._peers = peerage.Peers.from_env()
+        self._feeds = {each.name: Feed(self._peers, each, self._plan, self._recorder) for each in self._plan.functions}
+        self._stalls: list[tuple[float, float]] = []
+        self._tasks: list[object] = []  # an event loop holds its tasks only weakly
+        self._last_heartbeat = 0.0
+        self._log = LogKeeper()
+        logging.getLogger("peerage").addHandler(self._log)
+
+    def start(self) -> None:
+        if self._uses_gevent:
+            self._peers.start()
+            return
+        self._loop = asyncio.new_event_loop()
+        threading.Thread(target=self._loop.run_forever, daemon=True).start()
+        asyncio.run_coroutine_threadsafe(self._peers.astart(), self._loop).result()
+
+    def members(self) -> list[dict[str, bool | str]]:
+        own = self._peers.address
+        return [
+            {"address": each.address, "self": each.address == own, "owns": not each.guest, "joining": each.joining}
+            for each in self._peers.members()
+        ]
+
+    def stats(self) -> Any:
+        return self._peers.stats()
+
+    def owned_keys(self) -> list[Key]:
+        found = []
+        for key in self._plan.troubles:
+            owner = self._peers.owner(self._feeds[key.function].channel(key))
+            if owner and owner.address == self._peers.address:
+                found.append(key)
+        return found
+
+    def play(self, began: float) -> None:
+        """Start each visit at its time, whether or not the earlier ones have ended."""
+        recorder = self._recorder
+        recorder.begin_at(began)
+        self._start_heartbeat()
+        for visit in self._plan.visits:
+            if visit.worker != recorder.worker:
+                continue
+            time.sleep(max(visit.at - recorder.now(), 0))
+            feed = self._feeds[visit.keys[0].function]
+            if feed.function.is_async:
+                self._tasks.append(asyncio.run_coroutine_threadsafe(feed.avisit(visit), self._loop))
+            else:
+                _thread.start_new_thread(feed.visit, (visit,))  # gevent makes it a greenlet
+        time.sleep(max(SECONDS - recorder.now(), 0))
+
+    def _start_heartbeat(self) -> None:
+        """Watch for stalls on a real thread, so that a call which blocks the event loop or hub is not taken for one."""
+        if self._uses_gevent:
+            from gevent.monkey import get_original
+
+            get_original("_thread", "start_new_thread")(self._watch_stalls, (get_original("time", "sleep"),))
+        else:
+            _thread.start_new_thread(self._watch_stalls, (time.sleep,))
+
+    def _watch_stalls(self, sleep: Callable[[float], None]) -> None:
+        while self._last_heartbeat < SECONDS:
+            sleep(HEARTBEAT)
+            now = self._recorder.now()
+            if now > self._last_heartbeat + HEARTBEAT + STALL:
+                self._stalls.append((self._last_heartbeat, now))
+            self._last_heartbeat = now
+
+    def report(self) -> dict[str, Any]:
+        return {
+            "stalls": [(self._last_heartbeat, self._recorder.now()), *self._stalls],
+            "calls": list(map(dataclasses.asdict, self._recorder.calls)),
+            "runs": list(map(dataclasses.asdict, self._recorder.runs)),
+            "log": self._log.lines,
+        }
+
+
+def main(seed: int, fleet: str, number: int) -> None:
+    commands = Commands(seed, fleet, number)
+    print(json.dumps({"id": 0, "value": os.getpid()}), flush=True)
+    for asked in map(json.loads, sys.stdin):
+        value = getattr(commands, asked["do"])(*asked["args"])
+        print(json.dumps({"id": asked["id"], "value": value}), flush=True)
+    os._exit(0)  # some runs hang for an hour
