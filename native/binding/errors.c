@@ -4,6 +4,7 @@
  * well. RemoteLoadError, which carries more than a text, stands in python/peerage/errors.py.
  */
 #include "binding.h"
+#include "fatal_sigterm.h"
 
 #include <errno.h>
 
@@ -93,6 +94,8 @@ PyObject *errors_raise(int code, const char *line)
         return NULL;    /* the signal's handler has raised already */
     if (code == PEERAGE_E_NOMEM)
         return PyErr_NoMemory();
+    if (code == PEERAGE_E_CLOSED)
+        fatal_sigterm_park();
     PyObject *made = make(code, line);
     if (made)
         PyErr_SetObject((PyObject *)Py_TYPE(made), made);

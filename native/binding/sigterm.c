@@ -1,6 +1,7 @@
 /* Notices SIGTERM for a server that does not show that it is stopping.
  *
  * Python lets only the main thread wrap a handler, and that thread belongs to the server. So the wrapper is in C. */
+#include "fatal_sigterm.h"
 #include "process.h"
 
 #include <signal.h>
@@ -19,7 +20,7 @@ static void note_sigterm(int number)
  * one may chain to the wrapper, and the two would call each other without end. */
 static bool may_wrap(const struct sigaction *action)
 {
-    if (action->sa_flags & SA_SIGINFO || action->sa_handler == SIG_DFL || action->sa_handler == SIG_IGN)
+    if (action->sa_flags & SA_SIGINFO || fatal_sigterm_is_default(action) || action->sa_handler == SIG_IGN)
         return false;
     return !atomic_load(&wrapped) || action->sa_handler == atomic_load(&wrapped);
 }

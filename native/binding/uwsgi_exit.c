@@ -16,6 +16,7 @@
 typedef void (*signal_handler)(int);
 
 static signal_handler end_at_once, end_gracefully;
+static _Atomic signal_handler of_gevent;
 static volatile sig_atomic_t is_exiting;
 static atomic_bool is_stopping;
 
@@ -77,10 +78,50 @@ PyObject *uwsgi_exit_guard(PyObject *type, PyObject *unused)
     return atexit(note_exit) == 0 ? Py_NewRef(Py_True) : PyErr_NoMemory();
 }
 
-/* uwsgi_is_stopping() -> whether this worker has been told to end after its requests */
+static void note_stop(int number)
+{
+    signal_handler wrapped = atomic_load(&of_gevent);
+
+    atomic_store(&is_stopping, true);
+    if (wrapped)
+        wrapped(number);
+}
+
+/* Return whether a handler belongs to gevent's loop, which is part of gevent or a library of the system. */
+static bool is_of_gevent(signal_handler handler)
+{
+    void *address;
+    Dl_info found;
+
+    memcpy((void *)&address, (void *)&handler, sizeof address);
+    if (!dladdr(address, &found) || !found.dli_fname)
+        return false;
+    return strstr(found.dli_fname, "/libev") || strstr(found.dli_fname, "/libuv");
+}
+
+/* Notice SIGHUP while it lacks uWSGI's own handler. A booting worker ignores it, and --gevent leaves it to the loop. */
+static void watch_sighup(void)
+{
+    struct sigaction action;
+    struct sigaction replaced;
+
+    if (sigaction(SIGHUP, NULL, &action) != 0 || action.sa_flags & SA_SIGINFO)
+        return;
+    signal_handler found = action.sa_handler;
+    if (found == on_signal || found == note_stop || (found != SIG_IGN && !is_of_gevent(found)))
+        return;
+    atomic_store(&of_gevent, found == SIG_IGN ? NULL : found);
+    action.sa_handler = note_stop;
+    action.sa_flags |= SA_RESTART;
+    if (sigaction(SIGHUP, &action, &replaced) == 0 && replaced.sa_handler != found)
+        sigaction(SIGHUP, &replaced, NULL);     /* uWSGI has just installed its own */
+}
+
+/* uwsgi_is_stopping() -> whether this worker has been told to end after its requests. Call it often, from the boot on. */
 PyObject *uwsgi_exit_is_stopping(PyObject *type, PyObject *unused)
 {
     (void)type;
     (void)unused;
+    watch_sighup();
     return PyBool_FromLong(atomic_load(&is_stopping));
 }

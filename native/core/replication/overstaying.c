@@ -88,6 +88,8 @@ void overstaying_take_up(struct replication *r, enum overstaying_duty duty)
         r->overstaying.was_crowded = is_crowded(r);
 }
 
+void overstaying_end(struct replication *r) { r->overstaying = (struct overstaying){0}; }
+
 bool overstaying_owes_snapshot(const struct replication *r)
 {
     return r->overstaying.lacks_files && r->view->list->phase == PHASE_READY &&

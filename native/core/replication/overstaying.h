@@ -1,5 +1,5 @@
 /* A worker *overstays* if it is stopping, but may be killed before its requests end. It announces SWIM_OVERSTAYS until
- * it closes, and owns keys only while the fleet needs it. That is so if no other worker stays:
+ * it closes or outlives the stop, and owns keys only while the fleet needs it. That is so if no other worker stays:
  *
  *     drained -- the last worker that stays closes, or overstays too --> an owner that saves its entries
  *        ^                                                                |
@@ -43,6 +43,8 @@ struct overstaying {
 enum overstaying_duty overstaying_duty_of(const struct replication *);
 /* Record that this node takes up a duty. After OVERSTAYING_OWNS, it takes up OVERSTAYING_SAVES once it has a snapshot. */
 void overstaying_take_up(struct replication *, enum overstaying_duty);
+/* Record that this node overstays no more. */
+void overstaying_end(struct replication *);
 /* Return whether a closing worker must wait until this node has saved a snapshot. */
 bool overstaying_owes_snapshot(const struct replication *);
 

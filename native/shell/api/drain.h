@@ -17,6 +17,9 @@ void drain_while_progressing(struct peerage *p, uint32_t ms_max);
  * most so long while that is its duty. With 0, own keys. Returns whether others have the entries. */
 bool drain_overstaying(struct peerage *p, uint32_t drain_ms);
 
+/* Announce that this node neither drains nor overstays any more. */
+void drain_cancel(struct peerage *p);
+
 /* Hand this node's entries off to workers, or to guests if no worker stays. This is for a node that will write no
  * snapshot. */
 void drain_to_anybody(struct peerage *p, uint32_t drain_ms);

@@ -35,6 +35,18 @@ int early_leave_keep_replicas(struct peerage *p)
     return is_replicated;
 }
 
+void early_leave_stay(struct peerage *p)
+{
+    if (shell_is_foreign(p))
+        return;
+    pthread_mutex_lock(&p->life);
+    pthread_mutex_lock(&p->lock);
+    overstaying_end(node_replication(p->node));
+    pthread_mutex_unlock(&p->lock);
+    drain_cancel(p);
+    pthread_mutex_unlock(&p->life);
+}
+
 void early_leave_release_spares(struct peerage *p)
 {
     struct locked t;

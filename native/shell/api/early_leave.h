@@ -12,6 +12,8 @@ int early_leave_overstay(struct peerage *, uint32_t drain_ms);
 /* Announce that this node overstays, and owns keys without files. Returns whether the workers that stay have their
  * replicas, or ERR_FORKED. */
 int early_leave_keep_replicas(struct peerage *);
+/* Announce that this node is an ordinary worker again, because its process has outlived the stop. */
+void early_leave_stay(struct peerage *);
 /* Let this drained node drop the values that it has kept for its file of spares. */
 void early_leave_release_spares(struct peerage *);
 

@@ -1,0 +1,144 @@
+/* Postponing the default action of SIGTERM (see fatal_sigterm.h). */
+#include "fatal_sigterm.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdatomic.h>
+#include <unistd.h>
+
+#include "shell/system/fork.h"
+#include "shell/system/thread.h"
+#include "shell/system/wakeup.h"
+
+/* Each state is the pid of the process that is in it, so that a forked child inherits none. */
+static _Atomic pid_t prepared_pid;      /* it has `arrival` */
+static _Atomic pid_t signalled_pid;     /* the handler has run */
+static _Atomic pid_t dying_pid;         /* the watchdog runs */
+static _Atomic pid_t killed_pid;        /* the default action is back for good */
+static struct wakeup arrival;
+static int limit_ms;
+
+static bool is_pending(void) { return atomic_load(&signalled_pid) == getpid(); }
+
+static void take_default_action(void)
+{
+    struct sigaction action = {.sa_handler = SIG_DFL};
+
+    atomic_store(&killed_pid, getpid());
+    sigaction(SIGTERM, &action, NULL);
+    kill(getpid(), SIGTERM);
+}
+
+static void on_sigterm(int number)
+{
+    int saved_errno = errno;
+    struct sigaction action;
+
+    /* A library's handler may call the one that it has replaced. It would not have called the default action. */
+    if (sigaction(number, NULL, &action) == 0 && !fatal_sigterm_is_default(&action))
+        return;
+    if (atomic_load(&prepared_pid) == getpid()) {
+        atomic_store(&signalled_pid, getpid());
+        wakeup_set(&arrival);
+    } else {
+        take_default_action();
+    }
+    errno = saved_errno;
+}
+
+bool fatal_sigterm_is_default(const struct sigaction *action)
+{
+    return action->sa_handler == SIG_DFL || action->sa_handler == on_sigterm;
+}
+
+static bool has_handler(void (*handler)(int))
+{
+    struct sigaction action;
+
+    return sigaction(SIGTERM, NULL, &action) == 0 && action.sa_handler == handler;
+}
+
+/* Replace the handler if it is `expected`. One that another thread installs meanwhile is put back. */
+static bool swap_handler(void (*expected)(int), void (*handler)(int))
+{
+    struct sigaction action = {.sa_handler = handler, .sa_flags = SA_RESTART | SA_ONSTACK};
+    struct sigaction replaced;
+
+    if (!has_handler(expected) || sigaction(SIGTERM, &action, &replaced) != 0)
+        return false;
+    if (replaced.sa_handler != expected)
+        sigaction(SIGTERM, &replaced, NULL);
+    return replaced.sa_handler == expected;
+}
+
+static bool prepare(void)
+{
+    if (atomic_load(&prepared_pid) == getpid())
+        return true;
+    if (!fork_init() || !wakeup_init(&arrival))
+        return false;
+    atomic_store(&prepared_pid, getpid());
+    return true;
+}
+
+PyObject *fatal_sigterm_postpone(PyObject *type, PyObject *unused)
+{
+    (void)type;
+    (void)unused;
+    if (has_handler(on_sigterm))
+        return PyBool_FromLong(prepare());
+    if (!has_handler(SIG_DFL) || atomic_load(&killed_pid) == getpid())
+        Py_RETURN_FALSE;
+    return PyBool_FromLong(prepare() && swap_handler(SIG_DFL, on_sigterm));
+}
+
+static void *run_watchdog(void *unused)
+{
+    (void)unused;
+    poll(NULL, 0, limit_ms);
+    take_default_action();
+    return NULL;
+}
+
+PyObject *fatal_sigterm_await(PyObject *type, PyObject *args)
+{
+    struct pollfd wanted = {.fd = arrival.fd, .events = POLLIN};
+
+    (void)type;
+    if (!PyArg_ParseTuple(args, "i", &limit_ms))
+        return NULL;
+    Py_BEGIN_ALLOW_THREADS
+    while (!is_pending())
+        poll(&wanted, 1, -1);
+    if (thread_start(NULL, run_watchdog, NULL) != 0)
+        take_default_action();
+    atomic_store(&dying_pid, getpid());
+    Py_END_ALLOW_THREADS
+    Py_RETURN_NONE;
+}
+
+PyObject *fatal_sigterm_is_pending(PyObject *type, PyObject *unused)
+{
+    (void)type;
+    (void)unused;
+    return PyBool_FromLong(is_pending());
+}
+
+PyObject *fatal_sigterm_release(PyObject *type, PyObject *unused)
+{
+    (void)type;
+    (void)unused;
+    swap_handler(on_sigterm, SIG_DFL);
+    if (is_pending() && getpid() != 1)      /* the default action spares the first process of a container */
+        take_default_action();
+    Py_RETURN_NONE;
+}
+
+void fatal_sigterm_park(void)
+{
+    if (atomic_load(&dying_pid) != getpid())
+        return;
+    PyEval_SaveThread();
+    for (;;)
+        pause();
+}
