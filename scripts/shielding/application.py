@@ -158,7 +158,8 @@ class Feed:
         """Return the name that decides which worker owns a key. A function for lists has no public way to tell."""
         with as_tenant(key.tenant):
             if not self.function.takes_list:
-                return self.cached.key(key.item).channel
+                single = self.cached.key(key.item)
+                return single.channel or single
             call = ListCall(self.cached.invalidate.__self__, ([key.item],), {})
             written, channel = call.places({key.item: call.write_keys()[0]})[key.item]
             return channel or written

@@ -54,6 +54,24 @@ def age(key: Timeline) -> Cases:
             yield None
 
 
+def retry(key: Timeline) -> Cases:
+    """Find the tasks that have got an outcome again which is not kept.
+
+    The messages of one event loop keep their order, so a task's next call can't overtake the end of its own run.
+    """
+    if not key.function.is_async:
+        return
+    for call, run in answers(key):
+        first = key.call_named.get(run.call)
+        is_kept = run.outcome == "result" or (run.outcome != "unkept" and key.function.negative_ttl)
+        if is_kept or first is None or first.worker != call.worker or call.began <= first.ended:
+            continue
+        # It may have joined another task, whose answer was on its way.
+        concurrent = [other for other in key.calls if other.overlaps(first.ended, call.began)]
+        if all(other in (first, call) or other.worker != call.worker for other in concurrent):
+            yield Breach(call, f"got the outcome of {run.name} again, without a run", run.began, call.ended, run)
+
+
 def origin(key: Timeline) -> Cases:
     """Find the calls that have got something else than an outcome for their own key and tenant."""
     for call in key.calls:
@@ -283,8 +301,12 @@ def pooled_runs(key: Timeline, since: float, until: float) -> list[Run]:
     if key.function.name not in pooled:
         return []
     runs = [run for run in key.history.runs if run.keys[0].function in pooled and run.overlaps(since, until)]
-    counts = Counter(run.worker for run in runs)
-    return [run for run in runs if counts[run.worker] >= key.history.threads]
+    full = set()
+    for last in runs:
+        together = sum(run.worker == last.worker and run.overlaps(last.began, last.began) for run in runs)
+        if together >= key.history.threads:
+            full.add(last.worker)
+    return [run for run in runs if run.worker in full]
 
 
 def fairness(key: Timeline) -> Cases:
@@ -302,7 +324,7 @@ def fairness(key: Timeline) -> Cases:
 
 
 JUDGES: dict[str, list[Callable[[Timeline], Cases]]] = {
-    "Age": [age, origin],
+    "Age": [age, retry, origin],
     "Order": [order],
     "One run": [run_beside_run, run_beside_result, run_during_negative_ttl],
     "Shielding": [shielding],
