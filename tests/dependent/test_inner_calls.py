@@ -51,7 +51,7 @@ def test_an_inner_result_with_too_many_tags_is_not_outlived(peers, kind, caplog)
     assert [outer(1), outer(2)] == [1, 1]  # the second finds the note that the inner result is not shared
     prices[0] = 2
     cache.invalidate_tag("h")
-    assert [outer(1), outer(2)] == [2, 2] and "whose tags it can't follow" in caplog.text
+    assert [outer(1), outer(2)] == [2, 2] and "whose tags it can't track" in caplog.text
 
 
 @pytest.mark.quick

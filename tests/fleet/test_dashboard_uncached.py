@@ -19,7 +19,7 @@ def test_the_page_shows_the_reason_and_the_cure(open_page, peers):
     for runs in "998", "1,035":
         peers._node.figures.uncached.report("stamped", f"stamped() has not repeated in {runs} runs")
     assert len(of_view(peers._node, "stamped").uncached) == 1
-    peers._node.figures.unfollowed.report("offers", "<i>offers</i>() can't follow the clock")
+    peers._node.figures.unfollowed.report("offers", "<i>offers</i>() uses the current time")
     with open_page() as page:
         page.route("**/*", answer)
         page.goto("http://127.0.0.1:7000/")
@@ -28,4 +28,4 @@ def test_the_page_shows_the_reason_and_the_cure(open_page, peers):
         assert "<b>upload</b>() runs uncached" in shown and "pickle=True" in shown and page.errors == []
         assert shown.count("stamped()") == 1
         assert "offers" not in shown
-        assert page.locator("#unfollowed li").all_inner_texts() == ["<i>offers</i>() can't follow the clock"]
+        assert page.locator("#unfollowed li").all_inner_texts() == ["<i>offers</i>() uses the current time"]

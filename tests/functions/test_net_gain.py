@@ -61,7 +61,7 @@ def test_a_function_with_many_hits_can_lose_time_in_its_misses(peers, cache, dec
     row = row_after(150)
     assert (row["saved_seconds"], row["says"]) == (pytest.approx(30, abs=0.5), "")
     assert row["pays_from"] == pytest.approx(0.75, abs=0.01)
-    assert "  pays            from 76 % hits" in report(row)
+    assert "  break-even      at 76 % hits" in report(row)
 
 
 def test_following_is_a_cost_and_the_catalog_is_no_part_of_any_run(peers, cache):

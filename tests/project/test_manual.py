@@ -48,7 +48,7 @@ def anchors(page):
 
 def former_anchors(page):
     """Those of sections that have moved. They stand where the page links to the new place."""
-    return set(re.findall(r'<a id="([^"]+)">', page.read_text()))
+    return set(re.findall(r'<a id="([\w-]+)">', page.read_text()))
 
 
 def test_links_lead_to_files_and_headings_that_exist():

@@ -41,7 +41,7 @@ def test_a_tied_table_is_followed_by_rows_and_any_other_counts_whole(worker):
 
     for table, read, words in [
         ("line", DJANGO.format(3), "rows by cart_id through cart.id"),
-        ("person", "rows(Note.objects.filter(pk=1), 'person__n')", "joins it to note, whose rows are not followed"),
+        ("person", "rows(Note.objects.filter(pk=1), 'person__n')", "joins it to note, whose rows are not tracked"),
         ("line", "fetch(mine(1).join(L, L.n == C.id))", "joins it by n, which is no integer or UUID column of a"),
         ("line", "fetch(mine(1).join(L, L.id == C.n))", "rows by id through cart.n"),
     ]:

@@ -290,7 +290,7 @@ def test_a_busy_table_falls_back_to_its_name_and_a_failed_hook_to_all_tables(sta
         "other.connect().execute(sa.text('SELECT 1 FROM sqlite_master'))",
         "exec",
     )
-    assert "Whole tables are followed in a sqlite database" in worker.log.read_text()
+    assert "Row-level invalidation is off in a sqlite database" in worker.log.read_text()
 
 
 def test_writes_cross_between_the_option_and_a_worker_of_0_7(start):

@@ -383,7 +383,7 @@ def test_explain_lists_the_tables_and_names_the_one_that_causes_the_misses(shop)
     )
     assert "tables          item, shop" in (report := shop.do("report('tables_shop.query')"))
     assert "most often to `item`" in report
-    assert "  item: all, because rows can be followed only on PostgreSQL" in report
+    assert "  item: all, because row-level invalidation needs PostgreSQL" in report
     assert "PEERAGE_WATCH_ROWS" not in report
     assert "name it in `skip_tables=`, and invalidate those results by a tag" in report
     assert "`skip_tables=` of the cached function that reads it" in shop.do("report('tables_shop.outer')")

@@ -84,7 +84,7 @@ def test_the_log_names_the_code_that_takes_a_value_from_an_older_cache(site):
         "async_to_sync(later)('aget_or_set', 'key', int)": "later()",
     }.items():
         [line] = site.warnings(body, runs=3)
-        assert "can't follow a cached value" in line
+        assert "reads another cache" in line
         assert f"{reader} gets a value" in line
         assert 'acknowledge=["cache"]' in line
     assert not site.warnings("by_hand()", ttl="1m")
@@ -137,7 +137,7 @@ def test_the_log_says_that_a_query_uses_the_present_time(site):
         "where(condition=\"n > datetime('now', '-1 day')\")",
     ):
         [line] = site.warnings(body, runs=8)
-        assert "can't follow the clock" in line
+        assert "has a query that uses the current time" in line
     assert not site.warnings("where(timezone.now())", ttl="1m")
     assert not site.warnings("where(timezone.now())", acknowledge=["clock"])
 
@@ -197,7 +197,7 @@ def test_sqlalchemy_shows_the_present_time_too(shop, library, kind):
         "def of_argument(time): return later_than(time)"
     )
     shop.do("of_python(), of_database(), of_argument(datetime.datetime.now())")
-    assert re.findall(r"(\w+)\(\) can't follow the clock", shop.log) == ["of_python", "of_database"]
+    assert re.findall(r"(\w+)\(\) has a query that uses the current time", shop.log) == ["of_python", "of_database"]
 
 
 def test_a_page_warns_only_if_it_is_stored_for_long(site):
@@ -215,8 +215,8 @@ def test_a_page_warns_only_if_it_is_stored_for_long(site):
         "long = page_of('long', '1h')\npage_of('short', 60), page_of('personal', '1h', 'private')\n"
         "page_of('known', '1h', acknowledge=['clock'])"
     )
-    assert re.findall(r"(\w+) can't follow the clock", site.shop.log) == ["long"]
-    assert "can't follow the clock" in site.do("peers.explain(long).would")
+    assert re.findall(r"(\w+) has a query that uses the current time", site.shop.log) == ["long"]
+    assert "has a query that uses the current time" in site.do("peers.explain(long).would")
 
 
 def test_explain_and_the_dashboard_show_it_and_it_hides_no_other_report(site):
@@ -236,7 +236,7 @@ def test_explain_and_the_dashboard_show_it_and_it_hides_no_other_report(site):
         "def odd(is_odd): return where(timezone.now()) or (object() if is_odd else 1)\n"
         "odd(False), odd(True)"
     )
-    assert "odd() can't follow the clock" in site.shop.log
+    assert "odd() has a query that uses the current time" in site.shop.log
     assert "odd() runs it, because its result is not shared" in site.shop.log
 
 
@@ -246,7 +246,7 @@ def test_the_command_explain_shows_it_with_and_without_arguments(database, shops
     worker(f"query({text!r})")
     for arguments in [], [text]:
         said = output_of("-m", "peerage", "explain", "tables_shop.query", *arguments, env=peer_env())
-        assert said.count("can't follow the clock") == 1
+        assert said.count("has a query that uses the current time") == 1
 
 
 def test_the_advice_for_a_table_fits_the_cause_and_the_log_repeats_it(site):

@@ -283,7 +283,7 @@ def test_the_option_needs_one_of_the_libraries():
     done = run(
         "import sys, peerage; sys.modules.update(django=None, sqlalchemy=None)\npeerage.cache(transactions=True)"
     )
-    assert "ImportError: transactions=True follows" in done.stderr
+    assert "ImportError: transactions=True needs" in done.stderr
 
 
 def test_stale_watches_nothing_in_a_program_without_a_database():

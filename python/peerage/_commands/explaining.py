@@ -37,7 +37,7 @@ class Explanation(NamedTuple):
             say(self.place.would)
             print()
             holders = [_cells(worker, span) for worker in self.place.workers]
-            print_table(("WORKER", "ROLE", "VALUE", "AGE", "ENDS IN"), holders)
+            print_table(("WORKER", "ROLE", "VALUE", "AGE", "EXPIRES IN"), holders)
         elif self.place:  # there is no key, only the reason why the function or view is not cached
             say(self.place.would)
         if self.place and self.report:

@@ -39,5 +39,5 @@ def invalidate(node: Node, options: argparse.Namespace) -> bool:
             where = confirmed
         say(f"{', '.join(tables) or 'all tables'}: invalidated{where}")
         for address in report.unreached:
-            print(f"{address} did not: it may still answer with old results", file=sys.stderr)
+            print(f"{address} did not: it may still answer with outdated results", file=sys.stderr)
     return not report.unreached

@@ -153,6 +153,6 @@ def require() -> None:
     elif sqlalchemy.worst_case is None and (django.obstacle or importlib.util.find_spec("django") is None):
         found = ", and ".join(filter(None, (django.obstacle, sqlalchemy.obstacle))) or "neither is installed"
         raise ImportError(
-            f"transactions=True follows the transactions of SQLAlchemy 2 or Django, but {found}. The "
+            f"transactions=True needs SQLAlchemy 2 or Django, but {found}. The "
             "extras `sqlalchemy` and `django` of peerage install supported versions"
         )

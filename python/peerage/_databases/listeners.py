@@ -64,7 +64,7 @@ def note_unfollowed_rows(patch: str, error: Exception) -> None:
     if isinstance(error, LIBRARY_HAS_CHANGED):
         note_failure(patch, error)
     else:
-        warn_once(f"A statement counts for whole tables, because following its rows raised {type(error).__name__}")
+        warn_once(f"A statement falls back to whole tables, because tracking its rows raised {type(error).__name__}")
 
 
 class RowsGuard:

@@ -18,7 +18,7 @@ from .headers import NO_HEADER, Header, HeldHeader
 HEADERS_BYTES_MAX = 16 << 20  # of one run. Each id of a list gets all that the run has used
 
 REASONS = {
-    UNHEARD: "it uses a result of a cache with copies=False or of other Peers, whose invalidations it can't follow",
+    UNHEARD: "it uses a result of a cache with copies=False or of other Peers, whose invalidations it can't track",
     TOO_MANY: "it uses too many cached results. Their keys, channels and tags may be 32,768 in all",
 }
 TOO_LARGE = "a dependent result may take 8 MiB, and the ids of one list may use a million keys and tags in all"
@@ -107,7 +107,7 @@ class Run(Collector):
     def note_uncached(self, node: Node, terms: Terms, place: Place, tags: Iterable[str]) -> None:
         """Add an inner call that is about to run without the cache, and so as a part of this run. It may raise."""
         if terms.tables and (self.tables is None or not {*self.terms.skip_tables} <= {*terms.skip_tables}):
-            self.refuse(f"it uses {terms.function_name}, whose tables nobody follows while that runs uncached")
+            self.refuse(f"it uses {terms.function_name}, whose tables are not tracked while that runs uncached")
         self._note_call(node, terms, place, tags, FOREVER_MS)
 
     def _note_call(self, node: Node, terms: Terms, place: Place, tags: Iterable[str], ttl_ms: int) -> None:
@@ -115,7 +115,7 @@ class Run(Collector):
             tagged = terms.names.tags(tags)
         except (TypeError, ValueError) as error:
             tagged = b""
-            self.refuse(f"it uses a result of {terms.function_name}, whose tags it can't follow: {error}")
+            self.refuse(f"it uses a result of {terms.function_name}, whose tags it can't track: {error}")
         self.add_call(node, *place, tagged, None if ttl_ms == FOREVER_MS else ttl_ms, b"")
 
 

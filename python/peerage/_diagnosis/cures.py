@@ -52,8 +52,8 @@ MOVE_COLUMN = (
     "to a table of its own."
 )
 STOP_POLLING = (
-    "That table is polled, so each of your own writes invalidates it twice, and as a whole even if rows "
-    "are followed. If no other program writes it, leave it out of the list in "
+    "That table is polled, so each of your own writes invalidates it twice, and as a whole even with row-level "
+    "invalidation. If no other program writes it, leave it out of the list in "
     "`PEERAGE_WATCH_OTHER_WRITES` or `other_writes=`."
 )
 UNWRAP_ROW = (
@@ -65,6 +65,6 @@ BOUND_RUNS = (
     "`cached_many(max_ids=50)`."
 )
 STOP_FOLLOWING = (
-    "To stop following the table, name it in `skip_tables=`{}, and invalidate those results by a tag, or "
+    "To stop tracking the table, name it in `skip_tables=`{}, and invalidate those results by a tag, or "
     "use a short `ttl` in place of `tables=True`."
 )

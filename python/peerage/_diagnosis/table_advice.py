@@ -19,17 +19,17 @@ OF_ALL_TABLES = (
 )
 
 CURES = {
-    "follow_rows": "If each result needs only a few of its rows, follow rows on PostgreSQL, with PEERAGE_WATCH_ROWS or "
-    "watch_tables(rows=True).",
+    "follow_rows": "If each result needs only a few of its rows, use row-level invalidation on PostgreSQL, with "
+    "PEERAGE_WATCH_ROWS or watch_tables(rows=True).",
     "restrict": "Filter it, or the table that it is joined to, by = or IN on a primary or foreign key that selects few "
     "of its rows. In place of an OR, make one such query for each side. If the query needs all rows, or goes through "
-    "a generic relation, there is no cure.",
+    "a generic relation, there is no fix.",
     "fewer_values": "Pass plain integers or UUIDs. In place of a long list, filter by a foreign key of its rows.",
     "use_orm": "Query the table itself through the ORM, without raw SQL, and filter it by a primary or foreign key.",
     "name_once": "If raw SQL names the table, use the ORM there. If a column has its name, rename the column.",
     "enclose_or": "Put the OR in parentheses, and each AND within it too. Keep a filter by a key beside it.",
     "add_key": "Filter or join by an integer or UUID column, and make that a primary or foreign key in the database. "
-    "A generic relation can't have such a key, so there is no cure for it.",
+    "A generic relation can't have such a key, so there is no fix for it.",
     "load_inside": "Pass ids in place of rows. Let the function load its rows itself, in a session that holds no "
     "objects yet, and watch all engines with the same `rows=`.",
     "add_index": "Create that index.",
@@ -38,9 +38,9 @@ CURES = {
     "narrow_writes": "Some writes invalidate all rows of the table, as raw SQL, upserts, cascades and large writes do. "
     "Replace them by writes through the ORM that name a key.",
 }
-NO_CURE = "There is no cure for this query."
+NO_CURE = "There is no fix for this query."
 OF_FOLLOWED_ROWS = (
-    f"Those very rows are written. {MOVE_COLUMN} Otherwise there is no cure, unless the query can filter by a "
+    f"Those very rows are written. {MOVE_COLUMN} Otherwise there is no fix, unless the query can filter by a "
     "narrower key. A generic relation has none, because only its content type is a key."
 )
 
@@ -53,7 +53,7 @@ def of_own_writes(total: WorkerRow, cause: str) -> str | None:
     table = max(counts, key=counts.__getitem__, default=None)
     if table is None or 2 * counts[table] < total["misses"][cause]:
         return None
-    return f"write to the table `{table}` themselves, which ends their own result. {MOVE_WRITE}"
+    return f"write to the table `{table}` themselves, which invalidates their own result. {MOVE_WRITE}"
 
 
 def cure_for(site: QuerySite, total: WorkerRow) -> str:

@@ -136,10 +136,10 @@ def _net_gain(row: Row) -> str:
     return text
 
 
-def _pays(hit_rate: float) -> str:
+def _break_even(hit_rate: float) -> str:
     if hit_rate >= 1:
         return "never, because a hit takes longer than a run"
-    return f"from {math.ceil(100 * hit_rate)} % hits"
+    return f"at {math.ceil(100 * hit_rate)} % hits"
 
 
 def report(row: Row) -> list[str]:
@@ -152,7 +152,7 @@ def report(row: Row) -> list[str]:
         + (f", {duration(row['seconds'] / row['runs'])} on average" if row["runs"] else "")
         + (f"; {row['failed']:,} failed" if row["failed"] else ""),
         "net gain": _net_gain(row),
-        **({"pays": _pays(row["pays_from"])} if row.get("pays_from") else {}),
+        **({"break-even": _break_even(row["pays_from"])} if row.get("pays_from") else {}),
         "memory": f"{mib(row['bytes'])} in {row['entries']:,} {'entry' if row['entries'] == 1 else 'entries'}",
         **({"tables": ", ".join(row["tables"])} if row["tables"] else {}),
         "misses": f"{total:,}",

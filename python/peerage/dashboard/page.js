@@ -201,7 +201,7 @@ function holder({ address, role, has, bytes, age_s, ttl_s }) {
 }
 
 const holders = (workers) => make("table", {},
-  make("thead", {}, make("tr", {}, ...["Worker", "Role", "Bytes", "Age", "Ends in"].map((title) => make("th", { scope: "col" }, title)))),
+  make("thead", {}, make("tr", {}, ...["Worker", "Role", "Bytes", "Age", "Expires in"].map((title) => make("th", { scope: "col" }, title)))),
   make("tbody", {}, ...workers.map(holder)));
 
 find("form").addEventListener("submit", async (event) => {

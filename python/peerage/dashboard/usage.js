@@ -49,7 +49,7 @@ const facts = (row) => [
   row.requests > 0 && `${hitRate(row)} from cache`,
   (row.saved_seconds > 0 || row.saved_seconds <= LOSS_S) && balance(row.saved_seconds),
   ...Object.entries(row.added_seconds ?? {}).map(([calls, added]) => added >= -LOSS_S && `${text(duration(added))} added to ${calls}`),
-  row.pays_from > 0 && (row.pays_from < 1 ? `pays from ${Math.ceil(100 * row.pays_from)} % hits` : "pays at no hit rate"),
+  row.pays_from > 0 && (row.pays_from < 1 ? `breaks even at ${Math.ceil(100 * row.pays_from)} % hits` : "never breaks even"),
   `misses: ${describeMisses(row)}`,
   row.tables?.length > 0 && `tables: ${row.tables.join(", ")}`,
 ].filter(Boolean).join(" · ");

@@ -41,9 +41,9 @@ from .names import Budget, has_value, of_whole_table
 from .reads import RunSlices
 
 OLDER_RELEASE = (
-    "A process of peerage 0.7.0 is in this fleet, which follows rows. Its DDL and its invalidate_tables() without a "
-    "name reach the results of this process up to a second late, and each write here drops its own results with "
-    "tables=True. Upgrade it, and turn the option on there too"
+    "A process of peerage 0.7.0 is in this fleet, which uses row-level invalidation. Its DDL and its "
+    "invalidate_tables() without a name reach the results of this process up to a second late, and each write here "
+    "drops its own results with tables=True. Upgrade it, and turn the option on there too"
 )
 
 
@@ -75,7 +75,7 @@ class SiteSlices:
     def read_keys(self, driver: Driver, *, is_in_transaction: bool) -> dict[str, Table]:
         """Read the key columns of a database's tables. If that is not possible, log why and return no tables."""
         if driver.database != "postgresql":
-            warn_once(f"Whole tables are followed in a {driver.database} database, because rows need PostgreSQL")
+            warn_once(f"Row-level invalidation is off in a {driver.database} database, because it needs PostgreSQL")
             return {}
         try:
             return read_with(read_tables, driver, is_in_transaction=is_in_transaction)
@@ -83,7 +83,7 @@ class SiteSlices:
             if driver.is_lost(error):
                 raise LostConnection(error) from None
             warn_once(
-                "Whole tables are followed in a postgresql database, because its keys can't be read: "
+                "Row-level invalidation is off in a postgresql database, because its keys can't be read: "
                 f"{printable(text_of(error))[:300]}"
             )
             return {}

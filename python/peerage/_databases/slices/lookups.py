@@ -110,7 +110,7 @@ def ask(select: str, parameters: Parameters, driver: Driver) -> Sequence[Any] | 
     except expected() as error:
         if driver.is_lost(error):
             raise LostConnection(error) from None
-        warn_once(f"A joined table counts whole, because the lookup of its keys raised {type(error).__name__}")
+        warn_once(f"A join falls back to the whole table, because the lookup of its keys raised {type(error).__name__}")
         return None
     return next(iter(rows), ())
 

@@ -1,7 +1,7 @@
 """Lists the reasons that `peerage explain` gives if a function depends on a whole table. keys.py has a table's own."""
 
 UNEXPLAINED = "a statement is raw SQL, or writes"
-NO_ROWS = "its database follows no rows"
+NO_ROWS = "row-level invalidation is off in its database"
 EARLIER_ROWS = "its rows come from an argument, a session's earlier objects or an engine without rows=True"
 SKIPPED = "it is skipped"
 OWN_WRITE = "a query ran in a transaction that had written it"
@@ -22,7 +22,7 @@ MANY_SEARCHES = "a run makes too many queries by a unique value"
 COSTLY = "(costly: the returned rows don't tell its keys, so each miss looks up and stores hundreds or more)"
 
 # These are about a table that is joined. Each {} is a table or a column.
-UNTIED = "a query joins it to {}, whose rows are not followed"
+UNTIED = "a query joins it to {}, whose rows are not tracked"
 NOT_A_KEY = "a query joins it by {}, which is no integer or UUID column of a primary or foreign key"
 NO_INDEX = "a query joins it, and no index begins with {}"
 TOO_MANY_JOINED = "a query joins it to too many rows of {}"

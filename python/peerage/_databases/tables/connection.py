@@ -193,7 +193,7 @@ class Connection(Generic[Handle]):
                     self._tell(reads, connection, sql, tables, transaction)
             return touched
         except expected() as error:
-            warn_once(f"A statement counts for all tables, because watching it raised {type(error).__name__}")
+            warn_once(f"A statement falls back to all tables, because watching it raised {type(error).__name__}")
             if reads is not None:
                 reads.run.withhold()
             return ANYTHING

@@ -189,7 +189,7 @@ class Site:
                 self.invalidate_soon(writes)
             if not self._is_failing:
                 self._is_failing = True
-                log.warning("The tables of a commit were not invalidated, so old results may stay: %s", error)
+                log.warning("The tables of a commit were not invalidated, so outdated results may stay: %s", error)
             return False
         except BaseException:  # the wait was interrupted, as by gevent's Timeout, so try again in the background
             self.invalidate_soon(writes)

@@ -34,7 +34,7 @@ def check(terms: Terms) -> None:
         _has_reported = True
         report(
             terms.usage,
-            f"{terms.function_name} can't follow the writes of its own request: it has tables=True, and the ASGI "
+            f"{terms.function_name} can't track the writes of its own request: it has tables=True, and the ASGI "
             "application lacks the middleware Transactions. Until the commit, a route may get a result from before its "
             "dependency's write. Add Transactions from peerage.integrations.sqlalchemy",
         )

@@ -22,8 +22,8 @@ SAMPLE_EVERY = 31  # a prime, so that the samples don't fall in step with a patt
 QUERIES_MAX = 256  # of one run
 SITES_MAX = 512  # of one function
 
-ROWS_ARE_OFF = "rows are not followed"
-NO_POSTGRESQL = "rows can be followed only on PostgreSQL"
+ROWS_ARE_OFF = "row-level invalidation is off"
+NO_POSTGRESQL = "row-level invalidation needs PostgreSQL"
 NO_QUERY = "its rows come from an argument or a session's earlier objects"
 _CURES_WITHOUT_ROWS = {WHOLE + NO_QUERY: "load_inside", WHOLE + ROWS_ARE_OFF: "follow_rows", WHOLE + NO_POSTGRESQL: ""}
 

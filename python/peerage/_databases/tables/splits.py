@@ -61,6 +61,6 @@ class SplitWatch:
             )
         else:
             log.warning(
-                "A host is missing. If it still writes to the database, results with tables=True stay old "
-                "until their ttl ends. PEER_SPLIT_TTL=5 would limit that to 5 s"
+                "A host is missing. If it still writes to the database, results with tables=True stay outdated "
+                "until they expire. PEER_SPLIT_TTL=5 would limit that to 5 s"
             )

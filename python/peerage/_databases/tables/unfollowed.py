@@ -60,17 +60,17 @@ class Unfollowed:
         if self.clock is not None and self.clock.is_evident(self._terms.usage):
             report(
                 self._terms.usage,
-                f"{name} can't follow the clock: it has tables=True, and a query of it uses the present time. No write "
-                "ends such a result, so it may be late by its whole ttl. Pass the time, rounded, as an argument, or "
+                f"{name} has a query that uses the current time. tables=True tracks only writes, so the result can be "
+                "outdated until its ttl expires. Pass the time, rounded, as an argument, or "
                 'use a ttl of at most a minute. If that is harmless, pass acknowledge=["clock"]',
             )
         # The warning names the code that has read a key, and never the key, because that may be a secret session id.
         for reader in {reader for key, reader in self._readers.copy().items() if key not in self._written}:
             report(
                 self._terms.usage,
-                f"{name} can't follow a cached value: it has tables=True, and {reader} gets a value for it from an "
-                "older cache. Neither a write to that value's tables nor its delete ends the result, so it may be late "
-                "by its whole ttl. Cache that value with tables=True too, pass it as an argument, or use a ttl of at "
+                f"{name} reads another cache: {reader} gets a value from it. tables=True tracks neither "
+                "writes to that value's tables nor its deletion, so the result can be outdated until its ttl expires. "
+                "Cache that value with tables=True too, pass it as an argument, or use a ttl of at "
                 'most a minute. If that is harmless, pass acknowledge=["cache"]',
             )
 
@@ -102,8 +102,8 @@ def note_unwatched_write(tables: frozenset[str], writer: str) -> None:
     if readers:
         named = f", such as those of {min(map(_name_of, readers))},"
     line = (
-        f"Results with tables=True{named} can't follow another engine: {writer} has written to the table "
-        f"{shown(min(tables))} through an engine that is not watched, so they may be late by their whole ttl. Call "
+        f"Results with tables=True{named} can't track another engine: {writer} has written to the table "
+        f"{shown(min(tables))} through an engine that is not watched, so they can be outdated until they expire. Call "
         "watch_tables for that engine too, or name the table in skip_tables of the watched one. If that is harmless, "
         'give the engine execution_options={"peerage_unwatched": True}'
     )

@@ -49,7 +49,7 @@ def repeat(invalidations: Iterable[PastInvalidation]) -> None:
         except Error as error:
             failure = error
     if failure is not None:
-        log.warning("An invalidation was not repeated after its commit, so old results may stay: %s", failure)
+        log.warning("An invalidation was not repeated after its commit, so outdated results may stay: %s", failure)
 
 
 def _delete(node: Node, change: Change) -> None:
