@@ -7,6 +7,7 @@
  * client needs its node, so a LoopClient is one of the node's users.
  */
 #include "binding.h"
+#include "throttles.h"
 
 #include <stddef.h>
 #include <structmember.h>
@@ -256,6 +257,21 @@ static PyObject *counter_take(struct loop_client *c, PyObject *args)
     return end_at_once(c, future, answer_counted(rc, total));
 }
 
+static PyObject *throttle_wait(struct loop_client *c, PyObject *args)
+{
+    struct throttling_wait wait;
+    PyObject *arguments, *future;
+
+    if (!begin(c, args, &arguments, &future))
+        return NULL;
+    if (throttles_read_wait(arguments, c->node, &wait) < 0)
+        return end_at_once(c, future, NULL);
+    int rc = throttling_begin_wait(c->native, &wait, future);
+    if (rc < 0)
+        return end_at_once(c, future, errors_raise(rc, NULL));
+    Py_RETURN_NONE;
+}
+
 /* leave(future): it will not be completed any more */
 static PyObject *leave(struct loop_client *c, PyObject *future)
 {
@@ -416,6 +432,7 @@ static PyMethodDef methods[] = {
     {"change", METHOD_CAST(change), METH_VARARGS, NULL},
     {"change_many", METHOD_CAST(change_many), METH_VARARGS, NULL},
     {"counter_take", METHOD_CAST(counter_take), METH_VARARGS, NULL},
+    {"throttle_wait", METHOD_CAST(throttle_wait), METH_VARARGS, NULL},
     {"leave", METHOD_CAST(leave), METH_O, NULL},
     {"gone", METHOD_CAST(end_now), METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},

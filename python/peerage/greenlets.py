@@ -318,6 +318,9 @@ class HubNode:
     def counter_take(self, *amount: Any) -> Any:
         return self._get(*self._begin(self.client.counter_take, amount))
 
+    def throttle_wait(self, *wait: Any) -> None:
+        self._get(*self._begin(self.client.throttle_wait, wait))
+
     def ask_many(self, keys: list[Any], places: list[tuple[bytes, bytes]], common: Any) -> dict[Any, Any]:
         """Ask each owner once. Then ask one by one for the keys that it is not sure of."""
         found: dict[Any, Any]

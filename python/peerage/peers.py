@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import atexit
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
@@ -36,6 +36,7 @@ if TYPE_CHECKING:       # each is imported by the method that needs it
     from .owned.placement import Names
     from .owned.relays import Relays
     from .presence import Presence
+    from .throttles._throttle import Throttle
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[[], Any])
@@ -224,6 +225,28 @@ class Peers:
         return counter
 
     tally = OldAttribute("counter", lambda peers: peers._tally)
+
+    @suggests_keywords
+    def throttle(
+        self, name: str, *, concurrency: int | None = None, rate: str | float | None = None, burst: int = 1,
+        wait: Seconds | None = 1.0, failures: int | None = None, rest: Seconds = 5.0,
+        expected: type[Exception] | Iterable[type[Exception]] = (),
+    ) -> Throttle:
+        """Return a context manager that limits a block of code for all workers together. Each limit is optional.
+
+        Throttles of one name share their slots, rate, pause and failures. If their limits differ, each caller's own apply.
+
+        - `concurrency`: the most blocks that run at once.
+        - `rate`: how many blocks may begin, as in `"30/s"` or `"100/5m"`. A number counts per second.
+        - `burst`: how many blocks may begin together after a quiet time. By default, they are evenly spaced.
+        - `wait`: how long a caller waits for its turn before it gets a `ThrottledError`. None is unlimited.
+        - `failures`: so many exceptions in a row open the circuit breaker.
+        - `rest`: an open breaker lets one caller in for each such period, until one succeeds.
+        - `expected`: exception classes that are answers, such as `Http404`. They count as a success."""
+        from .throttles._throttle import Throttle
+
+        return Throttle(self._node, name, concurrency=concurrency, rate=rate, burst=burst, wait=wait, failures=failures,
+                        rest=rest, expected=expected)
 
     # -- what must happen once -------------------------------------------------------------------
 

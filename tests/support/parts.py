@@ -18,7 +18,7 @@ FULL = {
     "crossing": "crossing",
     "web": "apps demo integrations pages patches responses tenants",
     "fleet": "attacks fleet processes",
-    "coordination": "leases messages owned",
+    "coordination": "leases messages owned throttles",
     "releases": "releases",
     "project": "deploy project scripts",
     "benchmarks": "project/test_bench.py",

@@ -23,6 +23,7 @@ enum effect_kind {
     EFFECT_LOADS,       /* a registered loader must run: cache_take; `async`: on the load loop */
     EFFECT_CANCEL_LOAD, /* nobody waits for load_id: `client` may stop it, and call cache_lose */
     EFFECT_GIVEN_UP,    /* tell the application: a run of the message's loader has outlasted too many load timeouts */
+    EFFECT_THROTTLE_NEWS,   /* log the `news` of the throttle that the message's key names; its ttl is the pause */
     EFFECT_TIER_ASK,    /* ask the second tier for the message's key, and with `lease` for the
                            lease, at most timeout_ms: then cache_tier_value or cache_tier_load. A
                            value from before the message's delete_id is none */
@@ -55,6 +56,7 @@ struct effect {
     uint64_t load_id;
     void *client;
     bool async, lease;
+    uint8_t news;               /* enum throttle_news */
     uint64_t delete_ids[2];     /* the last deletes of key and channel */
     uint32_t timeout_ms;
     struct addr addr;

@@ -1,4 +1,4 @@
-/* A whole node without its sockets: membership, cache, replication and counters together.
+/* A whole node without its sockets: membership, cache, replication, counters and throttles together.
  *
  * Functions marked *loop* belong to the loop thread and take no lock: they use membership. Call all
  * others under the node's lock. The simulator calls both from one thread.
@@ -15,6 +15,7 @@
 #include "core/membership/swim.h"
 #include "core/ownership/owners.h"
 #include "core/replication/replication.h"
+#include "core/throttle/throttles.h"
 
 struct node_config {
     struct swim_config swim;
@@ -36,6 +37,7 @@ void node_free(struct node *);
 struct swim *node_swim(struct node *);      /* loop; NULL: no membership */
 struct cache *node_cache(struct node *);
 struct replication *node_replication(struct node *);
+struct throttles *node_throttles(struct node *);
 
 /* Loop. */
 
@@ -77,7 +79,7 @@ void node_reply(struct node *, uint64_t call_id, const struct message *, struct 
                 uint64_t now_ms, struct effects *);
 void node_closed(struct node *, uint64_t conn_id, uint64_t now_ms, struct effects *);
 
-/* A waiter of replication_write or node_counter_take gives up. */
+/* A waiter of replication_write, node_counter_take or throttles_await gives up. */
 void node_change_leave(struct node *, struct waiter *, uint64_t now_ms, struct effects *);
 
 /* Statistics. Workers share a web port, so a scrape or a look at the dashboard meets any of them.

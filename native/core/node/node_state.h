@@ -8,7 +8,7 @@
 #include "core/node/node.h"
 
 /* The top three bits of a call's id say which part made it. The highest is clear in those of
- * cache_state.h. */
+ * cache_state.h. CALL_THROTTLE takes the upper half of CALL_STATS. */
 #define CALL_STATS (UINT64_C(5) << 61)
 #define CALL_PULL (UINT64_C(6) << 61)
 #define CALL_COUNTER (UINT64_C(7) << 61)
@@ -25,6 +25,7 @@ struct node {
     struct replication *replication;        /* lock */
     bool ignores_zones, keeps_only_zone;    /* RULE_ZONES or RULE_ONLY_ZONE is broken */
     struct counter_exchange *counters;      /* lock */
+    struct throttles *throttles;            /* lock */
     struct list stats_rounds;       /* lock: struct stats_round */
     uint64_t stats_calls;           /* lock */
 };

@@ -233,7 +233,8 @@ static void take_frame(struct inbound *i, const struct message *m, struct blob *
             node_table(p->node, i->id, m, value, clock_now_ms(), &effects);
         loop_carry(loop, &effects);
     } else {
-        loop->asked += i->c->is_unix && (m->kind == MESSAGE_ASK || m->kind == MESSAGE_WRITE || m->kind == MESSAGE_REPLICATE);
+        loop->asked += i->c->is_unix && (m->kind == MESSAGE_ASK || m->kind == MESSAGE_WRITE || m->kind == MESSAGE_REPLICATE ||
+                                         m->kind == MESSAGE_TICKETS);
         loop_locked_begin(loop, &t);
         bool is_funnelled = m->kind == MESSAGE_HANDOFF && m->ttl_ms;
         if (is_funnelled)

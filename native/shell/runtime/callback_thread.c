@@ -51,14 +51,14 @@ static void tick_alone(struct peerage *p, uint64_t now_ms)
 }
 
 /* Without a loop thread, only locked sections check the deadlines, and a hit is none. So begin one if an early
- * refresh is due. Return when to come back. */
+ * refresh or a throttle's turn is due. Return when to come back. */
 static uint64_t tick_early(struct peerage *p, uint64_t now_ms)
 {
     struct locked t;
 
     pthread_mutex_lock(&p->lock);
     bool is_ours = p->loop_wakes_ms == NEVER_MS && !p->closed;
-    uint64_t due_ms = is_ours ? cache_early_due_ms(node_cache(p->node)) : NEVER_MS;
+    uint64_t due_ms = is_ours ? locked_background_due_ms(p) : NEVER_MS;
     p->early_wakes_ms = due_ms;
     pthread_mutex_unlock(&p->lock);
     if (due_ms > now_ms)

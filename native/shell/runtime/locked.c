@@ -3,6 +3,7 @@
 
 #include "core/base/memory.h"
 #include "shell/runtime/snapshot_file.h"
+#include "shell/runtime/throttle_log.h"
 #include "shell/system/clock.h"
 
 /* `away_ms` has passed. Did a test move the clock? The loop thread then sets `away_ms` again. */
@@ -132,6 +133,9 @@ static bool deliver(struct peerage *p, struct locked *t)
         case EFFECT_GIVEN_UP:
             notice_given_up(&p->notices, e->message.loader);
             break;
+        case EFFECT_THROTTLE_NEWS:
+            throttle_log(&p->notices, e);
+            break;
         case EFFECT_GONE:
             /* Members go seldom, so each client checks whether it is concerned. */
             LIST_FOREACH(&p->clients, l) {
@@ -168,10 +172,15 @@ static void wake_clients(struct locked *t)
     }
 }
 
-/* The callback thread may sleep past an early refresh that this section has planned. */
+uint64_t locked_background_due_ms(struct peerage *p)
+{
+    return min_u64(cache_early_due_ms(node_cache(p->node)), throttles_due_ms(node_throttles(p->node)));
+}
+
+/* The callback thread may sleep past an early refresh, or a throttle's turn, that this section has planned. */
 static void wake_for_early(struct peerage *p)
 {
-    uint64_t due_ms = cache_early_due_ms(node_cache(p->node));
+    uint64_t due_ms = locked_background_due_ms(p);
 
     if (p->loop_wakes_ms == NEVER_MS && due_ms < p->early_wakes_ms) {
         p->early_wakes_ms = due_ms;

@@ -32,6 +32,9 @@ void locked_end(struct peerage *, struct locked *);
 /* On the loop thread: empty the outbox. The effects are the caller's. */
 struct effects locked_take_outbox(struct peerage *);
 
+/* Under the lock: return when the callback thread must begin a section, if there is no loop thread. */
+uint64_t locked_background_due_ms(struct peerage *);
+
 /* Inside a section: wake this client after it. */
 void locked_wake(struct locked *, struct completions *);
 

@@ -1,0 +1,380 @@
+/* The types Ticket and Blocks, and the module's functions for throttles.
+ *
+ * Blocks is the base class of peerage.Throttle. Its __exit__ is native, because a signal handler could raise at the
+ * first line of a Python method, and the slot would then stay taken. The running blocks of one object have equal
+ * tickets, so an exit gives back the newest one, whichever thread or task has entered.
+ */
+#include "throttles.h"
+
+struct ticket_object {
+    PyObject_HEAD
+    struct native_node *node;
+    struct throttle_ticket *native;     /* NULL: it was given back */
+    bool has_entered;
+};
+
+struct blocks_object {
+    PyObject_HEAD
+    PyObject *arguments;        /* the next three fields borrow from them */
+    struct node_object *node;
+    PyObject *expected;
+    struct throttle_request request;
+    PyObject *running;          /* a list of tickets; each stands for a reference to this object too */
+};
+
+static PyTypeObject *ticket_type;
+
+/* Tickets. One that a forked child has inherited stays its parent's. */
+
+static bool is_usable(const struct ticket_object *ticket)
+{
+    return ticket->native && ticket->node->fork_count == peerage_fork_count;
+}
+
+static bool give_back(struct ticket_object *ticket, enum throttle_outcome outcome)
+{
+    bool is_awaited = is_usable(ticket) && throttling_exit(ticket->node->p, ticket->native, outcome);
+
+    ticket->native = NULL;
+    return is_awaited;
+}
+
+static void dealloc_ticket(struct ticket_object *ticket)
+{
+    PyTypeObject *type = Py_TYPE(ticket);
+
+    give_back(ticket, THROTTLE_ABANDONED);
+    if (ticket->node)
+        node_leave(ticket->node);
+    type->tp_free(ticket);
+    Py_DECREF(type);
+}
+
+static struct ticket_object *as_ticket(PyObject *given)
+{
+    if (Py_IS_TYPE(given, ticket_type))
+        return (struct ticket_object *)given;
+    PyErr_SetString(PyExc_TypeError, "the argument has the wrong type; pass a Ticket");
+    return NULL;
+}
+
+/* Blocks. */
+
+/* Blocks(node, expected, name, concurrency, interval_us, burst, failures, rest_ms, wait_ms) */
+static int init_blocks(struct blocks_object *self, PyObject *args, PyObject *kwargs)
+{
+    struct throttle_request r;
+    struct throttle_limits *limits = &r.limits;
+    PyObject *node, *expected;
+
+    if (!PyArg_ParseTuple(args, "O!Oy#ILIILL", state.node, &node, &expected, &r.name.at, &r.name.bytes, &limits->concurrency,
+                          &limits->interval_us, &limits->burst, &limits->failures, &limits->rest_ms, &r.wait_ms))
+        return -1;
+    if (kwargs || self->running || !r.name.bytes || r.name.bytes > THROTTLE_NAME_BYTES_MAX ||
+        !throttle_limits_are_valid(limits) || r.wait_ms > THROTTLE_TIME_MS_MAX) {
+        errors_raise(PEERAGE_E_UNSUPPORTED, NULL);
+        return -1;
+    }
+    self->arguments = Py_NewRef(args);
+    self->node = (struct node_object *)node;
+    self->expected = expected;
+    self->request = r;
+    self->running = PyList_New(0);
+    return self->running ? 0 : -1;
+}
+
+/* _enqueue() -> Ticket */
+static PyObject *enqueue(struct blocks_object *self, PyObject *unused)
+{
+    (void)unused;
+    if (!self->running)
+        return errors_raise(PEERAGE_E_UNSUPPORTED, NULL);
+    struct ticket_object *ticket = (struct ticket_object *)ticket_type->tp_alloc(ticket_type, 0);
+    if (!ticket)
+        return NULL;
+    ticket->node = node_enter(self->node);
+    if (ticket->node)
+        ticket->native = throttling_enter(ticket->node->p, &self->request);
+    if (ticket->native)
+        return (PyObject *)ticket;
+    Py_DECREF(ticket);
+    return PyErr_Occurred() ? NULL : PyErr_NoMemory();
+}
+
+/* _claim(ticket) -> True if the block has begun, False if it must wait, or (enum throttle_answer, retry_after_ms) */
+static PyObject *claim(struct blocks_object *self, PyObject *given)
+{
+    struct ticket_object *ticket = as_ticket(given);
+    struct throttle_verdict verdict = {.answer = THROTTLE_CLOSED};
+
+    if (!ticket)
+        return NULL;
+    if (self->running && is_usable(ticket))
+        verdict = throttling_claim(ticket->node->p, ticket->native);
+    if (verdict.answer == THROTTLE_PENDING)
+        Py_RETURN_FALSE;
+    if (verdict.answer != THROTTLE_ENTERED)
+        return Py_BuildValue("iL", (int)verdict.answer, (long long)verdict.retry_after_ms);
+    if (PyList_Append(self->running, given) < 0)
+        return NULL;
+    Py_INCREF(self);
+    ticket->has_entered = true;
+    Py_RETURN_TRUE;
+}
+
+/* End one block. Returns whether its caller should wait until the decider knows, or -1. */
+static int end_block(struct blocks_object *self, enum throttle_outcome outcome)
+{
+    Py_ssize_t count = self->running ? PyList_GET_SIZE(self->running) : 0;
+
+    if (!count) {
+        PyErr_SetString(PyExc_RuntimeError, "the throttle was left more often than it was entered; use it in a with statement");
+        return -1;
+    }
+    bool is_awaited = give_back((struct ticket_object *)PyList_GET_ITEM(self->running, count - 1), outcome);
+    if (PyList_SetSlice(self->running, count - 1, count, NULL) < 0)
+        return -1;
+    Py_DECREF(self);
+    return is_awaited;
+}
+
+/* _abandon(ticket): its block will not run */
+static PyObject *abandon(struct blocks_object *self, PyObject *given)
+{
+    struct ticket_object *ticket = as_ticket(given);
+
+    if (!ticket)
+        return NULL;
+    if (!ticket->has_entered)
+        give_back(ticket, THROTTLE_ABANDONED);
+    else if (end_block(self, THROTTLE_ABANDONED) < 0)
+        return NULL;
+    Py_RETURN_NONE;
+}
+
+/* end_block, for the arguments of __exit__. */
+static int end_block_with(struct blocks_object *self, PyObject *args)
+{
+    PyObject *type, *error, *traceback;
+
+    if (!PyArg_UnpackTuple(args, "__exit__", 3, 3, &type, &error, &traceback))
+        return -1;
+    if (type == Py_None || PyErr_GivenExceptionMatches(type, self->expected))
+        return end_block(self, THROTTLE_SUCCEEDED);
+    return end_block(self, PyErr_GivenExceptionMatches(type, PyExc_Exception) ? THROTTLE_FAILED : THROTTLE_ABANDONED);
+}
+
+static PyObject *exit_block(struct blocks_object *self, PyObject *args)
+{
+    int is_awaited = end_block_with(self, args);
+
+    if (is_awaited < 0)
+        return NULL;
+    return is_awaited ? PyObject_CallMethod((PyObject *)self, "_after_exit", NULL) : Py_NewRef(Py_None);
+}
+
+static PyObject *aexit_block(struct blocks_object *self, PyObject *args)
+{
+    int is_awaited = end_block_with(self, args);
+
+    return is_awaited < 0 ? NULL : PyObject_CallMethod((PyObject *)self, "_after_aexit", "i", is_awaited);
+}
+
+/* _pause(ms) -> whether there was room; a negative time resumes */
+static PyObject *pause_blocks(struct blocks_object *self, PyObject *ms)
+{
+    long long pause_ms = PyLong_AsLongLong(ms);
+
+    if (PyErr_Occurred())
+        return NULL;
+    if (!self->running || pause_ms > THROTTLE_TIME_MS_MAX)
+        return errors_raise(PEERAGE_E_UNSUPPORTED, NULL);
+    struct native_node *native = node_native(self->node);
+    return native ? PyBool_FromLong(throttling_pause(native->p, self->request.name, pause_ms)) : NULL;
+}
+
+static int traverse_blocks(struct blocks_object *self, visitproc visit, void *arg)
+{
+    Py_VISIT(Py_TYPE(self));
+    Py_VISIT(self->arguments);
+    Py_VISIT(self->running);
+    return 0;
+}
+
+static void dealloc_blocks(struct blocks_object *self)
+{
+    PyTypeObject *type = Py_TYPE(self);
+
+    PyObject_GC_UnTrack(self);
+    Py_CLEAR(self->running);
+    Py_CLEAR(self->arguments);
+    type->tp_free(self);
+    Py_DECREF(type);
+}
+
+/* Functions of a node. */
+
+int throttles_read_wait(PyObject *tuple, const struct native_node *native, struct throttling_wait *out)
+{
+    PyObject *given;
+
+    out->ticket = NULL;
+    if (!PyArg_ParseTuple(tuple, "OI", &given, &out->timeout_ms))
+        return -1;
+    if (given == Py_None)
+        return 0;
+    struct ticket_object *ticket = as_ticket(given);
+    if (!ticket)
+        return -1;
+    if (ticket->node != native || !is_usable(ticket)) {
+        errors_raise(PEERAGE_E_CLOSED, NULL);
+        return -1;
+    }
+    out->ticket = ticket->native;
+    return 0;
+}
+
+/* throttle_wait(node, (ticket or None, timeout_ms)) */
+static PyObject *block_thread(PyObject *module, PyObject *args)
+{
+    struct node_object *node;
+    struct throttling_wait wait;
+    PyObject *arguments;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!O!", state.node, &node, &PyTuple_Type, &arguments))
+        return NULL;
+    struct native_node *native = node_native(node);
+    if (!native || throttles_read_wait(arguments, native, &wait) < 0)
+        return NULL;
+    node_hold(native);
+    PyThreadState *saved = PyEval_SaveThread();
+    int rc = throttling_block(native->p, &wait, asking_interrupted, &saved);
+    PyEval_RestoreThread(saved);
+    node_leave(native);
+    return rc < 0 ? errors_raise(rc, NULL) : Py_NewRef(Py_None);
+}
+
+static struct native_node *read_node(PyObject *args)
+{
+    struct node_object *node;
+
+    return PyArg_ParseTuple(args, "O!", state.node, &node) ? node_native(node) : NULL;
+}
+
+/* save_throttles(node) -> (memos, ttl_ms) or None */
+static PyObject *save_memos(PyObject *module, PyObject *args)
+{
+    struct native_node *native = read_node(args);
+    uint64_t ttl_ms;
+
+    (void)module;
+    if (!native)
+        return NULL;
+    struct blob *saved = throttling_save(native->p, &ttl_ms);
+    if (!saved)
+        Py_RETURN_NONE;
+    PyObject *out = Py_BuildValue("y#K", saved->at, (Py_ssize_t)saved->bytes, (unsigned long long)ttl_ms);
+    blob_unref(saved);
+    return out;
+}
+
+/* restore_throttles(node, memos, age_ms) */
+static PyObject *restore_memos(PyObject *module, PyObject *args)
+{
+    struct node_object *node;
+    struct span saved;
+    unsigned long long age_ms;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!y#K", state.node, &node, &saved.at, &saved.bytes, &age_ms))
+        return NULL;
+    struct native_node *native = node_native(node);
+    if (!native)
+        return NULL;
+    throttling_restore(native->p, saved, age_ms);
+    Py_RETURN_NONE;
+}
+
+static PyObject *describe_row(const struct throttle_row *row)
+{
+    PyObject *name = PyUnicode_DecodeUTF8((const char *)row->name, row->name_bytes, "replace");
+
+    return Py_BuildValue("{sNsIsIsKsKsdsO}", "name", name, "running", row->counts.running, "waiting", row->counts.waiting,
+                         "entered", (unsigned long long)row->counts.entered, "refused", (unsigned long long)row->counts.refused,
+                         "paused_seconds", (double)row->paused_ms / 1000, "breaker_open", row->is_open ? Py_True : Py_False);
+}
+
+/* throttle_rows(node) -> [dict] */
+static PyObject *describe_rows(PyObject *module, PyObject *args)
+{
+    struct native_node *native = read_node(args);
+
+    (void)module;
+    if (!native)
+        return NULL;
+    struct throttle_row *rows = PyMem_Malloc(THROTTLE_SHOWN_MAX * sizeof *rows);
+    if (!rows)
+        return PyErr_NoMemory();
+    unsigned count = throttling_rows(native->p, rows);
+    PyObject *out = PyList_New(0);
+    for (unsigned i = 0; out && i < count; i++) {
+        PyObject *row = describe_row(&rows[i]);
+        if (!row || PyList_Append(out, row) < 0)
+            Py_CLEAR(out);
+        Py_XDECREF(row);
+    }
+    PyMem_Free(rows);
+    return out;
+}
+
+static PyMethodDef functions[] = {
+    {"throttle_wait", block_thread, METH_VARARGS, NULL},
+    {"save_throttles", save_memos, METH_VARARGS, NULL},
+    {"restore_throttles", restore_memos, METH_VARARGS, NULL},
+    {"throttle_rows", describe_rows, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+
+static PyMethodDef blocks_methods[] = {
+    {"_enqueue", METHOD_CAST(enqueue), METH_NOARGS, NULL},
+    {"_claim", METHOD_CAST(claim), METH_O, NULL},
+    {"_abandon", METHOD_CAST(abandon), METH_O, NULL},
+    {"_pause", METHOD_CAST(pause_blocks), METH_O, NULL},
+    {"__exit__", METHOD_CAST(exit_block), METH_VARARGS, NULL},
+    {"__aexit__", METHOD_CAST(aexit_block), METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+
+static PyType_Slot blocks_slots[] = {
+    {Py_tp_new, PyType_GenericNew},
+    {Py_tp_init, init_blocks},
+    {Py_tp_dealloc, dealloc_blocks},
+    {Py_tp_traverse, traverse_blocks},
+    {Py_tp_methods, blocks_methods},
+    {0, NULL},
+};
+
+static PyType_Spec blocks_spec = {
+    .name = "peerage._native.Blocks",
+    .basicsize = sizeof(struct blocks_object),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_HAVE_GC | Py_TPFLAGS_BASETYPE,
+    .slots = blocks_slots,
+};
+
+static PyType_Slot ticket_slots[] = {{Py_tp_dealloc, dealloc_ticket}, {0, NULL}};
+
+static PyType_Spec ticket_spec = {
+    .name = "peerage._native.Ticket",
+    .basicsize = sizeof(struct ticket_object),
+    .flags = Py_TPFLAGS_DEFAULT | Py_TPFLAGS_DISALLOW_INSTANTIATION,
+    .slots = ticket_slots,
+};
+
+int throttles_add(PyObject *module)
+{
+    ticket_type = type_add(module, &ticket_spec, "Ticket");
+    if (!ticket_type || !type_add(module, &blocks_spec, "Blocks") || PyModule_AddFunctions(module, functions) < 0)
+        return -1;
+    return lock_wrap(module, functions);
+}

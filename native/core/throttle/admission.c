@@ -1,0 +1,195 @@
+/* Decides who enters and who is refused: in the decider for all nodes, and in a sharing node for its own callers. */
+#include "core/throttle/throttle_state.h"
+
+/* A turn counts from when it was due, if the timer was at most so late. Otherwise each late timer would lower the rate. */
+#define TIMER_SLACK_MS 5
+
+static uint32_t share_of(uint32_t limit, uint32_t workers) { return limit ? (uint32_t)max_u64(limit / workers, 1) : 0; }
+
+/* Return the limits that this node applies to a ticket. */
+static struct throttle_limits limits_of(const struct throttles *t, const struct throttle_ticket *ticket)
+{
+    struct throttle_limits limits = ticket->limits;
+
+    if (t->role == ROLE_SHARES) {
+        limits.concurrency = share_of(limits.concurrency, t->workers);
+        limits.burst = share_of(limits.burst, t->workers);
+        limits.interval_us = earlier_of(limits.interval_us * t->workers, MEMO_HORIZON_MS * 1000);
+    }
+    return limits;
+}
+
+static bool may_grant(const struct throttles *t) { return t->role == ROLE_SHARES || decider_may_grant(t); }
+
+static bool has_free_slot(const struct throttles *t, const struct throttle_gate *g, const struct throttle_limits *limits)
+{
+    uint64_t taken = g->slots;
+
+    if (t->role == ROLE_DECIDES)
+        taken += memo_lingering_slots(&g->memo, t->now_ms);
+    return !limits->concurrency || taken < limits->concurrency;
+}
+
+/* Return when the first ticket of a lane may enter, or ALARM_NEVER if that needs an exit. */
+static int64_t turn_us(const struct throttles *t, const struct throttle_ticket *ticket)
+{
+    const struct throttle_memo *memo = &ticket->gate->memo;
+    struct throttle_limits limits = limits_of(t, ticket);
+
+    if (has_free_slot(t, ticket->gate, &limits))
+        return memo_next_turn(memo, &limits, 0, later_of(ticket->since_ms, t->now_ms - TIMER_SLACK_MS)).at_us;
+    return memo_lingering_slots(memo, t->now_ms) ? memo->lingering.until_ms * 1000 : ALARM_NEVER;
+}
+
+/* Return the oldest waiter that may enter now. If there is none, *due_ms says when to look again. */
+static struct throttle_ticket *next_in_turn(const struct throttles *t, const struct throttle_gate *g, int64_t *due_ms)
+{
+    struct throttle_ticket *oldest = NULL;
+
+    *due_ms = ALARM_NEVER;
+    LIST_FOREACH(&g->lanes, l) {
+        const struct throttle_lane *lane = CONTAINER_OF(l, struct throttle_lane, of_gate);
+        if (!lane->count)
+            continue;
+        struct throttle_ticket *first = CONTAINER_OF(lane->tickets.next, struct throttle_ticket, of_lane);
+        int64_t at_us = turn_us(t, first);
+        if (at_us == ALARM_NEVER)
+            continue;
+        if (at_us / 1000 > t->now_ms)
+            *due_ms = earlier_of(*due_ms, at_us / 1000);
+        else if (!oldest || first->since_ms < oldest->since_ms)
+            oldest = first;
+    }
+    return oldest;
+}
+
+int64_t admission_serve(struct throttles *t, struct throttle_gate *g)
+{
+    int64_t due_ms = ALARM_NEVER;
+    struct throttle_ticket *ticket;
+
+    while (may_grant(t) && (ticket = next_in_turn(t, g, &due_ms))) {
+        struct throttle_limits limits = limits_of(t, ticket);
+        memo_count_entry(&g->memo, &limits, turn_us(t, ticket), throttles_next_version(t));
+        ticket_grant(t, ticket, t->now_ms);
+    }
+    return due_ms;
+}
+
+/* Refuse a waiter that can't enter in time, and return whether it was refused. A roll call alone refuses nobody. */
+static bool refuse_if_hopeless(struct throttles *t, struct throttle_ticket *ticket, uint32_t ahead)
+{
+    struct throttle_limits limits = limits_of(t, ticket);
+    struct memo_turn turn = memo_next_turn(&ticket->gate->memo, &limits, ahead, t->now_ms);
+
+    if (turn.at_us / 1000 > later_of(ticket->until_ms, t->now_ms))
+        ticket_refuse(t, ticket, turn.obstacle, (turn.at_us + 999) / 1000);
+    else if (t->now_ms >= ticket->until_ms && (may_grant(t) || !has_free_slot(t, ticket->gate, &limits)))
+        ticket_refuse(t, ticket, THROTTLE_NO_SLOT, t->now_ms);
+    else
+        return false;
+    return true;
+}
+
+/* Count the waiters before a ticket. It is mostly near one end of its lane, so the search goes both ways. */
+static uint32_t count_ahead(const struct throttle_ticket *ticket)
+{
+    const struct throttle_lane *lane = ticket->lane;
+    const struct list *before = ticket->of_lane.prev;
+    const struct list *behind = ticket->of_lane.next;
+    uint32_t steps = 0;
+
+    for (; before != &lane->tickets && behind != &lane->tickets; steps++) {
+        before = before->prev;
+        behind = behind->next;
+    }
+    return before == &lane->tickets ? steps : lane->count - 1 - steps;
+}
+
+static void decide(struct throttles *t, struct throttle_ticket *ticket)
+{
+    admission_serve(t, ticket->gate);
+    if (ticket->state != TICKET_WAITING)
+        return;
+    /* A roll call ends with a review, which counts the places of all waiters in one pass. */
+    bool needs_place = ticket->limits.interval_us && may_grant(t);
+    refuse_if_hopeless(t, ticket, needs_place ? count_ahead(ticket) : 0);
+}
+
+void admission_request(struct throttles *t, struct throttle_ticket *ticket)
+{
+    if (!ticket_enqueue(t, ticket)) {
+        if (ticket->state == TICKET_GRANTED)
+            reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash});
+        ticket_refuse(t, ticket, THROTTLE_FULL, t->now_ms);
+    } else if (t->role == ROLE_REPORTS) {
+        if (ticket->until_ms <= t->now_ms)      /* the WANT shows that, so it needs no OVERDUE */
+            alarms_set(&t->ticket_alarms, &ticket->alarm, ALARM_NEVER);
+        reporter_tell_ticket(t, ticket);
+    } else {
+        decide(t, ticket);
+    }
+}
+
+void admission_expire(struct throttles *t, struct throttle_ticket *ticket)
+{
+    ticket->until_ms = t->now_ms;
+    if (t->role == ROLE_REPORTS)
+        reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_OVERDUE, .ticket_id = ticket->of_id.hash});
+    else
+        decide(t, ticket);
+}
+
+void admission_review(struct throttles *t, struct throttle_gate *g)
+{
+    if (t->role == ROLE_REPORTS)
+        return;
+    gates_mark_changed(t, g);
+    admission_serve(t, g);
+    LIST_FOREACH(&g->lanes, of_gate) {
+        struct throttle_lane *lane = CONTAINER_OF(of_gate, struct throttle_lane, of_gate);
+        uint32_t ahead = 0;
+        LIST_FOREACH_SAFE(&lane->tickets, l) {
+            if (!refuse_if_hopeless(t, CONTAINER_OF(l, struct throttle_ticket, of_lane), ahead))
+                ahead++;
+        }
+    }
+}
+
+void admission_review_all(struct throttles *t)
+{
+    LIST_FOREACH(&t->queued, l)
+        admission_review(t, CONTAINER_OF(l, struct throttle_gate, of_queued));
+}
+
+void admission_count_outcome(struct throttles *t, const struct throttle_ticket *ticket, enum throttle_outcome outcome)
+{
+    struct throttle_gate *g = ticket->gate;
+
+    if (ticket->state < TICKET_GRANTED)
+        return;
+    bool was_open = memo_is_open(&g->memo);
+    if (outcome == THROTTLE_SUCCEEDED)
+        memo_count_success(&g->memo, throttles_next_version(t));
+    else if (outcome == THROTTLE_FAILED && ticket->limits.failures)
+        memo_count_failure(&g->memo, &ticket->limits, t->now_ms, throttles_next_version(t));
+    if (was_open || memo_is_open(&g->memo)) {
+        decider_spread(t, g);
+        admission_review(t, g);
+    }
+}
+
+struct throttle_gate *admission_pause(struct throttles *t, const struct throttle_record *record)
+{
+    struct throttle_gate *g = gates_open(t, record->name);
+
+    if (!g)
+        return NULL;
+    if (record->kind == THROTTLE_PAUSE)
+        memo_pause_until(&g->memo, record->until_ms, throttles_next_version(t));
+    else
+        memo_resume(&g->memo, t->now_ms, throttles_next_version(t));
+    decider_spread(t, g);
+    admission_review(t, g);
+    return g;
+}

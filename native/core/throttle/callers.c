@@ -1,0 +1,110 @@
+/* The calls of this node's application (see throttles.h). */
+#include "core/throttle/throttle_state.h"
+
+/* A caller that is late more often enters all the same, or a lagging event loop would never get a turn. */
+#define LATE_CLAIMS_MAX 2u
+
+struct throttle_ticket *throttles_enter(struct throttles *t, const struct throttle_request *request, uint64_t now_ms,
+                                        struct effects *fx)
+{
+    throttles_begin_event(t, now_ms, fx);
+    struct throttle_record want = {
+        .ticket_id = ++t->serial,
+        .name = request->name,
+        .limits = request->limits,
+        .since_ms = t->now_ms,
+        .until_ms = request->wait_ms < 0 ? ALARM_NEVER : t->now_ms + request->wait_ms,
+    };
+    struct throttle_ticket *ticket = ticket_new(t, NULL, &want);
+    if (ticket && ticket->gate)
+        gates_show(t, ticket->gate);
+    if (ticket)
+        admission_request(t, ticket);
+    throttles_end_event(t);
+    return ticket;
+}
+
+static void requeue_if_outdated(struct throttles *t, struct throttle_ticket *ticket)
+{
+    const struct memo_pause *pause = &ticket->gate->memo.pause;
+
+    if (pause->version != ticket->pause_version && t->now_ms < pause->until_ms) {
+        admission_request(t, ticket);
+    } else if (ticket_is_late(t, ticket) && ticket->late_claims < LATE_CLAIMS_MAX) {
+        ticket->late_claims++;
+        admission_request(t, ticket);
+    }
+}
+
+struct throttle_verdict throttles_claim(struct throttles *t, struct throttle_ticket *ticket, uint64_t now_ms, struct effects *fx)
+{
+    if (ticket->state == TICKET_GRANTED) {
+        throttles_begin_event(t, now_ms, fx);
+        requeue_if_outdated(t, ticket);
+        if (ticket->state == TICKET_GRANTED)
+            ticket_move(t, ticket, TICKET_RUNNING);
+        throttles_end_event(t);
+    }
+    if (ticket->state == TICKET_OUTSIDE)
+        return ticket->refusal;
+    return (struct throttle_verdict){.answer = ticket->state == TICKET_RUNNING ? THROTTLE_ENTERED : THROTTLE_PENDING};
+}
+
+bool throttles_exit(struct throttles *t, struct throttle_ticket *ticket, enum throttle_outcome outcome, uint64_t now_ms,
+                    struct effects *fx)
+{
+    bool affects_others = ticket->limits.concurrency || ticket->limits.failures;
+    bool is_awaited = t->role == ROLE_REPORTS && outcome != THROTTLE_ABANDONED && affects_others;
+
+    throttles_begin_event(t, now_ms, fx);
+    if (t->role != ROLE_REPORTS)
+        admission_count_outcome(t, ticket, outcome);
+    else if (ticket->state != TICKET_OUTSIDE)
+        reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .outcome = outcome});
+    ticket_free(t, ticket);
+    if (!is_awaited)
+        reporter_send(t, NULL);
+    throttles_end_event(t);
+    return is_awaited;
+}
+
+/* The decider applies the record again, because only its clock is surely ahead of every earlier pause and resume. */
+bool throttles_pause(struct throttles *t, struct span name, int64_t pause_ms, uint64_t now_ms, struct effects *fx)
+{
+    throttles_begin_event(t, now_ms, fx);
+    struct throttle_record record = {.kind = pause_ms < 0 ? THROTTLE_RESUME : THROTTLE_PAUSE, .name = name,
+                                     .until_ms = t->now_ms + pause_ms};
+    struct throttle_gate *g = admission_pause(t, &record);
+    bool has_room = g != NULL;
+    if (g) {
+        gates_show(t, g);
+        reporter_tell(t, &record);
+        if (t->role == ROLE_SHARES)
+            notes_send(t, g);
+    }
+    throttles_end_event(t);
+    return has_room;
+}
+
+void throttles_await(struct throttles *t, struct throttle_ticket *ticket, struct waiter *w, uint64_t now_ms, struct effects *fx)
+{
+    throttles_begin_event(t, now_ms, fx);
+    if (!ticket)
+        reporter_await(t, w);
+    else if (ticket->state == TICKET_WAITING)
+        list_add_tail(&ticket->waiters, &w->link);
+    else
+        effects_complete(fx, w, OUTCOME_VALUE, NULL);
+    reporter_send(t, w->client);
+    throttles_end_event(t);
+}
+
+bool throttles_are_busy(const struct throttles *t)
+{
+    LIST_FOREACH(&t->tickets.all, l) {
+        const struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
+        if (ticket->state == TICKET_WAITING || (ticket->state != TICKET_OUTSIDE && ticket->limits.concurrency))
+            return true;
+    }
+    return false;
+}

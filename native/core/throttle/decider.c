@@ -1,0 +1,353 @@
+/* The decider's end of the protocol: its partners, their sessions, and the roll call (see throttles.h). */
+#include "core/throttle/throttle_state.h"
+
+#include "core/base/memory.h"
+
+#define ASK_AGAIN_MS 20         /* a partner whose member list differs */
+
+/* Partners. */
+
+static struct throttle_partner *find_partner(const struct throttles *t, uint64_t id)
+{
+    struct map_link *l = map_find(&t->decider.partners, id & CALL_NODE_MASK);
+
+    return l ? CONTAINER_OF(l, struct throttle_partner, of_id) : NULL;
+}
+
+static void mark_busy(struct throttles *t, struct throttle_partner *p)
+{
+    if (list_empty(&p->of_busy))
+        list_add_tail(&t->decider.busy, &p->of_busy);
+}
+
+static void await_partner(struct throttles *t, struct throttle_partner *p)
+{
+    if (p->awaited_until_ms)
+        return;
+    p->awaited_until_ms = t->now_ms + THROTTLE_DISPUTE_MS + t->config.timeout_ms;
+    t->decider.awaited++;
+    t->decider.has_held_back = true;
+}
+
+static void stop_awaiting(struct throttles *t, struct throttle_partner *p)
+{
+    if (p->awaited_until_ms)
+        t->decider.awaited--;
+    p->awaited_until_ms = 0;
+}
+
+/* Make the partner begin a new session. Its tickets stay until then. */
+static void begin_term(struct throttles *t, struct throttle_partner *p)
+{
+    p->term = ++t->serial;
+    p->session = 0;
+    p->state = PARTNER_UNHEARD;
+    feed_reset(&p->feed, t->config.timeout_ms);
+    mark_busy(t, p);
+}
+
+/* Without memory the member is left out, and so keeps to its share. */
+static void add_partner(struct throttles *t, const struct listed_member *member)
+{
+    struct throttle_partner *p = mem_zalloc(sizeof *p);
+
+    if (!p)
+        return;
+    p->addr = member->addr;
+    p->node_id = member->node_id;
+    list_init(&p->of_busy);
+    map_init(&p->tickets);
+    map_add(&t->decider.partners, &p->of_id, p->node_id & CALL_NODE_MASK);
+    begin_term(t, p);
+    if (t->decider.roll_call == ROLL_CALL_RUNS && !(t->config.broken_rules & THROTTLE_RULE_ROLL_CALL))
+        await_partner(t, p);
+}
+
+static void free_tickets(struct throttles *t, struct throttle_partner *p)
+{
+    LIST_FOREACH_SAFE(&p->tickets.all, l)
+        ticket_free(t, MAP_ELEMENT(l, struct throttle_ticket, of_id));
+}
+
+/* Let the slots of a closing node outlast its tickets. */
+static void keep_slots(struct throttles *t, const struct map *tickets)
+{
+    LIST_FOREACH(&tickets->all, l) {
+        struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
+        if (ticket->state < TICKET_GRANTED || t->config.broken_rules & THROTTLE_RULE_LINGER)
+            continue;
+        memo_linger(&ticket->gate->memo, t->now_ms);
+        gates_mark_changed(t, ticket->gate);
+        decider_spread(t, ticket->gate);
+    }
+}
+
+static void remove_partner(struct throttles *t, struct throttle_partner *p)
+{
+    map_remove(&t->decider.partners, &p->of_id);
+    if (p->is_leaving)
+        keep_slots(t, &p->tickets);
+    free_tickets(t, p);
+    stop_awaiting(t, p);
+    list_remove(&p->of_busy);
+    feed_reset(&p->feed, 0);
+    map_deinit(&p->tickets);
+    mem_free(p);
+}
+
+void decider_update_partners(struct throttles *t)
+{
+    if (t->decider.roll_call == ROLL_CALL_NOT_BEGUN || !t->members)
+        return;
+    LIST_FOREACH_SAFE(&t->decider.partners.all, l) {
+        struct throttle_partner *p = MAP_ELEMENT(l, struct throttle_partner, of_id);
+        if (!member_list_has(t->members, &p->addr, p->node_id))
+            remove_partner(t, p);
+    }
+    for (unsigned i = 0; i < t->members->count; i++) {
+        const struct listed_member *member = &t->members->members[i];
+        if (!member->self && !find_partner(t, member->node_id))
+            add_partner(t, member);
+    }
+}
+
+void decider_resign(struct throttles *t)
+{
+    LIST_FOREACH_SAFE(&t->decider.partners.all, l)
+        remove_partner(t, MAP_ELEMENT(l, struct throttle_partner, of_id));
+    t->decider.roll_call = ROLL_CALL_NOT_BEGUN;
+}
+
+/* The roll call. */
+
+static void begin_roll_call(struct throttles *t)
+{
+    if (t->decider.roll_call != ROLL_CALL_NOT_BEGUN)
+        return;
+    t->decider.roll_call = ROLL_CALL_RUNS;
+    t->decider.has_held_back = true;
+    decider_update_partners(t);
+    if (t->is_closing)
+        decider_close(t);
+}
+
+bool decider_may_grant(const struct throttles *t)
+{
+    return t->decider.roll_call == ROLL_CALL_ENDED && !t->decider.awaited;
+}
+
+void decider_advance(struct throttles *t)
+{
+    struct throttle_decider *d = &t->decider;
+
+    if (t->is_used)
+        begin_roll_call(t);
+    if (!d->has_held_back || d->roll_call == ROLL_CALL_NOT_BEGUN)
+        return;
+    LIST_FOREACH(&d->busy, l) {
+        struct throttle_partner *p = CONTAINER_OF(l, struct throttle_partner, of_busy);
+        if (t->now_ms >= p->awaited_until_ms)
+            stop_awaiting(t, p);
+    }
+    if (d->awaited)
+        return;
+    d->roll_call = ROLL_CALL_ENDED;
+    d->has_held_back = false;
+    admission_review_all(t);
+}
+
+/* Sending. */
+
+void decider_tell(struct throttles *t, struct throttle_partner *p, const struct throttle_record *record)
+{
+    if (!p->session)
+        return;
+    feed_add(&p->feed, record);
+    mark_busy(t, p);
+}
+
+void decider_spread(struct throttles *t, const struct throttle_gate *g)
+{
+    struct throttle_record memo = gate_memo_record(g);
+
+    LIST_FOREACH(&t->decider.partners.all, l)
+        decider_tell(t, MAP_ELEMENT(l, struct throttle_partner, of_id), &memo);
+}
+
+/* A closing decider can't know its successor, so every partner gets the rates too. */
+static void tell_memos(struct throttles *t, struct throttle_partner *p)
+{
+    LIST_FOREACH(&t->gates.all, l) {
+        const struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
+        if (t->now_ms < g->memo.keep_until_ms && (t->is_closing || memo_concerns_all(&g->memo))) {
+            struct throttle_record memo = gate_memo_record(g);
+            decider_tell(t, p, &memo);
+        }
+    }
+}
+
+void decider_close(struct throttles *t)
+{
+    keep_slots(t, &t->tickets);
+    LIST_FOREACH(&t->decider.partners.all, l)
+        tell_memos(t, MAP_ELEMENT(l, struct throttle_partner, of_id));
+}
+
+static struct blob *page_for(struct throttles *t, struct throttle_partner *p)
+{
+    struct throttle_page page = {.term = p->term, .session = p->session};
+
+    feed_fill(&p->feed, &page, t->now_ms);
+    return throttles_encode(t, &page);
+}
+
+void decider_send(struct throttles *t)
+{
+    LIST_FOREACH_SAFE(&t->decider.busy, l) {
+        struct throttle_partner *p = CONTAINER_OF(l, struct throttle_partner, of_busy);
+        if (p->feed.is_broken)
+            begin_term(t, p);
+        if (feed_begin_call(&p->feed, p->state == PARTNER_UNHEARD || p->awaited_until_ms, t->now_ms))
+            throttles_call(t, &(struct effect){.call_id = CALL_TO_REPORTER, .addr = p->addr, .node_id = p->node_id,
+                                               .message.kind = MESSAGE_VERDICTS, .value = page_for(t, p)});
+        if (p->feed.retry_ms == ALARM_NEVER)
+            list_remove(l);
+        throttles_due_by(t, p->feed.retry_ms);
+    }
+}
+
+/* Receiving. */
+
+static void adopt_session(struct throttles *t, struct throttle_partner *p, uint64_t session)
+{
+    await_partner(t, p);
+    free_tickets(t, p);
+    feed_reset(&p->feed, t->config.timeout_ms);
+    p->session = session;
+    p->is_complete = false;
+    tell_memos(t, p);
+}
+
+/* Keep a partner's tickets in their order, although their messages took different times. */
+static void keep_order(struct throttle_partner *p, struct throttle_ticket *ticket)
+{
+    if (ticket->of_id.hash <= p->newest_ticket_id)
+        return;
+    ticket->since_ms = later_of(ticket->since_ms, p->newest_since_ms);
+    p->newest_ticket_id = ticket->of_id.hash;
+    p->newest_since_ms = ticket->since_ms;
+}
+
+static void add_ticket(struct throttles *t, struct throttle_partner *p, const struct throttle_record *record)
+{
+    struct throttle_ticket *ticket = ticket_new(t, p, record);
+
+    if (!ticket) {
+        p->feed.is_broken = true;
+    } else if (record->kind == THROTTLE_HOLD) {
+        ticket_move(t, ticket, TICKET_GRANTED);
+    } else {
+        keep_order(p, ticket);
+        admission_request(t, ticket);
+    }
+}
+
+static void take_report(struct throttles *t, struct throttle_partner *p, const struct throttle_record *record)
+{
+    struct throttle_ticket *ticket = ticket_find(&p->tickets, record->ticket_id);
+
+    switch (record->kind) {
+    case THROTTLE_WANT:
+    case THROTTLE_HOLD:
+        if (ticket)
+            ticket_free(t, ticket);
+        add_ticket(t, p, record);
+        break;
+    case THROTTLE_OVERDUE:
+        if (ticket && ticket->state == TICKET_WAITING)
+            admission_expire(t, ticket);
+        break;
+    case THROTTLE_EXIT:
+        if (ticket) {
+            admission_count_outcome(t, ticket, record->outcome);
+            ticket_free(t, ticket);
+        }
+        break;
+    case THROTTLE_PAUSE:
+    case THROTTLE_RESUME:
+        admission_pause(t, record);
+        break;
+    case THROTTLE_MEMO:
+        gates_merge(t, record);
+        break;
+    case THROTTLE_COMPLETE:
+        p->is_complete = true;
+        break;
+    case THROTTLE_LEAVING:
+        p->is_leaving = true;
+        break;
+    default:
+        break;
+    }
+}
+
+/* Only a page with this term answers the roll call. One without a term may be older than the roll call. */
+static void check_roll(struct throttles *t, struct throttle_partner *p, const struct throttle_page *page)
+{
+    bool has_ended = t->decider.roll_call == ROLL_CALL_ENDED;
+
+    if (page->term && (has_ended || page->members_digest == t->members_digest))
+        p->state = PARTNER_HEARD;
+    if (has_ended || p->state == PARTNER_HEARD)
+        stop_awaiting(t, p);
+    else
+        p->feed.retry_ms = earlier_of(p->feed.retry_ms, t->now_ms + (page->term ? ASK_AGAIN_MS : 0));
+}
+
+static void take_reports(struct throttles *t, struct throttle_partner *p, struct throttle_page *page)
+{
+    struct throttle_record record;
+
+    if ((page->term && page->term != p->term) || !page->session || page->session < p->session)
+        return;
+    mark_busy(t, p);
+    if (page->session > p->session)
+        adopt_session(t, p, page->session);
+    feed_accept(&p->feed, page, t->now_ms);
+    while (throttle_page_next(page, t->now_ms, &record))
+        take_report(t, p, &record);
+    if (p->is_complete && !p->feed.is_broken)
+        check_roll(t, p, page);
+}
+
+bool decider_answer(struct throttles *t, uint64_t node_id, struct throttle_page *page, struct blob **answer)
+{
+    if (t->role != ROLE_DECIDES)
+        return false;
+    begin_roll_call(t);
+    struct throttle_partner *p = find_partner(t, node_id);
+    if (!p)
+        return false;
+    take_reports(t, p, page);
+    decider_advance(t);
+    gates_settle(t);
+    *answer = page_for(t, p);
+    return true;
+}
+
+void decider_reply(struct throttles *t, uint64_t call_id, uint8_t kind, struct throttle_page *page)
+{
+    struct throttle_partner *p = find_partner(t, call_id);
+
+    if (!p)
+        return;
+    if (page) {
+        feed_end_call(&p->feed);
+        take_reports(t, p, page);
+    } else if (kind == MESSAGE_UNSUPPORTED) {
+        p->state = PARTNER_OLDER;
+        stop_awaiting(t, p);
+    } else if (feed_fail_call(&p->feed, kind == MESSAGE_NOT_ME, t->now_ms)) {
+        stop_awaiting(t, p);
+    }
+}

@@ -1,0 +1,150 @@
+/* The table of names. A gate stays while it has a ticket or a memo, or is among the most recently used. */
+#include "core/throttle/throttle_state.h"
+
+#include "core/base/memory.h"
+
+static struct throttle_gate *find_or_add(struct throttles *t, struct span name)
+{
+    uint64_t hash = siphash_span(&t->hash_key, name);
+
+    MAP_FOREACH(&t->gates, hash, l) {
+        struct throttle_gate *g = CONTAINER_OF(l, struct throttle_gate, of_name);
+        if (span_equal(gate_name(g), name))
+            return g;
+    }
+    if (t->gates.count >= THROTTLE_NAMES_MAX || !alarms_reserve(&t->gate_alarms, t->gates.count + 1))
+        return NULL;
+    struct throttle_gate *g = mem_zalloc(sizeof *g + name.bytes);
+    if (!g)
+        return NULL;
+    list_init(&g->of_changed);
+    list_init(&g->of_queued);
+    list_init(&g->of_shown);
+    list_init(&g->lanes);
+    g->name_bytes = (uint8_t)name.bytes;
+    memcpy(g->name, name.at, name.bytes);
+    map_add(&t->gates, &g->of_name, hash);
+    t->is_used = true;
+    return g;
+}
+
+struct throttle_gate *gates_open(struct throttles *t, struct span name)
+{
+    struct throttle_gate *g = find_or_add(t, name);
+
+    if (g)
+        gates_mark_changed(t, g);
+    return g;
+}
+
+void gates_mark_changed(struct throttles *t, struct throttle_gate *g)
+{
+    if (list_empty(&g->of_changed))
+        list_add_tail(&t->changed, &g->of_changed);
+}
+
+void gates_show(struct throttles *t, struct throttle_gate *g)
+{
+    if (list_empty(&g->of_shown))
+        t->shown_count++;
+    list_remove(&g->of_shown);
+    list_add_tail(&t->shown, &g->of_shown);
+    if (t->shown_count <= THROTTLE_SHOWN_MAX)
+        return;
+    struct throttle_gate *oldest = CONTAINER_OF(t->shown.next, struct throttle_gate, of_shown);
+    list_remove(&oldest->of_shown);
+    t->shown_count--;
+    gates_mark_changed(t, oldest);
+}
+
+struct throttle_gate *gates_merge(struct throttles *t, const struct throttle_record *record)
+{
+    if (record->memo.keep_until_ms <= t->now_ms || t->config.broken_rules & THROTTLE_RULE_MEMOS)
+        return NULL;
+    struct throttle_gate *g = gates_open(t, record->name);
+    if (g && memo_merge(&g->memo, &record->memo, t->now_ms)) {
+        t->version = max_u64(t->version, g->memo.pause.version);
+        decider_spread(t, g);
+        admission_review(t, g);
+    }
+    return g;
+}
+
+/* Only a node that decides logs a change, so that a fleet logs it once. */
+static void announce(struct throttles *t, struct throttle_gate *g, enum throttle_news news)
+{
+    gates_show(t, g);
+    if (t->role != ROLE_REPORTS)
+        throttles_log(t, news, g);
+}
+
+static void announce_changes(struct throttles *t, struct throttle_gate *g)
+{
+    bool is_paused = t->now_ms < g->memo.pause.until_ms;
+    bool is_open = memo_is_open(&g->memo);
+
+    if (is_paused != g->is_paused)
+        announce(t, g, is_paused ? THROTTLE_PAUSE_BEGAN : THROTTLE_PAUSE_ENDED);
+    if (is_open != g->is_open)
+        announce(t, g, is_open ? THROTTLE_BREAKER_OPENED : THROTTLE_BREAKER_CLOSED);
+    t->stats.paused = t->stats.paused - g->is_paused + is_paused;
+    t->stats.open = t->stats.open - g->is_open + is_open;
+    g->is_paused = is_paused;
+    g->is_open = is_open;
+}
+
+static void free_empty_lanes(struct throttle_gate *g)
+{
+    LIST_FOREACH_SAFE(&g->lanes, l) {
+        struct throttle_lane *lane = CONTAINER_OF(l, struct throttle_lane, of_gate);
+        if (!lane->count) {
+            list_remove(l);
+            mem_free(lane);
+        }
+    }
+    if (list_empty(&g->lanes))
+        list_remove(&g->of_queued);
+}
+
+static void settle_gate(struct throttles *t, struct throttle_gate *g)
+{
+    int64_t due_ms = admission_serve(t, g);
+    bool is_idle = !g->tickets && t->now_ms >= g->memo.keep_until_ms;
+
+    free_empty_lanes(g);
+    if (is_idle)
+        g->memo = (struct throttle_memo){0};
+    else if (!g->tickets)       /* at a full second, so that a busy rate does not wake the node after each block */
+        due_ms = (g->memo.keep_until_ms / 1000 + 1) * 1000;
+    announce_changes(t, g);
+    if (g->is_paused)
+        due_ms = earlier_of(due_ms, g->memo.pause.until_ms);
+    alarms_set(&t->gate_alarms, &g->alarm, due_ms);
+    list_remove(&g->of_changed);
+    if (is_idle && list_empty(&g->of_shown)) {
+        map_remove(&t->gates, &g->of_name);
+        mem_free(g);
+    }
+}
+
+void gates_settle(struct throttles *t)
+{
+    while (!list_empty(&t->changed))
+        settle_gate(t, CONTAINER_OF(t->changed.next, struct throttle_gate, of_changed));
+}
+
+unsigned throttles_rows(const struct throttles *t, uint64_t now_ms, struct throttle_row out[THROTTLE_SHOWN_MAX])
+{
+    unsigned count = 0;
+
+    LIST_FOREACH(&t->shown, l) {
+        const struct throttle_gate *g = CONTAINER_OF(l, struct throttle_gate, of_shown);
+        struct throttle_row *row = &out[count++];
+        row->counts = g->counts;
+        row->paused_ms = later_of(g->memo.pause.until_ms - (int64_t)now_ms, 0);
+        row->is_open = g->is_open;
+        row->name_bytes = g->name_bytes;
+        memcpy(row->name, g->name, g->name_bytes);
+    }
+    return count;
+}

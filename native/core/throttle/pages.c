@@ -1,0 +1,213 @@
+/* Encoding and decoding pages and their records (see pages.h). */
+#include "core/throttle/pages.h"
+
+#define FORMAT 1u
+#define HEAD_BYTES 57u
+
+enum field { TICKET = 1, NAME = 2, LIMITS = 4, SINCE = 8, UNTIL = 16, OUTCOME = 32, REFUSAL = 64, MEMO = 128 };
+
+static const uint8_t fields_of[] = {
+    [THROTTLE_WANT] = TICKET | NAME | LIMITS | SINCE | UNTIL,
+    [THROTTLE_HOLD] = TICKET | NAME | LIMITS,
+    [THROTTLE_OVERDUE] = TICKET,
+    [THROTTLE_EXIT] = TICKET | OUTCOME,
+    [THROTTLE_PAUSE] = NAME | UNTIL,
+    [THROTTLE_RESUME] = NAME,
+    [THROTTLE_GRANT] = TICKET | SINCE,
+    [THROTTLE_REFUSE] = TICKET | UNTIL | REFUSAL,
+    [THROTTLE_MEMO] = NAME | MEMO,
+};
+
+bool throttle_limits_are_valid(const struct throttle_limits *limits)
+{
+    return limits->burst && (uint64_t)limits->interval_us <= THROTTLE_TIME_MS_MAX * 1000 &&
+           (uint64_t)limits->rest_ms <= THROTTLE_TIME_MS_MAX;
+}
+
+/* Writing. */
+
+static void put_time(struct writer *w, int64_t time) { put_u64(w, (uint64_t)time); }
+
+static void put_limits(struct writer *w, const struct throttle_limits *limits)
+{
+    put_u32(w, limits->concurrency);
+    put_u32(w, limits->burst);
+    put_u32(w, limits->failures);
+    put_time(w, limits->interval_us);
+    put_time(w, limits->rest_ms);
+}
+
+static void put_memo(struct writer *w, const struct throttle_memo *m)
+{
+    put_time(w, m->keep_until_ms);
+    put_time(w, m->rate.began_us);
+    put_time(w, m->rate.debt_us);
+    put_time(w, m->rate.interval_us);
+    put_time(w, m->pause.until_ms);
+    put_u64(w, m->pause.version);
+    put_u64(w, m->pause.resume_version);
+    put_u32(w, m->breaker.failures);
+    put_u32(w, m->breaker.threshold);
+    put_time(w, m->breaker.rests_from_ms);
+    put_u64(w, m->breaker.version);
+    put_u32(w, m->lingering.slots);
+    put_time(w, m->lingering.until_ms);
+}
+
+void throttle_record_put(struct writer *w, const struct throttle_record *r)
+{
+    unsigned fields = fields_of[r->kind];
+
+    assert(writer_room(w) >= THROTTLE_RECORD_BYTES_MAX);
+    struct writer length = writer_of(wire_put(w, 2), 2);
+    put_u8(w, (uint8_t)r->kind);
+    if (fields & TICKET)
+        put_u64(w, r->ticket_id);
+    if (fields & NAME) {
+        put_u8(w, (uint8_t)r->name.bytes);
+        put_span(w, r->name);
+    }
+    if (fields & LIMITS)
+        put_limits(w, &r->limits);
+    if (fields & SINCE)
+        put_time(w, r->since_ms);
+    if (fields & UNTIL)
+        put_time(w, r->until_ms);
+    if (fields & OUTCOME)
+        put_u8(w, (uint8_t)r->outcome);
+    if (fields & REFUSAL)
+        put_u8(w, (uint8_t)r->refusal);
+    if (fields & MEMO)
+        put_memo(w, &r->memo);
+    put_u16(&length, (uint16_t)(w->at - length.end));
+}
+
+struct blob *throttle_page_encode(const struct throttle_page *page)
+{
+    struct blob *out = blob_new(HEAD_BYTES + page->records.bytes);
+
+    if (!out)
+        return NULL;
+    struct writer w = writer_of(blob_fill(out), out->bytes);
+    put_u8(&w, FORMAT);
+    put_u64(&w, page->term);
+    put_u64(&w, page->session);
+    put_u64(&w, page->members_digest);
+    put_u64(&w, page->version);
+    put_u64(&w, page->sent_ms);
+    put_u64(&w, page->received);
+    put_u64(&w, page->offset);
+    put_span(&w, page->records);
+    return out;
+}
+
+/* Reading. */
+
+/* One moment on the sender's clock and on this node's. */
+struct clock_pair {
+    uint64_t sent_ms;
+    int64_t now_ms;
+};
+
+/* Convert a time of the sender that has `per_ms` units in a millisecond. */
+static int64_t own_time(uint64_t time, struct clock_pair clocks, int64_t per_ms)
+{
+    int64_t ahead = (int64_t)(time - clocks.sent_ms * (uint64_t)per_ms);
+    int64_t horizon = MEMO_HORIZON_MS * per_ms;
+
+    return clocks.now_ms * per_ms + later_of(-horizon, earlier_of(ahead, horizon));
+}
+
+static int64_t take_ms(struct reader *r, struct clock_pair clocks) { return own_time(take_u64(r), clocks, 1); }
+static int64_t take_duration_us(struct reader *r) { return (int64_t)min_u64(take_u64(r), MEMO_HORIZON_MS * 1000); }
+
+static uint8_t take_between(struct reader *r, uint8_t least, uint8_t most)
+{
+    uint8_t number = take_u8(r);
+
+    r->failed |= number < least || number > most;
+    return number;
+}
+
+static void take_limits(struct reader *r, struct throttle_limits *out)
+{
+    out->concurrency = take_u32(r);
+    out->burst = take_u32(r);
+    out->failures = take_u32(r);
+    out->interval_us = (int64_t)take_u64(r);
+    out->rest_ms = (int64_t)take_u64(r);
+    r->failed |= !throttle_limits_are_valid(out);
+}
+
+static void take_memo(struct reader *r, struct clock_pair clocks, struct throttle_memo *out)
+{
+    out->keep_until_ms = take_ms(r, clocks);
+    out->rate.began_us = own_time(take_u64(r), clocks, 1000);
+    out->rate.debt_us = take_duration_us(r);
+    out->rate.interval_us = take_duration_us(r);
+    out->pause.until_ms = take_ms(r, clocks);
+    out->pause.version = take_u64(r);
+    out->pause.resume_version = take_u64(r);
+    out->breaker.failures = take_u32(r);
+    out->breaker.threshold = take_u32(r);
+    out->breaker.rests_from_ms = take_ms(r, clocks);
+    out->breaker.version = take_u64(r);
+    out->lingering.slots = take_u32(r);
+    out->lingering.until_ms = take_ms(r, clocks);
+}
+
+/* A later release may add kinds, and fields at the end of a record. Both are skipped. */
+bool throttle_page_next(struct throttle_page *page, int64_t now_ms, struct throttle_record *out)
+{
+    struct clock_pair clocks = {page->sent_ms, now_ms};
+    struct reader all = reader_of(page->records);
+    struct reader r = reader_of(take_span(&all, take_u16(&all)));
+
+    *out = (struct throttle_record){.kind = take_u8(&r)};
+    unsigned fields = out->kind < ARRAY_COUNT(fields_of) ? fields_of[out->kind] : 0;
+    if (fields & TICKET)
+        out->ticket_id = take_u64(&r);
+    if (fields & NAME)
+        out->name = take_span(&r, take_between(&r, 1, THROTTLE_NAME_BYTES_MAX));
+    if (fields & LIMITS)
+        take_limits(&r, &out->limits);
+    if (fields & SINCE)
+        out->since_ms = earlier_of(take_ms(&r, clocks), now_ms);
+    if (fields & UNTIL) {
+        uint64_t until_ms = take_u64(&r);
+        bool is_endless = out->kind == THROTTLE_WANT && until_ms == ALARM_NEVER;
+        out->until_ms = is_endless ? ALARM_NEVER : own_time(until_ms, clocks, 1);
+    }
+    if (fields & OUTCOME)
+        out->outcome = take_between(&r, THROTTLE_ABANDONED, THROTTLE_FAILED);
+    if (fields & REFUSAL)
+        out->refusal = take_between(&r, THROTTLE_NO_SLOT, THROTTLE_FULL);
+    if (fields & MEMO)
+        take_memo(&r, clocks, &out->memo);
+    if (r.failed)
+        return false;
+    page->records = span_of(all.at, reader_left(&all));
+    return true;
+}
+
+bool throttle_page_decode(struct span in, struct throttle_page *out)
+{
+    struct reader r = reader_of(in);
+    struct throttle_record record;
+
+    if (in.bytes < HEAD_BYTES || take_u8(&r) != FORMAT)
+        return false;
+    out->term = take_u64(&r);
+    out->session = take_u64(&r);
+    out->members_digest = take_u64(&r);
+    out->version = take_u64(&r);
+    out->sent_ms = take_u64(&r);
+    out->received = take_u64(&r);
+    out->offset = take_u64(&r);
+    out->records = take_span(&r, reader_left(&r));
+    for (struct throttle_page rest = *out; rest.records.bytes;) {
+        if (!throttle_page_next(&rest, 0, &record))
+            return false;
+    }
+    return true;
+}

@@ -1,0 +1,201 @@
+/* A reporter's end of the protocol: its session with the decider, and the fallback to shares (see throttles.h). */
+#include "core/throttle/throttle_state.h"
+
+static uint64_t end_of(const struct throttle_feed *f) { return f->acknowledged + feed_pending_bytes(f); }
+
+static void add_ticket_record(struct throttles *t, const struct throttle_ticket *ticket)
+{
+    struct throttle_record record = {
+        .kind = ticket->state == TICKET_WAITING ? THROTTLE_WANT : THROTTLE_HOLD,
+        .ticket_id = ticket->of_id.hash,
+        .name = gate_name(ticket->gate),
+        .limits = ticket->limits,
+        .since_ms = ticket->since_ms,
+        .until_ms = ticket->until_ms,
+    };
+
+    feed_add(&t->reporter.feed, &record);
+}
+
+static void end_session(struct throttles *t)
+{
+    t->reporter.session = 0;
+    feed_reset(&t->reporter.feed, t->config.timeout_ms);
+}
+
+static void begin_session(struct throttles *t)
+{
+    struct throttle_reporter *r = &t->reporter;
+
+    end_session(t);
+    r->session = ++t->serial;
+    LIST_FOREACH(&t->gates.all, l) {
+        struct throttle_record memo = gate_memo_record(MAP_ELEMENT(l, struct throttle_gate, of_name));
+        if (t->now_ms < memo.memo.keep_until_ms)
+            feed_add(&r->feed, &memo);
+    }
+    LIST_FOREACH(&t->tickets.all, l) {
+        const struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
+        if (ticket->state != TICKET_OUTSIDE)
+            add_ticket_record(t, ticket);
+    }
+    if (t->is_closing)
+        feed_add(&r->feed, &(struct throttle_record){.kind = THROTTLE_LEAVING});
+    feed_add(&r->feed, &(struct throttle_record){.kind = THROTTLE_COMPLETE});
+    LIST_FOREACH(&r->waiters, l)
+        CONTAINER_OF(l, struct waiter, link)->request_id = end_of(&r->feed);
+}
+
+/* Even an idle node reports to a new decider. That may have decided before, and still have tickets of this node. */
+void reporter_turn_to(struct throttles *t, const struct listed_member *decider)
+{
+    struct throttle_reporter *r = &t->reporter;
+
+    end_session(t);
+    r->term = 0;
+    r->is_older = false;
+    r->node_id = decider ? decider->node_id : 0;
+    if (!decider)
+        return;
+    r->addr = decider->addr;
+    if (t->is_used)
+        begin_session(t);
+}
+
+static void begin_sharing(struct throttles *t)
+{
+    if (t->role == ROLE_SHARES)
+        return;
+    end_session(t);
+    throttles_set_role(t, ROLE_SHARES);
+    LIST_FOREACH(&t->shown, l) {
+        const struct throttle_gate *g = CONTAINER_OF(l, struct throttle_gate, of_shown);
+        bool may_be_untold = !list_empty(&t->reporter.waiters) && (g->is_paused || g->memo.pause.resume_version);
+        if (may_be_untold)
+            notes_send(t, g);
+    }
+}
+
+/* Sending. */
+
+void reporter_tell(struct throttles *t, const struct throttle_record *record)
+{
+    if (t->role != ROLE_REPORTS)
+        return;
+    if (!t->reporter.session)
+        begin_session(t);
+    feed_add(&t->reporter.feed, record);
+}
+
+void reporter_tell_ticket(struct throttles *t, const struct throttle_ticket *ticket)
+{
+    if (t->reporter.session)
+        add_ticket_record(t, ticket);
+    else
+        begin_session(t);
+}
+
+void reporter_await(struct throttles *t, struct waiter *w)
+{
+    w->request_id = end_of(&t->reporter.feed);
+    list_add_tail(&t->reporter.waiters, &w->link);
+}
+
+static void complete_waiters(struct throttles *t)
+{
+    LIST_FOREACH_SAFE(&t->reporter.waiters, l) {
+        struct waiter *w = CONTAINER_OF(l, struct waiter, link);
+        if (t->reporter.session && w->request_id > t->reporter.feed.acknowledged)
+            break;
+        effects_complete(t->effects, w, OUTCOME_VALUE, NULL);
+    }
+}
+
+static struct blob *next_page(struct throttles *t)
+{
+    struct throttle_page page = {.term = t->reporter.term, .session = t->reporter.session};
+
+    feed_fill(&t->reporter.feed, &page, t->now_ms);
+    return throttles_encode(t, &page);
+}
+
+/* A sharing node sends empty pages until the decider answers again. */
+void reporter_send(struct throttles *t, void *client)
+{
+    struct throttle_reporter *r = &t->reporter;
+
+    if (r->feed.is_broken)
+        begin_session(t);
+    if (r->feed.is_broken)      /* memory is still short */
+        begin_sharing(t);
+    complete_waiters(t);
+    if (!r->node_id || r->is_older)
+        return;
+    if (feed_begin_call(&r->feed, t->role == ROLE_SHARES, t->now_ms))
+        throttles_call(t, &(struct effect){.call_id = CALL_TO_DECIDER, .addr = r->addr, .node_id = r->node_id,
+                                           .client = client, .message.kind = MESSAGE_TICKETS, .value = next_page(t)});
+    throttles_due_by(t, r->feed.retry_ms);
+}
+
+/* Receiving. */
+
+static void take_verdict(struct throttles *t, const struct throttle_record *record)
+{
+    struct throttle_ticket *ticket = ticket_find(&t->tickets, record->ticket_id);
+
+    if (!ticket || ticket->state != TICKET_WAITING)
+        return;
+    if (record->kind == THROTTLE_GRANT)
+        ticket_grant(t, ticket, record->since_ms);
+    else if (record->kind == THROTTLE_REFUSE)
+        ticket_refuse(t, ticket, record->refusal, record->until_ms);
+}
+
+static void take_verdicts(struct throttles *t, struct throttle_page *page)
+{
+    struct throttle_reporter *r = &t->reporter;
+    struct throttle_record record;
+
+    if (page->term < r->term)
+        return;
+    throttles_set_role(t, ROLE_REPORTS);
+    r->is_older = false;
+    if (!r->session || (r->term && page->term > r->term))
+        begin_session(t);
+    r->term = page->term;
+    if (page->session != r->session)
+        return;
+    feed_accept(&r->feed, page, t->now_ms);
+    while (throttle_page_next(page, t->now_ms, &record)) {
+        if (record.kind == THROTTLE_MEMO)
+            gates_merge(t, &record);
+        else
+            take_verdict(t, &record);
+    }
+}
+
+bool reporter_answer(struct throttles *t, uint64_t node_id, struct throttle_page *page, struct blob **answer)
+{
+    if (!t->reporter.node_id || node_id != t->reporter.node_id)
+        return false;
+    take_verdicts(t, page);
+    *answer = next_page(t);
+    return true;
+}
+
+void reporter_reply(struct throttles *t, uint64_t call_id, uint8_t kind, struct throttle_page *page)
+{
+    struct throttle_reporter *r = &t->reporter;
+
+    if (!r->node_id || (call_id ^ r->node_id) & CALL_NODE_MASK)
+        return;
+    if (page) {
+        feed_end_call(&r->feed);
+        take_verdicts(t, page);
+    } else if (kind == MESSAGE_UNSUPPORTED) {
+        r->is_older = true;
+        begin_sharing(t);
+    } else if (feed_fail_call(&r->feed, kind == MESSAGE_NOT_ME, t->now_ms)) {
+        begin_sharing(t);
+    }
+}

@@ -1,0 +1,213 @@
+/* The state that the files of this folder share. throttles.h explains the protocol. */
+#ifndef PEERAGE_THROTTLE_THROTTLE_STATE_H
+#define PEERAGE_THROTTLE_THROTTLE_STATE_H
+
+#include "core/base/map.h"
+#include "core/base/siphash.h"
+#include "core/throttle/feed.h"
+
+/* A call's id has its purpose, and the low bits of the called node's id. */
+#define CALL_TO_DECIDER (UINT64_C(1) << 59)
+#define CALL_TO_REPORTER (UINT64_C(1) << 58)
+#define CALL_NODE_MASK (CALL_TO_REPORTER - 1)
+
+/* What this node knows of one name. */
+struct throttle_gate {
+    struct map_link of_name;
+    struct list of_changed, of_queued, of_shown;    /* in those lists of struct throttles, or in none */
+    struct list lanes;
+    struct alarm alarm;
+    struct throttle_memo memo;
+    struct throttle_counts counts;
+    uint32_t tickets;           /* that point to it */
+    uint32_t slots;             /* the tickets among them that are GRANTED or RUNNING */
+    bool is_paused, is_open;    /* as the log and the statistics have it */
+    uint8_t name_bytes;
+    uint8_t name[];
+};
+
+/* The waiters of a gate that have equal limits, the oldest first. So nobody waits behind a stricter limit. */
+struct throttle_lane {
+    struct list of_gate;
+    struct list tickets;
+    struct list *last_added;    /* the search for a ticket's place begins here */
+    struct throttle_limits limits;
+    uint32_t count;
+};
+
+/*   OUTSIDE --> WAITING <--> GRANTED --> RUNNING       A refusal or an exit leads back to OUTSIDE. */
+enum ticket_state { TICKET_OUTSIDE, TICKET_WAITING, TICKET_GRANTED, TICKET_RUNNING };
+
+struct throttle_ticket {
+    struct map_link of_id;      /* in the tickets of its partner, or of this node; the hash is its id */
+    struct list of_lane;
+    struct list waiters;        /* struct waiter */
+    struct throttle_partner *partner;       /* NULL: its caller is in this process */
+    struct throttle_gate *gate;             /* NULL: there was no room for its name */
+    struct throttle_lane *lane;             /* while it is WAITING */
+    enum ticket_state state;
+    struct throttle_limits limits;
+    struct throttle_verdict refusal;
+    struct alarm alarm;         /* only the caller's own node watches the end of a wait */
+    int64_t since_ms, until_ms, granted_ms;
+    uint64_t pause_version;     /* the memo's at the grant */
+    unsigned late_claims;
+};
+
+enum partner_state {
+    PARTNER_UNHEARD,            /* the decider calls it until it has reported within this term */
+    PARTNER_HEARD,
+    PARTNER_OLDER,              /* its release has no throttles */
+};
+
+/* What the decider knows of another member. */
+struct throttle_partner {
+    struct map_link of_id;
+    struct list of_busy;
+    struct addr addr;
+    uint64_t node_id, term, session;
+    enum partner_state state;
+    struct throttle_feed feed;
+    struct map tickets;
+    int64_t awaited_until_ms;   /* nothing is granted before it has reported, or this time; 0: it is not awaited */
+    uint64_t newest_ticket_id;
+    int64_t newest_since_ms;
+    bool is_complete, is_leaving;       /* its session has had that record */
+};
+
+enum throttle_role { ROLE_DECIDES, ROLE_REPORTS, ROLE_SHARES };
+enum roll_call { ROLL_CALL_NOT_BEGUN, ROLL_CALL_RUNS, ROLL_CALL_ENDED };
+
+struct throttles {
+    struct throttle_config config;
+    struct siphash_key hash_key;
+    int64_t now_ms;             /* of the present event */
+    struct effects *effects;    /* the same */
+    uint64_t wall_offset_ms;
+    uint64_t version;           /* the hybrid logical clock of memos */
+    uint64_t serial;            /* the last id of a ticket, session or term */
+    enum throttle_role role;
+    bool is_used;               /* it has ever had a gate; until then it begins no exchange */
+    bool is_closing;
+
+    const struct member_list *members;
+    uint64_t members_digest;
+    uint32_t workers;           /* in the last list that had this node; at least 1 */
+
+    struct map gates, tickets;
+    struct list changed;        /* gates to look at when the present event ends */
+    struct list queued;         /* gates that have waiters */
+    struct list shown;          /* gates that stay for their statistics, the least recently used first */
+    uint32_t shown_count, waiters;
+    struct alarms gate_alarms, ticket_alarms;
+    struct throttle_stats stats;
+
+    struct throttle_decider {
+        enum roll_call roll_call;
+        struct map partners;
+        struct list busy;       /* partners that may need a call */
+        unsigned awaited;       /* how many partners are */
+        bool has_held_back;     /* the queues need a review once none is awaited */
+    } decider;
+
+    struct throttle_reporter {
+        struct addr addr;       /* the decider's */
+        uint64_t node_id;       /* the same; 0: this node decides, or has left */
+        bool is_older;          /* the decider's release has no throttles */
+        uint64_t term, session;
+        struct throttle_feed feed;
+        struct list waiters;    /* struct waiter; each waits until `request_id` bytes are acknowledged */
+    } reporter;
+};
+
+static inline struct span gate_name(const struct throttle_gate *g) { return span_of(g->name, g->name_bytes); }
+
+static inline struct throttle_record gate_memo_record(const struct throttle_gate *g)
+{
+    return (struct throttle_record){.kind = THROTTLE_MEMO, .name = gate_name(g), .memo = g->memo};
+}
+
+/* throttles.c */
+/* Every event stands between these two. The end serves the changed gates, and sends the decider's records. */
+void throttles_begin_event(struct throttles *, uint64_t now_ms, struct effects *);
+void throttles_end_event(struct throttles *);
+void throttles_due_by(struct throttles *, int64_t due_ms);
+uint64_t throttles_next_version(struct throttles *);
+void throttles_set_role(struct throttles *, enum throttle_role);
+void throttles_log(struct throttles *, enum throttle_news, const struct throttle_gate *);
+/* Add this node's clocks and digest to a page, and encode it. NULL: out of memory. */
+struct blob *throttles_encode(struct throttles *, struct throttle_page *);
+/* Send an EFFECT_CALL whose call_id has only its purpose. Takes its value. */
+void throttles_call(struct throttles *, struct effect *);
+
+/* gates.c */
+/* Find or make the gate of a name, and mark it as changed. Returns NULL if there is no room. */
+struct throttle_gate *gates_open(struct throttles *, struct span name);
+void gates_mark_changed(struct throttles *, struct throttle_gate *);
+void gates_show(struct throttles *, struct throttle_gate *);
+/* Merge a MEMO record. Returns its gate, or NULL if it has expired or there is no room. */
+struct throttle_gate *gates_merge(struct throttles *, const struct throttle_record *);
+/* Serve each changed gate, and then set its alarm or free it. No other function frees a gate. */
+void gates_settle(struct throttles *);
+
+/* tickets.c */
+/* Make the ticket of a WANT or HOLD record. NULL: out of memory. */
+struct throttle_ticket *ticket_new(struct throttles *, struct throttle_partner *, const struct throttle_record *);
+struct throttle_ticket *ticket_find(const struct map *, uint64_t id);
+void ticket_free(struct throttles *, struct throttle_ticket *);
+/* Make it WAITING. Returns false if there is no room. */
+bool ticket_enqueue(struct throttles *, struct throttle_ticket *);
+/* Put it into any other state, and wake its caller. */
+void ticket_move(struct throttles *, struct throttle_ticket *, enum ticket_state);
+void ticket_grant(struct throttles *, struct throttle_ticket *, int64_t granted_ms);
+void ticket_refuse(struct throttles *, struct throttle_ticket *, enum throttle_answer, int64_t retry_ms);
+/* Return whether a grant is so old that its block would disturb the rate. */
+bool ticket_is_late(const struct throttles *, const struct throttle_ticket *);
+
+/* admission.c */
+/* Queue a ticket, and report it or decide on it. */
+void admission_request(struct throttles *, struct throttle_ticket *);
+/* Ask for the verdict on a waiter whose time is over, or give it. */
+void admission_expire(struct throttles *, struct throttle_ticket *);
+void admission_count_outcome(struct throttles *, const struct throttle_ticket *, enum throttle_outcome);
+/* Apply a PAUSE or RESUME record. Returns its gate, or NULL if there is no room. */
+struct throttle_gate *admission_pause(struct throttles *, const struct throttle_record *);
+/* Grant what the limits allow. Returns when time alone may allow more. */
+int64_t admission_serve(struct throttles *, struct throttle_gate *);
+/* Serve a gate, and refuse the waiters that can't enter in time. */
+void admission_review(struct throttles *, struct throttle_gate *);
+void admission_review_all(struct throttles *);
+
+/* decider.c */
+void decider_update_partners(struct throttles *);
+void decider_resign(struct throttles *);
+bool decider_may_grant(const struct throttles *);
+void decider_tell(struct throttles *, struct throttle_partner *, const struct throttle_record *);
+/* Send a gate's memo to all partners, if there are any. */
+void decider_spread(struct throttles *, const struct throttle_gate *);
+/* Take a reporter's page. Returns false if this node does not decide for it. */
+bool decider_answer(struct throttles *, uint64_t node_id, struct throttle_page *, struct blob **answer);
+/* Take the end of a call. Without a page, `kind` is that of the answer, or 0. */
+void decider_reply(struct throttles *, uint64_t call_id, uint8_t kind, struct throttle_page *);
+/* Begin or end the roll call, if it is time. */
+void decider_advance(struct throttles *);
+void decider_send(struct throttles *);
+void decider_close(struct throttles *);
+
+/* reporter.c */
+/* End the session, and report to this member from now on. NULL: to none. */
+void reporter_turn_to(struct throttles *, const struct listed_member *);
+/* Add a record to the session, if this node reports. */
+void reporter_tell(struct throttles *, const struct throttle_record *);
+void reporter_tell_ticket(struct throttles *, const struct throttle_ticket *);
+void reporter_await(struct throttles *, struct waiter *);
+bool reporter_answer(struct throttles *, uint64_t node_id, struct throttle_page *, struct blob **answer);
+void reporter_reply(struct throttles *, uint64_t call_id, uint8_t kind, struct throttle_page *);
+/* Call the decider if that is due. `client` may send the request itself, or is NULL. */
+void reporter_send(struct throttles *, void *client);
+
+/* notes.c */
+void notes_send(struct throttles *, const struct throttle_gate *);
+void notes_take(struct throttles *, struct throttle_page *);
+
+#endif

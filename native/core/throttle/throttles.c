@@ -1,0 +1,310 @@
+/* The events of a node: members, messages, time and its close (see throttles.h). */
+#include "core/throttle/throttle_state.h"
+
+#include "core/base/memory.h"
+
+#define ALARMS_PER_TICK 2000u       /* other threads get the lock in between */
+
+struct throttles *throttles_new(const struct throttle_config *config, uint64_t now_ms)
+{
+    struct throttles *t = mem_zalloc(sizeof *t);
+
+    if (!t)
+        return NULL;
+    t->config = *config;
+    t->hash_key = siphash_key_of(config->hash_key);
+    t->wall_offset_ms = config->wall_ms - now_ms;
+    t->workers = 1;
+    map_init(&t->gates);
+    map_init(&t->tickets);
+    map_init(&t->decider.partners);
+    list_init(&t->changed);
+    list_init(&t->queued);
+    list_init(&t->shown);
+    list_init(&t->decider.busy);
+    list_init(&t->reporter.waiters);
+    reporter_turn_to(t, NULL);
+    return t;
+}
+
+void throttles_free(struct throttles *t)
+{
+    if (!t)
+        return;
+    assert(!t->tickets.count);
+    decider_resign(t);
+    reporter_turn_to(t, NULL);
+    LIST_FOREACH_SAFE(&t->gates.all, l) {
+        struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
+        LIST_FOREACH_SAFE(&g->lanes, lane)
+            mem_free(CONTAINER_OF(lane, struct throttle_lane, of_gate));
+        mem_free(g);
+    }
+    map_deinit(&t->gates);
+    map_deinit(&t->tickets);
+    map_deinit(&t->decider.partners);
+    alarms_deinit(&t->gate_alarms);
+    alarms_deinit(&t->ticket_alarms);
+    mem_free(t);
+}
+
+/* Events and time. */
+
+/* Threads read the clock before they get the lock, so their times may be out of order. */
+void throttles_begin_event(struct throttles *t, uint64_t now_ms, struct effects *fx)
+{
+    t->now_ms = later_of(t->now_ms, (int64_t)now_ms);
+    t->effects = fx;
+}
+
+void throttles_end_event(struct throttles *t)
+{
+    if (t->role == ROLE_DECIDES)
+        decider_advance(t);
+    gates_settle(t);
+    decider_send(t);
+    if (feed_pending_bytes(&t->reporter.feed) || t->reporter.feed.is_broken)
+        throttles_due_by(t, t->now_ms + t->config.timeout_ms);
+    *t->config.due_ms = min_u64(*t->config.due_ms, throttles_due_ms(t));
+    t->effects = NULL;
+}
+
+static void send_and_end_event(struct throttles *t)
+{
+    reporter_send(t, NULL);
+    throttles_end_event(t);
+}
+
+void throttles_due_by(struct throttles *t, int64_t due_ms)
+{
+    if (due_ms != ALARM_NEVER)
+        *t->config.due_ms = min_u64(*t->config.due_ms, (uint64_t)due_ms);
+}
+
+uint64_t throttles_due_ms(const struct throttles *t)
+{
+    int64_t due_ms = earlier_of(alarms_due_ms(&t->gate_alarms), alarms_due_ms(&t->ticket_alarms));
+
+    return due_ms == ALARM_NEVER ? NEVER_MS : (uint64_t)due_ms;
+}
+
+void throttles_tick(struct throttles *t, uint64_t now_ms, struct effects *fx)
+{
+    struct alarm *due;
+
+    throttles_begin_event(t, now_ms, fx);
+    for (unsigned n = 0; n < ALARMS_PER_TICK && (due = alarms_take(&t->gate_alarms, t->now_ms)); n++)
+        gates_mark_changed(t, CONTAINER_OF(due, struct throttle_gate, alarm));
+    for (unsigned n = 0; n < ALARMS_PER_TICK && (due = alarms_take(&t->ticket_alarms, t->now_ms)); n++)
+        admission_expire(t, CONTAINER_OF(due, struct throttle_ticket, alarm));
+    send_and_end_event(t);
+}
+
+uint64_t throttles_next_version(struct throttles *t)
+{
+    t->version = max_u64(t->version + 1, ((uint64_t)t->now_ms + t->wall_offset_ms) << VERSION_TIME_SHIFT);
+    return t->version;
+}
+
+void throttles_log(struct throttles *t, enum throttle_news news, const struct throttle_gate *g)
+{
+    struct effect e = {.kind = EFFECT_THROTTLE_NEWS, .news = (uint8_t)news};
+
+    if (g)
+        e.message.key = gate_name(g);
+    if (g && news == THROTTLE_PAUSE_BEGAN)
+        e.message.ttl_ms = message_split_ttl((uint64_t)(g->memo.pause.until_ms - t->now_ms), &e.message.ttl_more_s);
+    effects_add(t->effects, &e);
+}
+
+/* Members. */
+
+void throttles_set_role(struct throttles *t, enum throttle_role role)
+{
+    if (role == t->role)
+        return;
+    if (t->role == ROLE_DECIDES)
+        decider_resign(t);
+    if (t->is_used && t->members && (role == ROLE_SHARES || t->role == ROLE_SHARES))
+        throttles_log(t, role == ROLE_SHARES ? THROTTLE_SHARING_BEGAN : THROTTLE_SHARING_ENDED, NULL);
+    t->role = role;
+    admission_review_all(t);
+}
+
+/* Return the owner of the throttles' channel. While all workers drain or join, the best of those decides. */
+static const struct listed_member *choose_decider(const struct throttles *t)
+{
+    const struct member_list *list = t->members;
+    const struct listed_member *best = member_list_owner(list, t->config.channel_hash);
+    uint64_t best_score = 0;
+
+    if (best)
+        return best;
+    for (const struct listed_member *m = list->members; m < list->members + list->count; m++) {
+        uint64_t score = rendezvous_score(t->config.channel_hash, m->hash);
+        if (!m->observer && !m->guest && score >= best_score) {
+            best = m;
+            best_score = score;
+        }
+    }
+    return best;
+}
+
+static void count_members(struct throttles *t)
+{
+    uint32_t workers = 0;
+
+    t->members_digest = 0;
+    for (unsigned i = 0; i < t->members->count; i++) {
+        const struct listed_member *m = &t->members->members[i];
+        if (!m->observer)
+            t->members_digest += m->node_id;
+        if (!m->observer && (!m->guest || m->candidate))
+            workers++;
+    }
+    t->workers = workers ? workers : 1;
+}
+
+static void take_role(struct throttles *t)
+{
+    const struct listed_member *decider = choose_decider(t);
+
+    if (!decider || decider->self) {
+        reporter_turn_to(t, NULL);
+        throttles_set_role(t, ROLE_DECIDES);
+        decider_update_partners(t);
+    } else if (decider->node_id != t->reporter.node_id) {
+        throttles_set_role(t, ROLE_REPORTS);
+        reporter_turn_to(t, decider);
+    } else {
+        admission_review_all(t);        /* a share may have grown */
+    }
+}
+
+static void refuse_own_waiters(struct throttles *t)
+{
+    LIST_FOREACH(&t->tickets.all, l) {
+        struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
+        if (ticket->state != TICKET_WAITING)
+            continue;
+        reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash});
+        ticket_refuse(t, ticket, THROTTLE_CLOSED, t->now_ms);
+    }
+}
+
+void throttles_set_members(struct throttles *t, const struct member_list *list, uint64_t now_ms, struct effects *fx)
+{
+    bool was_member = t->members != NULL;
+
+    throttles_begin_event(t, now_ms, fx);
+    t->members = list && list->phase != PHASE_LEFT ? list : NULL;
+    if (t->members) {
+        count_members(t);
+        take_role(t);
+    } else if (was_member) {
+        if (t->is_closing)
+            refuse_own_waiters(t);
+        reporter_turn_to(t, NULL);
+        throttles_set_role(t, ROLE_SHARES);
+    }
+    send_and_end_event(t);
+}
+
+void throttles_close(struct throttles *t, uint64_t now_ms, struct effects *fx)
+{
+    if (!t->is_used || !t->members || t->is_closing)
+        return;
+    throttles_begin_event(t, now_ms, fx);
+    t->is_closing = true;
+    refuse_own_waiters(t);
+    if (t->role == ROLE_DECIDES)
+        decider_close(t);
+    else if (t->tickets.count)
+        reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_LEAVING});
+    send_and_end_event(t);
+}
+
+bool throttles_are_flushed(const struct throttles *t)
+{
+    return !t->is_used || (!feed_pending_bytes(&t->reporter.feed) && list_empty(&t->decider.busy));
+}
+
+/* Messages. */
+
+struct blob *throttles_encode(struct throttles *t, struct throttle_page *page)
+{
+    page->members_digest = t->members_digest;
+    page->version = t->version;
+    page->sent_ms = (uint64_t)t->now_ms;
+    return throttle_page_encode(page);
+}
+
+void throttles_call(struct throttles *t, struct effect *call)
+{
+    if (!call->value)       /* as if it were lost */
+        return;
+    call->kind = EFFECT_CALL;
+    call->call_id |= CALL_THROTTLE | (call->node_id & CALL_NODE_MASK);
+    call->timeout_ms = t->config.timeout_ms;
+    call->message.budget_ms = t->config.timeout_ms;
+    effects_add(t->effects, call);
+    blob_unref(call->value);
+    t->stats.calls++;
+}
+
+static bool read_page(struct throttles *t, const struct blob *value, struct throttle_page *out)
+{
+    if (!throttle_page_decode(blob_span(value), out))
+        return false;
+    t->version = max_u64(t->version, out->version);
+    return true;
+}
+
+bool throttles_frame(struct throttles *t, uint64_t conn_id, const struct message *m, struct blob *value, uint64_t now_ms,
+                     struct effects *fx)
+{
+    struct throttle_page page;
+    struct blob *answered = NULL;
+    bool is_ours = m->kind == MESSAGE_TICKETS || m->kind == MESSAGE_VERDICTS || m->kind == MESSAGE_MEMOS;
+
+    if (!is_ours || !read_page(t, value, &page))
+        return false;
+    struct message answer = {.kind = MESSAGE_DONE, .request_id = m->request_id};
+    throttles_begin_event(t, now_ms, fx);
+    if (m->kind == MESSAGE_TICKETS)
+        answer.kind = decider_answer(t, m->sender_id, &page, &answered) ? MESSAGE_VERDICTS : MESSAGE_NOT_ME;
+    else if (m->kind == MESSAGE_VERDICTS)
+        answer.kind = reporter_answer(t, m->sender_id, &page, &answered) ? MESSAGE_TICKETS : MESSAGE_NOT_ME;
+    else
+        notes_take(t, &page);
+    effects_answer(fx, conn_id, &answer, answered);
+    blob_unref(answered);
+    send_and_end_event(t);
+    return true;
+}
+
+void throttles_reply(struct throttles *t, uint64_t call_id, const struct message *m, struct blob *value, uint64_t now_ms,
+                     struct effects *fx)
+{
+    struct throttle_page page;
+    uint8_t kind = m ? m->kind : 0;
+    uint8_t expected = call_id & CALL_TO_DECIDER ? MESSAGE_VERDICTS : MESSAGE_TICKETS;
+    bool has_page = kind == expected && read_page(t, value, &page);
+
+    throttles_begin_event(t, now_ms, fx);
+    if (call_id & CALL_TO_DECIDER)
+        reporter_reply(t, call_id, kind, has_page ? &page : NULL);
+    else if (call_id & CALL_TO_REPORTER)
+        decider_reply(t, call_id, kind, has_page ? &page : NULL);
+    send_and_end_event(t);
+}
+
+struct throttle_stats throttles_stats(const struct throttles *t)
+{
+    struct throttle_stats stats = t->stats;
+
+    stats.names = t->gates.count;
+    stats.decides = t->is_used && t->role == ROLE_DECIDES;
+    stats.shares = t->is_used && t->role == ROLE_SHARES;
+    return stats;
+}

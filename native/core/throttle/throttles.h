@@ -1,0 +1,193 @@
+/* Throttles: limits on blocks of the application's code that hold for all workers together.
+ *
+ * One member, the *decider*, keeps the queues of all throttles. It is the owner of THROTTLE_CHANNEL. Every other node
+ * is a *reporter*: it tells the decider what its callers want and hold, and gets verdicts back.
+ *
+ *     reporter                 decider
+ *        |--- WANT 7 ------------>|      ticket 7 joins the queue of its name
+ *        |<-- GRANT 7 ------------|      in the answer, or in a call of its own once it is the ticket's turn
+ *     the block runs              |
+ *        |--- EXIT 7, failed ---->|
+ *
+ * There is one decider, and not one for each name, so that most joins and leaves disturb no throttle, and a new name
+ * needs no search for earlier holders.
+ *
+ * A node's role changes with its member list, and with the decider's answers:
+ *
+ *     DECIDES <--- members ---> REPORTS --- no answer, or an older release ---> SHARES
+ *                                  ^------- an answer, or another decider --------'
+ *
+ * A node that SHARES decides for its own callers, with the limits divided by the number of workers.
+ *
+ * Why the concurrency limit holds when the decider changes:
+ *
+ *   1. A reporter takes grants only within its present *session*. Each session begins with all that it holds.
+ *   2. A new decider grants nothing before its *roll call* has ended: each member has begun a session with it, and has
+ *      shown the same member list. The former decider is such a member, so it has stopped granting by then.
+ *   3. A decider frees a slot only at its EXIT, at a new session that lacks it, or when its node is no member any more.
+ *
+ * The roll call leaves out a member that is silent for the timeout, or disagrees for THROTTLE_DISPUTE_MS. That, and
+ * sharing, is why a throttle is no lock.
+ *
+ * The rate, the pause and the breaker of a name are its *memo* (memo.h). A session also begins with the node's memos, so
+ * a former decider hands them over. All members get a copy of a pause or an open breaker, and a grant carries a copy of
+ * the rate. So a crash loses only the decider's own last entries, and failures that have not opened the breaker.
+ *
+ * Nodes need no common clock. A message has its sender's time, and its time on the way counts as zero.
+ *
+ * Call these functions under the node's lock.
+ */
+#ifndef PEERAGE_THROTTLE_THROTTLES_H
+#define PEERAGE_THROTTLE_THROTTLES_H
+
+#include "core/cache/effects.h"
+#include "core/ownership/owners.h"
+
+#define THROTTLE_CHANNEL "peerage:throttles"
+#define THROTTLE_NAME_BYTES_MAX 255u
+#define THROTTLE_NAMES_MAX 131072u      /* that have a ticket or a memo in one node */
+#define THROTTLE_WAITERS_MAX 65536u     /* in one node; the decider has those of all nodes */
+#define THROTTLE_SHOWN_MAX 200u         /* the most recently used names keep their statistics */
+#define THROTTLE_TIME_MS_MAX (INT64_C(366) * 86400 * 1000)      /* of a wait, a rest, a pause or an interval */
+#define THROTTLE_SILENCE_MS_MIN 500     /* a crash must be known before its silence makes anybody share */
+#define THROTTLE_DISPUTE_MS 3000        /* gossip repairs lost news within this time */
+#define THROTTLE_LINGER_MS 2000         /* blocks keep their slots for so long after their node has closed */
+#define THROTTLE_LATE_MS 100            /* a grant under a rate is good for at least so long */
+
+/* The top four bits of the ids of this folder's calls. */
+#define CALL_THROTTLE (UINT64_C(11) << 60)
+
+/* The limits of one caller. 0 means none. */
+struct throttle_limits {
+    uint32_t concurrency;
+    uint32_t burst;             /* at least 1 */
+    uint32_t failures;
+    int64_t interval_us;        /* the inverse of the rate */
+    int64_t rest_ms;
+};
+
+struct throttle_request {
+    struct span name;
+    struct throttle_limits limits;
+    int64_t wait_ms;            /* negative: unlimited */
+};
+
+/* These numbers travel, and so do those of the outcomes. */
+enum throttle_answer {
+    THROTTLE_PENDING,
+    THROTTLE_ENTERED,
+    THROTTLE_NO_SLOT,
+    THROTTLE_OVER_RATE,
+    THROTTLE_PAUSED,
+    THROTTLE_BREAKER_OPEN,
+    THROTTLE_FULL,
+    THROTTLE_CLOSED,
+};
+
+enum throttle_outcome { THROTTLE_ABANDONED, THROTTLE_SUCCEEDED, THROTTLE_FAILED };
+
+struct throttle_verdict {
+    enum throttle_answer answer;
+    int64_t retry_after_ms;     /* of a refusal; 0: unknown */
+};
+
+/* The `news` of an EFFECT_THROTTLE_NEWS. */
+enum throttle_news {
+    THROTTLE_PAUSE_BEGAN,
+    THROTTLE_PAUSE_ENDED,
+    THROTTLE_BREAKER_OPENED,
+    THROTTLE_BREAKER_CLOSED,
+    THROTTLE_SHARING_BEGAN,
+    THROTTLE_SHARING_ENDED,
+};
+
+/* The simulator breaks these, to show that its checks notice. */
+enum throttle_rule { THROTTLE_RULE_ROLL_CALL = 1, THROTTLE_RULE_MEMOS = 2, THROTTLE_RULE_LINGER = 4 };
+
+struct throttle_config {
+    const uint8_t *hash_key;    /* 16 bytes */
+    uint64_t channel_hash;      /* of THROTTLE_CHANNEL */
+    uint64_t wall_ms;
+    uint32_t timeout_ms;
+    uint64_t *due_ms;           /* is lowered to when throttles_tick is needed */
+    unsigned broken_rules;
+};
+
+struct throttles;
+struct throttle_ticket;         /* one caller's place in a queue, and then its slot */
+
+struct throttles *throttles_new(const struct throttle_config *, uint64_t now_ms);       /* NULL: out of memory */
+void throttles_free(struct throttles *);    /* every ticket must have had its throttles_exit */
+
+/* Callers. A reporter sends what these functions have recorded at the next throttles_await, or after the timeout. */
+
+bool throttle_limits_are_valid(const struct throttle_limits *);
+/* Join the queue of a name. Returns NULL if memory is short. */
+struct throttle_ticket *throttles_enter(struct throttles *, const struct throttle_request *, uint64_t now_ms,
+                                        struct effects *);
+/* Return the ticket's verdict. After THROTTLE_ENTERED the block must begin at once. A grant that a pause has overtaken,
+ * or that is too old for the rate, goes back into the queue. */
+struct throttle_verdict throttles_claim(struct throttles *, struct throttle_ticket *, uint64_t now_ms, struct effects *);
+/* Give back the slot or the place in the queue, and free the ticket. Returns whether other callers may depend on that
+ * news, so that the caller should await its arrival. Otherwise it is sent at once. */
+bool throttles_exit(struct throttles *, struct throttle_ticket *, enum throttle_outcome, uint64_t now_ms, struct effects *);
+/* Pause a name, or resume it if `pause_ms` is negative. Returns false if there is no room for the name. */
+bool throttles_pause(struct throttles *, struct span name, int64_t pause_ms, uint64_t now_ms, struct effects *);
+/* Complete the waiter once the ticket has a verdict, or without a ticket, once the decider has all earlier records.
+ * The waiter may leave by unlinking itself. */
+void throttles_await(struct throttles *, struct throttle_ticket *, struct waiter *, uint64_t now_ms, struct effects *);
+
+/* The node. */
+
+/* Borrow the list until the next call. NULL: this node has left. */
+void throttles_set_members(struct throttles *, const struct member_list *, uint64_t now_ms, struct effects *);
+/* Answer a request. Returns false if it is not about throttles, or is malformed. */
+bool throttles_frame(struct throttles *, uint64_t conn_id, const struct message *, struct blob *value, uint64_t now_ms,
+                     struct effects *);
+static inline bool throttles_made_call(uint64_t call_id) { return call_id >> 60 == CALL_THROTTLE >> 60; }
+void throttles_reply(struct throttles *, uint64_t call_id, const struct message *, struct blob *value, uint64_t now_ms,
+                     struct effects *);
+void throttles_tick(struct throttles *, uint64_t now_ms, struct effects *);
+/* Return when the next wait, pause or memo ends. */
+uint64_t throttles_due_ms(const struct throttles *);
+
+/* Leaving. */
+
+/* Return whether a caller of this node waits, or holds a slot of a concurrency limit. */
+bool throttles_are_busy(const struct throttles *);
+/* Refuse this node's waiters, and tell the others what must outlast it. Leave once throttles_are_flushed. */
+void throttles_close(struct throttles *, uint64_t now_ms, struct effects *);
+bool throttles_are_flushed(const struct throttles *);
+/* Encode the decider's memos for workers that start after it has gone, and say for how long they matter. That time is 0
+ * if they only outdate what was saved before. Returns NULL if there are none. */
+struct blob *throttles_save(struct throttles *, uint64_t now_ms, uint64_t *ttl_ms);
+/* Merge memos that were saved `age_ms` ago. Malformed ones are ignored. */
+void throttles_restore(struct throttles *, struct span saved, uint64_t age_ms, uint64_t now_ms, struct effects *);
+
+/* Statistics. */
+
+/* What the callers of this node do and have done. */
+struct throttle_counts {
+    uint32_t running, waiting;
+    uint64_t entered, refused;
+};
+
+struct throttle_stats {
+    struct throttle_counts counts;
+    uint64_t names, paused, open, calls;
+    bool decides, shares;
+};
+
+struct throttle_row {
+    struct throttle_counts counts;
+    int64_t paused_ms;          /* the rest of the pause */
+    bool is_open;
+    uint8_t name_bytes;
+    uint8_t name[THROTTLE_NAME_BYTES_MAX];
+};
+
+struct throttle_stats throttles_stats(const struct throttles *);
+/* Describe the most recently used names, and return how many there are. */
+unsigned throttles_rows(const struct throttles *, uint64_t now_ms, struct throttle_row out[THROTTLE_SHOWN_MAX]);
+
+#endif

@@ -1,0 +1,128 @@
+/* Calls of throttles under the node's lock (see throttling.h). */
+#include "shell/client/throttling.h"
+
+#include "core/base/errors.h"
+#include "shell/client/client.h"
+#include "shell/runtime/locked.h"
+#include "shell/system/condition.h"
+
+struct throttle_ticket *throttling_enter(peerage *p, const struct throttle_request *request)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    struct throttle_ticket *ticket = throttles_enter(node_throttles(p->node), request, t.now_ms, &t.effects);
+    locked_end(p, &t);
+    return ticket;
+}
+
+struct throttle_verdict throttling_claim(peerage *p, struct throttle_ticket *ticket)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    struct throttle_verdict verdict = throttles_claim(node_throttles(p->node), ticket, t.now_ms, &t.effects);
+    locked_end(p, &t);
+    return verdict;
+}
+
+bool throttling_exit(peerage *p, struct throttle_ticket *ticket, enum throttle_outcome outcome)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    bool is_awaited = throttles_exit(node_throttles(p->node), ticket, outcome, t.now_ms, &t.effects);
+    locked_end(p, &t);
+    return is_awaited;
+}
+
+bool throttling_pause(peerage *p, struct span name, int64_t pause_ms)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    bool has_room = throttles_pause(node_throttles(p->node), name, pause_ms, t.now_ms, &t.effects);
+    locked_end(p, &t);
+    return has_room;
+}
+
+int throttling_begin_wait(struct client *c, const struct throttling_wait *wait, void *token)
+{
+    struct peerage *p = c->peerage;
+    struct peerage_ask no_entry = {.key = "-", .key_bytes = 1, .timeout_ms = wait->timeout_ms};
+    struct locked t;
+    int rc;
+
+    struct client_question *q = question_new(c, &no_entry, PEERAGE_EVENT_REPORT, token, &rc);
+    if (!q)
+        return rc;
+    q->gets_receipt = true;
+    client_locked_begin(c, &t);
+    rc = p->closed ? ERR_CLOSED : 0;
+    if (rc == 0)
+        throttles_await(node_throttles(p->node), wait->ticket, &q->waiter, t.now_ms, &t.effects);
+    own_calls_take(q, &t);
+    client_locked_end(c, &t);
+    if (rc == 0)
+        own_calls_send(q);
+    else
+        question_free(q);
+    return rc;
+}
+
+int throttling_block(peerage *p, const struct throttling_wait *wait, int (*interrupted)(void *), void *argument)
+{
+    struct client *c = client_borrow(p, interrupted, argument);
+    struct peerage_event event;
+
+    if (!c)
+        return ERR_SYSTEM;
+    int rc = throttling_begin_wait(c, wait, c);
+    if (rc == 0)
+        rc = client_wait(c, &event);
+    client_return(c);
+    return rc;
+}
+
+void throttling_close(peerage *p)
+{
+    struct throttles *throttles = node_throttles(p->node);
+    struct locked t;
+
+    locked_begin(p, &t);
+    throttles_close(throttles, t.now_ms, &t.effects);
+    locked_end(p, &t);
+    pthread_mutex_lock(&p->lock);
+    while (!throttles_are_flushed(throttles) && wait_until(&p->changed, &p->lock, t.now_ms + THROTTLE_SILENCE_MS_MIN))
+        continue;
+    pthread_mutex_unlock(&p->lock);
+}
+
+struct blob *throttling_save(peerage *p, uint64_t *ttl_ms)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    struct blob *saved = throttles_save(node_throttles(p->node), t.now_ms, ttl_ms);
+    locked_end(p, &t);
+    return saved;
+}
+
+void throttling_restore(peerage *p, struct span saved, uint64_t age_ms)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    throttles_restore(node_throttles(p->node), saved, age_ms, t.now_ms, &t.effects);
+    locked_end(p, &t);
+}
+
+unsigned throttling_rows(peerage *p, struct throttle_row out[THROTTLE_SHOWN_MAX])
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    unsigned count = throttles_rows(node_throttles(p->node), t.now_ms, out);
+    locked_end(p, &t);
+    return count;
+}

@@ -1,0 +1,33 @@
+/* Throttles for threads and event loops. core/throttle/throttles.h explains each call; these add the lock and the wait.
+ *
+ * They work before the node's start and after its close. A forked child must not use the node or tickets of its parent.
+ */
+#ifndef PEERAGE_SHELL_CLIENT_THROTTLING_H
+#define PEERAGE_SHELL_CLIENT_THROTTLING_H
+
+#include "core/throttle/throttles.h"
+#include "peerage.h"
+
+/* What a caller waits for. */
+struct throttling_wait {
+    struct throttle_ticket *ticket;     /* its verdict; NULL: that the decider has all earlier records */
+    uint32_t timeout_ms;                /* then the wait ends with ERR_TIMEOUT; 0: none */
+};
+
+struct throttle_ticket *throttling_enter(peerage *, const struct throttle_request *);
+struct throttle_verdict throttling_claim(peerage *, struct throttle_ticket *);
+bool throttling_exit(peerage *, struct throttle_ticket *, enum throttle_outcome);
+bool throttling_pause(peerage *, struct span name, int64_t pause_ms);
+
+/* Begin a wait, which ends with a PEERAGE_EVENT_REPORT for the token. Returns 0, ERR_CLOSED or ERR_NOMEM. */
+int throttling_begin_wait(peerage_client *, const struct throttling_wait *, void *token);
+/* Block the calling thread for a wait. `interrupted` is as for peerage_ask. */
+int throttling_block(peerage *, const struct throttling_wait *, int (*interrupted)(void *), void *argument);
+
+/* Prepare the node's leave, and wait briefly until the others have its last records. */
+void throttling_close(peerage *);
+struct blob *throttling_save(peerage *, uint64_t *ttl_ms);
+void throttling_restore(peerage *, struct span saved, uint64_t age_ms);
+unsigned throttling_rows(peerage *, struct throttle_row out[THROTTLE_SHOWN_MAX]);
+
+#endif

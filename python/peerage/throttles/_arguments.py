@@ -1,0 +1,100 @@
+"""Checks the arguments of a throttle, and converts them to the engine's units."""
+
+from __future__ import annotations
+
+import email.utils
+import math
+import re
+from datetime import timezone
+
+from .. import _native, checks
+from .._interruptions import expected
+
+NAME_BYTES_MAX = 255
+COUNT_MAX = 10**9
+DAY_S = 86400
+TIME_S_MAX = 366 * DAY_S
+UNLIMITED = -1
+
+_RATE = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(?:/|per\s)\s*(\S.*)")
+
+
+def name_bytes(name: str) -> bytes:
+    encoded = checks.name("a throttle", name, NAME_BYTES_MAX)
+    checks.readable("a throttle", name)
+    return encoded
+
+
+def optional_count(what: str, value: int | None) -> int:
+    """Return a limit, or 0 for none."""
+    return 0 if value is None else checks.whole(what, value, COUNT_MAX, least=1)
+
+
+def duration_ms(what: str, value: object) -> int:
+    seconds = checks.duration(what, value)
+    if seconds > TIME_S_MAX:
+        raise ValueError(f"{what}: at most 366 days, not {checks.shown(value)}")
+    return math.ceil(seconds * 1000)
+
+
+def wait_ms(wait: object) -> int:
+    return UNLIMITED if wait is None or wait == math.inf else duration_ms("wait", wait)
+
+
+def rest_ms(rest: object) -> int:
+    if found := duration_ms("rest", rest):
+        return found
+    raise ValueError(f"rest: seconds, more than 0, not {checks.shown(rest)}")
+
+
+def burst_count(burst: int, rate: object) -> int:
+    if checks.whole("burst", burst, COUNT_MAX, least=1) > 1 and rate is None:
+        raise ValueError("burst needs a rate, which is not set; pass that too, or leave burst out")
+    return burst
+
+
+def interval_us(rate: object) -> int:
+    """Return the time between two entries for a rate such as "30/s", "100/5m" or 30, or 0 for none."""
+    if rate is None:
+        return 0
+    if isinstance(rate, bool) or not isinstance(rate, (str, int, float)):
+        raise TypeError(f"rate: a text such as '30/s', or a number per second, not {checks.kind(rate)}")
+    per_second = _read_rate(rate) if isinstance(rate, str) else rate
+    if not 1 / TIME_S_MAX <= per_second <= COUNT_MAX:
+        raise ValueError(f"rate: from one in 366 days to {COUNT_MAX} a second, not {checks.shown(rate)}")
+    return min(math.ceil(1e6 / per_second), TIME_S_MAX * 10**6)
+
+
+def _read_rate(text: str) -> float:
+    if len(text) <= checks.DURATION_CHARS_MAX and (found := _RATE.fullmatch(text)):
+        count, period = found.groups()
+        if period[0].isalpha():
+            period = "1" + period
+        if checks.reads_as_duration(period) and (seconds := checks.seconds("rate", period)):
+            return float(count) / seconds
+    raise ValueError(f"rate: a count and a period, such as '30/s' or '100/5m', not {checks.shown(text)}")
+
+
+def pause_ms(duration: object, unreadable_ms: int) -> int:
+    """Return the length of a pause. A text or None may come from an upstream, so those never raise."""
+    if isinstance(duration, bytes):
+        duration = duration.decode("latin-1")
+    if duration is None:
+        return unreadable_ms
+    if not isinstance(duration, str):
+        return duration_ms("pause", duration)
+    seconds = _read_retry_after(duration.strip())
+    return unreadable_ms if seconds is None else math.ceil(min(max(seconds, 0), DAY_S) * 1000)
+
+
+def _read_retry_after(text: str) -> float | None:
+    """Return the seconds of a duration, or those until an HTTP date (RFC 9110, section 10.2.3)."""
+    if text.isascii() and text.isdigit():
+        return float(text)
+    if checks.reads_as_duration(text):
+        return checks.seconds("pause", text)
+    try:
+        date = email.utils.parsedate_to_datetime(text[: checks.DURATION_CHARS_MAX])
+    except expected(ValueError, OverflowError, IndexError):
+        return None
+    return date.replace(tzinfo=date.tzinfo or timezone.utc).timestamp() - _native.wall_ms() / 1000

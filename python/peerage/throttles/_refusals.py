@@ -1,0 +1,42 @@
+"""Turns the engine's refusal into a `ThrottledError`."""
+
+from __future__ import annotations
+
+from .. import checks
+from .._native import Error
+
+UNKNOWN_RETRY_S = 1.0
+NO_ROOM = "at most 131,072 throttles can be in use at once, with 65,536 waiting callers"
+
+# The reason and its explanation, by the engine's `enum throttle_answer`.
+_REASONS = {
+    2: ("concurrency", "its concurrency limit is reached, and no slot became free in time"),
+    3: ("rate", "its rate limit is reached"),
+    4: ("paused", "it is paused"),
+    5: ("breaker", "its circuit breaker is open, after too many failures in a row"),
+    6: ("full", NO_ROOM),
+    7: ("closed", "this worker has shut down while the caller waited"),
+}
+
+
+class ThrottledError(Error):
+    """A throttle has refused a caller, so the block has not run.
+
+    - `name`: the throttle's name.
+    - `reason`: "concurrency", "rate", "paused" or "breaker"; rarely "full" or "closed".
+    - `retry_after`: the seconds after which a new attempt may succeed. It is 1 if that is unknown, as for a slot."""
+
+    __module__ = "peerage"  # so a worker can rebuild it without having imported this module
+
+    def __init__(self, *args: object, name: str = "", reason: str = "", retry_after: float = UNKNOWN_RETRY_S) -> None:
+        super().__init__(*args)
+        self.name = name
+        self.reason = reason
+        self.retry_after = retry_after
+
+
+def refusal(name: str, answer: int, retry_after_ms: int) -> ThrottledError:
+    """Return the exception for a refusal. Its text has no time, so that the log can tell repeated ones."""
+    reason, explanation = _REASONS[answer]
+    text = f"the throttle {checks.shown(name)} has refused this call: {explanation}"
+    return ThrottledError(text, name=name, reason=reason, retry_after=retry_after_ms / 1000 or UNKNOWN_RETRY_S)
