@@ -49,7 +49,7 @@ def pyright(file, cache):
 
 
 @pytest.mark.parametrize("checker", [mypy, pyright])
-@pytest.mark.parametrize("file", ["accepted.py", "refused.py"])
+@pytest.mark.parametrize("file", ["accepted.py", "loaded.py", "refused.py"])
 def test_a_type_checker_finds_the_wrong_lines_and_no_others(checker, file, cache):
     lines = (TYPED / file).read_text().splitlines()
     wrong = {number for number, line in enumerate(lines, 1) if line.endswith("# wrong")}
@@ -67,6 +67,12 @@ def test_a_type_checker_accepts_the_guide(checker, cache, tmp_path):
     (tmp_path / "guide.py").write_text(source)
     found, said = checker(tmp_path / "guide.py", cache)
     assert not found, said
+
+
+@pytest.mark.parametrize("example", sorted((ROOT / "docs/examples").iterdir()), ids=lambda folder: folder.name)
+def test_an_example_has_no_type_error(example, cache):
+    done = run(example, "mypy", "--strict", "--cache-dir", cache)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_the_package_itself_has_no_type_error(cache):

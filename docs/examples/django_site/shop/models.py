@@ -11,7 +11,9 @@ class Product(models.Model):
 
     @cached(ttl="1h", tables=True)
     def rating(self) -> float | None:
-        return self.reviews.aggregate(mean=models.Avg("stars"))["mean"]
+        reviews = Review.objects.filter(product=self)
+        mean: float | None = reviews.aggregate(mean=models.Avg("stars"))["mean"]
+        return mean
 
 
 class Review(models.Model):

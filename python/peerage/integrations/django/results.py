@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any, Concatenate, cast, overload
+from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, cast, overload
 
 from django.db import connections  # noqa: F401  (`watch` looks for it)
 from django.utils import timezone, translation
@@ -29,9 +29,11 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from ..._batches.types import ById, CachedMany, ManyDecorator
-    from ..._native import CachedFunction, ClassFunction
-    from ...cache import Decorator, P, R, T
+    from ..._functions.result_types import Async, Bare, Untyped
+    from ..._native import CachedFunction
+    from ...cache import Decorator, P, R
     from ...options import Options
+    from ...terms import Loaded
 
 libraries.watch()       # from now on, so that no transaction begins unseen
 
@@ -64,7 +66,21 @@ def _cache_for(localized: bool, vary: Vary, options: Iterable[str]) -> Cache:
 
 
 @overload
-def cached(function: Callable[Concatenate[type[T], P], R], /) -> ClassFunction[Concatenate[type[T], P], R]: ...
+def cached(function: Callable[P, Untyped], /) -> CachedFunction[P, Untyped]: ...
+@overload
+def cached(
+    function: Callable[Concatenate[type[Bare], P], Bare], /
+) -> CachedFunction[Concatenate[type[Bare], P], Bare]: ...
+@overload
+def cached(function: Callable[..., NoReturn], /) -> CachedFunction[..., Any]: ...  # type: ignore[overload-cannot-match, unused-ignore]
+@overload
+def cached(function: Callable[P, Async[Bare]], /) -> CachedFunction[P, Async[Bare]]: ...
+@overload
+def cached(function: Callable[P, Async[Bare | Loaded[R]]], /) -> CachedFunction[P, Async[Bare | R]]: ...
+@overload
+def cached(function: Callable[P, Bare], /) -> CachedFunction[P, Bare]: ...
+@overload
+def cached(function: Callable[P, Bare | Loaded[R]], /) -> CachedFunction[P, Bare | R]: ...
 @overload
 def cached(
     function: Callable[P, R], /, *, localized: bool = True, vary: Vary = (), channel: str | None = None,
