@@ -1,0 +1,185 @@
+"""Turns an exception and all that it holds into a tree of lists, and back.
+
+A node is a list that begins with its kind. Exceptions and the objects of adapters are numbered, so that one that is
+held twice travels once, and is one object again for the reader.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from .. import _native
+from .._interruptions import expected
+from . import classes, of_aiohttp, of_httpx, of_requests, of_urllib
+from .adapters import imported
+from .bodies import Bodies, MustWait
+from .credentials import redact
+
+VERSION = 1
+DEPTH_MAX = 24
+NODES_MAX = 10_000
+HTTP_BYTES_MAX = 2 << 20  # an SDK repeats the body in its message and its attributes
+ADAPTERS = {
+    adapter.path: adapter for client in (of_aiohttp, of_httpx, of_requests, of_urllib) for adapter in client.ADAPTERS
+}
+SEQUENCES = {"list": list, "tuple": tuple}
+SCALARS = str, bytes, int, float, bool, type(None)
+SURROGATE = re.compile("[\ud800-\udfff]")
+ABSENT = object()
+TOO_LARGE = "it is too large"
+
+Node = list[Any]
+Parcel = dict[str, Any]
+
+
+class Obstacle(Exception):
+    """An exception can't cross workers. The message says why."""
+
+
+def pack(error: BaseException, bytes_max: int, *, may_wait: bool) -> Parcel:
+    """Return an exception's tree with its flags, or else the reason why it has none.
+
+    `bytes_max` limits an exception that holds nothing of an HTTP client. Without `may_wait`, it can raise MustWait."""
+    bodies = Bodies(may_wait=may_wait)
+    try:
+        tree = _checked_tree(error, bodies, bytes_max)
+    except MustWait:
+        raise
+    except Obstacle as obstacle:
+        return refusal(str(obstacle))
+    except _native.TooBigError:
+        return refusal(TOO_LARGE)
+    except expected(Exception):
+        return refusal("it can't be made from its class's name and its attributes")
+    return {"version": VERSION, "tree": tree, "is_truncated": bodies.is_truncated, "has_stream": bodies.has_stream}
+
+
+def refusal(reason: str) -> Parcel:
+    """Return the parcel of an exception that can't cross."""
+    return {"version": VERSION, "obstacle": reason}
+
+
+def unpack(parcel: Parcel) -> Exception:
+    """Return the exception of a parcel. Raise any exception if it can't be made here."""
+    if parcel["version"] != VERSION:
+        raise ValueError("an unknown version")
+    error = _Reader().read(parcel["tree"])
+    if not isinstance(error, Exception):
+        raise TypeError("no exception")
+    return error
+
+
+def _checked_tree(error: BaseException, bodies: Bodies, bytes_max: int) -> Node:
+    writer = _Writer(bodies)
+    tree = writer.write(error, error, 0)
+    if writer.has_http:
+        tree = _redacted(tree)
+        bytes_max = HTTP_BYTES_MAX
+    # The two lists stand for the levels that enclose the tree on the wire.
+    if len(_native.encode([[tree]], False, {}, bytes_max)[1]) > bytes_max:
+        raise Obstacle(TOO_LARGE)
+    text = str(_Reader().read(tree))
+    if not writer.has_http and text != str(error):  # an HTTP error's text may show what was left out on purpose
+        raise Obstacle("its message depends on more than its attributes")
+    return tree
+
+
+def _redacted(part: Any) -> Any:
+    if type(part) is list:
+        return [_redacted(each) for each in part]
+    if type(part) is str:
+        return redact(part)
+    return part
+
+
+class _Writer:
+    """Makes the tree of one exception."""
+
+    def __init__(self, bodies: Bodies) -> None:
+        self._bodies = bodies
+        self._numbered: dict[int, tuple[int, object]] = {}  # by id, which stays unique while the object is held here
+        self._nodes = 0
+        self.has_http = False
+
+    def write(self, value: Any, holder: BaseException, depth: int) -> Node:
+        """Return the node of a value. `holder` is the innermost exception that holds it."""
+        self._nodes += 1
+        if depth > DEPTH_MAX or self._nodes > NODES_MAX:
+            raise Obstacle(TOO_LARGE)
+        cls = type(value)
+        if cls is str and SURROGATE.search(value):  # aiohttp has these for the bytes of a header that are no UTF-8
+            return ["escaped", value.encode("unicode_escape").decode()]
+        if cls in SCALARS:
+            return ["plain", value]
+        if cls in SEQUENCES.values():
+            return [cls.__name__, *(self.write(each, holder, depth + 1) for each in value)]
+        if cls is dict:
+            return ["dict", *(self.write(each, holder, depth + 1) for pair in list(value.items()) for each in pair)]
+        if id(value) in self._numbered:
+            return ["same", self._numbered[id(value)][0]]
+        for adapter in ADAPTERS.values():
+            if adapter.takes(value, holder):
+                self.has_http = True
+                number = self._number(value)
+                fields = adapter.to_fields(value, self._bodies)
+                return ["object", number, adapter.path, self.write(fields, holder, depth + 1)]
+        if issubclass(cls, Exception):
+            return self._write_exception(value, depth)
+        try:
+            _native.encode([value], False, {}, HTTP_BYTES_MAX)
+        except expected(TypeError):
+            raise Obstacle(f"it holds a {cls.__module__}.{cls.__qualname__}") from None
+        return ["plain", value]
+
+    def _write_exception(self, error: Exception, depth: int) -> Node:
+        cls = type(error)
+        number = self._number(error)
+        members = {name: getattr(error, name) for name in sorted(classes.members(cls)) if hasattr(error, name)}
+        args = members.pop("args")
+        state = [self.write(each, error, depth + 1) for each in (args, vars(error), members)]
+        return ["exception", number, cls.__module__, cls.__qualname__, *state]
+
+    def _number(self, value: object) -> int:
+        number = len(self._numbered)
+        self._numbered[id(value)] = number, value
+        return number
+
+
+class _Reader:
+    """Makes the objects of one tree."""
+
+    def __init__(self) -> None:
+        self._numbered: dict[int, object] = {}
+
+    def read(self, node: Node) -> Any:
+        match node:
+            case ["plain", value]:
+                return value
+            case ["escaped", text]:
+                return text.encode().decode("unicode_escape")
+            case ["list" | "tuple" as kind, *items]:
+                return SEQUENCES[kind](map(self.read, items))
+            case ["dict", *items]:
+                values = [self.read(each) for each in items]
+                return dict(zip(values[::2], values[1::2], strict=True))
+            case ["same", number]:
+                return self._numbered[number]
+            case ["object", number, path, fields]:
+                self._numbered[number] = ADAPTERS[path].from_fields(imported(path), self.read(fields))
+                return self._numbered[number]
+            case ["exception", number, module, name, args, attributes, members]:
+                arguments = self.read(args)
+                error = classes.make(classes.find(module, name), arguments, {})
+                self._numbered[number] = error  # its attributes may refer to it
+                vars(error).update(self.read(attributes))
+                _set_members(error, self.read(members) | {"args": arguments})
+                return error
+        raise ValueError("an unknown node")
+
+
+def _set_members(error: Exception, members: dict[str, Any]) -> None:
+    """Set the members that the arguments have not set. Some are read-only, and some tell None from unset."""
+    for name in classes.members(type(error)) & members.keys():
+        if getattr(error, name, ABSENT) != members[name]:
+            object.__setattr__(error, name, members[name])
