@@ -1,4 +1,4 @@
-"""Connects the polling of databases (_databases/polling) to a node. That package may not import the node itself."""
+"""Connects the polling of databases (_databases/polling) to a node, whose cache holds what the pollers share."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Connects `tables=True` (_databases/tables) to a node. That package may not import the node itself."""
+"""Connects `tables=True` (_databases/tables) to the node that sends its invalidations."""
 
 from __future__ import annotations
 

@@ -92,27 +92,6 @@ TABLES = {
             "50 rows, with a copy for each caller": "result_hit_dicts",
         },
     ),
-    "followed_rows": Table(
-        "",
-        {"following rows": "ours", "whole tables": "tables", "tags, invalidated by hand": "tags"},
-        {
-            "functions alone, 200 regular users: hit rate": "shop_django_hits",
-            "functions alone, 200 regular users: CPU time": "shop_django_cpu",
-            "whole requests, short visits: hit rate": "shop_visits_hits",
-            "whole requests, short visits: CPU time": "shop_visits_cpu",
-        },
-    ),
-    "headline": Table(
-        "",
-        DJANGO,
-        {
-            "requests of a whole application": "django_application",
-            "`get`": "verbs_4_get",
-            "`set`": "verbs_4_set",
-            "`set`, 40 workers": "verbs_40_set",
-            "`delete_many`, 100 keys": "verbs_4_delete_many",
-        },
-    ),
     "fastapi": Table(
         "application_56k",
         FASTAPI | {"a third of the memory": "ours third", "no cache": "nothing"},
@@ -241,7 +220,7 @@ TABLES = {
     ),
     "join_costs": Table(
         "join_costs",
-        {"following joins": "ours", "0.8.0": "0.8.0"},
+        {"row-level": "ours", "0.8.0": "0.8.0"},
         {loop.title: f"join_costs_{name}" for name, loop in joins.LOOPS.items()},
     ),
     "large_tenant": Table(
@@ -286,12 +265,12 @@ TABLES = {
     "misses": Table(
         "miss_cost_4 miss_cost_rows",
         beside("django-redis")
-        | {"ratio": "ratio", "pays from": "{}_pays:ours", "django-redis pays from": "{}_pays:django-redis"},
+        | {"ratio": "ratio", "break-even": "{}_pays:ours", "break-even of django-redis": "{}_pays:django-redis"},
         {
             "a plain function, 4 workers": "miss_cost_4_plain",
             "`tables=True`, 4 workers": "miss_cost_4_tables",
             "the same with a row as argument, 4 workers": "miss_cost_4_row",
-            "rows followed, 4 workers": "miss_cost_rows_followed",
+            "row-level invalidation, 4 workers": "miss_cost_rows_followed",
         },
     ),
     "net_gain": Table(

@@ -83,6 +83,13 @@ def test_each_invisible_anchor_stands_for_a_heading_of_the_last_release():
     ]
 
 
+@pytest.mark.quick
+def test_a_new_user_needs_to_read_at_most_4000_words():
+    pages = "README.md", "docs/HOW_IT_WORKS.md", "docs/SHIELDING.md"
+    words = {page: len((ROOT / page).read_text().split()) for page in pages}
+    assert sum(words.values()) <= 4000, f"move a topic to another page: {words}"
+
+
 def test_every_start_page_links_to_the_rules_for_safety():
     [row] = re.findall(r"^\| start \|.*", (ROOT / "README.md").read_text(), re.MULTILINE)
     safety = ROOT / "docs/SAFETY.md"

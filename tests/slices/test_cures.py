@@ -192,7 +192,7 @@ def test_a_query_without_a_cure_is_said_to_have_none(start, direct):
     for read in "rows(lines.filter(n=1))", "rows(remarks.filter(n=1))":
         advice = cure_of(worker, read, LINE)
         assert "generic relation" in advice
-        assert "there is no cure" in advice
+        assert "there is no fix" in advice
 
 
 def test_a_busy_column_of_the_followed_row_is_to_be_moved(start):
