@@ -188,7 +188,7 @@ class Peers:
           `copies=False`, they wait for the two nodes that keep the value, and all others ask these each time. That
           suits sessions, and other values that change as often as they are read. A cache with copies and one
           without share nothing, even under one name.
-        - `transactions`: its functions and invalidations follow the transactions of SQLAlchemy and Django. Others get
+        - `transactions`: its functions and invalidations are aware of the transactions of SQLAlchemy and Django. Others get
           nothing that was made of uncommitted rows, and invalidations happen again after the commit. Each declaration
           of this name must say the same.
         - For the other options see `Options`."""
@@ -313,7 +313,7 @@ class Peers:
 
     @suggests_keywords
     def once(self, name: str, *, ttl: Seconds) -> Once:
-        """Codes that work once, and things that only the first caller may do. They end after `ttl`."""
+        """Codes that work once, and things that only the first caller may do. They expire after `ttl`."""
         from .leases.once import Once
 
         return Once(self._leases, name, ttl)

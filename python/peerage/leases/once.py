@@ -55,7 +55,7 @@ class Once:
         return await asyncio.to_thread(self.put, value, code=code)
 
     def take(self, code: str, default: Any = None) -> Any:
-        """The value of a code, for exactly one caller. All others get `default`, and so does a code that has ended or
+        """The value of a code, for exactly one caller. All others get `default`, and so does a code that has expired or
         never was."""
         data = self._store().take(self._stored_name("code", code))
         return default if data is None else _native.decode(data[0], data[1:], False)

@@ -114,7 +114,7 @@ def cached_many(function: Callable[P, ById], /) -> CachedMany[P, ById]: ...
 @overload
 def cached_many(template: str | None = None, /, *, localized: bool = True, vary: Vary = (), **options: Any) -> ManyDecorator: ...
 def cached_many(template: Any = None, /, *, localized: bool = True, vary: Vary = (), **options: Any) -> Any:
-    """Decorate a function of a list of ids, as `Cache.cached_many` does. It follows languages, time zones, tenants and
+    """Decorate a function of a list of ids, as `Cache.cached_many` does. It respects languages, time zones, tenants and
     transactions, as `cached` does."""
     if callable(template) or isinstance(template, classmethod):
         return cached_many(localized=localized, vary=vary, **options)(cast("Any", template))
