@@ -25,7 +25,7 @@ class Once:
         code = codes.put({"user": 7})       # for a link in a mail
         codes.take(code)                    # {"user": 7} for one caller, None for all others
 
-        codes.first("submit:17")            # True for one caller, False for all others until the ttl ends
+        codes.first("submit:17")            # True for one caller, False for all others until the ttl expires
 
     On an event loop, await the same names with an `a` in front. If `PEER_ARBITER` is a Redis or PostgreSQL URL, the
     codes are kept there, sealed with `PEER_SECRET`. Otherwise the workers keep them.
@@ -65,7 +65,7 @@ class Once:
         return await asyncio.to_thread(self.take, code, default)
 
     def first(self, key: str) -> bool:
-        """True for the first caller with this key, until the ttl ends."""
+        """True for the first caller with this key, until the ttl expires."""
         return self._store().first(self._stored_name("first", key), self._ttl)
 
     async def afirst(self, key: str) -> bool:
