@@ -34,6 +34,7 @@ from ._compat.renamed import STATISTICS
 from ._diagnosis import series
 from .help_texts import GAUGES, TEXTS
 from .leases import _schedule_status
+from .processes import _unreachable
 from .processes._told_stats import read as read
 
 if TYPE_CHECKING:
@@ -71,7 +72,7 @@ def families(peers: Peers) -> list[Family]:
             family = Family(f"peerage_{name}", kind, TEXTS[name], [])
             found.setdefault(name, family).samples.append((port, numbers[name]))
     return [up, info, *(found[name] for name in sorted(found)), *_schedule_families(peers), *_function_families(peers),
-            *_poll_families(peers), *_old_families(found, up)]
+            *_poll_families(peers), *_unreachable_families(peers, found), *_old_families(found, up)]
 
 
 def _old_families(found: dict[str, Family], up: Family) -> Iterator[Family]:
@@ -79,6 +80,16 @@ def _old_families(found: dict[str, Family], up: Family) -> Iterator[Family]:
     for old, new in STATISTICS.items():
         yield (found[new]._replace(metric=f"peerage_{old}", help=f"Deprecated name of peerage_{new}") if new
                else Family(f"peerage_{old}", "counter", "Deprecated, and always 0", zeros))
+
+
+def _unreachable_families(peers: Peers, found: dict[str, Family]) -> Iterator[Family]:
+    """Yield a series for each live member that a worker of this host does not reach."""
+    if not any(count for _, count in found["members_unreachable"].samples):
+        return
+    answers = greenlets.run_blocking(peers._node.native.inquire, _unreachable.QUESTION, b"", False)
+    samples = [({"port": address.rpartition(":")[2], "member": member.address, "cause": member.cause.label}, 1.0)
+               for address, said in answers for member in _unreachable.decode(said)]
+    yield Family("peerage_unreachable", "gauge", "1 for a live member to which this worker's requests keep failing", samples)
 
 
 def _schedule_families(peers: Peers) -> Iterator[Family]:

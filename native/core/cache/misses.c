@@ -1,4 +1,6 @@
 /* Tells the store's tallies of each flight that has missed, and of what became of its load (store/tallies.h). */
+#include "core/cache/misses.h"
+
 #include "core/cache/cache_state.h"
 
 void cache_tally_miss(struct cache *s, struct flight *f, bool loads, uint64_t now_ms)
@@ -24,4 +26,11 @@ void cache_tally_end(struct cache *s, struct flight *f)
         tallies_note_unstored(s->store, f->key, f->unstored, f->started_ms);
     f->unstored = MISS_NEW;
     f->is_tallied = false;
+}
+
+bool cache_is_awaited(struct cache *s, uint64_t load_id)
+{
+    const struct flight *f = flights_by_id(s->flights, load_id);
+
+    return f && !list_empty(&f->waiters);
 }

@@ -338,12 +338,13 @@ void request_leave(struct request *r, bool cancel)
 
 /* Reading. */
 
-/* NULL: the caller has left. */
+/* NULL: the caller has left, or takes no answer. */
 static struct request *find_request(struct connection *k, uint64_t id)
 {
-    struct map_link *l = k->own ? NULL : map_find(&k->sent, id);
+    struct map_link *l = map_find(&k->sent, id);
+    struct request *r = l ? CONTAINER_OF(l, struct request, of_id) : NULL;
 
-    return l ? CONTAINER_OF(l, struct request, of_id) : NULL;
+    return r && r->kind->frame ? r : NULL;
 }
 
 static void take_answer(struct connection *k, const struct message *m, struct blob *value)

@@ -87,8 +87,8 @@ void connections_end(struct connections *);
 bool connections_send(struct connections *, struct request *, const struct addr *,
                       uint64_t node_id);
 /* Dial the node for this request alone, over TCP as from other hosts. `send` is called when the
- * node has proven itself, `ended` when the connection has ended. No answer comes. Returns false if
- * dialling fails. */
+ * node has proven itself, `ended` when the connection has ended. Without `frame`, no answer comes.
+ * Returns false if dialling fails. */
 bool connections_probe(struct connections *, struct request *, const struct addr *,
                        uint64_t node_id);
 /* The same, but over the Unix socket if there is one. When `send` has been called and the connections

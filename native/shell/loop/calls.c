@@ -46,6 +46,7 @@ static void tell_failed(struct loop *loop)
     while (!list_empty(failed)) {
         struct call *call = CONTAINER_OF(failed->next, struct call, of);
         uint64_t id = call->wanted.call_id;
+        reachability_note_failure(loop, &call->wanted.addr, call->wanted.node_id);
         call_free(call);
         tell(loop, id, NULL, NULL);
     }

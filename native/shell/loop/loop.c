@@ -105,6 +105,7 @@ static void timer_fired(struct ev_loop *ev, ev_timer *timer, int events)
         relays_sweep(p, now_ms);
         window_sharing_sweep(p);
         losses_log(p, &loop->losses, now_ms);
+        reachability_sweep(loop, now_ms);
     }
     loop->due_ms = 0;           /* before_sleep() sets it again */
 }

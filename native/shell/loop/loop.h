@@ -20,6 +20,7 @@
 #include "shell/loop/calls.h"
 #include "shell/loop/losses.h"
 #include "shell/loop/neighbours.h"
+#include "shell/loop/reachability.h"
 #include "shell/loop/server.h"
 #include "shell/loop/udp.h"
 #include "shell/system/poller.h"
@@ -59,6 +60,7 @@ struct loop {
     bool has_found_fleet;       /* the resolver has been told so */
     uint64_t sweep_ms;
     struct losses losses;
+    struct reachability reachability;
     struct splits splits;
     struct relief relief;
     uint64_t said_hash;         /* of the last "Peers: ..." line */

@@ -13,6 +13,9 @@ struct blob *stats_reply(struct peerage *, struct span what, struct span argumen
 /* The binding has found a function or view that gets nothing from the cache. */
 void stats_count_uncached(struct peerage *);
 
+/* Return whether a caller waits for this load. */
+bool stats_is_awaited(struct peerage *, uint64_t load_id);
+
 /* Copy the store's tallies, as tallies_report does (core/store/tallies.h). */
 struct tally_report;
 unsigned stats_tallies(struct peerage *, struct tally_report *out, unsigned room);

@@ -106,6 +106,16 @@ int fork_keep(int fd)
     return fd;
 }
 
+bool fork_is_kept(int fd)
+{
+    unsigned w = (unsigned)fd / 64;
+
+    fork_hold();
+    bool is_kept = w < WORDS && kept[w] >> ((unsigned)fd % 64) & 1;
+    fork_release();
+    return is_kept;
+}
+
 void fork_unkeep(int fd)
 {
     kept[(unsigned)fd / 64] &= ~(UINT64_C(1) << ((unsigned)fd % 64));

@@ -34,6 +34,8 @@ int fork_keep(int fd);
 void fork_release(void);
 /* Between the two: forget a descriptor that somebody else will close. */
 void fork_unkeep(int fd);
+/* Return whether a descriptor belongs to a node. Not under fork_hold. */
+bool fork_is_kept(int fd);
 
 /* close(). Negative ones are ignored. */
 void fork_close(int fd);

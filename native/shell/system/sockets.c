@@ -516,3 +516,11 @@ size_t sockets_own_hosts(struct addr *out, size_t room)
     freeifaddrs(all);
     return count;
 }
+
+bool sockets_is_connected(int fd)
+{
+    struct sockaddr_storage peer;
+    socklen_t bytes = sizeof peer;
+
+    return getpeername(fd, (struct sockaddr *)&peer, &bytes) == 0;
+}

@@ -28,6 +28,8 @@ int sockets_connect(const struct addr *);
 int sockets_connect_result(int fd);
 /* The round trip that TCP has measured. 0: a Unix socket, or not known. */
 uint32_t sockets_round_trip_ms(int fd);
+/* Return whether the other host has accepted this connection. */
+bool sockets_is_connected(int fd);
 /* Make its close a reset, so that the system keeps no data for a peer that does not read. */
 void sockets_reset(int fd);
 /* Accept a connection. A peer on a Unix socket has the zero address. -1 with errno. */

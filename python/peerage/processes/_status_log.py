@@ -1,4 +1,4 @@
-"""Logs two things that only the engine's statistics show: a recovery that takes long, and forgotten invalidations."""
+"""Logs what only the engine's statistics show: a long recovery, forgotten invalidations, and unreachable members."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 
 from .. import _native, greenlets
+from . import _unreachable
 
 log = logging.getLogger("peerage")
 
@@ -30,6 +31,7 @@ class StatusLog:
         self._next_look = 0.0
         self._logged_recovery: float | None = None  # when the running recovery was last logged
         self._has_logged_tags = False
+        self._unreachable: set[str] = set()  # the addresses that were logged
 
     @contextlib.contextmanager
     def ticking(self) -> Iterator[None]:
@@ -58,6 +60,8 @@ class StatusLog:
         now = time.monotonic()
         stats = self._native.stats()
         self._next_look = now + LOOK_S
+        if stats["members_unreachable"] or self._unreachable:
+            self._log_unreachable()
         if stats["tags_forgotten"] and not self._has_logged_tags:
             self._has_logged_tags = True
             log.warning(FORGOTTEN)
@@ -70,3 +74,11 @@ class StatusLog:
                 level = logging.WARNING
             log.log(level, RECOVERING, stats["journal_recovery_percent"])
             self._logged_recovery = now
+
+    def _log_unreachable(self) -> None:
+        found = {member.address: member for member in _unreachable.of_node(self._native)}
+        for address in sorted(found.keys() - self._unreachable):
+            log.warning("%s", found[address].line)
+        if not found:
+            log.info("Requests reach all live members again")
+        self._unreachable = set(found)

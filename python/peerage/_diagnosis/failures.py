@@ -1,0 +1,55 @@
+"""Reports the recent failures of a function: the class of the last one, and the stale results that hide them.
+
+The text of an exception may hold a URL with a token, or a visitor's data. So only the log has it.
+"""
+
+from __future__ import annotations
+
+import time
+
+from .._native import Node
+from ..processes._told_stats import read
+from ..usage import StaleResult, Usage, shown
+from .rows import RecentFailure
+
+RECENT_S = 300.0  # as long as the dashboard counts the failed run
+NAME_LENGTH_MAX = 120
+
+
+def of_usage(native: Node, usage: Usage) -> RecentFailure | None:
+    """Return the last failure in this process, unless it is long ago and no stale result hides it any more."""
+    if usage.last_failure is None:
+        return None
+    kind, failed_at = usage.last_failure
+    now = time.monotonic()
+    oldest_first = sorted(usage.stale_results.copy().items(), key=lambda item: item[1].stored_at)
+    age = next((now - stale.stored_at for key, stale in oldest_first if _is_served(native, key, stale)), None)
+    if age is None and now > failed_at + RECENT_S:
+        return None
+    return RecentFailure(
+        exception=_name_of(kind),
+        ago_seconds=round(now - failed_at, 3),
+        stale_seconds=None if age is None else round(age, 3),
+    )
+
+
+def age_of_entry(native: Node, key: bytes) -> float | None:
+    """Return the seconds since the entry in this process's store was made, or None if it has none for the key."""
+    said = native.own_stats("entry", key)
+    age_ms = read(said)[1].get("age_ms") if said else None
+    return None if age_ms is None else age_ms / 1000
+
+
+def _is_served(native: Node, key: bytes, stale: StaleResult) -> bool:
+    """Return whether the stale result has hidden a failure lately, and this process knows of no newer result."""
+    now = time.monotonic()
+    if now > stale.reported_until:
+        return False
+    age = age_of_entry(native, key)
+    # Ages from other workers are not exact, so a newer result is one that is nearer to the failure.
+    return age is None or now - age < (stale.stored_at + stale.failed_at) / 2
+
+
+def _name_of(kind: type[BaseException]) -> str:
+    name = f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.")
+    return shown(name[-NAME_LENGTH_MAX:].encode(errors="replace").decode())
