@@ -427,6 +427,8 @@ def doctor(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         print_json({"well": not it.faults, "findings": [found._asdict() for found in it.findings]})
     elif it.faults:
         print(f"{it.faults} {'fault' if it.faults == 1 else 'faults'}")
+    elif it.concerns:
+        print(f"no fault between the nodes, but {it.concerns} {'note needs' if it.concerns == 1 else 'notes need'} attention")
     else:
         print("all is well")
     return NOT_WELL if it.faults else WELL

@@ -32,13 +32,14 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
 from . import _native, metrics, settings
-from ._monitoring import replica_health
+from ._monitoring import replica_health, usage_text
 from ._config import environment
 from ._diagnosis import verdicts
 from ._native import Error, SettingError
 from ._patches import reports
 from .health import REDIS
 from .peers import Member, Peers
+from .processes import _unknown_server, _unreachable
 from .processes._state.journal_folder import why_unwritable
 from .processes._state.roster import Roster, find_mixed_workers
 
@@ -196,6 +197,8 @@ class Doctor:
         self.patches: dict[str, bytes | None] = {}      # each worker's list of its patches, by its address
         self.polls: dict[str, bytes | None] = {}        # what each knows of the polling of databases
         self.usage: dict[str, bytes | None] = {}        # the rows of its functions, views and caches
+        self.unreachable: dict[str, bytes | None] = {}  # the live members that it does not reach
+        self.roles: dict[str, bytes | None] = {}        # whether it should be a worker
         self.given: dict[str, Any] = {}
         self.port, self.count, self.own_port = 7946, 16, 7946
 
@@ -207,6 +210,11 @@ class Doctor:
     @property
     def faults(self) -> int:
         return sum(found.level == "fault" for found in self.findings)
+
+    @property
+    def concerns(self) -> int:
+        """The number of notes that need attention, although the nodes reach each other."""
+        return sum(found.kind in ("function-fails", "role") for found in self.findings)
 
     def examine(self) -> None:
         if self.settings():
@@ -224,6 +232,9 @@ class Doctor:
             for level, kind, said, fix in status.findings(self.polls.values()):
                 self.find(level, "polls", kind, said, fix)
         for row in verdicts.merge(map(json.loads, filter(None, self.usage.values()))):
+            for line in usage_text.failure_lines([row]):
+                self.find("note", "functions", "function-fails", line,
+                          "Check its upstream. If the exception is an answer, such as a 404, name its class in expected=")
             if row["loss"]:
                 name = row["name"] or row["cache"]
                 self.find("note", "functions", "loses-time", f"{name}: {row['loss'].removesuffix('.')}",
@@ -239,6 +250,7 @@ class Doctor:
             for name, host, ports in targets:
                 self._host(pool, name, host, ports)
             self._containers(pool)
+        self._report_members()
         if self.mixed:
             self.find("fault", "peers", "state-dir", f"only some workers have PEER_STATE_DIR: {self.mixed}",
                       "Give all workers of a machine the same directory")
@@ -250,6 +262,19 @@ class Doctor:
                       "Run about as many workers on each host, or raise PEER_CACHE_BYTES on the smaller ones")
         if settings.show(self.given.get("redis_url")):
             self._redis()
+
+    def _report_members(self) -> None:
+        """Report what the members have found out by themselves."""
+        senders: dict[_unreachable.Unreachable, list[str]] = {}
+        for address, said in sorted(self.unreachable.items()):
+            for member in _unreachable.decode(said):
+                senders.setdefault(member, []).append(address)
+        for member, addresses in senders.items():
+            self.find("fault", member.address, "unreachable", f"{member.finding} (seen by {', '.join(addresses)})",
+                      member.cause.fix)
+        for address, said in sorted(self.roles.items()):
+            if said and json.loads(said)["unknown_server"]:
+                self.find("note", address, "role", f"it {_unknown_server.FINDING}", _unknown_server.FIX)
 
     def _redis(self) -> None:
         """Connect as a worker does. Its warning says what is wrong."""
@@ -515,6 +540,13 @@ class Doctor:
             self.polls |= dict(observer._node.native.inquire("polls", b"", True))
             self.usage |= dict(observer._node.native.inquire("usage", b"", True))
 
+    def _ask_for_findings(self, observer: Peers, address: str) -> None:
+        """Ask all members for what `_report_members` needs, unless this one has answered before."""
+        if address not in self.unreachable:
+            for question, answers in (_unreachable.QUESTION, self.unreachable), (_unknown_server.QUESTION, self.roles):
+                _, *others = observer._node.native.inquire(question, b"", True)
+                answers.update((other, said) for other, said in others if said)
+
     def _has(self, address: str, node_id: int) -> bool:
         """Does the peer list this node as a live member?"""
         return any(m.node_id == node_id and m.state < 2 for m in probe(self.given, address).seen or ())
@@ -538,6 +570,7 @@ class Doctor:
                 joined = me is not None and self._has(address, me) and proves(stats)
                 if joined or time.monotonic() > until:
                     self.members = max(self.members, peers.members(), key=len)
+                    self._ask_for_findings(peers, address)      # first: with a wrong MTU, a long answer blocks the connection
                     self._journal(peers, address)
                     self._ask_workers(peers, address)
                     self.mixed = self.mixed or find_mixed_workers(peers._node.native)

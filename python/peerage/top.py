@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from rich.cells import cell_len
 from rich.text import Text
-from textual import work
+from textual import events, work
 from textual.app import App, ComposeResult
 from textual.binding import BindingType
-from textual.containers import Horizontal
+from textual.containers import Container
 from textual.widgets import DataTable, Footer, Sparkline, Static
 
 from ._monitoring import usage_text
@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from .fleet import Fleet
 
 EVERY_S = 1.0
+SIDE_BY_SIDE_COLUMNS = 140      # in a narrower terminal, the caches stand below the functions
+NAME_WIDTH_MIN = 16
 COLOURS = {"well": "green", "care": "yellow", "bad": "bold red"}
 LEVELS = {"silent": "bad", "dead": "bad", "busy": "care"}       # of a worker's state
 Row = Mapping[str, Any]
@@ -42,50 +44,86 @@ def end_of(name: str, width: int) -> str:
 
 
 class Table(DataTable[Text]):
-    """A table whose rows stay where they are while their figures change."""
+    """A table whose rows stay where they are while their figures change.
+
+    If it lacks room, it leaves out the `optional` columns in their order, and then shortens the names."""
 
     def __init__(self, id: str, names: Callable[[Row], str], columns: Mapping[str, Callable[[Row], str]],
-                 name_width: int = 24) -> None:
+                 name_width: int = 24, optional: tuple[str, ...] = ()) -> None:
         super().__init__(id=id, cursor_type="row", zebra_stripes=False)
         self._names, self._columns, self._name_width = names, columns, name_width
         self.shown: dict[str, Row] = {}
+        self._optional = optional
+        self._widest = {title: cell_len(title) for title in columns}
+        self._widths: dict[str, int] = {}       # of the columns that are shown
 
-    def on_mount(self) -> None:
-        for at, title in enumerate(self._columns):
-            self.add_column(Text(title, justify="right" if at else "left"), key=title,
-                            width=None if at else self._name_width)
+    def on_resize(self) -> None:
+        self.show(list(self.shown.values()))
+
+    def _fit(self, texts: Iterable[Mapping[str, str]]) -> dict[str, int]:
+        """Return the width of each column that has room. None gets narrower with its figures, or the table would jitter."""
+        for row in texts:
+            self._widest = {title: max(width, cell_len(row[title])) for title, width in self._widest.items()}
+        name = next(iter(self._columns))
+        widths = self._widest | {name: min(self._widest[name], self._name_width)}
+
+        def spare() -> int:
+            room = self.size.width - self.styles.scrollbar_size_vertical
+            return room - sum(widths.values()) - 2 * self.cell_padding * len(widths)
+
+        for title in self._optional:
+            if spare() < 0:
+                del widths[title]
+        widths[name] = max(min(widths[name] + spare(), self._name_width), min(widths[name], NAME_WIDTH_MIN))
+        return widths
+
+    def _set_columns(self, widths: dict[str, int]) -> None:
+        self._widths = widths
+        self.clear(columns=True)
+        for at, (title, width) in enumerate(widths.items()):
+            self.add_column(Text(title, justify="right" if at else "left"), key=title, width=width)
 
     def show(self, rows: Iterable[Row]) -> None:
         found = self.shown = {self._names(row): row for row in rows}
         for key in [key.value for key in self.rows if key.value not in found]:
             self.remove_row(str(key))
-        for name, row in found.items():
-            style = COLOURS.get(LEVELS.get(row.get("state", ""), ""), "")
-            first, *others = (printable(say(row)) for say in self._columns.values())
-            cells = [Text(end_of(first, self._name_width), style=style, justify="left"),
+        order = dict.fromkeys([*(str(row.key.value) for row in self.ordered_rows), *found])
+        texts = {name: {title: printable(say(found[name])) for title, say in self._columns.items()} for name in order}
+        selected = self.cursor_row
+        if (widths := self._fit(texts.values())) != self._widths:
+            self._set_columns(widths)
+        for name in order:
+            style = COLOURS.get(LEVELS.get(found[name].get("state", ""), ""), "")
+            first, *others = (texts[name][title] for title in widths)
+            cells = [Text(end_of(first, next(iter(widths.values()))), style=style, justify="left"),
                      *(Text(text, style=style, justify="right") for text in others)]
             if name not in self.rows:
                 self.add_row(*cells, key=name)
                 continue
-            for title, cell in zip(self._columns, cells):
+            for title, cell in zip(widths, cells):
                 if self.get_cell(name, title) != cell:
-                    self.update_cell(name, title, cell, update_width=True)
+                    self.update_cell(name, title, cell)
+        if self.cursor_row != selected:
+            self.move_cursor(row=selected)
 
 
 class Top(App[None]):
     TITLE = "peerage"
     ENABLE_COMMAND_PALETTE = False
     BINDINGS: ClassVar[list[BindingType]] = [
-        ("q", "quit", "End"), ("space", "hold", "Hold still"), ("tab", "focus_next", "Next table")]
+        ("q", "quit", "End"), ("space", "hold", "Pause"), ("tab", "focus_next", "Next table")]
     CSS = """
     Screen { background: $background; }
     #state, #total, #chosen { height: 1; padding: 0 1; }
-    #state { height: auto; max-height: 3; }
+    #state, #total { height: auto; max-height: 3; }
+    #paused { display: none; dock: top; padding: 0 1; text-style: bold reverse; }
     Sparkline { height: 2; margin: 0 1 1 1; }
     DataTable { height: auto; max-height: 40%; background: $background; }
-    Horizontal { height: auto; max-height: 30%; margin-top: 1; }
-    Horizontal DataTable { width: 1fr; max-height: 100%; }
-    #functions { width: 1.3fr; }
+    #pair { height: auto; }
+    #pair DataTable { max-height: 20vh; margin-top: 1; }
+    #pair.wide { layout: horizontal; }
+    #pair.wide DataTable { width: 1fr; max-height: 30vh; }
+    #pair.wide #functions { width: 1.3fr; }
     #usage { max-height: 25%; margin-top: 1; }
     #selected { dock: bottom; height: auto; max-height: 30%; margin-bottom: 1; padding: 0 1; background: $surface; }
     #events { height: 1fr; min-height: 4; padding: 1; color: $text-muted; }
@@ -98,6 +136,7 @@ class Top(App[None]):
         self._chosen: dict[str, str] = {}       # whose history is shown: arguments of Fleet.history
 
     def compose(self) -> ComposeResult:
+        yield Static(id="paused")
         yield Static("Asking the workers", id="state")
         yield Static(id="total")
         yield Static("Requests/s of all workers, in the last five minutes", id="chosen")
@@ -109,28 +148,37 @@ class Top(App[None]):
             "Requests/s": lambda row: rate(row.get("requests")),
             "From cache": lambda row: part(row.get("hits"), row.get("requests")),
             "Runs/s": lambda row: rate(row.get("runs")), "Memory": lambda row: mib(row.get("cache_bytes")),
-        })  # fmt: skip
-        with Horizontal():
+        }, optional=("Up for", "Process", "Memory"))  # fmt: skip
+        with Container(id="pair"):
             yield Table("functions", lambda row: f"{row['cache']}\0{row['name']}", {
                 "Function": lambda row: str(row["name"]), "Takes": lambda row: duration(max(row["mean"], row["oldest"])),
                 "From cache": lambda row: part(row["hits"], row["requests"]),
+                "Waited": lambda row: part(row["waited"], row["requests"]),
                 "Runs": lambda row: f"{row['runs']:,.0f}", "Failed": lambda row: f"{row['failed']:,.0f}",
-            })  # fmt: skip
+            }, optional=("Waited", "Takes"))  # fmt: skip
             yield Table("caches", lambda row: str(row["name"]), {
                 "Cache": lambda row: str(row["name"]), "Requests/s": lambda row: rate(row["requests"]),
                 "From cache": lambda row: part(row["hits"], row["requests"]),
             })  # fmt: skip
-        yield Table("usage", usage_text.identity, usage_text.COLUMNS, name_width=32)
+        yield Table("usage", usage_text.identity, usage_text.COLUMNS, name_width=32,
+                    optional=("Waited", "Causes", "Net gain"))
         yield Static(id="selected")
         yield Static(id="events")
         yield Footer()
 
     def on_mount(self) -> None:
+        self.query("#pair").set_class(self.size.width >= SIDE_BY_SIDE_COLUMNS, "wide")
         self.set_interval(EVERY_S, self.ask)
         self.ask()
 
     def action_hold(self) -> None:
         self._held = not self._held
+        banner = self.query_one("#paused", Static)
+        banner.update(f"Paused at {time.strftime('%H:%M:%S')}. Press space to go on")
+        banner.display = self._held
+
+    def on_resize(self, event: events.Resize) -> None:
+        self.query("#pair").set_class(event.size.width >= SIDE_BY_SIDE_COLUMNS, "wide")
 
     def on_data_table_row_selected(self, event: DataTable.RowSelected) -> None:
         """Enter shows the history of that row, and of all workers if pressed again."""
@@ -153,7 +201,8 @@ class Top(App[None]):
     def show_selected(self) -> None:
         """Show the selected row's full name, which its column may cut off. Also show its advice, or that of the fleet."""
         table, usage = self.focused, self.query_one("#usage", Table)
-        lines = usage_text.advice(list(usage.shown.values()), usage_text.ADVICE_SHOWN)
+        rows = list(usage.shown.values())
+        lines = usage_text.failure_lines(rows)[: usage_text.ADVICE_SHOWN] + usage_text.advice(rows, usage_text.ADVICE_SHOWN)
         if isinstance(table, Table) and table.id != "workers" and table.is_valid_row_index(table.cursor_row):
             row = table.shown[str(table.ordered_rows[table.cursor_row].key.value)]
             lines = usage_text.summary(row) if table is usage else [row["name"], *lines]
@@ -168,11 +217,14 @@ class Top(App[None]):
         self.call_from_thread(self.show, found, history)
 
     def show(self, found: Row, history: Row) -> None:
+        if self._held:      # these figures were on their way
+            return
         level, words = found["verdict"]
         self.query_one("#state", Static).update(Text(printable(words), style=COLOURS[level]))
         total = found["total"]
         self.query_one("#total", Static).update(Text(
-            f"{rate(total['requests'])} requests/s, {part(total['hits'], total['requests'])} from cache, "
+            f"{rate(total['requests'])} requests/s, {part(total['hits'], total['requests'])} from cache "
+            f"({part(total['waited'], total['requests'])} waited), "
             f"{rate(total['runs'])} function runs/s, {mib(total['cache_bytes'])} in memory"))  # fmt: skip
         self.query_one(Sparkline).data = [
             step["requests"] / history["step_s"] if step else 0.0 for _, step in history["steps"]]

@@ -136,3 +136,17 @@ tests:
       - expr: count by (alertname, database) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: [{labels: '{alertname="PeeragePollsFail", database="db:5432/shop"}', value: 1}]
+
+  - name: a member that only gossip reaches, and functions that fail behind stale results
+    interval: 30s
+    input_series:
+      - {series: 'peerage_unreachable{job="web", instance="a", port="7946", member="10.0.0.2:7946", cause="mtu"}', values: 1x20}
+      - {series: 'peerage_function_stale_age_seconds{job="web", cache="c", function="rates", cause="OSError"}', values: 60+30x13 stale}
+      - {series: 'peerage_function_stale_age_seconds{job="web", cache="c", function="rates", cause="KeyError"}', values: _x14 480+30x6}
+      - {series: 'peerage_function_stale_age_seconds{job="web", cache="c", function="brief", cause="OSError"}', values: _x17 60+30x3}
+    promql_expr_test:
+      - expr: count by (alertname, member, cause, function) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="PeerageMemberUnreachable", member="10.0.0.2:7946", cause="mtu"}', value: 1}
+          - {labels: '{alertname="PeerageServingStale", function="rates"}', value: 1}

@@ -62,7 +62,7 @@ def _show_cache(cache: str, rows: list[Row], *, is_first: bool) -> None:
     _say_paragraph([totals, ""], is_first=is_first)
     columns = usage_text.COLUMNS
     print_table([heading.upper() for heading in columns], [[cell(row) for cell in columns.values()] for row in rows])
-    for line in usage_text.advice(rows):
+    for line in [*usage_text.failure_lines(rows), *usage_text.advice(rows)]:
         _say_paragraph([line])
 
 

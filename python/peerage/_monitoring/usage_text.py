@@ -91,11 +91,34 @@ def _main_causes(row: Row) -> str:
     return ", ".join(f"{100 * count / _misses(row):.0f} % {cause}" for cause, count in _causes(row)[:2]) or "-"
 
 
+def _answers(row: Row) -> str:
+    """Return the parts of the requests, such as "80 stored, 37 waited, 3 missed, 0 raised"."""
+    stored = row["hits"] - row["waited"]
+    missed = max(row["requests"] - row["hits"] - row["errors"], 0)
+    return f"{stored:,} stored, {row['waited']:,} waited, {missed:,} missed, {row['errors']:,} raised"
+
+
+def failure(row: Row) -> str:
+    """Return the class and time of the last failure and the age of the stale results, or "" if none is recent."""
+    if not (last := row.get("failure")):
+        return ""
+    text = f"{last['exception']}, {duration(max(last['ago_seconds'], 1))} ago"
+    if last["stale_seconds"]:
+        text += f"; callers get stale results that are up to {duration(last['stale_seconds'])} old"
+    return text
+
+
+def failure_lines(rows: Sequence[Row]) -> list[str]:
+    """Return a line for each row with a recent failure."""
+    return [f"{short_name(row)} last failed with {failure(row)}" for row in rows if row.get("failure")]
+
+
 # The columns of a table of rows: each heading, and the function that makes the text of a cell.
 COLUMNS: dict[str, Callable[[Row], str]] = {
     "Name": short_name,
     "Memory": lambda row: mib(row["bytes"]),
     "From cache": lambda row: part(row["hits"], row["requests"]),
+    "Waited": lambda row: part(row["waited"], row["requests"]),
     "Net gain": lambda row: saving(row["saved_seconds"]),
     "Misses": lambda row: f"{_misses(row):,}",
     "Causes": _main_causes,
@@ -106,7 +129,8 @@ def summary(row: Row) -> list[str]:
     """Return the full name, the figures and the advice of the row selected in `peerage top`."""
     causes = ", ".join(f"{count:,} {cause}" for cause, count in _causes(row)) or "none"
     figures = f"{row['entries']:,} entries, {row['hits']:,} hits, {row['runs']:,} runs; misses: {causes}"
-    return [title(row), figures, *filter(None, [row["says"]])]
+    requests = f"{row['requests']:,} requests: {_answers(row)}"
+    return [title(row), figures, requests, *failure_lines([row]), *filter(None, [row["says"]])]
 
 
 def advice(rows: Sequence[Row], most: int | None = None) -> list[str]:
@@ -124,10 +148,10 @@ def _net_gain(row: Row) -> str:
     added = row["added_seconds"]
     if not net:
         return "-"
-    if row["hits"]:
+    if row["hits"] > row["waited"]:
         saved = f"hits saved {brief(max(net + sum(added.values()), 0))}"
     else:
-        saved = "no hits"
+        saved = "callers that wait save no time" if row["waited"] else "no hits"
     parts = ", ".join(f"{brief(seconds)} to {calls}" for calls, seconds in added.items() if seconds)
     sign = "-" if net < 0 else ""
     text = sign + brief(abs(net))
@@ -148,9 +172,11 @@ def report(row: Row) -> list[str]:
     figures = {
         "requests": f"{row['requests']:,}",
         "hits": f"{row['hits']:,}" + (f" ({part(row['hits'], row['requests'])})" if row["requests"] else ""),
+        "answers": _answers(row),
         "runs": f"{row['runs']:,}"
         + (f", {duration(row['seconds'] / row['runs'])} on average" if row["runs"] else "")
         + (f"; {row['failed']:,} failed" if row["failed"] else ""),
+        **({"last failure": failure(row)} if row["failure"] else {}),
         "net gain": _net_gain(row),
         **({"break-even": _break_even(row["pays_from"])} if row.get("pays_from") else {}),
         "memory": f"{mib(row['bytes'])} in {row['entries']:,} {'entry' if row['entries'] == 1 else 'entries'}",

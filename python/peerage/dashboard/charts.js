@@ -3,7 +3,6 @@
 
 const SVG = "http://www.w3.org/2000/svg";
 const HEIGHT = 40;
-const NOW = 3;          // the number above a chart is the average of this many steps
 
 function shape(name, kind, parent) {
   const made = document.createElementNS(SVG, name);
@@ -49,13 +48,12 @@ export class Chart {
     this.svg.addEventListener("pointerleave", () => this.leave());
   }
 
-  update(values, stepS) {
+  /* Draws the values of the steps. `now` is the number above the chart, or null if there is none. */
+  update(values, stepS, now = values.at(-1) ?? null) {
     this.values = values;
     this.stepS = stepS;
     const known = values.filter((value) => value !== null);
-    /* The number is an average, so that it does not flicker. It is null if the last steps have no figures. */
-    const last = values.slice(-NOW).filter((value) => value !== null);
-    const now = this.now = last.length ? last.reduce((sum, value) => sum + value) / last.length : null;
+    this.now = now;
     const most = Math.max(0, ...known);
     const top = this.top || ceiling(most);
     const y = (value) => (HEIGHT - (Math.min(value, top) / top) * (HEIGHT - 2)).toFixed(2);

@@ -18,6 +18,17 @@ async function get(path, parameters = {}) {
 /* -- the last minutes -------------------------------------------------------------------------- */
 
 const KEEP = Symbol("a step that says nothing new, as the longest run where nothing ran");
+const NOW = 3;          // the number above a chart covers this many steps, so that it does not flicker
+
+/* Returns the figures of some steps as those of one second. A ratio must be taken of these sums, because busy steps weigh more. */
+function perSecond(steps, stepS) {
+  if (!steps.length) return null;
+  const mean = (field) => steps.reduce((sum, step) => sum + step[field], 0) / (steps.length * stepS);
+  return {
+    ...Object.fromEntries(["requests", "hits", "runs", "failed"].map((field) => [field, mean(field)])),
+    longest: Math.max(...steps.map((step) => step.longest)), bytes: steps.at(-1).bytes,
+  };
+}
 
 /* Holds the recent time steps of the fleet, or of one member, cache or function, and the charts that show them. */
 class History {
@@ -26,6 +37,7 @@ class History {
     this.charts = charts;       // [{chart, value(step, its seconds)}]
     this.steps = [];
     this.last = 0;
+    this.rates = null;          // see showRates
     this.element = make("div", { class: "charts" }, ...charts.map(({ chart }) => chart.element));
   }
 
@@ -41,13 +53,26 @@ class History {
     const kept = this.steps.filter(([at]) => at < found.steps[0]?.[0]);
     this.steps = [...kept, ...found.steps].slice(-found.kept);
     this.last = this.steps.at(-1)?.[0] ?? 0;
+    this.stepS = found.step_s;
+    this.draw();
+  }
+
+  /* Takes the numbers above the charts from a row of the snapshot, so that they agree with the tables. */
+  showRates(row) {
+    this.rates = row?.requests === undefined ? null : { ...row, bytes: row.cache_bytes };
+    this.draw();
+  }
+
+  draw() {
+    const latest = this.rates ?? perSecond(this.steps.slice(-NOW).map(([, step]) => step).filter(Boolean), this.stepS);
     for (const { chart, value } of this.charts) {
       let before = null;
       const values = this.steps.map(([, step]) => {
-        const now = step && value(step, found.step_s);
+        const now = step && value(step, this.stepS);
         return before = now === KEEP ? before : now;
       });
-      chart.update(values, found.step_s);
+      const number = latest && value(latest, 1);
+      chart.update(values, this.stepS, number === KEEP ? null : number);
     }
   }
 }
@@ -67,7 +92,12 @@ function details(history, facts = () => "") {
   const element = make("div", {}, line, history.element);
   opened.add(history);
   history.update().catch(() => {});
-  return { element, update: (row) => { writeLines(line, facts(row)); line.hidden = !line.textContent; } };
+  const update = (row) => {
+    writeLines(line, facts(row));
+    line.hidden = !line.textContent;
+    if (!history.parameters.function) history.showRates(row);       // a function's row has the sums of five minutes
+  };
+  return { element, update };
 }
 
 /* -- the tables ------------------------------------------------------------------------------------ */
@@ -131,15 +161,26 @@ const hitRatio = {
   cell: (row, cell) => write(cell, row.requests ? text(part(row.hits / row.requests)) : "–"),
 };
 
+/* Returns the class of a function's last failure, and the age of the stale results that hide it. */
+function describeFailure({ failure }) {
+  if (!failure) return "";
+  const last = `Last failed with ${failure.exception}.`;
+  return failure.stale_seconds ? `${last} Callers get stale results that are up to ${text(duration(failure.stale_seconds))} old.` : last;
+}
+
 const slowest = { of: 0 }, busiest = { of: 0 };
 const slow = (row) => Math.max(row.mean, row.oldest);
 const functions = new Table(find("#functions"), {
   id: (row) => `${row.cache} ${row.name}`,
   empty: "No cached function has run.",
+  first: (row) => Boolean(row.failure),
+  note: describeFailure,
   columns: [
     { title: "Function", cell: (row, cell) => write(cell, row.name), order: (row) => row.name },
     { title: "Takes", cell: bar(slow, slowest, (value) => text(duration(value))), order: (row) => -slow(row) },
     { ...hitRatio, kind: "wide" },
+    { title: "Waited", kind: "wide", order: (row) => -row.waited / (row.requests || 1),
+      cell: (row, cell) => write(cell, row.waited ? text(part(row.waited / row.requests)) : "–") },
     { title: "Runs", kind: "wide", cell: (row, cell) => write(cell, count(row.runs)), order: (row) => -row.runs },
     { title: "Failed", order: (row) => -row.failed / (row.runs || 1),
       cell: (row, cell) => {
@@ -240,6 +281,7 @@ function show(seen) {
   hosts = new Set(seen.members.map((row) => row.host).filter(Boolean));
   slowest.of = Math.max(0, ...seen.functions.map(slow));
   busiest.of = Math.max(0, ...seen.caches.map((row) => row.requests));
+  fleet.showRates(seen.total);
   workers.update(seen.members);
   functions.update(seen.functions);
   caches.update(seen.caches);

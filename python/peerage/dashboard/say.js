@@ -10,7 +10,7 @@ export function rate(value) {
 }
 
 export function part(value) {
-  return [value === 1 ? "100" : Math.min(99.9, value * 100).toFixed(1), "%"];     // 99.97 is not yet 100
+  return [value > 0.999999 ? "100" : Math.min(99.9, value * 100).toFixed(1), "%"];     // 99.97 is not yet 100
 }
 
 export function bytes(value) {

@@ -43,10 +43,18 @@ const KINDS = {
   other: "all functions, views and caches that have no row of their own",
 };
 
+/* Returns the parts of the requests. A worker of an earlier release sends neither `waited` nor `errors`. */
+function describeRequests({ requests, hits, waited = 0, errors = 0 }) {
+  const missed = Math.max(requests - hits - errors, 0);
+  return `${count(requests)} requests: ${count(hits - waited)} stored, ${count(waited)} waited, ${count(missed)} missed, ${count(errors)} raised`;
+}
+
 const facts = (row) => [
   KINDS[row.kind] ?? `${row.kind} in the cache ${row.cache}`,
   `${count(row.entries)} entries`, `${count(row.hits)} hits`, `${count(row.runs)} runs`,
   row.requests > 0 && `${hitRate(row)} from cache`,
+  row.requests > 0 && describeRequests(row),
+  row.failure && `last failed with ${row.failure.exception}`,
   (row.saved_seconds > 0 || row.saved_seconds <= LOSS_S) && balance(row.saved_seconds),
   ...Object.entries(row.added_seconds ?? {}).map(([calls, added]) => added >= -LOSS_S && `${text(duration(added))} added to ${calls}`),
   row.pays_from > 0 && (row.pays_from < 1 ? `breaks even at ${Math.ceil(100 * row.pays_from)} % hits` : "never breaks even"),
