@@ -16,7 +16,6 @@ from typing import Any, NamedTuple
 from .._values.library_types import form_of
 from .._values.modules import is_made
 from .._values.plain import BOOKKEEPING, CONTENTS, DATA, DICTS, attributes_of, base_of
-from .keyless import KeylessError, why_keyless
 from .variants import UncachedError
 
 # These standard modules have classes whose str() describes an object completely.
@@ -120,6 +119,8 @@ def _of_container(value: Any) -> Any:
             raise UncachedError("the factory of a defaultdict has no key, unless it is a class. Pass dict(...) instead")
         return value.default_factory, _contents(value, dict)
     if base is None or attributes:
+        from .keyless import KeylessError, why_keyless
+
         # Release f43e0bc did not see the fields of a class written in C, so it accepted such arguments.
         is_in_c = (
             base in (str, int, float, dict, OrderedDict)
