@@ -20,13 +20,15 @@ static void mark_busy(struct throttles *t, struct throttle_partner *p)
         list_add_tail(&t->decider.busy, &p->of_busy);
 }
 
+static int64_t end_of_patience_ms(const struct throttles *t) { return t->now_ms + THROTTLE_DISPUTE_MS + t->config.timeout_ms; }
+
 static void await_partner(struct throttles *t, struct throttle_partner *p)
 {
     if (p->awaited_until_ms)
         return;
-    p->awaited_until_ms = t->now_ms + THROTTLE_DISPUTE_MS + t->config.timeout_ms;
+    p->awaited_until_ms = t->decider.roll_call == ROLL_CALL_RUNS ? t->decider.roll_call_until_ms : end_of_patience_ms(t);
     t->decider.awaited++;
-    t->decider.has_held_back = true;
+    t->decider.needs_review = true;
 }
 
 static void stop_awaiting(struct throttles *t, struct throttle_partner *p)
@@ -95,6 +97,16 @@ static void remove_partner(struct throttles *t, struct throttle_partner *p)
     mem_free(p);
 }
 
+/* Discard a partner's answer to the roll call, because it may have had another decider since that member list. */
+static void ask_again(struct throttles *t, struct throttle_partner *p)
+{
+    if (p->state != PARTNER_HEARD)
+        return;
+    p->state = PARTNER_UNHEARD;
+    await_partner(t, p);
+    mark_busy(t, p);
+}
+
 void decider_update_partners(struct throttles *t)
 {
     if (t->decider.roll_call == ROLL_CALL_NOT_BEGUN || !t->members)
@@ -103,7 +115,10 @@ void decider_update_partners(struct throttles *t)
         struct throttle_partner *p = MAP_ELEMENT(l, struct throttle_partner, of_id);
         if (!member_list_has(t->members, &p->addr, p->node_id))
             remove_partner(t, p);
+        else if (t->decider.roll_call == ROLL_CALL_RUNS && t->decider.roll_call_digest != t->members_digest)
+            ask_again(t, p);
     }
+    t->decider.roll_call_digest = t->members_digest;
     for (unsigned i = 0; i < t->members->count; i++) {
         const struct listed_member *member = &t->members->members[i];
         if (!member->self && !find_partner(t, member->node_id))
@@ -118,6 +133,41 @@ void decider_resign(struct throttles *t)
     t->decider.roll_call = ROLL_CALL_NOT_BEGUN;
 }
 
+/* Leaving. It waits for the roll call, because the former decider frees the slots of a node that has gone. */
+
+/* A closing decider can't know its successor, so every partner gets the rates too. */
+static void tell_memos(struct throttles *t, struct throttle_partner *p)
+{
+    LIST_FOREACH(&t->gates.all, l) {
+        const struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
+        if (t->now_ms < g->memo.keep_until_ms && (t->is_closing || memo_concerns_all(&g->memo))) {
+            struct throttle_record memo = gate_memo_record(g);
+            decider_tell(t, p, &memo);
+        }
+    }
+}
+
+static void spread_before_close(struct throttles *t)
+{
+    t->decider.has_closed = true;
+    keep_slots(t, &t->tickets);
+    LIST_FOREACH(&t->decider.partners.all, l)
+        tell_memos(t, MAP_ELEMENT(l, struct throttle_partner, of_id));
+}
+
+static void dismiss_leavers(struct throttles *t)
+{
+    LIST_FOREACH(&t->decider.partners.all, l) {
+        struct throttle_partner *p = MAP_ELEMENT(l, struct throttle_partner, of_id);
+        if (!p->is_leaving)
+            continue;
+        p->is_leaving = false;
+        keep_slots(t, &p->tickets);
+        free_tickets(t, p);
+        decider_tell(t, p, &(struct throttle_record){.kind = THROTTLE_DISMISS});
+    }
+}
+
 /* The roll call. */
 
 static void begin_roll_call(struct throttles *t)
@@ -125,10 +175,10 @@ static void begin_roll_call(struct throttles *t)
     if (t->decider.roll_call != ROLL_CALL_NOT_BEGUN)
         return;
     t->decider.roll_call = ROLL_CALL_RUNS;
-    t->decider.has_held_back = true;
+    t->decider.roll_call_until_ms = end_of_patience_ms(t);
+    t->decider.has_closed = false;
+    t->decider.needs_review = true;
     decider_update_partners(t);
-    if (t->is_closing)
-        decider_close(t);
 }
 
 bool decider_may_grant(const struct throttles *t)
@@ -142,7 +192,8 @@ void decider_advance(struct throttles *t)
 
     if (t->is_used)
         begin_roll_call(t);
-    if (!d->has_held_back || d->roll_call == ROLL_CALL_NOT_BEGUN)
+    d->needs_review |= t->is_closing && !d->has_closed;
+    if (!d->needs_review || d->roll_call == ROLL_CALL_NOT_BEGUN)
         return;
     LIST_FOREACH(&d->busy, l) {
         struct throttle_partner *p = CONTAINER_OF(l, struct throttle_partner, of_busy);
@@ -152,7 +203,10 @@ void decider_advance(struct throttles *t)
     if (d->awaited)
         return;
     d->roll_call = ROLL_CALL_ENDED;
-    d->has_held_back = false;
+    d->needs_review = false;
+    dismiss_leavers(t);
+    if (t->is_closing && !d->has_closed)
+        spread_before_close(t);
     admission_review_all(t);
 }
 
@@ -172,25 +226,6 @@ void decider_spread(struct throttles *t, const struct throttle_gate *g)
 
     LIST_FOREACH(&t->decider.partners.all, l)
         decider_tell(t, MAP_ELEMENT(l, struct throttle_partner, of_id), &memo);
-}
-
-/* A closing decider can't know its successor, so every partner gets the rates too. */
-static void tell_memos(struct throttles *t, struct throttle_partner *p)
-{
-    LIST_FOREACH(&t->gates.all, l) {
-        const struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
-        if (t->now_ms < g->memo.keep_until_ms && (t->is_closing || memo_concerns_all(&g->memo))) {
-            struct throttle_record memo = gate_memo_record(g);
-            decider_tell(t, p, &memo);
-        }
-    }
-}
-
-void decider_close(struct throttles *t)
-{
-    keep_slots(t, &t->tickets);
-    LIST_FOREACH(&t->decider.partners.all, l)
-        tell_memos(t, MAP_ELEMENT(l, struct throttle_partner, of_id));
 }
 
 static struct blob *page_for(struct throttles *t, struct throttle_partner *p)
@@ -285,6 +320,7 @@ static void take_report(struct throttles *t, struct throttle_partner *p, const s
         break;
     case THROTTLE_LEAVING:
         p->is_leaving = true;
+        t->decider.needs_review = true;
         break;
     default:
         break;

@@ -46,6 +46,13 @@ void feed_add(struct throttle_feed *f, const struct throttle_record *record)
     f->end += writer_bytes(&w);
 }
 
+struct throttle_page feed_pending_page(const struct throttle_feed *f, int64_t now_ms)
+{
+    struct span records = f->buffer ? span_of(f->buffer + f->begin, feed_pending_bytes(f)) : SPAN_NONE;
+
+    return (struct throttle_page){.sent_ms = (uint64_t)now_ms, .records = records};
+}
+
 bool feed_begin_call(struct throttle_feed *f, bool needs_answer, int64_t now_ms)
 {
     bool has_unsent = f->sent < f->acknowledged + min_size(feed_pending_bytes(f), PAGE_BYTES);

@@ -24,6 +24,8 @@ struct throttle_feed {
 void feed_reset(struct throttle_feed *, int64_t timeout_ms);
 void feed_add(struct throttle_feed *, const struct throttle_record *);
 static inline size_t feed_pending_bytes(const struct throttle_feed *f) { return f->end - f->begin; }
+/* Return all unacknowledged records, as a page that borrows them. */
+struct throttle_page feed_pending_page(const struct throttle_feed *, int64_t now_ms);
 
 /* Return whether to call the other node now, and count that call. `needs_answer`: also without records. */
 bool feed_begin_call(struct throttle_feed *, bool needs_answer, int64_t now_ms);

@@ -22,6 +22,7 @@ enum throttle_record_kind {
     /* From the decider. */
     THROTTLE_GRANT,
     THROTTLE_REFUSE,
+    THROTTLE_DISMISS,           /* the answer to LEAVING: the slots linger, so the node may go */
     /* From both. */
     THROTTLE_MEMO,
 };

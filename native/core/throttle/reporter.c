@@ -23,11 +23,35 @@ static void end_session(struct throttles *t)
     feed_reset(&t->reporter.feed, t->config.timeout_ms);
 }
 
+/* Take the next PAUSE or RESUME off a page. */
+static bool next_order(const struct throttles *t, struct throttle_page *page, struct throttle_record *out)
+{
+    while (throttle_page_next(page, t->now_ms, out)) {
+        if (out->kind == THROTTLE_PAUSE || out->kind == THROTTLE_RESUME)
+            return true;
+    }
+    return false;
+}
+
+/* Begin a new feed with the pauses and resumes that no decider has confirmed. */
+static void renew_feed(struct throttles *t)
+{
+    struct throttle_page untold = feed_pending_page(&t->reporter.feed, t->now_ms);
+    struct throttle_feed fresh = {0};
+
+    feed_reset(&fresh, t->config.timeout_ms);
+    for (struct throttle_record order; next_order(t, &untold, &order);)
+        feed_add(&fresh, &order);
+    end_session(t);
+    t->reporter.feed = fresh;
+}
+
 static void begin_session(struct throttles *t)
 {
     struct throttle_reporter *r = &t->reporter;
 
-    end_session(t);
+    renew_feed(t);
+    r->is_dismissed = false;
     r->session = ++t->serial;
     LIST_FOREACH(&t->gates.all, l) {
         struct throttle_record memo = gate_memo_record(MAP_ELEMENT(l, struct throttle_gate, of_name));
@@ -51,29 +75,29 @@ void reporter_turn_to(struct throttles *t, const struct listed_member *decider)
 {
     struct throttle_reporter *r = &t->reporter;
 
-    end_session(t);
     r->term = 0;
     r->is_older = false;
     r->node_id = decider ? decider->node_id : 0;
-    if (!decider)
-        return;
-    r->addr = decider->addr;
-    if (t->is_used)
+    if (decider)
+        r->addr = decider->addr;
+    if (decider && t->is_used)
         begin_session(t);
+    else
+        end_session(t);
 }
 
 static void begin_sharing(struct throttles *t)
 {
     if (t->role == ROLE_SHARES)
         return;
-    end_session(t);
-    throttles_set_role(t, ROLE_SHARES);
-    LIST_FOREACH(&t->shown, l) {
-        const struct throttle_gate *g = CONTAINER_OF(l, struct throttle_gate, of_shown);
-        bool may_be_untold = !list_empty(&t->reporter.waiters) && (g->is_paused || g->memo.pause.resume_version);
-        if (may_be_untold)
+    struct throttle_page untold = feed_pending_page(&t->reporter.feed, t->now_ms);
+    for (struct throttle_record order; next_order(t, &untold, &order);) {
+        const struct throttle_gate *g = gates_open(t, order.name);
+        if (g)
             notes_send(t, g);
     }
+    end_session(t);
+    throttles_set_role(t, ROLE_SHARES);
 }
 
 /* Sending. */
@@ -169,6 +193,8 @@ static void take_verdicts(struct throttles *t, struct throttle_page *page)
     while (throttle_page_next(page, t->now_ms, &record)) {
         if (record.kind == THROTTLE_MEMO)
             gates_merge(t, &record);
+        else if (record.kind == THROTTLE_DISMISS)
+            r->is_dismissed = true;
         else
             take_verdict(t, &record);
     }

@@ -72,7 +72,8 @@ struct throttle_partner {
     int64_t awaited_until_ms;   /* nothing is granted before it has reported, or this time; 0: it is not awaited */
     uint64_t newest_ticket_id;
     int64_t newest_since_ms;
-    bool is_complete, is_leaving;       /* its session has had that record */
+    bool is_complete;           /* its session has had that record */
+    bool is_leaving;            /* it waits for its DISMISS */
 };
 
 enum throttle_role { ROLE_DECIDES, ROLE_REPORTS, ROLE_SHARES };
@@ -104,16 +105,20 @@ struct throttles {
 
     struct throttle_decider {
         enum roll_call roll_call;
+        int64_t roll_call_until_ms;
+        uint64_t roll_call_digest;      /* of the member list on which all must agree */
         struct map partners;
         struct list busy;       /* partners that may need a call */
         unsigned awaited;       /* how many partners are */
-        bool has_held_back;     /* the queues need a review once none is awaited */
+        bool needs_review;      /* of the queues and the leavers, once no partner is awaited */
+        bool has_closed;        /* it has spread what must outlast it, since the roll call */
     } decider;
 
     struct throttle_reporter {
         struct addr addr;       /* the decider's */
         uint64_t node_id;       /* the same; 0: this node decides, or has left */
         bool is_older;          /* the decider's release has no throttles */
+        bool is_dismissed;      /* this session has had that record */
         uint64_t term, session;
         struct throttle_feed feed;
         struct list waiters;    /* struct waiter; each waits until `request_id` bytes are acknowledged */
@@ -192,7 +197,6 @@ void decider_reply(struct throttles *, uint64_t call_id, uint8_t kind, struct th
 /* Begin or end the roll call, if it is time. */
 void decider_advance(struct throttles *);
 void decider_send(struct throttles *);
-void decider_close(struct throttles *);
 
 /* reporter.c */
 /* End the session, and report to this member from now on. NULL: to none. */

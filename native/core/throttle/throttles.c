@@ -158,7 +158,7 @@ static void count_members(struct throttles *t)
     for (unsigned i = 0; i < t->members->count; i++) {
         const struct listed_member *m = &t->members->members[i];
         if (!m->observer)
-            t->members_digest += m->node_id;
+            t->members_digest += m->node_id * (1u + 2u * m->joining + 4u * m->draining + 8u * m->guest);
         if (!m->observer && (!m->guest || m->candidate))
             workers++;
     }
@@ -217,16 +217,15 @@ void throttles_close(struct throttles *t, uint64_t now_ms, struct effects *fx)
     throttles_begin_event(t, now_ms, fx);
     t->is_closing = true;
     refuse_own_waiters(t);
-    if (t->role == ROLE_DECIDES)
-        decider_close(t);
-    else if (t->tickets.count)
-        reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_LEAVING});
+    reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_LEAVING});
     send_and_end_event(t);
 }
 
 bool throttles_are_flushed(const struct throttles *t)
 {
-    return !t->is_used || (!feed_pending_bytes(&t->reporter.feed) && list_empty(&t->decider.busy));
+    if (!t->is_closing)
+        return true;
+    return t->role == ROLE_REPORTS ? t->reporter.is_dismissed : list_empty(&t->decider.busy);
 }
 
 /* Messages. */

@@ -25,6 +25,7 @@
  *   2. A new decider grants nothing before its *roll call* has ended: each member has begun a session with it, and has
  *      shown the same member list. The former decider is such a member, so it has stopped granting by then.
  *   3. A decider frees a slot only at its EXIT, at a new session that lacks it, or when its node is no member any more.
+ *   4. A closing node stays until a decider that has ended its roll call dismisses it. Its slots then *linger* in the memo.
  *
  * The roll call leaves out a member that is silent for the timeout, or disagrees for THROTTLE_DISPUTE_MS. That, and
  * sharing, is why a throttle is no lock.
