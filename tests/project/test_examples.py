@@ -92,6 +92,13 @@ def test_the_reader_refreshes_a_visited_feed_without_further_visits(start, port)
     assert "could not refresh" not in reader.log.read_text()
 
 
+def test_the_readers_upstream_has_the_feeds_that_the_guide_names(start, port):
+    reader = start("reader", TTL=2)
+    until(lambda: fetch(port, "/feeds/archive") and reader.logged('feed=archive HTTP/1.1" 304'))
+    statuses = {"missing": 404, "broken": 502, "busy": 502, "news": 503, "archive": 200}
+    assert {feed: fetch(port, f"/feeds/{feed}").status for feed in statuses} == statuses
+
+
 def test_the_django_site_shares_its_ratings_until_a_review(start, port, tmp_path):
     start("django_site")
     assert fetch(port, "/article/7").text.startswith("Article 7, made by")

@@ -1,0 +1,73 @@
+"""Further ways to fetch from the reader's upstream. docs/SHIELDING_RECIPES.md explains them."""
+
+# --- setup
+import asyncio
+import html
+import os
+import re
+
+import httpx
+
+import peerage
+
+UPSTREAM = os.environ.get("UPSTREAM", "http://127.0.0.1:8100")
+
+client = httpx.AsyncClient(timeout=8)
+cache = peerage.cache("recipes", ttl="1m", stale="1h")
+
+
+# --- cache_control
+def seconds_of(directive: str, control: str, default: int) -> int:
+    found = re.search(rf'\b{directive}="?(\d{{1,9}})', control)
+    return min(int(found[1]), 86_400) if found else default
+
+
+@cache.cached
+async def document(feed: str) -> peerage.Loaded[str]:
+    response = await client.get(UPSTREAM, params={"feed": feed})
+    text = response.raise_for_status().text
+    control = response.headers.get("Cache-Control", "").lower()
+    if re.search("private|no-store|no-cache", control):
+        return peerage.Loaded(text, shared=False, stale=0)
+    lifetime = seconds_of("s-maxage", control, seconds_of("max-age", control, 60))
+    age = seconds_of("age", f"age={response.headers.get('Age')}", 0)
+    stale = seconds_of("stale-while-revalidate", control, 0)
+    return peerage.Loaded(text, ttl=max(lifetime - age, 0), stale=stale)
+
+
+# --- soft_timeout
+running: set[asyncio.Task[str]] = set()  # asyncio keeps only weak references to tasks
+
+
+@cache.cached(negative_ttl="2s")
+async def latest(feed: str) -> str:
+    response = await client.get(UPSTREAM, params={"feed": feed})
+    return response.raise_for_status().text
+
+
+async def latest_or_stale(feed: str, patience: float = 0.3) -> str:
+    task = asyncio.create_task(latest(feed))
+    running.add(task)
+    task.add_done_callback(running.discard)
+    await asyncio.wait([task], timeout=patience)
+    if not task.done() and (stored := await latest.peek(feed)):
+        return str(stored.value)
+    return await task
+
+
+# --- sync_workers
+sync_client = httpx.Client(timeout=8)
+origin = peerage.throttle("origin", concurrency=8, wait="50ms")
+
+
+@cache.cached(at_owner=True, timeout="500ms")
+def fetch(feed: str) -> str:
+    with origin:
+        return sync_client.get(UPSTREAM, params={"feed": feed}).raise_for_status().text
+
+
+def show(feed: str) -> tuple[str, int]:  # a view of Flask
+    try:
+        return html.escape(fetch(feed)), 200
+    except (peerage.ThrottledError, peerage.LoadTimeout, httpx.HTTPError):
+        return "Please try again soon", 503
