@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from . import joins, large_tenant, large_writes, other_writes
 from .figures import FILE, Figures, read
+from .shielding import rows as shielding
 from .shop import ORMS, VISITS
 from .verbs import LIMITS
 
@@ -83,6 +84,12 @@ FASTAPI = {
 }
 
 TABLES = {
+    "shielding": Table("shielding", beside("nginx", "Varnish"), shielding.lines()),
+    "shielding_headline": Table(
+        "",
+        beside("nginx", "Varnish"),
+        shielding.lines("cold_failures", "reload_at_once", "outage_requests", "ban_requests", "healthy_cached_time"),
+    ),
     "main_job": Table(
         "",
         beside("cachebox", "cachetools"),

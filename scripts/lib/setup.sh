@@ -210,6 +210,7 @@ needs_test()
     need "locales (a Redis that sorts in Danish)" locales has_locales
     need "nss_wrapper (a name with several addresses)" libnss-wrapper has_nss_wrapper
     need nginx nginx-light has_command nginx
+    need Varnish varnish has_command varnishd
     need ngircd ngircd has_command ngircd
     need irssi irssi has_command irssi
     need Chromium chromium has_chromium

@@ -45,6 +45,13 @@ def check_row(row):
     assert row["ratio"] == pytest.approx(ours / theirs), row
 
 
+def test_the_benchmark_shields_an_upstream_beside_both_proxies():
+    rows = rows_of("--only", "shielding_hang")
+    for name, count in ("at_once", 8), ("cached_failures", 0):
+        row = rows[f"shielding_hang_{name}"]
+        assert {"ours": row["ours"], **row["others"]} == dict.fromkeys(["ours", "nginx", "Varnish"], count)
+
+
 def test_the_benchmark_prints_the_rows_of_one_process():
     for needed in ("cachebox", "cachetools", "theine"):
         pytest.importorskip(needed)
