@@ -1,5 +1,6 @@
 /* Loads: which functions this process runs for others, and what came of each load. */
 #include "binding.h"
+#include "shell/client/owner_runs.h"
 
 #define ITEMS_MAX 256
 #define SOCKET_BYTES (32u << 10)      /* less than any socket buffers */
@@ -190,6 +191,24 @@ PyObject *loading_has_older(struct node_object *self, PyObject *load_id)
     struct native_node *native = PyErr_Occurred() ? NULL : node_native(self);
 
     return native ? PyBool_FromLong(peerage_has_older(native->p, id)) : NULL;
+}
+
+/* hides_failure(load_id) -> would a stored value hide a failure of this load from all callers? */
+PyObject *loading_hides_failure(struct node_object *self, PyObject *load_id)
+{
+    uint64_t id = PyLong_AsUnsignedLongLong(load_id);
+    struct native_node *native = PyErr_Occurred() ? NULL : node_native(self);
+
+    return native ? PyBool_FromLong(owner_runs_hides_failure(native->p, id)) : NULL;
+}
+
+/* size_pool(threads) -> how many threads should take loads now */
+PyObject *loading_size_pool(struct node_object *self, PyObject *threads)
+{
+    unsigned long count = PyLong_AsUnsignedLong(threads);
+    struct native_node *native = PyErr_Occurred() ? NULL : node_native(self);
+
+    return native ? PyLong_FromUnsignedLong(owner_runs_size_pool(native->p, (unsigned)count)) : NULL;
 }
 
 /* basis(load_id) -> bytes, which are empty if it is unknown */

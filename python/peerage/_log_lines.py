@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 import re
 import time
 import traceback
@@ -12,6 +13,7 @@ from ._interruptions import expected, ignoring
 
 # Matches the start of a frame's lines in a traceback, also within a group of exceptions.
 _FRAME = re.compile(r'[ |]*  File "')
+_PACKAGE = os.path.dirname(__file__) + os.sep
 
 REPEAT_S = 60.0
 TEXTS_MAX = 5  # the most texts for one class and place in REPEAT_S, since a text may name the client or message
@@ -39,7 +41,11 @@ class Repeats:
 
     def admit(self, error: BaseException) -> int | None:
         """Return how many of its class and place were left out before this exception, or None to leave it out."""
-        places = [(frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__)]
+        places = [
+            (frame.f_code.co_filename, line)
+            for frame, line in traceback.walk_tb(error.__traceback__)
+            if not frame.f_code.co_filename.startswith(_PACKAGE)  # one failure may reach the log by several ways
+        ]
         kind = (type(error).__qualname__, *places)
         now = time.monotonic()
         if kind not in self._kinds and not self._make_room(now):

@@ -81,8 +81,25 @@ class Registry:
     def serve(self, load: Load, is_task: bool = False) -> Any:
         """Run the call that another node asks for, or start it as a task and return that. If the call can't be made,
         the load fails."""
+        name = "a function with at_owner=True"
         try:
-            job = self._functions[load.loader.removesuffix(b"=")].job_of(load, is_task)
+            function = self._functions[load.loader.removesuffix(b"=")]
+            name = function.terms.function_name
+            job = function.job_of(load, is_task)
         except Exception as error:
-            return self._node.fail(load.load_id, errors.encode(error), error, 0)
+            return fail_before_run(self._node, load, name, error)
         return job()
+
+
+def log_if_hidden(node: Node, load_id: int, function_name: str, error: BaseException) -> None:
+    """Log the failure of a load that has no caller of its own, if a stored result hides it. Call it before `fail`."""
+    if node.hides_failure(load_id):
+        errors.log_hidden(function_name, error)
+
+
+def fail_before_run(node: Node, load: Load, function_name: str, error: BaseException) -> None:
+    """End a load whose function could not be called, or its callers would wait in vain."""
+    try:
+        log_if_hidden(node, load.load_id, function_name, error)
+    finally:
+        node.fail(load.load_id, errors.encode(error), error, 0)

@@ -1,6 +1,6 @@
 """The Python threads of a started node. One writes the log lines, calls the callbacks and frees what
 has expired. The others run plain functions that other nodes asked for; there are as many of them as
-loads need, up to a limit. Native threads never call Python."""
+loads need, up to a limit (native/core/cache/loaders.c). Native threads never call Python."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Threads:
         with self._lock:
             self._started[:] = [t for t in self._started if t.is_alive()]
             loaders = sum(t.name == "peerage-loader" for t in self._started)
-            if self._started and loaders < self._loaders_max:
+            if self._started and loaders < self._node.size_pool(self._loaders_max):
                 self._add("loader", _load, self._run_load)
 
     def _each_second(self) -> None:

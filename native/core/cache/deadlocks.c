@@ -139,7 +139,7 @@ static void load_apart(struct cache *s, const struct flight *f, struct waiter *w
 
     if (!apart)
         return;         /* tried again with the next WORKING */
-    flight_detach(s->flights, apart);
+    flight_detach(apart);
     list_remove(&w->link);
     join(s, apart, w, now_ms, fx);
     load_by_waiter(s, apart, w, now_ms, fx);

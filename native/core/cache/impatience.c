@@ -45,7 +45,7 @@ static void load_apart(struct cache *s, const struct flight *held, struct waiter
         return;
     }
     if (attached)
-        flight_detach(s->flights, attached);
+        flight_detach(attached);
     struct message ask = {.key = held->key, .channel = held->channel, .loader = held->loader, .ttl_ms = held->ttl_ms,
                           .stale_ms = held->stale_ms, .load_timeout_ms = held->load_timeout_ms};
     struct flight *f = begin_flight(s, FLIGHT_ASKS, &ask, now_ms);

@@ -60,18 +60,16 @@ void permit(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms
         m.flags |= MESSAGE_HEDGE;
     else if (f->takeover != TAKEOVER_NONE)
         m.flags |= MESSAGE_TAKEN_OVER;
-    list_remove(&f->queue);
+    if (f->reliefs)
+        m.flags |= MESSAGE_RELIEF;
+    cache_begin_run(s, f, now_ms);
     f->state = FLIGHT_PERMITTED;
-    f->registered = false;
     f->holder = w;
     w->leads = true;
     memset(&f->holder_addr, 0, sizeof f->holder_addr);
     locate_holder(s, f);
-    f->mark_id = cache_last_mark(s);
-    f->until_ms = now_ms + load_timeout_of(s, f);
     w->accepted = true;
     w->until_ms = NEVER_MS;
-    due_by(s, f->until_ms);
     s->stats.permits_granted++;
     effects_answer(fx, w->conn_id, &m, NULL);
     accept_all(s, f, MESSAGE_ACCEPTED, now_ms, fx);
@@ -81,7 +79,8 @@ void permit(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms
  * registered loader could: the value goes back over the caller's connection, which no other thread
  * may use while the caller waits. SECOND: a function has failed already, so the next failure goes to
  * everybody. STALE: others get a stale value meanwhile. So those who wait here ask again, and get it
- * too. After HEDGE they ask again as well, so that none of them takes this run over. */
+ * too. After HEDGE they ask again as well, so that none of them takes this run over. After RELIEF they
+ * do so because the late run may still end first. */
 bool cache_permitted(struct cache *s, uint64_t load_id, unsigned flags, struct waiter *w,
                      uint64_t now_ms, struct effects *fx)
 {
@@ -100,13 +99,15 @@ bool cache_permitted(struct cache *s, uint64_t load_id, unsigned flags, struct w
     f->owner_has_stale = flags & MESSAGE_STALE;
     f->failed = flags & MESSAGE_SECOND;
     if (flags & (MESSAGE_STALE | MESSAGE_HEDGE)) {
-        flight_detach(s->flights, f);
+        flight_detach(f);
         FOREACH_WAITER(f, other) {
             if (other != w)
                 complete(s, other, &again, now_ms, fx);
         }
     }
     load_by_waiter(s, f, w, now_ms, fx);
+    if (flags & MESSAGE_RELIEF)
+        late_runs_leave_to_owner(s, f, now_ms, fx);
     if (flags & MESSAGE_TAKEN_OVER)
         takeover_report(s, f, now_ms, fx);
     return true;
@@ -137,12 +138,13 @@ void permit_frame(struct cache *s, struct waiter *w, const struct message *m, st
             return;
         }
     } else if (m->kind == MESSAGE_RAISED && value) {
+        struct failure failure = {.error = value, .negative_ttl_ms = m->ttl_ms, .is_relieved = f->holder != w};
         forget_remote(s, w);
         f->failed |= (m->flags & MESSAGE_SECOND) != 0;
         f->is_expected = m->flags & MESSAGE_EXPECTED;
         f->error_stamp = m->stamp;
         f->error_tags = message_tags(m);
-        fail_flight(s, f, value, m->ttl_ms, now_ms, fx);
+        fail_flight(s, f, failure, now_ms, fx);
         return;
     }
     bool is_last = f->holder == w;

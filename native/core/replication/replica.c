@@ -96,7 +96,7 @@ void page_put_replica(struct page *p, const struct replica *e, uint64_t now_ms)
     put_span(&w, e->receipts);
     if (e->has_value) {
         put_u8(&w, item->value_type);
-        put_u64(&w, left_ms(item->expires_ms, now_ms));
+        put_u64(&w, item->is_prolonged ? 0 : left_ms(item->expires_ms, now_ms));    /* or it would arrive as fresh */
         put_u64(&w, left_ms(item->stale_until_ms, now_ms));
         put_u64(&w, item->tags.mark_id);
         put_u8(&w, item->tags.count);

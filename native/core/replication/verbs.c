@@ -109,6 +109,7 @@ void verb_apply(const struct write_command *c, const struct replica *given, stru
 
     assert(verb_is_atomic(c->verb));
     *out = (struct verb_result){.said = WRITE_NO, .derived = state->has_value};
+    state->item.is_prolonged = false;
     if (state->has_value)
         shortened_undo(&state->item);
     if (stores && given->has_value) {

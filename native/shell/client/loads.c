@@ -10,6 +10,7 @@
 #include "core/protocol/seal.h"
 #include "core/replication/outside_clock.h"
 #include "shell/client/client.h"
+#include "shell/client/owner_runs.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
@@ -81,7 +82,7 @@ int peerage_wait_for_load(peerage *p, uint32_t timeout_ms)
     if (shell_is_foreign(p))
         return ERR_FORKED;
     pthread_mutex_lock(&p->lock);
-    while (!p->closed && in_time && p->takes_owed == 0 && !cache_loads_wait(node_cache(p->node))) {
+    while (!p->closed && in_time && p->takes_owed == 0 && !cache_loads_wait(node_cache(p->node), clock_now_ms())) {
         p->takers_parked++;
         in_time = wait_until(&p->take, &p->lock, until_ms);
         p->takers_parked--;
@@ -91,6 +92,27 @@ int peerage_wait_for_load(peerage *p, uint32_t timeout_ms)
     int rc = p->closed ? ERR_CLOSED : in_time;
     pthread_mutex_unlock(&p->lock);
     return rc;
+}
+
+unsigned owner_runs_size_pool(peerage *p, unsigned pool_threads)
+{
+    if (shell_is_foreign(p))
+        return 0;
+    pthread_mutex_lock(&p->lock);
+    cache_set_pool(node_cache(p->node), pool_threads);
+    unsigned threads = cache_threads_wanted(node_cache(p->node), clock_now_ms());
+    pthread_mutex_unlock(&p->lock);
+    return threads;
+}
+
+bool owner_runs_hides_failure(peerage *p, uint64_t load_id)
+{
+    if (shell_is_foreign(p))
+        return false;
+    pthread_mutex_lock(&p->lock);
+    bool hides = cache_hides_failure(node_cache(p->node), load_id, clock_now_ms());
+    pthread_mutex_unlock(&p->lock);
+    return hides;
 }
 
 int peerage_register(peerage *p, const void *loader, size_t bytes, int is_async, uint32_t early_ms)

@@ -14,6 +14,8 @@ from .._changes import Item, Place
 from .._native import ERROR_TYPE, PASS_TYPE, PLAIN_TYPE, USES_TYPE_AT, Collector, Node
 from ..terms import FOREVER_MS
 
+EXPIRED_MS = 1  # the ttl if a used result has expired during the run, so that only the stale time is left
+
 
 class Header(NamedTuple):
     """Holds the encoded names that a run has used (native/core/store/uses.h).
@@ -24,8 +26,10 @@ class Header(NamedTuple):
     names: bytes = b""
     ttl_ms: int | None = None  # the shortest ttl that is left of any result that the run has used
 
-    def limit(self, ttl_ms: int) -> int:
+    def limit(self, ttl_ms: int, stale_ms: int = 0) -> int:
         """Return a result's ttl, shortened so that it outlives no result that it has used."""
+        if self.ttl_ms == EXPIRED_MS and not stale_ms:
+            return 0
         if self.ttl_ms is not None and (self.ttl_ms < ttl_ms or ttl_ms == FOREVER_MS):
             return self.ttl_ms - (self.ttl_ms == FOREVER_MS)
         return ttl_ms
@@ -35,7 +39,7 @@ class Header(NamedTuple):
         if item.value_type == PASS_TYPE or not self.names:
             return item
         content = self._before(item.value_type, item.content)
-        return item._replace(value_type=PLAIN_TYPE, content=content, ttl_ms=self.limit(item.ttl_ms))
+        return item._replace(value_type=PLAIN_TYPE, content=content, ttl_ms=self.limit(item.ttl_ms, item.stale_ms))
 
     def wrap_error(self, encoded: bytes, ttl_ms: int) -> tuple[bytes, int]:
         """Return an encoded exception with the header in front, and how long it may be kept."""

@@ -1,0 +1,90 @@
+"""Runs a plain function with `at_owner=True` beside its caller, so that the caller can leave after its `timeout`.
+
+A caller gets such a load if no loader thread has taken it in time. The upstream may hang, so a node has at most as many
+spare threads as loader threads, and one more for each function that has none. Further callers wait for one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+import time
+from collections.abc import Callable
+
+from .. import greenlets
+from .._native import Hit, LoadTimeout
+from ..node import Node
+from ..terms import Terms
+
+TOO_LATE = "the function has not ended within timeout=; it goes on, so try again later"
+NO_THREAD = "no thread was free for the function within timeout=; find out what is slow, or raise PEER_LOAD_THREADS"
+POLL_S = 0.01
+
+_runs: list[SpareRun] = []  # those that have a thread, in their order
+os.register_at_fork(after_in_child=_runs.clear)
+
+
+class SpareRun:
+    """One run on a spare thread, or in a greenlet under gevent."""
+
+    def __init__(self, node: Node, terms: Terms, job: Callable[[], Hit], timeout_s: float) -> None:
+        self._node = node
+        self._terms = terms
+        self._job = job
+        self._deadline = time.monotonic() + timeout_s
+        self._ended = greenlets.Wakeup()
+        self._outcomes: list[Hit | BaseException] = []
+
+    def start(self) -> bool:
+        """Start the run as soon as it can have a thread. Raises LoadTimeout if the time is over first. Returns False
+        if the process can start no thread."""
+        if greenlets.are_used() and greenlets.in_main_hub():
+            sys.modules["gevent"].spawn(self._run)
+            return True
+        try:
+            while not self._try_to_start():
+                self._release()
+                if time.monotonic() >= self._deadline:
+                    raise LoadTimeout(NO_THREAD)
+                time.sleep(POLL_S)
+        except BaseException as error:
+            self._release()
+            if type(error) is RuntimeError:
+                return False
+            raise
+        return True
+
+    def result(self) -> Hit:
+        """Wait for the run's result or exception. Raises LoadTimeout if the time is over first."""
+        if not self._ended.wait(self._deadline - time.monotonic()):
+            raise LoadTimeout(TOO_LATE)
+        outcome = self._outcomes.pop()
+        if isinstance(outcome, BaseException):
+            try:
+                raise outcome
+            finally:
+                del outcome  # or the exception and this frame would keep each other
+        return outcome
+
+    def _try_to_start(self) -> bool:
+        _runs.append(self)  # before the count, so that two callers can't both take the last thread
+        runs = list(_runs)
+        earlier = [run._terms for run in runs[: runs.index(self)] if run._node is self._node]
+        if len(earlier) >= self._node.settings["load_threads"] and self._terms in earlier:
+            return False
+        greenlets.start_thread("spare", self._run)
+        return True
+
+    def _run(self) -> None:
+        try:
+            self._outcomes.append(self._job())
+        except BaseException as error:
+            self._outcomes.append(error)
+        finally:
+            self._release()
+            self._ended.set()
+
+    def _release(self) -> None:
+        with contextlib.suppress(ValueError):
+            _runs.remove(self)
