@@ -19,6 +19,7 @@ from rig.workers import until_waiting
 from peerage import _native, errors
 from peerage._exceptions import bodies
 
+FAILURES = ["status", "redirect", "compressed", "chunked", "unsized", "timeout", "refused", "closed", "half", "tls"]
 STREAMS = ["urllib", "requests-stream"]
 COMMON = ["httpx", "requests", "aiohttp", *STREAMS]
 CLIENTS = [*COMMON, *(pytest.param(name, marks=pytest.mark.slow) for name in ("httpx2", "openai"))]
@@ -50,7 +51,7 @@ def crossed(error):
 
 @pytest.mark.parametrize("client", CLIENTS)
 def test_an_error_crosses_without_credentials(client, upstream, patient):
-    for failure in "status", "redirect", "compressed", "chunked", "unsized", "timeout", "refused", "closed", "tls":
+    for failure in FAILURES:
         error = raised(fetch, client, upstream.url(failure))
         text = str(error)
         encoded = errors.encode(error)

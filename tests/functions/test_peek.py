@@ -8,7 +8,7 @@ import sys
 import time
 
 import pytest
-from rig import until
+from rig import output_of, until
 from rig.workers import loads_held
 
 import peerage
@@ -157,6 +157,39 @@ def test_a_dependent_result_depends_on_what_it_has_peeked_at(cache):
     inner.invalidate()
     assert outer.peek() is None
     assert outer() is None
+
+
+WITH_ROWS = """
+import peerage, sqlalchemy
+from sqlalchemy import orm
+
+class User(orm.declarative_base()):
+    __tablename__ = "user"
+    id = sqlalchemy.Column(sqlalchemy.Integer, primary_key=True)
+
+@peerage.cache(transactions=True).cached(name="find", pickle=True, session="db")
+def find(db, pk):
+    return db.get(User, pk)
+
+engine = sqlalchemy.create_engine("sqlite:///users.db")
+User.metadata.create_all(engine)
+sessions = orm.sessionmaker(engine)
+with sessions.begin() as db:
+    db.add(User(id=1))
+with sessions() as db:
+    find(db, 1)
+with sessions.begin() as db:
+    user = find.peek(db, 1).value
+    print(user in db)
+    db.delete(user)
+    db.flush()
+    find.invalidate(db, 1)
+    print(find.peek(db, 1))
+"""
+
+
+def test_rows_join_the_session_and_a_transaction_sees_its_invalidation(tmp_path):
+    assert output_of("-c", WITH_ROWS, cwd=tmp_path).split() == ["True", "None"]
 
 
 @pytest.mark.parametrize("function", ["renewed", "aging"])

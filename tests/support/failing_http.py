@@ -54,6 +54,9 @@ class Handler(BaseHTTPRequestHandler):
     def answer_closed(self):
         pass
 
+    def answer_half(self):
+        self.wfile.write(f"HTTP/1.1 429 No\r\nSet-Cookie: id={SECRET}\r\nRetry-After: 7\r\nX-Latin: e\r\n".encode())
+
     def answer_compressed(self):
         self.whole(gzip.compress(BODY), Content_Encoding="gzip")
 

@@ -66,6 +66,8 @@ ADAPTERS = [
     Adapter("aiohttp.RequestInfo", _request_fields, _request),
     Adapter("aiohttp.ClientResponse", _response_fields, _response),
     Adapter("aiohttp.client_reqrep.ConnectionKey", _address_fields, _address),
+    # If the connection ends within the headers, the error has them in place of its usual message.
+    Adapter("aiohttp.http_parser.RawResponseMessage", lambda *_: {}, lambda *_: "Server disconnected"),
     Adapter("yarl.URL", lambda url, _: {"text": str(url)}, lambda cls, fields: cls(fields["text"], encoded=True)),
     Adapter(
         "multidict.CIMultiDictProxy",
