@@ -72,6 +72,9 @@ class Feed:
         self._plan = plan
         self._recorder = recorder
         cache = peers.cache("tenants", vary=tenant.get) if function.has_tenants else peers.cache()
+        self._throttle: Any = contextlib.nullcontext()
+        if function.is_throttled and hasattr(peers, "throttle"):  # earlier releases have none
+            self._throttle = peers.throttle(function.name, concurrency=3, rate="10/s", wait=0.3)
         self._inner: Any = None
         if function.inner_ttl:
             self._inner = cache.cached(name=f"inner_{function.name}", version=1, ttl=function.inner_ttl)(
@@ -104,14 +107,15 @@ class Feed:
     def _body(self) -> Callable[[Any], Any]:
         def fetch(wanted: Any) -> Any:
             expiries = [self._inner(item) for item in self._items(wanted) if self._inner]
-            with self._running(wanted, expiries) as (run, fate):
+            with self._running(wanted, expiries) as (run, fate), self._throttle:
                 time.sleep(fate.seconds)
             return self._deliver(run)
 
         async def afetch(wanted: Any) -> Any:
             expiries = [await self._inner(item) for item in self._items(wanted) if self._inner]
             with self._running(wanted, expiries) as (run, fate):
-                await asyncio.sleep(fate.seconds)
+                async with self._throttle:
+                    await asyncio.sleep(fate.seconds)
             return self._deliver(run)
 
         body = afetch if self.function.is_async else fetch
@@ -138,6 +142,11 @@ class Feed:
         try:
             yield run, fate
             run.outcome = fate.outcome
+        except peerage.Error as refusal:
+            run.outcome = "error"
+            run.is_refused = True
+            vars(refusal)["run"] = run.name
+            raise
         except BaseException:
             run.outcome = "lost"
             raise
@@ -206,7 +215,7 @@ class Feed:
             call.ended = recorder.now()
 
     def _note_error(self, call: Call, error: Exception) -> None:
-        if isinstance(error, UpstreamError):
+        if hasattr(error, "run"):
             call.outcome = "error"
             call.run = error.run
         elif isinstance(error, peerage.LoadTimeout):
@@ -219,7 +228,9 @@ class Feed:
             call.outcome = "result"
             if call.verb == "invalidate":
                 call.outcome = "lost" if answer.unreached else "done"
-            elif call.verb == "lookup":
+            elif call.verb == "peek" and answer is None:
+                call.outcome = "miss"
+            elif call.verb in ("lookup", "peek"):
                 call.run = answer.value
                 call.stale = answer.stale
                 call.ttl_ms = answer.ttl_ms

@@ -24,6 +24,7 @@ class Function:
     is_async: bool = False
     takes_list: bool = False
     has_tenants: bool = False
+    is_throttled: bool = False
 
 
 class Key(NamedTuple):
@@ -56,6 +57,7 @@ class Run(Event):
     """One execution of a function. It ends as "result", "error", "expected" or "unkept", which is `Loaded(ttl=0)`."""
 
     call: str = ""  # the call in whose context it has run
+    is_refused: bool = False  # its error is that of its throttle
     inner_expiry: float = math.inf  # the result that it has used expires no earlier
 
 

@@ -99,6 +99,7 @@ class Plan:
             is_async=self._has_tasks and self._chance(0.5),
             takes_list=not at_owner and self._chance(0.3),
             has_tenants=self._chance(0.3),
+            is_throttled=self._chance(0.25) and not self._fleet.has_older_worker,
         )
 
     def _draw_fate(self, function: Function) -> Fate:
@@ -135,7 +136,7 @@ class Plan:
 
     def _add_reads(self, function: Function, key: Key, workers: range) -> None:
         choice = self._random.choice
-        verbs = ["call"] if function.takes_list else ["call", "lookup"]
+        verbs = ["call"] if function.takes_list else ["call", "call", "lookup", "lookup", "lookup", "peek"]
         at = self._random.uniform(0, 0.5)
         while at < SECONDS:
             keys = [key]

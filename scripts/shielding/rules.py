@@ -181,9 +181,12 @@ def flags(key: Timeline) -> Cases:
 
 
 def waiting(key: Timeline) -> Cases:
+    after = key.history.after
+    for call in key.calls:
+        if call.verb == "peek" and min(call.ended, key.history.ended) > after(call.began):
+            yield Breach(call, "waited, which a peek never does", call.began, after(call.began))
     if not key.function.timeout:
         return
-    after = key.history.after
     for call in key.reads + key.refreshes:
         due = after(call.began) + key.function.timeout
         for run in key.own_runs[call.name]:
@@ -242,7 +245,8 @@ def recovery(key: Timeline) -> Cases:
         concurrent = [
             other for other in key.calls if other.worker == call.worker and other.overlaps(moment, call.ended)
         ]
-        if call.ended > until or not any(other.run != call.run and other.began >= since for other in concurrent):
+        fetching = [other for other in concurrent if other.run != call.run or other.verb == "peek"]
+        if call.ended > until or not any(other.began >= since for other in fetching):
             yield Breach(call, f"had no fresh result at {moment:.3f}, and no run was started", since, until)
 
 
@@ -284,8 +288,9 @@ def hidden_failures(key: Timeline) -> Cases:
         stored = key.stored(run.began, due)
         if not ((caller and caller.outcome == "result") or (stored and stored.usable_until > due)):
             continue
+        error = "ThrottledError" if run.is_refused else "OutageError"
         lines = [
-            line for line in history.log if key.function.name in line.text.partition("\n")[0] and "Outage" in line.text
+            line for line in history.log if key.function.name in line.text.partition("\n")[0] and error in line.text
         ]
         if not lines:
             yield Breach(run, "failed behind a stored result, and nothing was logged", run.began, due, run)

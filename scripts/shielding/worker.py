@@ -82,6 +82,8 @@ class Commands:
                 continue
             time.sleep(max(visit.at - recorder.now(), 0))
             feed = self._feeds[visit.keys[0].function]
+            if visit.verb == "peek" and not hasattr(feed.cached, "peek"):  # earlier releases have none
+                continue
             if feed.function.is_async:
                 self._tasks.append(asyncio.run_coroutine_threadsafe(feed.avisit(visit), self._loop))
             else:
