@@ -47,11 +47,11 @@ peers = peerage.get_peers()
 ```"""
 # These come first, because applications work with them. The rest is in alphabetical order.
 FIRST = (
-    peerage.Cache, peerage.Options, peerage.Peers, peerage.Counter, peerage.Bus, peerage.Presence, peerage.Holder,
+    peerage.Cache, peerage.Options, peerage.Peers, peerage.Throttle, peerage.Counter, peerage.Bus, peerage.Presence, peerage.Holder,
     peerage.Here, peerage.Lease, peerage.Held, peerage.Once, peerage.Owned)  # fmt: skip
 METHODS = {**dict.fromkeys((*FIRST, peerage.Upstream), ()), peerage.Subscription: ("close",)}      # (): all
 # These functions of the module call the method of `Peers` that has their name. Its docstring stands at the function.
-SHORTCUTS = ("bus", "cache", "counter", "cron", "every", "lease", "once", "owned", "presence")
+SHORTCUTS = ("bus", "cache", "counter", "cron", "every", "lease", "once", "owned", "presence", "throttle")
 METHODS[peerage.Peers] = tuple(name for name in vars(peerage.Peers) if name not in SHORTCUTS)
 CONSTRUCTED = (peerage.Peers, peerage.Tls, peerage.Loaded)       # by the application itself
 MODULES = {
@@ -76,7 +76,7 @@ GUIDES = {
 }
 # A guide has the same example as the docstrings of these, so the reference links to it in place of theirs.
 EXAMPLES = {
-    peerage.Counter: "COUNTERS.md", peerage.Bus: "MESSAGES.md#publish-and-subscribe",
+    peerage.Throttle: "THROTTLES.md", peerage.Counter: "COUNTERS.md", peerage.Bus: "MESSAGES.md#publish-and-subscribe",
     peerage.Presence: "MESSAGES.md#presence", peerage.Lease: "RECIPES.md#a-leader", peerage.Once: "LEASES.md#codes",
     peerage.Owned: "OWNED.md#game-rooms", peerage.Peers.cron: "SCHEDULES.md", peerage.Peers.every: "SCHEDULES.md",
     peerage.Cache: "WRITES.md", peerage.Cache.cached: "KEYS.md#ignoring-arguments", peerage.Cache.cached_many: "LISTS.md",
@@ -191,7 +191,7 @@ GROUPS = {
 
 # These count steps of the engine, and call for no action of an operator. So they stand among the developers' pages.
 OF_THE_ENGINE = re.compile("|".join((
-    "flights|rebalancing|tombstones|counter_keys|connections_(idle|accepted|cut|broken|refused_full)",
+    "flights|rebalancing|tombstones|counter_keys|throttles_calls|connections_(idle|accepted|cut|broken|refused_full)",
     "(hits|misses|adds)_window|loads_finished|asks_by_.*|calls|served_(hits|misses|loads|not_me)",
     "permits_.*|peeks.*|pushes.*|handoff_pages|stored_refused|evicted_copies|deletes_applied|entries_repaired",
     "journal_(recoveries|compactions)|joins_challenged|gossip_refused|updates_refused",

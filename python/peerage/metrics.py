@@ -36,6 +36,7 @@ from .help_texts import GAUGES, TEXTS
 from .leases import _schedule_status
 from .processes import _unreachable
 from .processes._told_stats import read as read
+from .throttles import _status as throttle_status
 
 if TYPE_CHECKING:
     from .peers import Peers
@@ -72,7 +73,8 @@ def families(peers: Peers) -> list[Family]:
             family = Family(f"peerage_{name}", kind, TEXTS[name], [])
             found.setdefault(name, family).samples.append((port, numbers[name]))
     return [up, info, *(found[name] for name in sorted(found)), *_schedule_families(peers), *_function_families(peers),
-            *_poll_families(peers), *_unreachable_families(peers, found), *_old_families(found, up)]
+            *_poll_families(peers), *_unreachable_families(peers, found), *_throttle_families(peers, found),
+            *_old_families(found, up)]
 
 
 def _old_families(found: dict[str, Family], up: Family) -> Iterator[Family]:
@@ -97,6 +99,19 @@ def _schedule_families(peers: Peers) -> Iterator[Family]:
     for name, (meaning, value) in _schedule_status.METRICS.items():
         if samples := [({"schedule": row["name"]}, float(value(row))) for row in rows if value(row) is not None]:
             yield Family(f"peerage_schedule_{name}", "gauge", meaning, samples)
+
+
+def _throttle_families(peers: Peers, found: dict[str, Family]) -> Iterator[Family]:
+    """Yield the metrics of each throttle, if a worker of this host has any."""
+    if not any(count for _, count in found["throttles_names"].samples):
+        return
+    (own, _), *others = greenlets.run_blocking(peers._node.native.inquire, "throttles", b"", False)
+    reports = []
+    for address, said in [(own, peers._node.answer("throttles")), *others]:
+        port = {"port": address.rpartition(":")[2]} if address else {}
+        reports += [({**port, "throttle": row["name"]}, row) for row in json.loads(said or b"[]")]
+    for name, (kind, meaning) in throttle_status.METRICS.items():
+        yield Family(f"peerage_throttle_{name}", kind, meaning, [(labels, float(row[name])) for labels, row in reports])
 
 
 def _poll_families(peers: Peers) -> Iterator[Family]:

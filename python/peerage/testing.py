@@ -31,7 +31,7 @@ MEET_S = 20.0
 
 def clean() -> None:
     """Call it before each test. Every `Peers` of this process gets the default settings, whatever the environment
-    says: it is alone, with empty caches and counters. Decorated functions stay. It forgets each `done`, and tests
+    says: it is alone, with empty caches, counters and throttles. Decorated functions stay. It forgets each `done`, and tests
     that run in parallel share no leases. It cancels a background refresh, or waits up to five seconds for one on a thread.
     For `tables=True`, each open transaction of SQLAlchemy then counts for all callers, because a fixture may share one."""
     if not _made:
@@ -42,7 +42,7 @@ def clean() -> None:
 
 
 def advance(by: Seconds) -> None:
-    """Move the clock of this process forward, for all caches and counters: `advance("10m")`. There is no way
+    """Move the clock of this process forward, for all caches, counters and throttles: `advance("10m")`. There is no way
     back. Other processes and Redis keep their time, so use it without them."""
     # A hit reads a clock that may be some ms behind the one that its ttl was counted from.
     _native.advance_clock(to_ttl_ms(checks.duration("by", by)) + 10)

@@ -124,6 +124,7 @@ class Top(App[None]):
     #pair.wide { layout: horizontal; }
     #pair.wide DataTable { width: 1fr; max-height: 30vh; }
     #pair.wide #functions { width: 1.3fr; }
+    #throttles { display: none; max-height: 20%; margin-top: 1; }
     #usage { max-height: 25%; margin-top: 1; }
     #selected { dock: bottom; height: auto; max-height: 30%; margin-bottom: 1; padding: 0 1; background: $surface; }
     #events { height: 1fr; min-height: 4; padding: 1; color: $text-muted; }
@@ -149,6 +150,11 @@ class Top(App[None]):
             "From cache": lambda row: part(row.get("hits"), row.get("requests")),
             "Runs/s": lambda row: rate(row.get("runs")), "Memory": lambda row: mib(row.get("cache_bytes")),
         }, optional=("Up for", "Process", "Memory"))  # fmt: skip
+        yield Table("throttles", lambda row: str(row["name"]), {
+            "Throttle": lambda row: str(row["name"]), "State": lambda row: str(row["says"]),
+            "Running": lambda row: f"{row['running']:,}", "Waiting": lambda row: f"{row['waiting']:,}",
+            "Entered": lambda row: f"{row['entered']:,}", "Refused": lambda row: f"{row['refused']:,}",
+        }, optional=("Entered",))
         with Container(id="pair"):
             yield Table("functions", lambda row: f"{row['cache']}\0{row['name']}", {
                 "Function": lambda row: str(row["name"]), "Takes": lambda row: duration(max(row["mean"], row["oldest"])),
@@ -182,6 +188,8 @@ class Top(App[None]):
 
     def on_data_table_row_selected(self, event: DataTable.RowSelected) -> None:
         """Enter shows the history of that row, and of all workers if pressed again."""
+        if event.data_table.id == "throttles":      # they have no history
+            return
         name = str(event.row_key.value)
         cache, _, function = name.partition("\0")
         if event.data_table.id == "usage":
@@ -229,6 +237,9 @@ class Top(App[None]):
         self.query_one(Sparkline).data = [
             step["requests"] / history["step_s"] if step else 0.0 for _, step in history["steps"]]
         self.query_one("#workers", Table).show(found["members"])
+        throttles = self.query_one("#throttles", Table)
+        throttles.show(found.get("throttles", ()))
+        throttles.display = bool(throttles.shown)
         self.query_one("#functions", Table).show(found["functions"])
         self.query_one("#caches", Table).show(found["caches"])
         self.query_one("#usage", Table).show(found["usage"])

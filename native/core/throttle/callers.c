@@ -4,6 +4,15 @@
 /* A caller that is late more often enters all the same, or a lagging event loop would never get a turn. */
 #define LATE_CLAIMS_MAX 2u
 
+/* Return whether this node has left the name to the workers that stay. */
+static bool is_closed(const struct throttles *t, struct throttle_gate *g)
+{
+    if (!g || !t->is_closing || !t->has_other_workers)
+        return false;
+    g->was_used_at_close |= t->members != NULL;
+    return g->was_used_at_close;
+}
+
 struct throttle_ticket *throttles_enter(struct throttles *t, const struct throttle_request *request, uint64_t now_ms,
                                         struct effects *fx)
 {
@@ -18,7 +27,9 @@ struct throttle_ticket *throttles_enter(struct throttles *t, const struct thrott
     struct throttle_ticket *ticket = ticket_new(t, NULL, &want);
     if (ticket && ticket->gate)
         gates_show(t, ticket->gate);
-    if (ticket)
+    if (ticket && is_closed(t, ticket->gate))
+        ticket_refuse(t, ticket, THROTTLE_CLOSED, t->now_ms);
+    else if (ticket)
         admission_request(t, ticket);
     throttles_end_event(t);
     return ticket;

@@ -22,6 +22,7 @@ struct throttle_gate {
     uint32_t tickets;           /* that point to it */
     uint32_t slots;             /* the tickets among them that are GRANTED or RUNNING */
     bool is_paused, is_open;    /* as the log and the statistics have it */
+    bool was_used_at_close;     /* then its callers go on, and must not add a share to what the other workers use */
     uint8_t name_bytes;
     uint8_t name[];
 };
@@ -94,6 +95,7 @@ struct throttles {
     const struct member_list *members;
     uint64_t members_digest;
     uint32_t workers;           /* in the last list that had this node; at least 1 */
+    bool has_other_workers;     /* in that list */
 
     struct map gates, tickets;
     struct list changed;        /* gates to look at when the present event ends */

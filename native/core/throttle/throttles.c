@@ -155,12 +155,15 @@ static void count_members(struct throttles *t)
     uint32_t workers = 0;
 
     t->members_digest = 0;
+    t->has_other_workers = false;
     for (unsigned i = 0; i < t->members->count; i++) {
         const struct listed_member *m = &t->members->members[i];
         if (!m->observer)
             t->members_digest += m->node_id * (1u + 2u * m->joining + 4u * m->draining + 8u * m->guest);
-        if (!m->observer && (!m->guest || m->candidate))
+        if (!m->observer && (!m->guest || m->candidate)) {
             workers++;
+            t->has_other_workers |= !m->self;
+        }
     }
     t->workers = workers ? workers : 1;
 }
@@ -185,6 +188,8 @@ static void refuse_own_waiters(struct throttles *t)
 {
     LIST_FOREACH(&t->tickets.all, l) {
         struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
+        if (ticket->gate)
+            ticket->gate->was_used_at_close = true;
         if (ticket->state != TICKET_WAITING)
             continue;
         reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash});

@@ -55,6 +55,7 @@ static void set_state(struct throttles *t, struct throttle_ticket *ticket, enum 
 
     g->slots = g->slots - has_slot(ticket->state) + has_slot(state);
     if (!ticket->partner) {
+        g->was_used_at_close |= t->members && t->members->phase == PHASE_DRAINING;
         count_move(&g->counts, ticket->state, state);
         count_move(&t->stats.counts, ticket->state, state);
         alarms_set(&t->ticket_alarms, &ticket->alarm, state == TICKET_WAITING ? ticket->until_ms : ALARM_NEVER);

@@ -3,6 +3,7 @@
 import { Chart } from "./charts.js";
 import { bytes, clock, count, duration, part, rate, text } from "./say.js";
 import { showSchedules } from "./schedules.js";
+import { showThrottles } from "./throttles.js";
 import { showUncached } from "./uncached.js";
 import { Table, isRead, make, write, writeLines } from "./table.js";
 
@@ -286,6 +287,7 @@ function show(seen) {
   functions.update(seen.functions);
   caches.update(seen.caches);
   showSchedules(seen);
+  showThrottles(seen);
   showUncached(seen);
   usage?.showUsage(seen);
   write(find("#crash"), seen.crash);

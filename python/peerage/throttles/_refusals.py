@@ -15,16 +15,14 @@ _REASONS = {
     4: ("paused", "it is paused"),
     5: ("breaker", "its circuit breaker is open, after too many failures in a row"),
     6: ("full", NO_ROOM),
-    7: ("closed", "this worker has shut down while the caller waited"),
+    7: ("closed", "this worker has shut down while the throttle was in use"),
 }
 
 
 class ThrottledError(Error):
     """A throttle has refused a caller, so the block has not run.
 
-    - `name`: the throttle's name.
-    - `reason`: "concurrency", "rate", "paused" or "breaker"; rarely "full" or "closed".
-    - `retry_after`: the seconds after which a new attempt may succeed. It is 1 if that is unknown, as for a slot."""
+    It has the throttle's `name`, a `reason` such as "rate", and `retry_after` in seconds (docs/THROTTLES.md)."""
 
     __module__ = "peerage"  # so a worker can rebuild it without having imported this module
 
