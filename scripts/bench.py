@@ -32,7 +32,7 @@ from benching import (
     joins, journal, kept, large_tenant,
     large_writes, leases, local, lock, misses, net_gain, other_writes, owner, page_hits, page_requests,
     patterns, pieces, redis_load, relays, repair, restarts, row_arguments, sessions, shop, tables, transactions,
-    verbs, watched_tables,
+    throttle_entry, verbs, watched_tables,
 )  # fmt: skip
 from benching.measure import Row, Size
 from benching.rivals import Missing
@@ -67,6 +67,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     **{f"neighbour_reads_{workers}": partial(verbs.neighbour_reads, workers=workers) for workers in (4, 40)},
     **{f"shielding_{name}": partial(shielding, scenario=name) for name in SHOWN},
     "django_application": django_application.django_application,
+    "throttle_entry": throttle_entry.throttle_entry,
     "write_soak": verbs.write_soak,
     "first_request": first_request.first_request,
     "load_overhead": fleet.load_overhead,
