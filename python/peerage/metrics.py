@@ -32,10 +32,10 @@ from . import greenlets
 from ._compat import module_names
 from ._compat.renamed import STATISTICS
 from ._diagnosis import series
+from ._diagnosis.told_stats import read as read
 from .help_texts import GAUGES, TEXTS
 from .leases import _schedule_status
 from .processes import _unreachable
-from .processes._told_stats import read as read
 from .throttles import _status as throttle_status
 
 if TYPE_CHECKING:

@@ -29,6 +29,7 @@ pages = peerage.cache("pages", ttl="20s")
 prices = peerage.cache("prices", ttl="8s")
 sessions = peerage.cache("sessions", ttl="10m", copies=False)
 rates = itertools.count(1)
+bank = peerage.throttle("bank", concurrency=2, wait=None)
 
 
 @pages.cached
@@ -51,7 +52,8 @@ def price(number: int) -> float:
 
 @prices.cached
 def exchange_rate(currency: str) -> float:
-    time.sleep(random.uniform(0.2, 0.5))
+    with bank:
+        time.sleep(random.uniform(0.2, 0.5))
     if next(rates) % 20 == 0:
         raise ConnectionError("the bank does not answer")
     return 25.1

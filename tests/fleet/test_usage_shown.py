@@ -4,15 +4,14 @@ import asyncio
 import contextlib
 import json
 import re
-import threading
 
 import pytest
 from rig import until
+from rig.dashboards import dashboard_of
 from rig.deploys import Deploys
 from rig.releases import V0_5
 
 import peerage
-from peerage.dashboard import Dashboard
 from peerage.fleet import Fleet
 
 PRIVATE = "a-visitor-typed-this"
@@ -230,18 +229,8 @@ def test_top_shows_advice_and_the_full_name_of_the_selected_row(observer):
 @pytest.fixture
 def url(observer, ports):
     """The address of the observer's dashboard."""
-    uvicorn = pytest.importorskip("uvicorn")
-    port = ports.base + ports.count - 1
-    app = Dashboard(allow=lambda scope: True, peers=observer)
-    server = uvicorn.Server(uvicorn.Config(app, port=port, log_level="error", lifespan="off"))
-    thread = threading.Thread(target=server.run)
-    thread.start()
-    try:
-        until(lambda: server.started)
-        yield f"http://127.0.0.1:{port}/"
-    finally:
-        server.should_exit = True
-        thread.join()
+    with dashboard_of(observer, ports.base + ports.count - 1) as address:
+        yield address
 
 
 def test_the_page_shows_memory_causes_and_full_names(open_page, url):

@@ -8,9 +8,9 @@ from __future__ import annotations
 import time
 
 from .._native import Node
-from ..processes._told_stats import read
 from ..usage import StaleResult, Usage, shown
 from .rows import RecentFailure
+from .told_stats import read
 
 RECENT_S = 300.0  # as long as the dashboard counts the failed run
 NAME_LENGTH_MAX = 120

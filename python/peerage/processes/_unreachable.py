@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from .. import _native
-from ._told_stats import read
+from .._diagnosis.told_stats import read
 
 QUESTION = "unreachable"
 

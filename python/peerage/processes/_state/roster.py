@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ... import _native
-from .. import _told_stats
+from ..._diagnosis import told_stats
 from .snapshot_files import SnapshotFiles
 
 # Values of the statistic `state_dir`.
@@ -28,7 +28,7 @@ def find_mixed_workers(native: _native.Node) -> str | None:
     """Return a text that names the workers without PEER_STATE_DIR, if others have it. It blocks to ask them."""
     workers = {member.address for member in native.members() if not (member.guest or member.observer)}
     told: dict[str, Mapping[str, Any]] = {native.address(): native.stats()}
-    told |= {address: _told_stats.read(said)[1] for address, said in native.inquire("counters", b"", True) if said}
+    told |= {address: told_stats.read(said)[1] for address, said in native.inquire("counters", b"", True) if said}
     # Release 0.3.0 tells it only by its journal.
     has = {
         address: stats.get("state_dir", stats.get("journal_durable"))
