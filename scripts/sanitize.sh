@@ -39,13 +39,14 @@ case ${SANITIZER:=address} in
         tests+=" tests/cache/test_values.py tests/cache/test_records.py tests/functions/test_native_hits.py"
         tests+=" tests/functions/test_kept_results.py tests/functions/test_readonly.py"
         tests+=" tests/fleet/test_unix_sockets.py tests/cache/test_patterns.py tests/processes/test_warm_restart.py"
+        tests+=" tests/throttles/test_throttle_rules.py"
         tests+=" --deselect tests/cache/test_fork.py::test_a_child_forked_while_threads_ask_does_not_hang"
         tests+=" --deselect tests/cache/test_async_answers.py::test_the_others_get_their_answers_although_one_task_forks"
         ;;
     thread)
         flags=-fsanitize=thread
         libraries=libtsan.so
-        tests="tests/cache/test_cache.py tests/fleet/test_failures.py"
+        tests="tests/cache/test_cache.py tests/fleet/test_failures.py tests/throttles/test_throttle_rules.py"
         ;;
     *) die "SANITIZER is $SANITIZER; it must be address or thread" ;;
 esac

@@ -122,20 +122,43 @@ static PyObject *claim(struct blocks_object *self, PyObject *given)
     Py_RETURN_TRUE;
 }
 
-/* End one block. Returns whether its caller should wait until the decider knows, or -1. */
-static int end_block(struct blocks_object *self, enum throttle_outcome outcome)
+/* Take the ticket of one running block. The reference is the caller's. */
+static PyObject *pop_ticket(struct blocks_object *self)
 {
     Py_ssize_t count = self->running ? PyList_GET_SIZE(self->running) : 0;
 
-    if (!count) {
-        PyErr_SetString(PyExc_RuntimeError, "the throttle was left more often than it was entered; use it in a with statement");
-        return -1;
-    }
-    bool is_awaited = give_back((struct ticket_object *)PyList_GET_ITEM(self->running, count - 1), outcome);
+    if (!count)
+        return PyErr_Format(PyExc_RuntimeError, "the throttle was left more often than it was entered; use it in a with statement");
+    PyObject *ticket = Py_NewRef(PyList_GET_ITEM(self->running, count - 1));
     if (PyList_SetSlice(self->running, count - 1, count, NULL) < 0)
+        Py_CLEAR(ticket);
+    else
+        Py_DECREF(self);
+    return ticket;
+}
+
+/* End one block. Returns whether its caller should wait until the decider knows, or -1. */
+static int end_block(struct blocks_object *self, enum throttle_outcome outcome)
+{
+    PyObject *ticket = pop_ticket(self);
+
+    if (!ticket)
         return -1;
-    Py_DECREF(self);
+    bool is_awaited = give_back((struct ticket_object *)ticket, outcome);
+    Py_DECREF(ticket);
     return is_awaited;
+}
+
+/* _give_back(ticket, outcome) -> whether to wait until the decider knows */
+static PyObject *give_back_later(struct blocks_object *self, PyObject *args)
+{
+    struct ticket_object *ticket;
+    unsigned outcome;
+
+    (void)self;
+    if (!PyArg_ParseTuple(args, "O!I", ticket_type, &ticket, &outcome))
+        return NULL;
+    return PyBool_FromLong(give_back(ticket, (enum throttle_outcome)min_u64(outcome, THROTTLE_FAILED)));
 }
 
 /* _abandon(ticket): its block will not run */
@@ -152,22 +175,20 @@ static PyObject *abandon(struct blocks_object *self, PyObject *given)
     Py_RETURN_NONE;
 }
 
-/* end_block, for the arguments of __exit__. */
-static int end_block_with(struct blocks_object *self, PyObject *args)
+static enum throttle_outcome outcome_of(const struct blocks_object *self, PyObject *error_type)
 {
-    PyObject *type, *error, *traceback;
-
-    if (!PyArg_UnpackTuple(args, "__exit__", 3, 3, &type, &error, &traceback))
-        return -1;
-    if (type == Py_None || PyErr_GivenExceptionMatches(type, self->expected))
-        return end_block(self, THROTTLE_SUCCEEDED);
-    return end_block(self, PyErr_GivenExceptionMatches(type, PyExc_Exception) ? THROTTLE_FAILED : THROTTLE_ABANDONED);
+    if (error_type == Py_None || PyErr_GivenExceptionMatches(error_type, self->expected))
+        return THROTTLE_SUCCEEDED;
+    return PyErr_GivenExceptionMatches(error_type, PyExc_Exception) ? THROTTLE_FAILED : THROTTLE_ABANDONED;
 }
 
 static PyObject *exit_block(struct blocks_object *self, PyObject *args)
 {
-    int is_awaited = end_block_with(self, args);
+    PyObject *type, *error, *traceback;
 
+    if (!PyArg_UnpackTuple(args, "__exit__", 3, 3, &type, &error, &traceback))
+        return NULL;
+    int is_awaited = end_block(self, outcome_of(self, type));
     if (is_awaited < 0)
         return NULL;
     return is_awaited ? PyObject_CallMethod((PyObject *)self, "_after_exit", NULL) : Py_NewRef(Py_None);
@@ -175,8 +196,16 @@ static PyObject *exit_block(struct blocks_object *self, PyObject *args)
 
 static PyObject *aexit_block(struct blocks_object *self, PyObject *args)
 {
-    int is_awaited = end_block_with(self, args);
+    PyObject *type, *error, *traceback;
 
+    if (!PyArg_UnpackTuple(args, "__aexit__", 3, 3, &type, &error, &traceback))
+        return NULL;
+    enum throttle_outcome outcome = outcome_of(self, type);
+    if (type != Py_None && type != PyExc_GeneratorExit) {       /* a coroutine that is being closed must not wait */
+        PyObject *ticket = pop_ticket(self);
+        return ticket ? PyObject_CallMethod((PyObject *)self, "_aexit_with_error", "Ni", ticket, (int)outcome) : NULL;
+    }
+    int is_awaited = end_block(self, outcome);
     return is_awaited < 0 ? NULL : PyObject_CallMethod((PyObject *)self, "_after_aexit", "i", is_awaited);
 }
 
@@ -340,6 +369,7 @@ static PyMethodDef blocks_methods[] = {
     {"_enqueue", METHOD_CAST(enqueue), METH_NOARGS, NULL},
     {"_claim", METHOD_CAST(claim), METH_O, NULL},
     {"_abandon", METHOD_CAST(abandon), METH_O, NULL},
+    {"_give_back", METHOD_CAST(give_back_later), METH_VARARGS, NULL},
     {"_pause", METHOD_CAST(pause_blocks), METH_O, NULL},
     {"__exit__", METHOD_CAST(exit_block), METH_VARARGS, NULL},
     {"__aexit__", METHOD_CAST(aexit_block), METH_VARARGS, NULL},

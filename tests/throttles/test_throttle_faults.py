@@ -6,7 +6,7 @@ import time
 import urllib.request
 
 import pytest
-from rig import DEADLINE_S, hosts, joined, output_of, started, until
+from rig import DEADLINE_S, await_port, hosts, joined, output_of, started, until
 from rig.cluster import stalled
 from rig.releases import PRESENT, V0_10, python
 from rig.throttle_fleet import DECIDER_CHANNEL, PROGRAM, decider_first, most_at_once
@@ -70,6 +70,7 @@ def test_a_block_keeps_its_slot_while_its_worker_closes(three, leaver, drain):
 
 def test_a_pause_outlasts_a_reload_without_overlap(gunicorn):
     server = gunicorn("throttled_app:application", "sync", 1)
+    await_port(server.port)
 
     def get(path=""):
         with urllib.request.urlopen(f"http://127.0.0.1:{server.port}/{path}", timeout=DEADLINE_S) as response:

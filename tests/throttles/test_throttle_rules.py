@@ -190,6 +190,21 @@ def test_a_task_gives_its_slot_back_whenever_it_is_cancelled(both):
     asyncio.run(main())
 
 
+def test_an_aborted_request_keeps_its_slot_until_the_loop_has_closed_its_socket(both):
+    first, _ = both(concurrency=1)
+    running = []
+
+    async def main():
+        with pytest.raises(TimeoutError):
+            async with first:
+                asyncio.get_running_loop().call_soon(lambda: running.append(first.stats()["running"]))
+                raise TimeoutError
+        running.append(first.stats()["running"])
+
+    asyncio.run(main())
+    assert running == [1, 0]
+
+
 def test_a_blocked_event_loop_does_not_enter_on_a_grant_from_before_a_pause(both):
     first, second = both(concurrency=1, wait="10m")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable
 from typing import Any
 
@@ -97,6 +98,16 @@ class Throttle(_native.Blocks):
     async def _after_aexit(self, is_awaited: int) -> None:
         if is_awaited:
             await _waits.await_engine(self._node, None, EXIT_MS_MAX)
+
+    async def _aexit_with_error(self, ticket: _native.Ticket, outcome: int) -> None:
+        """Give the slot back after one turn of the event loop, in which asyncio closes an aborted request's socket.
+
+        Otherwise another worker's request could reach the upstream first."""
+        try:
+            await asyncio.sleep(0)
+        finally:
+            is_awaited = self._give_back(ticket, outcome)
+        await self._after_aexit(is_awaited)
 
     def pause(self, duration: Seconds | bytes | None) -> None:
         """Let nobody enter for this time, in any worker. Blocks that run go on, and a longer pause stays.
