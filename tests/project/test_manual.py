@@ -203,7 +203,7 @@ def test_documented_log_lines_exist():
 def logged_warnings():
     """The format of each warning or error that is logged with a literal one."""
     for path in ENGINE:
-        yield from re.findall(r'LOG_(?:WARNING|ERROR),\s*"([^"]+)', joined(path))
+        yield from re.findall(r'LOG_(?:WARNING|ERROR),\s*"((?:[^"\\]|\\.)+)', joined(path))
     for path in PACKAGE.rglob("*.py"):
         for call in ast.walk(ast.parse(path.read_text())):
             match call:
