@@ -36,7 +36,8 @@ class Loops:
             client = LoopClient(self.node, loop, weakly(self._load))
             # The reader serves all requests, so it must not have the context of the first one.
             contextvars.Context().run(loop.add_reader, client.fileno(), client.run)
-        self.adopt(loop)
+        if self._first() is not loop:
+            self.adopt(loop)
         return client
 
     def adopt(self, loop: Any, is_startup: bool = False) -> None:

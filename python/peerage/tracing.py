@@ -23,6 +23,7 @@ from . import _native
 CONTEXT = struct.Struct("=4Q")      # of a span: both halves of the trace's id, the span's id, the flags
 LOW = 2**64 - 1
 T = TypeVar("T")
+_UNTRACED = contextlib.nullcontext()
 
 
 class Named(Protocol):
@@ -64,17 +65,16 @@ def trace_here() -> bytes:
     return CONTEXT.pack(context.trace_id >> 64, context.trace_id & LOW, context.span_id, context.trace_flags)
 
 
-@contextlib.contextmanager
-def within_trace(context: bytes) -> Iterator[None]:
+def within_trace(context: bytes) -> contextlib.AbstractContextManager[Any]:
     """All spans that are made inside belong to the trace of this context (see `trace_here`)."""
     if tracer is None or not any(context):
-        yield
-        return
+        return _UNTRACED
     api = _api()
     high, low, span_id, flags = CONTEXT.unpack(context)
     caller = api.SpanContext(high << 64 | low, span_id, is_remote=True, trace_flags=api.TraceFlags(flags))
-    with api.use_span(api.NonRecordingSpan(caller), record_exception=False, set_status_on_exception=False):
-        yield
+    span: contextlib.AbstractContextManager[Any] = api.use_span(
+        api.NonRecordingSpan(caller), record_exception=False, set_status_on_exception=False)
+    return span
 
 
 def _names(usage: Named) -> dict[str, str]:

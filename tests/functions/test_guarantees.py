@@ -15,8 +15,6 @@ import peerage
 import peerage.testing
 from peerage import Loaded, LoadTimeout
 
-pytestmark = pytest.mark.quick
-
 SCRIPTS = Path(__file__).parents[2] / "scripts"  # a program that starts there can import rig
 WAIT_S = 30
 numbers = itertools.count()
@@ -193,6 +191,15 @@ def test_order_an_invalidation_outdates_an_overlapped_refresh_but_not_the_next_r
     assert key.values() == {"after"}
 
 
+def test_order_redis_does_not_bring_back_what_a_refresh_has_removed(redis, stack):
+    node = stack.enter_context(peerage.Peers(redis_url=redis.url, timeout=2))
+    key = Key([node])
+    key.store("old")
+    key.planned += [Loaded("unkept", ttl=0), "new"]
+    key.call("refresh")
+    assert key.values() == {"new"}
+
+
 def test_one_run_the_failure_of_a_late_run_does_not_cost_its_relief(new_key):
     key = new_key(load_timeout=0.3)
     late = key.hang()
@@ -358,6 +365,29 @@ import os; os._exit(0)
     threads, flights = map(int, output_of("-c", program, cwd=SCRIPTS).split())
     assert 2 <= threads <= 10
     assert flights <= 10 + keys
+
+
+def test_recovery_a_hung_run_of_a_list_is_relieved(three, stack):
+    upstream = Key(three)
+    upstream.planned.append(Loaded("old", ttl=0.01))
+
+    @three[-1].cache(ttl="1h", stale="1h", load_timeout=0.03).cached_many(name="pages", channel="{name}")
+    def pages(ids, name):
+        return dict.fromkeys(ids, fetch(name))
+
+    pages([1, 2], upstream.name)
+    time.sleep(0.05)
+    in_thread(pages, [1, 2], upstream.name)
+    until(lambda: len(upstream.runs) == 2)
+    upstream.planned += ["new"] * 10
+    until(lambda: pages([1, 2], upstream.name) == {1: "new", 2: "new"})
+
+
+def test_recovery_early_does_not_take_its_own_result_from_redis(redis, stack):
+    node = stack.enter_context(peerage.Peers(redis_url=redis.url, timeout=2))
+    key = Key([node], at_owner=True, ttl=3600, early=3599)
+    key.planned += ["old", Loaded("new", ttl=7200)]
+    until(lambda: key.values() == {"new"})
 
 
 def test_recovery_early_tries_three_times():

@@ -43,6 +43,7 @@ class Databases:
     isolation = DatabaseIsolation
     inputs_of = staticmethod(argument_ages.inputs_of)
     inputs_as_old_as = staticmethod(Inputs.as_old_as)
+    open_transactions = staticmethod(callers.all_open)
     invalidators = staticmethod(callers.invalidators)
 
     def sees_uncommitted(self, terms: Terms) -> bool:

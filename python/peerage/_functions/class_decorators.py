@@ -27,7 +27,7 @@ class ClassDecoration:
     def __init__(self, definition: Any) -> None:
         self._definition = definition
         self._class = str((definition.class_body or {}).get("__qualname__"))
-        self._name = ""  # its name in the class, once it may have been wrapped
+        self.member_name = ""  # its name in the class, once it may have been wrapped
         self._first_types: set[str] = set()  # the classes of the first arguments of its calls
         self._takes_second_object = False
 
@@ -49,8 +49,8 @@ class ClassDecoration:
 
     def expect_wrapper(self, name: str) -> None:
         """Prepare `invalidate` and the like for being copied, because the member has passed for a function."""
-        if not self._name:
-            self._name = name
+        if not self.member_name:
+            self.member_name = name
             definition = self._definition
             for operation in set(METHODS_OF_A_CALL).intersection(definition.methods):
                 if vars(definition.cached).get(operation) == getattr(definition, operation):  # or it is mocked
@@ -58,7 +58,7 @@ class ClassDecoration:
 
     def note_call(self, args: tuple[Any, ...]) -> None:
         """Learn from a call that has missed what a complete list of arguments looks like."""
-        if self._name and args:
+        if self.member_name and args:
             self._first_types.add(type(args[0]).__qualname__)
             self._takes_second_object |= any(map(self._is_object, args[1:2]))
             self._bind(type(args[0]).__mro__)
@@ -67,9 +67,9 @@ class ClassDecoration:
         """Make the function's wrappers in these classes bind their object. Return whether there are any."""
         has_any = False
         for cls in classes:
-            member = vars(cls).get(self._name)
+            member = vars(cls).get(self.member_name)
             if type(member) is FunctionType and vars(member).get("definition") is self._definition:
-                type.__setattr__(cls, self._name, member := _Binding(member))
+                type.__setattr__(cls, self.member_name, member := _Binding(member))
             has_any |= type(member) is _Binding
         return has_any
 

@@ -65,6 +65,7 @@ class Versions:
         self.prefix = prefix
         self.is_private = is_private
         self._plain = without_versions(prefix)
+        self.has_version = prefix != self._plain
         self._key = bytes(_NAMES.key(self._plain))
         self._places: list[list[bytes]] = []  # the list as last read, used while it is unavailable
         self._due = 0.0
@@ -81,7 +82,7 @@ class Versions:
     def is_due(self) -> bool:
         """Return whether `enlist` must be called before the next load."""
         return (
-            self.prefix != self._plain
+            self.has_version
             and self._is_shared
             and (self._node_life != self._node.life or time.monotonic() >= self._due)
         )
