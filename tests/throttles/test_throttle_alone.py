@@ -85,7 +85,7 @@ def test_the_log_has_the_beginning_and_end_of_pauses_and_open_breakers(alone, ca
     caplog.set_level(logging.INFO, "peerage")
     origin = alone.throttle("a\n%s", failures=1, rest="1ms")
     origin.pause("100ms")
-    until(lambda: 'Throttle "a?%s" is no longer paused' in caplog.text)
+    until(lambda: "Throttle 'a?%s' is no longer paused" in caplog.text)
     with pytest.raises(KeyError), origin:
         raise KeyError
     with origin:

@@ -155,6 +155,16 @@ static void spread_before_close(struct throttles *t)
         tell_memos(t, MAP_ELEMENT(l, struct throttle_partner, of_id));
 }
 
+/* Partners that have just turned to the next decider ignore this node's feed, and this node may crash before it reports. */
+static void note_lingering_slots(struct throttles *t)
+{
+    LIST_FOREACH(&t->changed, l) {
+        const struct throttle_gate *g = CONTAINER_OF(l, struct throttle_gate, of_changed);
+        if (memo_lingering_slots(&g->memo, t->now_ms))
+            notes_send(t, g);
+    }
+}
+
 static void dismiss_leavers(struct throttles *t)
 {
     LIST_FOREACH(&t->decider.partners.all, l) {
@@ -163,6 +173,7 @@ static void dismiss_leavers(struct throttles *t)
             continue;
         p->is_leaving = false;
         keep_slots(t, &p->tickets);
+        note_lingering_slots(t);
         free_tickets(t, p);
         decider_tell(t, p, &(struct throttle_record){.kind = THROTTLE_DISMISS});
     }

@@ -1,7 +1,7 @@
 /* Notes: pages of memos outside any session.
  *
- * A sharing node sends its pauses to every member, once. And a decider that leaves saves its memos, because a reload may
- * end all old workers before the first new one has joined.
+ * A sharing node sends its pauses to every member, once, and so does a decider with the slots of a node that leaves.
+ * A decider that leaves itself saves its memos, because a reload may end all old workers before a new one has joined.
  */
 #include "core/throttle/throttle_state.h"
 
@@ -16,7 +16,8 @@ void notes_send(struct throttles *t, const struct throttle_gate *g)
     struct writer w = writer_of(room, sizeof room);
     struct throttle_record memo = gate_memo_record(g);
 
-    memo.memo = (struct throttle_memo){.keep_until_ms = g->memo.keep_until_ms, .pause = g->memo.pause};
+    memo.memo = (struct throttle_memo){.keep_until_ms = g->memo.keep_until_ms, .pause = g->memo.pause,
+                                       .lingering = g->memo.lingering};
     throttle_record_put(&w, &memo);
     struct blob *note = throttles_encode(t, &(struct throttle_page){.records = span_of(room, writer_bytes(&w))});
     for (unsigned i = 0; t->members && i < t->members->count; i++) {

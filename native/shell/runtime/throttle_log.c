@@ -12,16 +12,16 @@ void throttle_log(struct notices *n, const struct effect *e)
         name[i] = (char)(m->key.at[i] < ' ' ? '?' : m->key.at[i]);
     switch ((enum throttle_news)e->news) {
     case THROTTLE_PAUSE_BEGAN:
-        notice_log(n, LOG_WARNING, "Throttle \"%s\" is paused for %.1f s", name, m->ttl_ms / 1000.0 + m->ttl_more_s);
+        notice_log(n, LOG_WARNING, "Throttle '%s' is paused for %.1f s", name, m->ttl_ms / 1000.0 + m->ttl_more_s);
         break;
     case THROTTLE_PAUSE_ENDED:
-        notice_log(n, LOG_INFO, "Throttle \"%s\" is no longer paused", name);
+        notice_log(n, LOG_INFO, "Throttle '%s' is no longer paused", name);
         break;
     case THROTTLE_BREAKER_OPENED:
-        notice_log(n, LOG_WARNING, "Throttle \"%s\" has opened its circuit breaker, after too many failures in a row", name);
+        notice_log(n, LOG_WARNING, "Throttle '%s' has opened its circuit breaker, after too many failures in a row", name);
         break;
     case THROTTLE_BREAKER_CLOSED:
-        notice_log(n, LOG_INFO, "Throttle \"%s\" has closed its circuit breaker", name);
+        notice_log(n, LOG_INFO, "Throttle '%s' has closed its circuit breaker", name);
         break;
     case THROTTLE_SHARING_BEGAN:
         notice_log(n, LOG_WARNING, "The worker that decides for throttles is unreachable or of an older release: "
