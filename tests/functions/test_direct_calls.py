@@ -75,6 +75,7 @@ def profiled(hear):
 )
 def test_the_owners_answer_takes_few_python_calls(nodes, define, monkeypatch, options, shop, most):
     monkeypatch.setattr("peerage.tracing.tracer", None)
+    monkeypatch.delitem(sys.modules, "django.test", raising=False)  # or each call at_owner looks for a TestCase
     at_owner, here = define(**options)
     calls = []
     for number in itertools.islice(owned_by(nodes[0], here, shop), 50):
