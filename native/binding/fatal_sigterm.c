@@ -23,9 +23,13 @@ static bool is_pending(void) { return atomic_load(&signalled_pid) == getpid(); }
 static void take_default_action(void)
 {
     struct sigaction action = {.sa_handler = SIG_DFL};
+    sigset_t sigterm;
 
     atomic_store(&killed_pid, getpid());
     sigaction(SIGTERM, &action, NULL);
+    sigemptyset(&sigterm);
+    sigaddset(&sigterm, SIGTERM);
+    pthread_sigmask(SIG_UNBLOCK, &sigterm, NULL);
     kill(getpid(), SIGTERM);
 }
 
@@ -103,10 +107,13 @@ static void *run_watchdog(void *unused)
 PyObject *fatal_sigterm_await(PyObject *type, PyObject *args)
 {
     struct pollfd wanted = {.fd = arrival.fd, .events = POLLIN};
+    sigset_t all;
 
     (void)type;
     if (!PyArg_ParseTuple(args, "i", &limit_ms))
         return NULL;
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, NULL);     /* or this thread would take a signal that the application has blocked */
     Py_BEGIN_ALLOW_THREADS
     while (!is_pending())
         poll(&wanted, 1, -1);

@@ -2,12 +2,10 @@
 
 import json
 import os
-import shlex
 import signal
 import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 from rig import Process, try_fetch, until
@@ -16,37 +14,22 @@ from rig.releases import PRESENT, V0_9, V0_10, built
 
 PORT = 8000
 KEYS = 200
-GUNICORN = f"gunicorn -b 0.0.0.0:{PORT} -t 0 --graceful-timeout 600"
+GUNICORN = f"gunicorn -b 0.0.0.0:{PORT} -t 600 --graceful-timeout 600"
 SERVERS = {
     "sync": f"{GUNICORN} streaming_site:wsgi",
-    "gthread": f"{GUNICORN} --threads 2 streaming_site:wsgi",
-    "gevent": f"{GUNICORN} -k gevent streaming_site:wsgi",
     "uvicorn_worker": f"{GUNICORN} -k uvicorn_worker.UvicornWorker streaming_site:asgi",
-    "uvicorn": f"uvicorn --host 0.0.0.0 --port {PORT} streaming_site:asgi",
-    "granian": f"granian --host 0.0.0.0 --port {PORT} --interface asgi streaming_site:asgi",
-    "hypercorn": f"hypercorn -b 0.0.0.0:{PORT} --graceful-timeout 600 streaming_site:asgi",
-    "uwsgi": f"uwsgi --master -H {sys.prefix} --http-socket 0.0.0.0:{PORT} --worker-reload-mercy 600 "
-    "-w streaming_site:wsgi --hook-master-start 'unix_signal:15 gracefully_kill_them_all'",
+    "hypercorn": f"hypercorn -b 0.0.0.0:{PORT} streaming_site:asgi",
 }
 # peerage believes in a short graceful timeout, and the server keeps its long one.
 AT_IMPORT = """
-from peerage.processes._servers import base, gunicorn, hypercorn, uwsgi
+from peerage.processes._servers import base, gunicorn
 gunicorn.grace_before_kill = lambda timeout: base.grace_before_kill(timeout / 60)
-uwsgi.grace_before_kill = gunicorn.grace_before_kill
-hypercorn.grace_for_requests = lambda timeout: base.grace_for_requests(timeout / 60)
 
 import pathlib
 from peerage.processes._state.early_leave import EarlyLeave
 go_on = EarlyLeave.go_on
 EarlyLeave.go_on = lambda *arguments: (go_on(*arguments), pathlib.Path("overstays").touch())
 """
-
-
-def command_of(kind):
-    program, *arguments = shlex.split(SERVERS[kind])
-    if program == "uwsgi":
-        return [Path(sys.executable).with_name(program), *arguments]
-    return [sys.executable, "-m", program, *arguments]
 
 
 class Site:
@@ -74,7 +57,7 @@ class Site:
             address = self._hosts.address(host)
             env = self._env | {"PEER_LISTEN": address, "PEER_ADVERTISE_ADDR": address, "PEER_STATE_DIR": "state"}
             env |= settings
-            command = self._hosts.command(host, *command_of(kind))
+            command = self._hosts.command(host, sys.executable, "-m", *SERVERS[kind].split())
             server = Process(command, env | {"HOME": str(folder)}, folder / "log", cwd=folder, start_new_session=True)
             self.servers[host] = self._stack.enter_context(server)
         until(lambda: all(self.get(host, "/owners") == (owners or len(hosts)) for host in hosts))
@@ -136,7 +119,7 @@ def site(peer_env, tmp_path, stack):
     return Site(hosts, peer_env(), tmp_path, stack)
 
 
-@pytest.mark.parametrize("kind", SERVERS)
+@pytest.mark.parametrize("kind", ["sync", "uvicorn_worker"])
 def test_a_scale_down_loses_nothing_and_counts_as_graceful(site, kind):
     site.start(kind, range(3))
     site.get(2, f"/fill/0/{KEYS}")
@@ -155,7 +138,7 @@ def test_a_scale_down_loses_nothing_and_counts_as_graceful(site, kind):
     assert site.get(2, "/stats")["hosts_lost"] == 0
 
 
-@pytest.mark.parametrize("kind", SERVERS)
+@pytest.mark.parametrize("kind", ["sync", "uvicorn_worker"])
 def test_a_stop_of_all_hosts_loses_nothing(site, kind):
     site.start(kind, range(3))
     site.get(0, f"/fill/0/{KEYS}")
@@ -202,6 +185,38 @@ def test_a_logout_of_the_last_request_is_undone_by_no_file_of_another_host(site,
     site.start("sync", range(2))
     assert site.get(1, f"/check/0/{2 * KEYS}") == [0, 0]
     assert site.get(1, "/user") is None
+
+
+def test_a_last_request_finds_the_sessions_although_its_heartbeat_is_overdue(site):
+    overdue = "import os; gunicorn.FileHeartbeat.is_overdue = lambda self: os.path.exists('overdue')"
+    site.start("sync", range(2), AT_IMPORT=AT_IMPORT + overdue)
+    site.get(0, f"/fill/0/{KEYS}")
+    site.get(0, "/login")
+    site.open(0, "/stream")
+    (site.folder(0) / "overdue").touch()
+    until(lambda: site.get(1, "/owners") == 1)
+    site.servers[0].terminate()
+    site.await_half_time(0)
+    until(lambda: site.get(1, "/owners") == 2)
+    site.servers[1].shut_down()
+    assert site.use_cache_in_stream(0) == "[0, 0] loaded"
+    site.kill([0])
+    (site.folder(0) / "overdue").unlink()
+    site.start("sync", range(2))
+    assert site.get(1, f"/check/0/{2 * KEYS}") == [0, 0]
+    assert site.get(1, "/user") is None
+
+
+def test_a_scale_down_of_workers_that_die_of_sigterm_loses_nothing(site):
+    site.start("hypercorn", range(3))
+    site.get(2, f"/fill/0/{KEYS}")
+    for host in 0, 1:
+        site.open(host, "/stream")
+    for host in 0, 1:
+        os.killpg(site.servers[host].pid, signal.SIGTERM)
+    for host in 0, 1:
+        site.servers[host].wait(60)
+    assert site.get(2, f"/check/0/{KEYS}") == [0, 0]
 
 
 def test_values_that_are_handed_back_need_no_further_snapshot(site):

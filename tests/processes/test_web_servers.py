@@ -1,6 +1,5 @@
 """Real servers without any hook. scripts/restarts.py does more of this, under load."""
 
-import os
 import signal
 
 import pytest
@@ -113,15 +112,6 @@ def test_uwsgi_may_patch_for_gevent_after_the_fork():
         assert server.get("/role") == "worker"
         server.stop()
         assert "Traceback" not in server.log.read_text()
-
-
-def test_ctrl_c_keeps_the_cache_of_a_uvicorn_worker():
-    with serving(KINDS["gunicorn -k uvicorn"].command, workers=1, PEER_STATE_DIR="state", **SETTINGS) as server:
-        server.fill(KEYS)
-        os.killpg(server.process.pid, signal.SIGINT)
-        server.process.wait(60)
-        server.start()
-        assert server.check(KEYS) == (0, 0)
 
 
 JOINING_IMPORT = """

@@ -18,6 +18,7 @@ import peerage._release  # noqa: F401
 
 from .._patches import install
 from ..node import close_all, start_all
+from ..processes._servers.celery import stop_flag
 from ._hooks import expect_caches
 
 
@@ -25,13 +26,26 @@ def connect() -> None:
     """Start this process's nodes with each worker process, and close them when it shuts down."""
     # Celery keeps receivers weakly: a function of this module stays.
     with install("celery.workers") as patch:
+        patch.connect(signals.worker_init, _renew_stop_flag)
+        patch.connect(signals.worker_shutting_down, _announce_stop)
+        patch.connect(signals.worker_shutdown, _renew_stop_flag)
         patch.connect(signals.worker_process_init, _start)
         patch.connect(signals.worker_ready, _start_without_processes)
         patch.connect(signals.worker_process_shutdown, _close)
         patch.connect(signals.worker_shutdown, _close)
 
 
+def _renew_stop_flag(**said: Any) -> None:
+    stop_flag.renew()
+
+
+def _announce_stop(**said: Any) -> None:
+    stop_flag.set()
+
+
 def _start(**said: Any) -> None:
+    if stop_flag.is_set():  # a replacement that is forked during the stop would be killed with the saved cache
+        return
     expect_caches()
     start_all()
 

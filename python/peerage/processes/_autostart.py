@@ -22,6 +22,7 @@ from ._recognition import is_pool_child, is_tool, recognise
 from ._servers import SERVERS, embedding_server
 from ._serving import serving
 from ._stacks import local, place_of, search
+from ._stops import stops
 
 log = logging.getLogger("peerage")
 
@@ -118,6 +119,8 @@ class Autostart:
         if kind == "worker":
             _exits.close_with_server(self._close, self._aclose)
             if found := serving():
+                if found.loop:
+                    stops.watch_loop(found.loop)
                 self._join(token, found.loop)
                 return True
             if process.master_pid and not process.in_development:

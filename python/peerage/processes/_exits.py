@@ -15,6 +15,7 @@ from ._recognition import recognise, server_frames
 from ._servers import SERVERS, embedding_server
 from ._shutdown import shutdown
 from ._stacks import place_of
+from ._stops import stops
 
 _has_jobs = False  # a node of this process, or of its master, has work that a shutdown must wait for
 
@@ -23,6 +24,7 @@ def close_with_server(close: Callable[[], None], aclose: Callable[[], Awaitable[
     """Make the server close the nodes before it ends this process. Call it in a server's worker."""
     shutdown.learn()
     frames = {place_of(frame): frame for frame in server_frames()}
+    stops.learn(frames)
     for server in SERVERS:
         server.patch_exit(frames, shutdown, close, aclose)
     if _has_jobs:

@@ -117,7 +117,7 @@ def outlives():
         client.sendall(b"GET / HTTP/1.0\r\n\r\n")
         with contextlib.suppress(KeyboardInterrupt):
             new_server().run([listener])
-    while [member.owns for member in peers.members()] != [True, True]:
+    while [member.owns for member in peers.members()] != [True] * 3:
         time.sleep(0.05)
     print(cache.get("user"))
 
@@ -126,7 +126,8 @@ def main():
     env = os.environ | {"ENABLE_PEERS": "true", "PEER_JOURNAL": "false", "PEER_STATE_DIR": "state"}
     with contextlib.ExitStack() as stack:
         if sys.argv[1] == "outlives":
-            stack.enter_context(peerage.Peers.from_env(env))
+            for _ in range(2):  # a stopping worker gives up its keys only if two others stay
+                stack.enter_context(peerage.Peers.from_env(env))
         print(subprocess.run([sys.executable, "-u", __file__, sys.argv[1], "served"], env=env, timeout=60).returncode)
 
 

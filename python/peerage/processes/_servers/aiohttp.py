@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from types import FrameType
+from typing import Any
+
 from .._stacks import local
-from .base import Frames, Grace, ServerAdapter, grace_for_requests, only_worker
+from .base import UNSTATED_S, Frames, Grace, ServerAdapter, StopCheck, grace_for_requests, only_worker
 
 RUN_APP = "aiohttp.web", "run_app"
 
@@ -17,4 +20,22 @@ class Aiohttp(ServerAdapter):
     def grace(self, frames: Frames) -> Grace | None:
         if RUN_APP not in frames:
             return None
-        return grace_for_requests(local(frames[RUN_APP], "shutdown_timeout"))
+        grace = grace_for_requests(local(frames[RUN_APP], "shutdown_timeout"))
+        if not grace:
+            return None
+        return grace._replace(timeout=min(grace.timeout, UNSTATED_S))  # Kubernetes kills before the default of 60 s
+
+    def stop_check(self, frames: Frames) -> StopCheck | None:
+        frame = frames.get(RUN_APP)
+        if not frame:
+            return None
+        return lambda: _is_cleaning_up(frame)
+
+
+def _is_cleaning_up(run_app: FrameType) -> bool:
+    """Return whether the main task has ended, or awaits the runner's `cleanup`, which waits for the last requests."""
+    task: Any = local(run_app, "main_task")
+    if task is None:
+        return False
+    awaited = getattr(task.get_coro(), "cr_await", None)
+    return bool(task.done()) or getattr(awaited, "__name__", "") == "cleanup"

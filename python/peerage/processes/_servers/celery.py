@@ -6,6 +6,7 @@ They are guests, unless the application calls `connect` of `integrations/celery.
 from __future__ import annotations
 
 import functools
+import mmap
 import os
 import sys
 from collections.abc import Callable
@@ -13,6 +14,29 @@ from types import FrameType
 
 from ..._patches import install
 from .base import ServerAdapter, ServerProcess
+
+
+class StopFlag:
+    """Passes a stop from Celery's main process to the processes that it has forked, through shared memory.
+
+    Celery itself tells them nothing until their tasks have ended."""
+
+    def __init__(self) -> None:
+        self._byte: mmap.mmap | None = None
+
+    def renew(self) -> None:
+        """Begin with a flag that is not set. Call it in the main process, before it forks."""
+        self._byte = mmap.mmap(-1, 1)
+
+    def set(self) -> None:
+        if self._byte:
+            self._byte[0] = 1
+
+    def is_set(self) -> bool:
+        return bool(self._byte and self._byte[0])
+
+
+stop_flag = StopFlag()
 
 
 def _pool_process(frame: FrameType) -> ServerProcess:
@@ -25,6 +49,9 @@ class Celery(ServerAdapter):
     def patch_guest_exit(self, close: Callable[[], None]) -> None:
         if "celery.signals" in sys.modules:
             _close_with_pool_process(close)
+
+    def is_pool_stopping(self) -> bool:
+        return stop_flag.is_set()
 
 
 @functools.cache

@@ -12,11 +12,16 @@ from collections.abc import Callable
 from typing import Any
 
 from ..._patches import install
-from .base import ServerAdapter, only_worker
+from .base import Frames, ServerAdapter, StopCheck, only_worker
 
 
 class Daphne(ServerAdapter):
     markers = {("daphne.cli", "run"): only_worker, ("daphne.server", "run"): only_worker}
+
+    def stop_check(self, frames: Frames) -> StopCheck | None:
+        if frames.keys().isdisjoint(self.markers):
+            return None
+        return _has_reactor_stopped
 
     def before_loop_stops(self, end: Callable[[], Any]) -> None:
         reactor: Any = sys.modules.get("twisted.internet.reactor")
@@ -32,3 +37,9 @@ class Daphne(ServerAdapter):
                 return deferred_of(loop.run_in_executor(None, end))
 
             reactor.addSystemEventTrigger("before", "shutdown", trigger)
+
+
+def _has_reactor_stopped() -> bool:
+    """Return whether the reactor was told to stop. Its public `running` stays true while a view's thread runs."""
+    reactor = sys.modules.get("twisted.internet.reactor")
+    return bool(getattr(reactor, "_startedBefore", False) and getattr(reactor, "_stopped", False))

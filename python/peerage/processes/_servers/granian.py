@@ -1,7 +1,7 @@
 """The adapter for granian.
 
 `multiprocessing` starts its workers, and they end by `os._exit`. From Python 3.14 on they are spawned, not forked, and
-then lack their master's objects.
+then lack their master's objects. On a free-threaded Python they are threads, so the only process is the worker.
 """
 
 from __future__ import annotations
@@ -22,14 +22,18 @@ from .base import (
     ServerAdapter,
     ServerProcess,
     ShutdownListener,
+    StopCheck,
     grace_before_kill,
     master,
     multiprocessing_worker,
+    only_worker,
     patch_lifespan,
 )
 
 MASTER = ("granian.server.mp", "serve")
 WORKER = ("granian.server.mp", "wrapped")
+THREADED_SERVER = ("granian.server.mt", "serve")
+WORKER_THREAD = ("granian.server.mt", "wrapped")
 UNKNOWN_TIMEOUT = (
     "granian does not tell a spawned worker its kill timeout, so a scheduled run gets 30 s to finish. "
     "To change that, set --workers-kill-timeout or GRANIAN_WORKERS_KILL_TIMEOUT"
@@ -41,9 +45,15 @@ def _worker(frame: FrameType) -> ServerProcess:
     return multiprocessing_worker(in_development=has_reloader or "--reload" in sys.argv)
 
 
+def _server_of(frames: Frames) -> object:
+    """Return granian's server object, or None. A forked worker has a copy, on the stack that it has inherited."""
+    frame = frames.get(MASTER) or frames.get(THREADED_SERVER)
+    return local(frame, "self") if frame else None
+
+
 class Granian(ServerAdapter):
-    markers = {WORKER: _worker, MASTER: master}
-    accepting = (("granian.server.mp", "_spawn_wsgi_worker"),)
+    markers = {WORKER: _worker, MASTER: master, THREADED_SERVER: only_worker, WORKER_THREAD: only_worker}
+    accepting = ("granian.server.mp", "_spawn_wsgi_worker"), ("granian.server.mt", "_spawn_wsgi_worker")
     loading = ("load_target",)
     lifespan = "startup", "shutdown"
     loop_package = "granian"
@@ -53,8 +63,8 @@ class Granian(ServerAdapter):
         self._is_worker = False
 
     def grace(self, frames: Frames) -> Grace | None:
-        if MASTER in frames:  # a forked worker has inherited the master's stack
-            return grace_before_kill(local(frames[MASTER], "self", "workers_kill_timeout"))
+        if server := _server_of(frames):
+            return grace_before_kill(getattr(server, "workers_kill_timeout", None))
         if WORKER not in frames:
             return None
         timeout = kill_timeout()
@@ -67,7 +77,7 @@ class Granian(ServerAdapter):
         close: Callable[[], None],
         aclose: Callable[[], Awaitable[None]],
     ) -> None:
-        if "granian" in sys.modules:
+        if "granian" in sys.modules and THREADED_SERVER not in frames:
             _close_with_process(close, os.getpid())
         self._is_worker = WORKER in frames
 
@@ -77,6 +87,15 @@ class Granian(ServerAdapter):
             with install("granian.exit"):
                 return _native.Node.watch_sigterm()
         return False
+
+    def stop_check(self, frames: Frames) -> StopCheck | None:
+        """Check the flag of the master's signal handler.
+
+        A forked worker has that handler while it boots. It then misses its stop, and serves until it is killed."""
+        server = _server_of(frames)
+        if not server:
+            return None
+        return lambda: bool(getattr(server, "interrupt_signal", False))
 
     def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if "granian.asgi" in sys.modules:

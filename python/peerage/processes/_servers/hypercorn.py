@@ -14,6 +14,7 @@ from .base import (
     ServerAdapter,
     ServerProcess,
     ShutdownListener,
+    StopCheck,
     grace_for_requests,
     master,
     multiprocessing_worker,
@@ -33,6 +34,11 @@ def _main_process(frame: FrameType) -> ServerProcess:
     if local(frame, "config", "use_reloader"):
         return reloader(frame)
     return master(frame)
+
+
+def _is_terminated(serve: FrameType) -> bool:
+    event: Any = local(serve, "context", "terminated")  # it exists only after the lifespan's startup
+    return bool(event and event.is_set())
 
 
 class Hypercorn(ServerAdapter):
@@ -63,6 +69,12 @@ class Hypercorn(ServerAdapter):
 
     def is_stopping(self) -> bool:
         return bool(self._shutdown_event and self._shutdown_event.is_set())
+
+    def stop_check(self, frames: Frames) -> StopCheck | None:
+        frame = frames.get(SERVE)
+        if not frame:
+            return None
+        return lambda: _is_terminated(frame)
 
     def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if "hypercorn.asyncio.lifespan" in sys.modules:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 import signal
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from types import FrameType
 from typing import Any
 
@@ -21,6 +21,7 @@ from .base import (
     ServerAdapter,
     ServerProcess,
     ShutdownListener,
+    StopCheck,
     after_scheduled_runs,
     grace_for_requests,
     master,
@@ -67,9 +68,17 @@ class Uvicorn(ServerAdapter):
         frame = frames.get(RUN) or frames.get(SERVE)
         if frame and (server := local(frame, "self")):
             _servers[id(server)] = server  # a request that blocks the event loop keeps `shutdown` from being called
+            _close_before_signals(server, close)
 
     def is_stopping(self) -> bool:
         return any(map(_will_be_killed, list(_servers.values())))
+
+    def stop_check(self, frames: Frames) -> StopCheck | None:
+        frame = frames.get(RUN) or frames.get(SERVE)
+        if not frame:
+            return None
+        server = local(frame, "self")
+        return lambda: bool(getattr(server, "should_exit", False))
 
 
 @functools.cache
@@ -91,6 +100,29 @@ def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Await
 
     with install("uvicorn.shutdown") as patch:
         patch.wrap(sys.modules["uvicorn.server"].Server, "shutdown", closing)
+
+
+class CapturedSignals(list[int]):
+    """Replaces a server's list of signals, and closes the nodes when uvicorn reads it to raise a fatal SIGTERM again.
+
+    Older versions skip `shutdown` if the signal has come during their startup, and have no other place for a hook."""
+
+    def __init__(self, close: Callable[[], None]) -> None:
+        super().__init__()
+        self._close = close
+
+    def __reversed__(self) -> Iterator[int]:
+        if signal.SIGTERM in self and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
+            self._close()
+        return super().__reversed__()
+
+
+def _close_before_signals(server: Any, close: Callable[[], None]) -> None:
+    captured = getattr(server, "_captured_signals", None)
+    if type(captured) is list and not getattr(server, "started", True):
+        with install("uvicorn.shutdown") as patch:
+            patch.replace(server, "_captured_signals", CapturedSignals(close))
+            server._captured_signals.extend(captured)  # afterwards, so that a signal in between is not lost
 
 
 def _will_be_killed(server: Any) -> bool:

@@ -1,4 +1,4 @@
-"""The adapter for waitress. It has no patch, so SIGTERM ends its process like a crash."""
+"""The adapter for waitress. It needs no patch, and leaves SIGTERM its default action (`_fatal_sigterm.py`)."""
 
 from __future__ import annotations
 

@@ -8,7 +8,7 @@
     successors.py       the handoff of a large cache at a reload
     heartbeat_keeper.py keeps the server from killing a worker that waits for the cache
     step_back.py        a worker that its server is about to time out
-    early_leave.py      a stopping worker whose requests don't end
+    early_leave.py      a stopping worker whose requests don't end; `stop_clock.py` says when it hands off
     last_worker.py      the warning that set values are lost; `stranded.py` protects those of a guest
     stalled_nodes.py    lets a guest find a worker of this host that has stalled
 

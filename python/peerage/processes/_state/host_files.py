@@ -73,9 +73,9 @@ class HostFiles:
         """Remove the list once the wait is over, or a start after a crash would await the hosts of an earlier stop."""
         if self._list_ends and time.monotonic() > self._list_ends:
             self._list_ends = None
-            self._remove_list()
+            self.remove_list()
 
-    def _remove_list(self) -> None:
+    def remove_list(self) -> None:
         with contextlib.suppress(OSError):
             self._files.remove(self._files.find(HOSTS))
 
@@ -86,7 +86,7 @@ class HostFiles:
         if self._seeks_hosts and has_hosts:
             self._save(HOSTS, self._native.save_hosts, "the next start may miss sessions until all hosts have joined")
         else:
-            self._remove_list()
+            self.remove_list()
 
     def save_spares(self) -> None:
         """Save the spares, if there are any. Call it after the handoff."""

@@ -19,12 +19,12 @@ from typing import Any
 
 from ... import _native, greenlets
 from ...settings import show
+from .. import _fatal_sigterm
 from .._exits import signals_deferred
 from .._masters import vouch_for
 from .._role import Role
 from .._servers.base import Heartbeat
 from .._shortage import as_engine_error, is_shortage
-from .._shutdown import shutdown
 from .custody import JOURNAL_FILLING, JOURNAL_OFF, JOURNAL_WHOLE, Custody
 from .early_leave import EarlyLeave
 from .heartbeat_keeper import HeartbeatKeeper
@@ -35,6 +35,7 @@ from .roster import Roster, is_apart
 from .sites import ApplicationSite
 from .snapshot_files import Opened, SnapshotFiles, is_journal, places_of
 from .step_back import StepBack
+from .stop_clock import StopClock
 from .stranded import StrandedWrites
 from .successors import Successors
 
@@ -43,7 +44,6 @@ log = logging.getLogger("peerage")
 DRAIN_S_MAX = 5.0  # the longest handoff, as in the engine, unless it goes to successors
 TAKEOVER_S = 3.0  # the wait until a worker that has claimed the snapshots owns their keys
 FILLING_S = 10.0  # the wait until the journal has what a guest has restored
-TICK_S = 1.0  # `catch_up` is called this often, so it may notice a stop this late
 POLL_S = 0.005
 STEP_BACK_POLL_S = 0.05
 
@@ -78,7 +78,9 @@ class WarmRestart:
         self._site: ApplicationSite | None = None
         self._keeper = HeartbeatKeeper(native)
         self._step_back: StepBack | None = None  # while the state is STEPPED_BACK
-        self._has_noticed_stop = False
+        self._starting = greenlets.real_lock()
+        self._stop_clock = StopClock(role)
+        self._watches_stop = False  # a thread runs `_watch_stop`
         self._closing = greenlets.Wakeup()
         self._early_leave: EarlyLeave | None = None  # once half of the graceful timeout has passed
         self._successors: Successors | None = None  # of a worker that has a master
@@ -147,11 +149,13 @@ class WarmRestart:
             if process.master_pid:
                 self._successors = Successors(self._native, self._settings, process.master_pid)
         try:
-            with self._keeper.kept():
+            with self._starting, self._keeper.kept():
+                self._postpone_sigterm()
                 self._start(demanded)
         finally:
             if self._is_stopped():
                 self._keeper.stop()
+                _fatal_sigterm.release_for(self._close_after_start)
 
     def _start(self, demanded: bool) -> None:
         self._choose_site()
@@ -225,6 +229,8 @@ class WarmRestart:
             return
         self._notice_stop()
         with self._lock:
+            if self._state is not State.STOPPED:
+                self._postpone_sigterm()
             if self._state is not State.STOPPED and (places := self._places()):
                 self._roster.make()
                 self._keep_journal(places[0])
@@ -321,7 +327,11 @@ class WarmRestart:
             if not self._step_back:
                 log.warning("gunicorn is about to time this worker out: it hands its entries off")
             self._stepped_back().go_on(self._custody().pushes_taken)
-        elif self._step_back:
+        else:
+            self._resume()
+
+    def _resume(self) -> None:
+        if self._step_back:
             self._state = State.RUNNING
             self._step_back.undo(self._claim_all)
             self._step_back = None
@@ -334,29 +344,63 @@ class WarmRestart:
     # -- a stop beside open requests -------------------------------------------------------------
 
     def _notice_stop(self) -> None:
-        """Start the clock of the graceful timeout, if the server has told this worker to stop."""
-        process = self._role.process
-        if self._has_noticed_stop or self._role.is_guest or process.kind != "worker" or process.in_development:
+        """Start the thread that protects the entries, if the server has told this worker to stop."""
+        if not self._is_used:
             return
-        if self._is_used and shutdown.is_stopping():
-            with contextlib.suppress(RuntimeError):  # no more threads
-                greenlets.start_thread("early-leave", self._leave_early, shutdown.grace.timeout / 2)
-                self._has_noticed_stop = True
+        self._stop_clock.look()
+        if self._stop_clock.is_running and not self._watches_stop:
+            self._watches_stop = True
+            try:
+                greenlets.start_thread("early-leave", self._watch_stop)
+            except RuntimeError:  # no more threads
+                self._watches_stop = False
 
-    def _leave_early(self, half_s: float) -> None:
-        """Wait for half of the graceful timeout, and then protect the entries until the node closes."""
-        pause_s = max(half_s - TICK_S, half_s / 2)
-        while not self._closing.wait(pause_s):
-            pause_s = STEP_BACK_POLL_S
+    def _watch_stop(self) -> None:
+        """Protect the entries from half of the graceful timeout on, until the node closes or outlives the stop.
+
+        A worker that has stepped back begins at once, because it may be killed before that time."""
+        clock = self._stop_clock
+        while not self._closing.wait(STEP_BACK_POLL_S):
             with self._lock:
-                if self._is_stopped() or not self._custody().has_access:
+                if self._is_stopped():
                     return
-                if not self._early_leave:
-                    places = self._places()
-                    volatile = places[0] if self._may_lose(places) else None
-                    self._early_leave = EarlyLeave(self._native, self._host_files, volatile, half_s)
-                if self._early_leave.is_needed():
-                    self._early_leave.go_on(self._stepped_back())
+                if not clock.is_running:
+                    self._stay()
+                    return
+                is_due = clock.is_stopping and (clock.is_past_half_time() or self._step_back)
+                if (is_due or self._early_leave) and self._custody().has_access:
+                    self._leave_early()
+
+    def _leave_early(self) -> None:
+        if not self._early_leave:
+            places = self._places()
+            volatile = places[0] if self._may_lose(places) else None
+            self._early_leave = EarlyLeave(self._native, self._host_files, volatile, self._stop_clock.half_s)
+        if self._early_leave.is_needed():
+            step_back = self._stepped_back()
+            self._early_leave.go_on(step_back)
+            step_back.stop_being_guest()
+
+    def _stay(self) -> None:
+        """Become an ordinary worker again, because the program has gone on after its server's stop."""
+        self._watches_stop = False
+        if self._early_leave:
+            self._early_leave = None
+            self._native.stay()
+            self._resume()
+            if self._host_files:
+                self._host_files.remove_list()
+
+    # -- SIGTERM without a handler ---------------------------------------------------------------
+
+    def _postpone_sigterm(self) -> None:
+        if self._is_used and self._role.is_served and not self._role.process.in_development:
+            _fatal_sigterm.postpone_for(self._close_after_start)
+
+    def _close_after_start(self, drain_ms: int) -> None:
+        """Close the node, but first wait for a start that is under way. It may have claimed the snapshots."""
+        with self._starting:
+            self.close(drain_ms)
 
     # -- saving ----------------------------------------------------------------------------------
 
@@ -371,6 +415,7 @@ class WarmRestart:
                     self._close(drain_ms)
             finally:
                 self._keeper.stop()
+                _fatal_sigterm.release_for(self._close_after_start)
             if self._site:
                 self._site.leave()
 
@@ -379,6 +424,8 @@ class WarmRestart:
             state = self._state
             self._state = State.STOPPED
             self._closing.set()
+            if state is not State.STOPPED:
+                _fatal_sigterm.postpone_during(self._close_after_start)
             if state is not State.STOPPED and self._host_files:
                 self._host_files.save_listed()
             places = []

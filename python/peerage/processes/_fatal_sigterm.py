@@ -1,0 +1,65 @@
+"""Lets a server's worker hand its entries off before the default action of SIGTERM kills it.
+
+Some workers have no handler while they boot or exit, and those of hypercorn and waitress never have one. Only the
+handoff is added: the worker waits for no request or job, and runs no exit hook. native/binding/fatal_sigterm.h has the
+handler.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+
+import peerage._release  # noqa: F401
+
+from .. import _native, greenlets
+from ._servers import embedding_server
+
+LIMIT_MS = 8000  # the process dies this long after the signal, whatever it does. Docker kills after 10 s
+DRAIN_MS = LIMIT_MS // 2  # the other half is for a snapshot
+
+Close = Callable[[int], None]  # closes a node, with so many milliseconds for its handoff
+
+_closes: set[Close] = set()  # of the nodes that must close before the process dies
+_waiting_pid = 0  # the process in which a thread waits for the signal
+
+
+def postpone_for(close: Close) -> None:
+    """Call `close` before SIGTERM kills this process. Repeat the call, because a server may restore the default."""
+    global _waiting_pid
+    if embedding_server():
+        return
+    _closes.add(close)
+    is_immune = os.getpid() == 1  # the first process of a container goes on, so the signal only announces its stop
+    if _native.Node.postpone_sigterm() and _waiting_pid != os.getpid() and not is_immune:
+        try:
+            greenlets.start_thread("sigterm", _close_and_die)
+            _waiting_pid = os.getpid()
+        except RuntimeError:  # no more threads
+            _native.Node.release_sigterm()
+
+
+def postpone_during(close: Close) -> None:
+    """Postpone the signal for a node that is closing by itself. That needs no thread, which Python refuses at exit."""
+    if close in _closes:
+        _native.Node.postpone_sigterm()
+
+
+def release_for(close: Close) -> None:
+    """Note that a node has closed. After the last node, a postponed SIGTERM kills the process."""
+    if close in _closes:
+        _closes.discard(close)
+        if not _closes:
+            _native.Node.release_sigterm()
+
+
+def _close_and_die() -> None:
+    _native.Node.await_sigterm(LIMIT_MS)
+    try:
+        for close in list(_closes):
+            close(DRAIN_MS)
+    finally:
+        _native.Node.release_sigterm()
+
+
+os.register_at_fork(after_in_child=_closes.clear)

@@ -1,0 +1,208 @@
+"""Crosses each server with its stop signals, their targets, and what its workers are doing. No session may be lost.
+
+The journal is off, as with several hosts. The servers' timeouts are a third of their defaults. A cell starts its server
+only once: this process saves the sessions before, and reads the state directory afterwards.
+"""
+
+import contextlib
+import fnmatch
+import itertools
+import os
+import shlex
+import signal
+import socket
+import subprocess
+import sys
+import sysconfig
+import time
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from rig import until
+from rig.hosts import why_not
+from rig.processes import DEADLINE_S, ROOT
+
+import peerage
+
+SESSIONS = {f"user-{number}": number for number in range(200)}
+KILL_S = 30  # RESTARTS.md asks a service manager for this time
+
+
+class Row(NamedTuple):
+    command: str
+    workers: int = 2
+    boot: str | None = "import"  # where a booting worker reads the cache; None if it is a guest until it serves
+    codes: tuple[int, int] = 0, 0  # how an idle server exits at SIGTERM and at SIGINT
+
+
+GUNICORN = "{python} -m gunicorn -b 127.0.0.1:{port} -w 2 -t 10 --graceful-timeout 10"
+UVICORN = "{python} -m uvicorn --port {port} stopped_site:asgi"
+GRANIAN = "{python} -m granian --port {port} --workers 2"
+GRANIAN_PROCESSES = 1 if sysconfig.get_config_var("Py_GIL_DISABLED") else 2
+UWSGI = (
+    "{prefix}/bin/uwsgi --master -p 2 -H {prefix} --http-socket 127.0.0.1:{port} --worker-reload-mercy 20 "
+    "--hook-master-start 'unix_signal:15 gracefully_kill_them_all' -w stopped_site:wsgi"
+)
+CELERY = "{python} -m celery -A stopped_site worker -c 2"
+ROWS = {
+    "gunicorn": Row(f"{GUNICORN} stopped_site:wsgi"),
+    "gunicorn_gthread": Row(f"{GUNICORN} --threads 2 stopped_site:wsgi"),
+    "gunicorn_gevent": Row(f"{GUNICORN} -k gevent stopped_site:wsgi"),
+    "gunicorn_asgi": Row(f"{GUNICORN} -k asgi stopped_site:asgi"),
+    "gunicorn_uvicorn": Row(f"{GUNICORN} -k uvicorn_worker.UvicornWorker stopped_site:asgi"),
+    "uvicorn": Row(f"{UVICORN} --workers 2"),
+    "uvicorn_alone": Row(UVICORN, 1, "startup", (-signal.SIGTERM, 0)),
+    "hypercorn": Row("{python} -m hypercorn -b 127.0.0.1:{port} -w 2 --graceful-timeout 1 stopped_site:asgi"),
+    "hypercorn_serve": Row("{python} -c 'import hypercorn, stopped_site as s; s.run_hypercorn({port})'", 1, "startup"),
+    "granian_asgi": Row(f"{GRANIAN} --interface asgi stopped_site:asgi", GRANIAN_PROCESSES),
+    "granian_wsgi": Row(f"{GRANIAN} --interface wsgi stopped_site:wsgi", GRANIAN_PROCESSES),
+    "uwsgi": Row(f"{UWSGI} --lazy-apps"),
+    "uwsgi_gevent": Row(f"{UWSGI} --gevent 10 --gevent-monkey-patch", boot=None),
+    "daphne": Row("{python} -m daphne -p {port} stopped_site:asgi", 1),
+    "aiohttp": Row("{python} -c 'import aiohttp.web, stopped_site as s; s.run_aiohttp({port})'", 1, "startup"),
+    "waitress": Row("{python} -m waitress --listen 127.0.0.1:{port} stopped_site:wsgi", 1, None, (-signal.SIGTERM, 0)),
+    "celery": Row(CELERY, 2, "startup", (0, 1)),
+    "celery_threads": Row(f"{CELERY} -P threads", 1, None, (0, 1)),
+}
+UWSGI_LIMIT = "uWSGI gives its busy and booting workers no time at SIGINT, or if all its processes get the signal"
+# The cells that may lose sessions, each with the words of RESTARTS.md that say so.
+LIMITS = {
+    "gunicorn_uvicorn-SIGINT-*-booting": "SIGINT and SIGQUIT kill gunicorn's uvicorn worker at once while it boots",
+    "uwsgi*-SIGINT-*-booting": UWSGI_LIMIT,
+    "uwsgi*-SIGINT-*-busy": UWSGI_LIMIT,
+    "uwsgi*-SIGTERM-group-busy": UWSGI_LIMIT,
+}
+# These servers can hang at this stop, also without peerage.
+HANGING = "celery-SIGTERM-group-idle", "granian_wsgi-SIGINT-group-idle"
+
+
+def cells():
+    """Yield the names of the cells. A server of one process has no group to signal."""
+    for server, row in ROWS.items():
+        targets = ["master", "group"] if row.workers > 1 else ["master"]
+        states = ["booting", "idle", "busy"] if row.boot else ["idle", "busy"]
+        for parts in itertools.product([server], ["SIGTERM", "SIGINT"], targets, states):
+            yield "-".join(parts)
+
+
+class Site:
+    """Runs a server whose workers have taken the sessions out of the state directory."""
+
+    def __init__(self, spawn, env, port, folder, stack):
+        self._spawn = spawn
+        self._env = env
+        self._port = port
+        self._folder = folder
+        self._stack = stack
+
+    def start(self, row, *, is_booting=False):
+        with peerage.Peers.from_env(self._env) as peers:
+            peers.cache("sessions", ttl="1h", copies=False).set_many(SESSIONS)
+        assert self.has_snapshot()
+        command = shlex.split(row.command.format(python=sys.executable, prefix=sys.prefix, port=self._port))
+        env = self._env | {"BOOT": row.boot if is_booting else ""}
+        self.server = self._spawn(["env", "--default-signal=INT,QUIT", *command], env=env, cwd=self._folder)
+        until(lambda: not self.has_snapshot(), what=self.server.log.read_text)
+        with peerage.Peers.from_env(self._env, role="guest") as guest:
+            until(lambda: sum(member.owns and not member.guest for member in guest.members()) == row.workers)
+
+    def open_request(self, path="/export"):
+        if "celery" in self.server.args:
+            import queues
+
+            queues.application(self._folder).send_task("export")
+        else:
+            client = self._stack.enter_context(socket.create_connection(("127.0.0.1", self._port)))
+            client.sendall(f"GET {path} HTTP/1.1\r\nHost: shop\r\n\r\n".encode())
+        until((self._folder / "busy").exists, what=self.server.log.read_text)
+
+    def end_boot(self):
+        time.sleep(1)  # the master passes the signal on meanwhile
+        (self._folder / "booted").touch()
+
+    def has_snapshot(self):
+        return any(self._folder.glob("state/*.snapshot"))
+
+    def assert_sessions_outlive_a_kill(self):
+        """Kill all processes once there is a snapshot. Each of two workers has all sessions, so one suffices."""
+        until(lambda: self.has_snapshot() or self.server.poll() is not None, KILL_S, self.server.log.read_text)
+        self.server.close()
+        until(lambda: not runs_in_group(self.server.pid))
+        with peerage.Peers.from_env(self._env) as peers:
+            found = peers.cache("sessions", ttl="1h", copies=False).get_many(SESSIONS)
+        assert found == SESSIONS, self.server.log.read_text()
+
+
+def runs_in_group(group):
+    for stat in Path("/proc").glob("[0-9]*/stat"):
+        with contextlib.suppress(OSError):
+            state, _, its_group = stat.read_text().rpartition(")")[2].split()[:3]
+            if int(its_group) == group and state != "Z":
+                return True
+    return False
+
+
+@pytest.fixture
+def site(spawn, peer_env, base_port, tmp_path, stack):
+    env = peer_env(PEER_JOURNAL="false", PEER_STATE_DIR=tmp_path / "state", HOME=tmp_path)
+    return Site(spawn, env, base_port + 20, tmp_path, stack)
+
+
+@pytest.mark.parametrize("cell", list(cells()))
+def test_a_stop_keeps_all_sessions(site, cell):
+    for pattern, words in LIMITS.items():
+        if fnmatch.fnmatch(cell, pattern):
+            assert words in " ".join((ROOT / "docs/RESTARTS.md").read_text().split())
+            return
+    server, name, target, state = cell.split("-")
+    site.start(ROWS[server], is_booting=state == "booting")
+    if state == "busy":
+        site.open_request()
+    send = os.killpg if target == "group" else os.kill
+    send(site.server.pid, signal.Signals[name])
+    if state == "booting":
+        site.end_boot()
+    elif cell in HANGING:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            site.server.wait(8)
+    elif state == "idle":
+        assert site.server.wait(DEADLINE_S) == ROWS[server].codes[name == "SIGINT"]
+    site.assert_sessions_outlive_a_kill()
+
+
+@pytest.mark.parametrize("server", ["aiohttp", "daphne", "hypercorn_serve"])
+def test_a_worker_notices_sigterm_while_a_request_blocks_its_event_loop(site, server):
+    site.start(ROWS[server])
+    site.open_request("/blocking")
+    site.server.terminate()
+    site.assert_sessions_outlive_a_kill()
+
+
+def test_an_older_uvicorn_skips_its_shutdown_after_a_sigterm_during_its_startup(site):
+    program = (
+        "import asyncio, uvicorn; server = uvicorn.Server(uvicorn.Config('stopped_site:asgi', port={port})); "
+        "server.shutdown = lambda sockets: asyncio.sleep(0); server.run()"
+    )
+    site.start(Row(f'{{python}} -c "{program}"', 1, "startup"), is_booting=True)
+    site.server.terminate()
+    site.end_boot()
+    assert site.server.wait(DEADLINE_S) == -signal.SIGTERM
+    site.assert_sessions_outlive_a_kill()
+
+
+@pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
+def test_the_first_process_of_a_container_saves_at_a_sigterm_that_does_not_end_it(site):
+    row = ROWS["waitress"]
+    site.start(row._replace(command=f"unshare --pid --fork --mount-proc {row.command}"))
+    os.kill(site.server.children()[0], signal.SIGTERM)
+    until(site.has_snapshot)
+    site.open_request()
+    site.assert_sessions_outlive_a_kill()
+
+
+def test_a_worker_that_holds_the_gil_still_dies_of_sigterm(site):
+    site.start(ROWS["waitress"])
+    site.open_request("/computing")
+    site.server.terminate()
+    assert site.server.wait(DEADLINE_S) == -signal.SIGTERM
