@@ -32,6 +32,7 @@ def time_entries(peers: peerage.Peers, size: Size) -> dict[str, list[float]]:
     """Return the microseconds of each call. The large throttle has only one free slot."""
     cache = peers.cache("counts", ttl="1h")
     keys = [f"key-{number}" for number in range(size.calls(300, 10))]
+    cache.set_many(dict.fromkeys(keys, 0))
     small = peers.throttle("small", concurrency=8)
     large = peers.throttle("large", concurrency=8000)
     with contextlib.ExitStack() as held:
