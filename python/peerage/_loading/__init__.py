@@ -8,8 +8,3 @@
 
 `_isolation/interface.py` says what the caller's database transactions change in these steps.
 """
-
-# A miss may find no free file descriptor, so it must not be the first to import these.
-from .. import _tracebacks  # noqa: F401
-from .._keys import layouts  # noqa: F401
-from .._values import subclasses  # noqa: F401
