@@ -33,11 +33,17 @@ def of_usage(native: Node, usage: Usage) -> RecentFailure | None:
     )
 
 
-def age_of_entry(native: Node, key: bytes) -> float | None:
-    """Return the seconds since the entry in this process's store was made, or None if it has none for the key."""
+def note_if_stale(native: Node, usage: Usage, key: bytes, negative_ms: int) -> None:
+    """Note the age of the key's result after a failed run at its owner, if that result is stale."""
+    entry = _describe_entry(native, key)
+    if entry.get("ttl_ms") == 0:
+        usage.note_stale(key, entry["age_ms"] / 1000, negative_ms)
+
+
+def _describe_entry(native: Node, key: bytes) -> dict[str, float]:
+    """Return `age_ms` and `ttl_ms` of the key's entry in this process, or nothing if it has none."""
     said = native.own_stats("entry", key)
-    age_ms = read(said)[1].get("age_ms") if said else None
-    return None if age_ms is None else age_ms / 1000
+    return read(said)[1] if said else {}
 
 
 def _is_served(native: Node, key: bytes, stale: StaleResult) -> bool:
@@ -45,9 +51,9 @@ def _is_served(native: Node, key: bytes, stale: StaleResult) -> bool:
     now = time.monotonic()
     if now > stale.reported_until:
         return False
-    age = age_of_entry(native, key)
+    age_ms = _describe_entry(native, key).get("age_ms")
     # Ages from other workers are not exact, so a newer result is one that is nearer to the failure.
-    return age is None or now - age < (stale.stored_at + stale.failed_at) / 2
+    return age_ms is None or now - age_ms / 1000 < (stale.stored_at + stale.failed_at) / 2
 
 
 def _name_of(kind: type[BaseException]) -> str:

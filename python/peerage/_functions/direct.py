@@ -92,6 +92,8 @@ class DirectCalls:
                     claims.append(PASS)
             if claims and type(claims[0]) is Hit and type(claims[0][0]) is not Manifest:
                 hit = claims[0]
+                if hit.tier == "load":
+                    self._terms.usage.waited += 1
             else:
                 hit = run_to_end(self._load(call, inputs, claims, began))
         except BaseException as error:
@@ -114,6 +116,8 @@ class DirectCalls:
                 claims.append(await ask_from_loop(self._node, request))
             if claims and type(claims[0]) is Hit and type(claims[0][0]) is not Manifest:
                 hit = claims[0]
+                if hit.tier == "load":
+                    self._terms.usage.waited += 1
             else:
                 hit = await self._load(call, inputs, claims, began)
         except BaseException as error:

@@ -16,7 +16,8 @@ from ._recognition import is_tool
 log = logging.getLogger("peerage")
 
 QUESTION = "role"
-FINDING = "serves requests as a guest, because peerage does not know its server, and the fleet has no worker"
+REASON = "peerage does not know its server, and the fleet has no worker"
+FINDING = f"serves requests as a guest, because {REASON}"
 FIX = "Set PEER_ROLE=worker for the server's processes, because guests keep no journal"
 
 WORKERLESS_S = 10.0  # a restart of the workers takes less
@@ -60,7 +61,7 @@ class UnknownServer:
         self.wants_look = not self.is_found and now >= self._next_look
         if self.is_found and not self._has_logged:
             self._has_logged = True
-            log.warning("This process %s. %s", FINDING, FIX)
+            log.warning("This process serves requests as a guest, because %s. %s", REASON, FIX)
 
     def _has_worker(self) -> bool:
         return any(not (member.guest or member.observer) for member in self._native.members())
