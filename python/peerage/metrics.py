@@ -91,7 +91,7 @@ def _unreachable_families(peers: Peers, found: dict[str, Family]) -> Iterator[Fa
     answers = greenlets.run_blocking(peers._node.native.inquire, _unreachable.QUESTION, b"", False)
     samples = [({"port": address.rpartition(":")[2], "member": member.address, "cause": member.cause.label}, 1.0)
                for address, said in answers for member in _unreachable.decode(said)]
-    yield Family("peerage_unreachable", "gauge", "1 for a live member to which this worker's requests keep failing", samples)
+    yield Family(_unreachable.METRIC, "gauge", "1 for a live member to which this worker's requests keep failing", samples)
 
 
 def _schedule_families(peers: Peers) -> Iterator[Family]:

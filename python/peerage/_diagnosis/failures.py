@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import time
 
+import peerage._release  # noqa: F401
+
 from .._native import Node
 from ..usage import StaleResult, Usage, shown
 from .rows import RecentFailure

@@ -8,6 +8,7 @@ from .. import _native
 from .._diagnosis.told_stats import read
 
 QUESTION = "unreachable"
+METRIC = "peerage_unreachable"
 
 
 class Cause(NamedTuple):
