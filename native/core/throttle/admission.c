@@ -179,12 +179,37 @@ void admission_count_outcome(struct throttles *t, const struct throttle_ticket *
     }
 }
 
+static void remember_order(struct gate_orders *orders, const struct throttle_record *record)
+{
+    if (record->kind == THROTTLE_PAUSE)
+        orders->pause_until_ms = later_of(orders->pause_until_ms, record->until_ms);
+    else
+        *orders = (struct gate_orders){.resumes = true};
+}
+
+void admission_repeat_orders(struct throttles *t)
+{
+    LIST_FOREACH(&t->gates.all, l) {
+        struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
+        if (!g->orders.resumes && !g->orders.pause_until_ms)
+            continue;
+        if (g->orders.resumes)
+            memo_resume(&g->memo, t->now_ms, throttles_next_version(t));
+        if (g->orders.pause_until_ms)
+            memo_pause_until(&g->memo, g->orders.pause_until_ms, throttles_next_version(t));
+        gates_mark_changed(t, g);
+        decider_spread(t, g);
+    }
+}
+
 struct throttle_gate *admission_pause(struct throttles *t, const struct throttle_record *record)
 {
     struct throttle_gate *g = gates_open(t, record->name);
 
     if (!g)
         return NULL;
+    if (t->role == ROLE_DECIDES && t->decider.roll_call != ROLL_CALL_ENDED)
+        remember_order(&g->orders, record);
     if (record->kind == THROTTLE_PAUSE)
         memo_pause_until(&g->memo, record->until_ms, throttles_next_version(t));
     else

@@ -130,6 +130,8 @@ void decider_resign(struct throttles *t)
 {
     LIST_FOREACH_SAFE(&t->decider.partners.all, l)
         remove_partner(t, MAP_ELEMENT(l, struct throttle_partner, of_id));
+    LIST_FOREACH(&t->gates.all, l)
+        MAP_ELEMENT(l, struct throttle_gate, of_name)->orders = (struct gate_orders){0};
     t->decider.roll_call = ROLL_CALL_NOT_BEGUN;
 }
 
@@ -197,6 +199,18 @@ bool decider_may_grant(const struct throttles *t)
     return t->decider.roll_call == ROLL_CALL_ENDED && !t->decider.awaited;
 }
 
+/* Let the pauses and resumes return that have waited for the roll call, in the partners and in this node. */
+static void confirm_sessions(struct throttles *t)
+{
+    LIST_FOREACH(&t->decider.partners.all, l) {
+        struct throttle_partner *p = MAP_ELEMENT(l, struct throttle_partner, of_id);
+        if (!p->is_in_force)
+            decider_tell(t, p, &(struct throttle_record){.kind = THROTTLE_IN_FORCE});
+        p->is_in_force = true;
+    }
+    reporter_complete_waiters(t);
+}
+
 void decider_advance(struct throttles *t)
 {
     struct throttle_decider *d = &t->decider;
@@ -213,8 +227,11 @@ void decider_advance(struct throttles *t)
     }
     if (d->awaited)
         return;
+    if (d->roll_call == ROLL_CALL_RUNS)
+        admission_repeat_orders(t);
     d->roll_call = ROLL_CALL_ENDED;
     d->needs_review = false;
+    confirm_sessions(t);
     dismiss_leavers(t);
     if (t->is_closing && !d->has_closed)
         spread_before_close(t);
@@ -271,6 +288,7 @@ static void adopt_session(struct throttles *t, struct throttle_partner *p, uint6
     feed_reset(&p->feed, t->config.timeout_ms);
     p->session = session;
     p->is_complete = false;
+    p->is_in_force = false;
     tell_memos(t, p);
 }
 

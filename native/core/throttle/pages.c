@@ -16,6 +16,7 @@ static const uint8_t fields_of[] = {
     [THROTTLE_GRANT] = TICKET | SINCE,
     [THROTTLE_REFUSE] = TICKET | UNTIL | REFUSAL,
     [THROTTLE_MEMO] = NAME | MEMO,
+    [THROTTLE_IN_FORCE] = 0,
 };
 
 bool throttle_limits_are_valid(const struct throttle_limits *limits)

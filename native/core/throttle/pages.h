@@ -25,6 +25,8 @@ enum throttle_record_kind {
     THROTTLE_DISMISS,           /* the answer to LEAVING: the slots linger, so the node may go */
     /* From both. */
     THROTTLE_MEMO,
+    /* From the decider. */
+    THROTTLE_IN_FORCE,          /* the roll call has ended, so what is acknowledged binds all members */
 };
 
 /* A kind uses only some of these fields. */

@@ -51,6 +51,7 @@ static void begin_session(struct throttles *t)
     struct throttle_reporter *r = &t->reporter;
 
     renew_feed(t);
+    r->is_in_force = false;
     r->is_dismissed = false;
     r->session = ++t->serial;
     LIST_FOREACH(&t->gates.all, l) {
@@ -125,8 +126,12 @@ void reporter_await(struct throttles *t, struct waiter *w)
     list_add_tail(&t->reporter.waiters, &w->link);
 }
 
-static void complete_waiters(struct throttles *t)
+void reporter_complete_waiters(struct throttles *t)
 {
+    bool calls_roll = t->role == ROLE_DECIDES && t->is_used && t->decider.roll_call != ROLL_CALL_ENDED;
+
+    if (calls_roll || (t->reporter.session && !t->reporter.is_in_force))
+        return;
     LIST_FOREACH_SAFE(&t->reporter.waiters, l) {
         struct waiter *w = CONTAINER_OF(l, struct waiter, link);
         if (t->reporter.session && w->request_id > t->reporter.feed.acknowledged)
@@ -152,7 +157,7 @@ void reporter_send(struct throttles *t, void *client)
         begin_session(t);
     if (r->feed.is_broken)      /* memory is still short */
         begin_sharing(t);
-    complete_waiters(t);
+    reporter_complete_waiters(t);
     if (!r->node_id || r->is_older)
         return;
     if (feed_begin_call(&r->feed, t->role == ROLE_SHARES, t->now_ms))
@@ -193,6 +198,8 @@ static void take_verdicts(struct throttles *t, struct throttle_page *page)
     while (throttle_page_next(page, t->now_ms, &record)) {
         if (record.kind == THROTTLE_MEMO)
             gates_merge(t, &record);
+        else if (record.kind == THROTTLE_IN_FORCE)
+            r->is_in_force = true;
         else if (record.kind == THROTTLE_DISMISS)
             r->is_dismissed = true;
         else

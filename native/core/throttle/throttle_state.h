@@ -19,6 +19,10 @@ struct throttle_gate {
     struct alarm alarm;
     struct throttle_memo memo;
     struct throttle_counts counts;
+    struct gate_orders {        /* given during the roll call, and applied again at its end */
+        bool resumes;
+        int64_t pause_until_ms;
+    } orders;
     uint32_t tickets;           /* that point to it */
     uint32_t slots;             /* the tickets among them that are GRANTED or RUNNING */
     bool is_paused, is_open;    /* as the log and the statistics have it */
@@ -74,6 +78,7 @@ struct throttle_partner {
     uint64_t newest_ticket_id;
     int64_t newest_since_ms;
     bool is_complete;           /* its session has had that record */
+    bool is_in_force;           /* its session has got that record */
     bool is_leaving;            /* it waits for its DISMISS */
 };
 
@@ -120,7 +125,7 @@ struct throttles {
         struct addr addr;       /* the decider's */
         uint64_t node_id;       /* the same; 0: this node decides, or has left */
         bool is_older;          /* the decider's release has no throttles */
-        bool is_dismissed;      /* this session has had that record */
+        bool is_in_force, is_dismissed;     /* this session has had that record */
         uint64_t term, session;
         struct throttle_feed feed;
         struct list waiters;    /* struct waiter; each waits until `request_id` bytes are acknowledged */
@@ -179,6 +184,8 @@ void admission_expire(struct throttles *, struct throttle_ticket *);
 void admission_count_outcome(struct throttles *, const struct throttle_ticket *, enum throttle_outcome);
 /* Apply a PAUSE or RESUME record. Returns its gate, or NULL if there is no room. */
 struct throttle_gate *admission_pause(struct throttles *, const struct throttle_record *);
+/* Apply the pauses and resumes of a roll call again, now that the clock is ahead of the former decider's. */
+void admission_repeat_orders(struct throttles *);
 /* Grant what the limits allow. Returns when time alone may allow more. */
 int64_t admission_serve(struct throttles *, struct throttle_gate *);
 /* Serve a gate, and refuse the waiters that can't enter in time. */
@@ -207,6 +214,7 @@ void reporter_turn_to(struct throttles *, const struct listed_member *);
 void reporter_tell(struct throttles *, const struct throttle_record *);
 void reporter_tell_ticket(struct throttles *, const struct throttle_ticket *);
 void reporter_await(struct throttles *, struct waiter *);
+void reporter_complete_waiters(struct throttles *);
 bool reporter_answer(struct throttles *, uint64_t node_id, struct throttle_page *, struct blob **answer);
 void reporter_reply(struct throttles *, uint64_t call_id, uint8_t kind, struct throttle_page *);
 /* Call the decider if that is due. `client` may send the request itself, or is NULL. */

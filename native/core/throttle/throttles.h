@@ -134,8 +134,8 @@ struct throttle_verdict throttles_claim(struct throttles *, struct throttle_tick
 bool throttles_exit(struct throttles *, struct throttle_ticket *, enum throttle_outcome, uint64_t now_ms, struct effects *);
 /* Pause a name, or resume it if `pause_ms` is negative. Returns false if there is no room for the name. */
 bool throttles_pause(struct throttles *, struct span name, int64_t pause_ms, uint64_t now_ms, struct effects *);
-/* Complete the waiter once the ticket has a verdict, or without a ticket, once the decider has all earlier records.
- * The waiter may leave by unlinking itself. */
+/* Complete the waiter once the ticket has a verdict, or without a ticket, once the decider has all earlier records
+ * and has ended its roll call. The waiter may leave by unlinking itself. */
 void throttles_await(struct throttles *, struct throttle_ticket *, struct waiter *, uint64_t now_ms, struct effects *);
 
 /* The node. */
