@@ -15,6 +15,8 @@ from ._refusals import NO_ROOM, refusal
 # An exit waits until the decider knows of it, so that the next caller in any worker finds the slot free and the failure
 # counted. After this time the news travels on without the caller.
 EXIT_MS_MAX = 100
+ABORT_S = 0.01  # for the upstream to notice an aborted request
+SUCCEEDED = 1  # the engine's `enum throttle_outcome`
 RESUME = -1
 
 
@@ -44,6 +46,7 @@ class Throttle(_native.Blocks):
     ) -> None:
         self.name = name
         self._node = node
+        self._has_slots = concurrency is not None
         self._rest_ms = _arguments.rest_ms(rest)
         super().__init__(
             node.native,
@@ -100,11 +103,12 @@ class Throttle(_native.Blocks):
             await _waits.await_engine(self._node, None, EXIT_MS_MAX)
 
     async def _aexit_with_error(self, ticket: _native.Ticket, outcome: int) -> None:
-        """Give the slot back after one turn of the event loop, in which asyncio closes an aborted request's socket.
+        """Give the slot back a moment later, because asyncio closes an aborted request's socket only in its next turn.
 
         Otherwise another worker's request could reach the upstream first."""
         try:
-            await asyncio.sleep(0)
+            may_be_overtaken = self._has_slots and self._node.enabled and outcome != SUCCEEDED
+            await asyncio.sleep(ABORT_S if may_be_overtaken else 0)
         finally:
             is_awaited = self._give_back(ticket, outcome)
         await self._after_aexit(is_awaited)
