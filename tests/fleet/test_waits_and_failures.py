@@ -10,6 +10,7 @@ import pytest
 from rig import until
 from rig.dashboards import dashboard_of
 from rig.deploys import Deploys
+from rig.releases import V0_10
 
 import peerage
 from peerage._diagnosis import inquiry
@@ -117,8 +118,17 @@ def test_an_expected_exception_counts_as_an_answer(site, observer, form):
     assert row_of(observer)["failure"] is None
 
 
+def test_workers_of_0_10_and_newer_ones_read_each_others_figures(site):
+    source = f"{SHOP}from peerage.fleet import Fleet\n{FORMS['plain'].replace('OPTIONS', 'ttl=3600')}"
+    site.start(source, release=V0_10)
+    site.start(source)
+    stampede(site)
+    until(lambda: site.everywhere("[row['requests'] for row in Fleet(peers).snapshot()['functions']]") == [[16]] * 2)
+    assert site.workers[1]("Fleet(peers).snapshot()")["functions"][0]["waited"] in (4, 5)  # only its own are known
+
+
 def test_refreshes_leave_the_number_of_waits_alone(site, observer):
-    start(site, observer, "at_owner", "ttl=2, stale='1h'")
+    start(site, observer, "at_owner", "ttl=5, stale='1h'")
     stampede(site)
     until(lambda: site.everywhere("call(1)") and site.take_runs())
     site.everywhere("f.refresh(1), f.refresh(2)")
@@ -175,7 +185,7 @@ def test_top_shows_failures_at_any_width_and_says_that_it_is_paused(site, observ
                 await pilot.resize_terminal(width, 24)
                 await pilot.pause(0.2)
                 assert "Failed" in screen(top)
-                assert not any(table.max_scroll_x for table in top.query("DataTable")), screen(top)
+                assert not any(table.max_scroll_x for table in top.query("DataTable") if table.display), screen(top)
             assert ODD_SHOWN in screen(top)
             assert "Waited" in screen(top)
             await pilot.press("space")

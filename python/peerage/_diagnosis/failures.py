@@ -5,14 +5,22 @@ The text of an exception may hold a URL with a token, or a visitor's data. So on
 
 from __future__ import annotations
 
+import importlib.util
 import time
-
-import peerage._release  # noqa: F401
+from typing import TYPE_CHECKING
 
 from .._native import Node
-from ..usage import StaleResult, Usage, shown
-from .rows import RecentFailure
+from ..usage import Usage, shown
 from .told_stats import read
+
+if TYPE_CHECKING:
+    from ..usage import StaleResult
+    from .rows import RecentFailure
+
+# A master that holds an earlier release comes here with its first node. `_isolation/__init__.py` explains this check.
+_check = importlib.util.find_spec("peerage._release")
+if _check and _check.loader:
+    _check.loader.exec_module(importlib.util.module_from_spec(_check))
 
 RECENT_S = 300.0  # as long as the dashboard counts the failed run
 NAME_LENGTH_MAX = 120
@@ -28,11 +36,11 @@ def of_usage(native: Node, usage: Usage) -> RecentFailure | None:
     age = next((now - stale.stored_at for key, stale in oldest_first if _is_served(native, key, stale)), None)
     if age is None and now > failed_at + RECENT_S:
         return None
-    return RecentFailure(
-        exception=_name_of(kind),
-        ago_seconds=round(now - failed_at, 3),
-        stale_seconds=None if age is None else round(age, 3),
-    )
+    return {
+        "exception": _name_of(kind),
+        "ago_seconds": round(now - failed_at, 3),
+        "stale_seconds": None if age is None else round(age, 3),
+    }
 
 
 def note_if_stale(native: Node, usage: Usage, key: bytes, negative_ms: int) -> None:
