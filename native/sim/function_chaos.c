@@ -148,7 +148,9 @@ static void begin_visit(struct function_site *s, enum visit_verb verb)
         how |= FLEET_THREAD;
     if (verb == REFRESH)
         how |= FLEET_FRESH;
-    if (verb == INVALIDATE)
+    if (verb == INVALIDATE && below(s, 3) == 0)
+        v->change = fleet_mark(s->fleet, v->node, "feed");
+    else if (verb == INVALIDATE)
         v->change = fleet_delete(s->fleet, v->node, s->key);
     else
         v->ask = fleet_ask(s->fleet, v->node, s->key, how, s->ttl_ms, s->stale_ms);

@@ -39,11 +39,18 @@ bool late_runs_is_overdue(const struct cache *s, const struct flight *f, uint64_
 
 static void relieve(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms, struct effects *fx)
 {
-    uint64_t mark_id = f->mark_id;
-
     f->reliefs++;
+    f->relieved_here += f->state == FLIGHT_RUNNING && f->takeover != TAKEOVER_HEDGE_ALONE;
     cache_pass_to(s, f, w, now_ms, fx);
-    f->mark_id = mark_id;       /* either value may come first */
+}
+
+uint64_t late_runs_mark_of(const struct flight *f, uint64_t load_id)
+{
+    if (!f->reliefs)
+        return f->mark_id;
+    if (flight_reuses_run_ids(f) || load_id - f->id < f->run_marks.latest_since)
+        return f->run_marks.first;
+    return f->run_marks.latest;
 }
 
 bool late_runs_wants_relief(const struct cache *s, struct flight **f, const struct message *ask, uint64_t now_ms)
@@ -64,6 +71,47 @@ void late_runs_relieve(struct cache *s, struct flight *f, struct waiter *w, uint
     w->leads = false;
     list_add_tail(&f->waiters, &w->link);
     relieve(s, f, w, now_ms, fx);
+}
+
+static bool holds_relieved_permit(const struct flight *f, const struct waiter *w) { return is_holder(w) && w != f->holder; }
+
+/* Return whether a relieved run goes on whose value would be stored. */
+static bool awaits_relieved(const struct flight *f)
+{
+    if (f->role != FLIGHT_OWNS || !flight_is_run_by_caller(f) || !(f->attached || f->superseded))
+        return false;
+    FOREACH_WAITER(f, w) {
+        if (holds_relieved_permit(f, w))
+            return true;
+    }
+    return f->relieved_here > 0;
+}
+
+void late_runs_end_latest(struct cache *s, struct flight *f, const struct answer *a, uint64_t now_ms, struct effects *fx)
+{
+    if (!f->reliefs || !awaits_relieved(f)) {
+        end_with(s, f, a, now_ms, fx);
+        return;
+    }
+    FOREACH_WAITER(f, w) {
+        if (!holds_relieved_permit(f, w))
+            complete(s, w, a, now_ms, fx);
+    }
+    flight_supersede(f);
+    f->has_only_relieved = true;
+    f->reliefs++;               /* no run has the latest id */
+    f->state = FLIGHT_RUNNING;
+    f->stay = true;
+    f->client = NULL;
+    f->thread = 0;
+}
+
+bool late_runs_end_if_spent(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
+{
+    if (!f->has_only_relieved || awaits_relieved(f))
+        return false;
+    end_with(s, f, &(struct answer){.outcome = OUTCOME_RETRY}, now_ms, fx);
+    return true;
 }
 
 /* Return the waiter that relieves a late run now, or NULL. */
@@ -94,8 +142,17 @@ static bool must_revoke(struct cache *s, struct flight *f, uint64_t now_ms)
     return !f->attached || !backs_off;
 }
 
+static bool has_moved_away(const struct cache *s, const struct flight *f)
+{
+    return f->role == FLIGHT_OWNS && f->started_ms <= s->view.moved_ms && !cache_is_alone(s) && !owns(s, f->channel_hash);
+}
+
 static bool help_caller(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
+    if (late_runs_end_if_spent(s, f, now_ms, fx))
+        return false;
+    if (f->attached && has_moved_away(s, f))    /* so that new callers ask the new owner */
+        flight_supersede(f);
     f->until_ms = now_ms + load_timeout_of(s, f);
     cache_redirect_if_passed(s, f, now_ms, fx);
     struct waiter *w = choose_relief(s, f, now_ms);
@@ -131,6 +188,25 @@ void late_runs_leave_to_owner(struct cache *s, struct flight *f, uint64_t now_ms
         else
             cache_redirect(s, w, now_ms, fx);
     }
+}
+
+void late_runs_report_repeat(struct cache *s, const struct flight *f, uint64_t now_ms, struct effects *fx)
+{
+    struct message ping = {.kind = MESSAGE_PING, .flags = MESSAGE_SECOND, .key = f->key};
+    struct failover_rank ranks[RANKS_MAX];
+
+    if (f->by_permit && cache_ranks(s, f->channel, SILENT_AVOIDED, now_ms, ranks) && !ranks[0].self)
+        effects_call(fx, CALL_PUSH, &ranks[0].addr, ranks[0].node_id, s->config.timeout_ms, &ping, NULL);
+}
+
+void late_runs_hear_repeat(struct cache *s, const struct message *ping, uint64_t now_ms)
+{
+    struct flight *f = flights_find(s->flights, ping->key, FLIGHT_OWNS);
+
+    if (!f || !f->holder || f->holder->node_id != ping->sender_id)
+        return;
+    f->run_ms = now_ms;
+    f->until_ms = late_runs_due_ms(s, f);
 }
 
 /* Runs of registered loaders. */

@@ -139,6 +139,7 @@ void loaders_enqueue(struct cache *s, struct flight *f, uint64_t now_ms, struct 
     loaders_release(s, f);
     f->state = FLIGHT_QUEUED;
     f->async = l->async;
+    f->thread = 0;              /* the thread that has asked other nodes may join it again, after a timeout */
     f->started_ms = now_ms;
     f->until_ms = NEVER_MS;
     due_by(s, now_ms + s->config.timeout_ms);           /* take_over */

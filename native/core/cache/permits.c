@@ -65,7 +65,9 @@ void permit(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms
     cache_begin_run(s, f, now_ms);
     f->state = FLIGHT_PERMITTED;
     f->holder = w;
+    f->thread = 0;
     w->leads = true;
+    w->mark_id = f->mark_id;
     memset(&f->holder_addr, 0, sizeof f->holder_addr);
     locate_holder(s, f);
     w->accepted = true;
@@ -125,6 +127,7 @@ void permit_frame(struct cache *s, struct waiter *w, const struct message *m, st
                 return;
             struct bundle *all = w->gathered;
             w->gathered = NULL;
+            f->mark_id = w->mark_id;
             forget_remote(s, w);    /* it has its value */
             s->stats.loads_finished++;
             f = takeover_merge(s, f, now_ms, fx);
@@ -138,7 +141,8 @@ void permit_frame(struct cache *s, struct waiter *w, const struct message *m, st
             return;
         }
     } else if (m->kind == MESSAGE_RAISED && value) {
-        struct failure failure = {.error = value, .negative_ttl_ms = m->ttl_ms, .is_relieved = f->holder != w};
+        struct failure failure = {.error = value, .negative_ttl_ms = m->ttl_ms, .is_relieved = f->holder != w,
+                                  .mark_id = w->mark_id};
         forget_remote(s, w);
         f->failed |= (m->flags & MESSAGE_SECOND) != 0;
         f->is_expected = m->flags & MESSAGE_EXPECTED;
