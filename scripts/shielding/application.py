@@ -72,6 +72,7 @@ class Feed:
         self._plan = plan
         self._recorder = recorder
         cache = peers.cache("tenants", vary=tenant.get) if function.has_tenants else peers.cache()
+        self._cache = cache
         self._throttle: Any = contextlib.nullcontext()
         if function.is_throttled and hasattr(peers, "throttle"):  # earlier releases have none
             self._throttle = peers.throttle(function.name, concurrency=3, rate="10/s", wait=0.3)
@@ -87,6 +88,8 @@ class Feed:
         function = self.function
         names = ("ttl", "load_timeout", "stale", "negative_ttl", "early", "timeout", "at_owner")
         options = {name: getattr(function, name) for name in names if getattr(function, name)}
+        if function.has_tag:
+            options["tags"] = [f"{function.name}:{{wanted}}"]
         if function.expected:
             options["expected"] = GoneError
         if function.inner_ttl:
@@ -190,6 +193,9 @@ class Feed:
             return self.cached(wanted)
         if visit.verb != "invalidate":
             return getattr(self.cached, visit.verb)(wanted)
+        if self.function.has_tag:
+            tag = f"{self.function.name}:{items[0]}"
+            return self._cache.ainvalidate_tag(tag) if self.function.is_async else self._cache.invalidate_tag(tag)
         # Each id of a list depends on the inner results of all, so only a single key is invalidated through its own.
         target = self._inner if self.function.inner_ttl == HOUR and not self.function.takes_list else self.cached
         return target.ainvalidate(wanted) if self.function.is_async else target.invalidate(wanted)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from shielding.history import Call
+from shielding.history import Call, Event, Run
 from shielding.rules import JUDGES, Breach, pooled_runs
 from shielding.timeline import Timeline
 
@@ -32,7 +32,11 @@ def exemption(rules: list[str], page: str, quote: str) -> Callable[[Test], None]
     "They hold for each key, while the workers reach each other",
 )
 def members_change(key: Timeline, breach: Breach) -> bool:
-    return any(change.overlaps(breach.since, breach.until) for change in key.history.changes)
+    """A result that was stored before a change must still shield the calls after it."""
+    periods = [(breach.since, breach.until)]
+    if breach.basis and isinstance(breach.event, Call) and not key.has_refresh(breach.since, breach.until):
+        periods = [(breach.since, key.settled(breach.basis)), (breach.event.began, breach.until)]
+    return any(change.overlaps(*period) for change in key.history.changes for period in periods)
 
 
 @exemption(list(JUDGES), "GUARANTEES.md", "a call that one of them makes or answers behaves as in that release")
@@ -97,15 +101,54 @@ def given_up(key: Timeline, breach: Breach) -> bool:
     )
 
 
-@exemption(["One run"], "GUIDE.md", "So a slow function may run once in each of these workers")
-def run_in_each_worker(key: Timeline, breach: Breach) -> bool:
-    run = breach.event
-    if not key.function.at_owner or breach.basis is None or breach.basis.worker == run.worker:
+def comes_after_late_run(key: Timeline, run: Event, others: list[Run]) -> bool:
+    """Return whether a run may have begun because one of these others was late."""
+    since = key.requested(key.run_named[run.name])
+    return any(
+        other is not run
+        and other.overlaps(key.history.before(since), run.began)
+        and key.may_be_late(other, min(key.settled(other), run.began))
+        for other in others
+    )
+
+
+@exemption(
+    ["One run", "Shielding", "Recovery"],
+    "GUARANTEES.md",
+    "each of which may start a run. The other workers may not get its outcome.",
+)
+def run_in_other_worker(key: Timeline, breach: Breach) -> bool:
+    if not key.function.at_owner or breach.basis is None:
         return False
     return any(
-        other.overlaps(breach.since, run.began) and key.may_be_late(other, min(key.settled(other), run.began))
-        for other in key.runs
+        comes_after_late_run(key, run, [other for other in key.runs if other.worker != run.worker])
+        for run in (breach.event, breach.basis)
+        if isinstance(run, Run)
     )
+
+
+@exemption(["One run"], "GUARANTEES.md", "`negative_ttl` does not outlast a stored result.")
+def result_ends_pause(key: Timeline, breach: Breach) -> bool:
+    failure = breach.basis
+    if failure is None or failure.outcome != "error" or failure.ended > breach.until:
+        return False
+    stale = key.function.stale
+    return any(
+        key.latest_expiry(run) + stale >= failure.ended
+        and key.earliest_expiry(run) + stale <= key.history.after(breach.until)
+        for run in key.results
+    )
+
+
+@exemption(["Shielding"], "GUARANTEES.md", "A worker that has got a cached exception keeps it for its `negative_ttl`")
+def copy_of_kept_exception(key: Timeline, breach: Breach) -> bool:
+    """The exception was kept before a slower run brought its result, and the caller's worker had got it by then."""
+    call = breach.event
+    result = breach.basis
+    if not isinstance(call, Call) or call.outcome != "error" or result is None or key.history.is_alone:
+        return False
+    earlier = [other for other in key.receivers[call.run] if other.began <= key.settled(result)]
+    return bool(key.function.negative_ttl) and any(other.worker == call.worker for other in earlier)
 
 
 @exemption(["Recovery", "Fairness"], "GUARANTEES.md", "and each can always have one, also beyond `PEER_LOAD_THREADS`")
@@ -123,13 +166,70 @@ def list_needs_other_id(key: Timeline, breach: Breach) -> bool:
     return False
 
 
-@exemption(["Shielding"], "dev/LOADS.md", "first runs it for the ids that are neither cached nor being loaded")
+@exemption(
+    ["Shielding", "Recovery"], "dev/LOADS.md", "first runs it for the ids that are neither cached nor being loaded"
+)
 def list_runs_for_other_id(key: Timeline, breach: Breach) -> bool:
     call = breach.event
-    return call.outcome != "error" and any(key.key not in run.keys for run in key.own_runs[call.name])
+    return call.ended > breach.until and any(key.key not in run.keys for run in key.own_runs[call.name])
 
 
 @exemption(["One run"], "LISTS.md", "or caches it for `negative_ttl`, only if the run had a single id")
 def failure_of_list(key: Timeline, breach: Breach) -> bool:
     run = breach.basis
     return run is not None and run.outcome == "error" and run.ended <= breach.event.began and len(run.keys) > 1
+
+
+@exemption(["One run"], "dev/LOADS.md", "the call stops waiting, and loads all its remaining ids itself")
+def list_stops_waiting(key: Timeline, breach: Breach) -> bool:
+    for run in (breach.event, breach.basis):
+        call = key.call_named.get(run.call) if isinstance(run, Run) else None
+        if run and call and len(call.keys) > 1:
+            others = [other for each in call.keys for other in key.others[each].runs if other is not run]
+            if any(
+                other.overlaps(call.began, run.began)
+                and key.others[other.keys[0]].may_be_late(other, min(key.history.after(other.ended), run.began))
+                for other in others
+            ):
+                return True
+    return False
+
+
+@exemption(["One run"], "GUARANTEES.md", "Two runs may also overlap after a run for several ids has failed.")
+def takeover_of_list(key: Timeline, breach: Breach) -> bool:
+    if breach.basis is None or breach.basis.ended <= breach.event.began:
+        return False
+    failed = [run for run in key.runs if len(run.keys) > 1 and run.outcome in ("error", "expected")]
+    return any(run.ended <= breach.until and key.settled(run) >= breach.since for run in failed)
+
+
+@exemption(
+    ["One run", "Shielding", "Recovery"],
+    "GUARANTEES.md",
+    "So may that of a dependent function, if an invalidation comes during its run.",
+)
+def overtaken_refresh(key: Timeline, breach: Breach) -> bool:
+    return breach.basis is not None and any(
+        breach.since <= call.ended
+        and key.history.before(call.ended) <= breach.until
+        and key.has_removal(call.began, call.ended)
+        for call in key.refreshes
+        if key.function.inner_ttl
+    )
+
+
+@exemption(
+    ["One run"],
+    "GUARANTEES.md",
+    "If two runs overlap and one has ended, the other may no longer hold back a new run, or start `negative_ttl`.",
+)
+def rival_has_ended(key: Timeline, breach: Breach) -> bool:
+    run = breach.basis
+    if run is None:
+        return False
+    rivals = [other for other in key.runs if other is not run and key.settled(other) >= run.began]
+    if run.ended > breach.until:
+        return any(other.outcome == "result" and other.ended <= breach.until for other in rivals)
+    return run.outcome == "error" and any(
+        run.began < other.ended <= key.settled(run) and other.began < run.ended for other in rivals
+    )

@@ -24,6 +24,7 @@ class Function:
     is_async: bool = False
     takes_list: bool = False
     has_tenants: bool = False
+    has_tag: bool = False  # it is invalidated by a tag for each item
     is_throttled: bool = False
 
 
@@ -94,6 +95,7 @@ class History:
     threads: float = math.inf  # PEER_LOAD_THREADS
     stalls: list[Period] = field(default_factory=list)  # a worker got no CPU; sorted, and without overlaps
     changes: list[Period] = field(default_factory=list)  # workers may not have reached each other
+    owners: dict[Key, int] = field(default_factory=dict)  # empty if the members change, or there are none
     older_keys: set[Key] = field(default_factory=set)  # a worker of the last release has owned, called or run them
 
     def after(self, moment: float) -> float:

@@ -76,7 +76,7 @@ class Plan:
         self.visits.sort(key=lambda visit: visit.at)
 
     def fate(self, key: Key, moment: float) -> Fate:
-        return next((each.fate for each in self.troubles[key] if each.since <= moment < each.until), WELL)
+        return next((each.fate for each in self.troubles.get(key, []) if each.since <= moment < each.until), WELL)
 
     def _chance(self, probability: float) -> bool:
         return self._random.random() < probability
@@ -99,6 +99,7 @@ class Plan:
             is_async=self._has_tasks and self._chance(0.5),
             takes_list=not at_owner and self._chance(0.3),
             has_tenants=self._chance(0.3),
+            has_tag=self._chance(0.3),
             is_throttled=self._chance(0.25) and not self._fleet.has_older_worker,
         )
 

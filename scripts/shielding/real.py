@@ -43,7 +43,7 @@ def start_workers(stack: contextlib.ExitStack, seed: int, name: str, release: st
     started(workers, "start")
     if fleet.workers > 1:
         settled(workers)
-    return workers
+    return started(workers, "warm_up")
 
 
 def read_events(records: list[dict[str, Any]]) -> list[dict[str, Any]]:
@@ -53,7 +53,7 @@ def read_events(records: list[dict[str, Any]]) -> list[dict[str, Any]]:
         if record["ended"] > SECONDS:
             record.update(ended=math.inf, outcome="open")
             record.pop("run", None)
-    return [record for record in records if record["began"] <= SECONDS]
+    return [record for record in records if record["began"] <= SECONDS and record["keys"][0].item >= 0]
 
 
 def merged(stalls: list[Period]) -> list[Period]:
@@ -71,7 +71,7 @@ def history_of(seed: int, name: str, release: str = releases.PRESENT) -> History
     fleet = FLEETS[name]
     with contextlib.ExitStack() as stack:
         workers = start_workers(stack, seed, name, release)
-        older_keys = workers[-1]("owned_keys") if fleet.has_older_worker else []
+        owners = {Key(*key): number for number, worker in enumerate(workers) for key in worker("owned_keys")}
         began = time.monotonic() + 0.1
         for playing in [worker.ask("play", began) for worker in workers]:
             playing.result(DEADLINE_S)
@@ -89,9 +89,12 @@ def history_of(seed: int, name: str, release: str = releases.PRESENT) -> History
         threads=THREADS,
         stalls=merged(stalls),
         changes=[Period(stall.began, stall.ended + AVOIDED) for stall in stalls if stall.ended - stall.began > SILENCE],
-        older_keys={Key(*key) for key in older_keys},
+        owners=owners,
     )
-    for event in (*history.runs, *history.calls):
-        if fleet.has_older_worker and event.worker == fleet.workers - 1:
-            history.older_keys.update(event.keys)
+    if fleet.has_older_worker:
+        older = fleet.workers - 1
+        history.older_keys.update(key for key, owner in owners.items() if owner == older)
+        for event in (*history.runs, *history.calls):
+            if event.worker == older:
+                history.older_keys.update(event.keys)
     return history

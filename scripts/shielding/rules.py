@@ -12,6 +12,7 @@ from typing import NamedTuple
 from shielding.history import Call, Event, Run
 from shielding.timeline import ROUNDING, Timeline
 
+COARSE = 0.05  # a hit with more time left than this reads a coarse clock
 HUNG_TIMES = 9  # a hung run may delay the recovery by so many times `load_timeout`
 
 
@@ -136,11 +137,9 @@ def run_during_negative_ttl(key: Timeline) -> Cases:
         return
     for failure in key.failures:
         yield None
+        expiry = min(failure.ended + key.function.negative_ttl, failure.inner_expiry)
         for run in key.runs:
-            if (
-                key.decided(run) <= key.settled(failure)
-                or key.history.after(run.began) >= failure.ended + key.function.negative_ttl
-            ):
+            if key.decided(run) <= key.settled(failure) or key.history.after(run.began) >= expiry:
                 continue
             since = min(key.requested(failure), key.requested(run))
             is_replaced = any(other.ended <= run.began and key.settled(other) >= since for other in key.results)
@@ -174,7 +173,7 @@ def flags(key: Timeline) -> Cases:
             continue
         if call.stale and call.ttl_ms:
             yield Breach(call, "got a stale result with time left", run.began, call.ended, run)
-        elif not call.stale and call.began + (call.ttl_ms or 0) / 1000 > key.latest_expiry(run):
+        elif not call.stale and call.began + max((call.ttl_ms or 0) / 1000 - COARSE, 0) > key.latest_expiry(run):
             yield Breach(call, f"was told that {run.name} is fresh beyond its ttl", run.began, call.ended, run)
         else:
             yield None
@@ -207,7 +206,7 @@ def unserved_moments(key: Timeline) -> Iterator[tuple[Call, float]]:
         is_expired = run is not None and call.began > key.latest_expiry(run)
         if (is_expired or last > call.began) and history.after(call.began) < history.ended:
             yield call, call.began
-        if last > call.began and not key.own_runs[call.name]:
+        if last > call.began and not key.may_be_running(call, last):
             yield call, last
 
 
@@ -241,11 +240,10 @@ def recovery(key: Timeline) -> Cases:
         if is_attended(key, excuses, since, until):
             yield None
             continue
-        # Another call of its worker may have been fetching the fresh result just then.
-        concurrent = [
-            other for other in key.calls if other.worker == call.worker and other.overlaps(moment, call.ended)
-        ]
-        fetching = [other for other in concurrent if other.run != call.run or other.verb == "peek"]
+        # Just then, a peek or another call of its worker may have been looking for a fresh result.
+        concurrent = [other for other in key.calls if other.overlaps(moment, call.ended)]
+        fetching = [other for other in concurrent if other.worker == call.worker and other.run != call.run]
+        fetching += [other for other in concurrent if other.verb == "peek"]
         if call.ended > until or not any(other.began >= since for other in fetching):
             yield Breach(call, f"had no fresh result at {moment:.3f}, and no run was started", since, until)
 
@@ -257,9 +255,10 @@ def early_attempts(key: Timeline) -> Cases:
     excuses = excused_until(key)
     for run in key.results:
         # The owner learns of a hit in another worker only after a while.
-        hits = [call for call in key.receivers[run.name] if call.worker == run.worker and call.began > key.settled(run)]
+        owner = key.history.owners.get(key.key, run.worker)
+        hits = [call for call in key.receivers[run.name] if call.worker == owner and call.began > key.settled(run)]
         if run.inner_expiry < key.latest_expiry(run) or not any(
-            call in key.reads and call.ended < key.earliest_expiry(run) - early for call in hits
+            call in key.reads and call.ended + ROUNDING < key.earliest_expiry(run) - early for call in hits
         ):
             continue
         for left in (early, early / 2, early / 4):

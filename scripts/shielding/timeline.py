@@ -89,6 +89,12 @@ class Timeline:
         """Return whether a run may have outlasted so many times `load_timeout` at this moment."""
         return moment + ROUNDING >= self.decided(run) + times * self.function.load_timeout
 
+    def may_be_running(self, call: Call, moment: float) -> bool:
+        """Return whether a call may be busy with a run. With `at_owner`, a caller gets one if no thread takes it."""
+        if not self.function.at_owner:
+            return bool(self.own_runs[call.name])
+        return any(run.worker == call.worker and call.began <= run.began <= moment <= run.ended for run in self.runs)
+
     def has_removal(self, since: float, until: float) -> bool:
         return any(removal.overlaps(since, until) for removal in self.removals)
 
@@ -114,6 +120,8 @@ class Timeline:
             return False
         if own := self.own_runs[refresh.name]:
             return own[-1].outcome in ("result", "unkept")
+        if 0 < self.function.timeout <= refresh.ended - refresh.began + ROUNDING:
+            return False
         return not any(run.ended <= refresh.ended and self.settled(run) >= refresh.began for run in self.failures)
 
 

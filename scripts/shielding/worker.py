@@ -11,13 +11,12 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Callable
 from typing import Any
 
 import peerage
 from shielding.application import Feed, Recorder
 from shielding.history import Key
-from shielding.plan import FLEETS, SECONDS, Plan, uses_gevent
+from shielding.plan import FLEETS, SECONDS, Plan, Visit, uses_gevent
 
 HEARTBEAT = 0.02
 STALL = 0.02  # a heartbeat that is later than this shows a stall
@@ -72,11 +71,23 @@ class Commands:
                 found.append(key)
         return found
 
+    def warm_up(self) -> None:
+        """Call each function with a key outside the plan, because a first call may have to import modules."""
+        for name, feed in self._feeds.items():
+            visit = Visit(0, self._recorder.worker, "call", [Key(name, -1 - self._recorder.worker)])
+            if feed.function.is_async:
+                asyncio.run_coroutine_threadsafe(feed.avisit(visit), self._loop).result()
+            else:
+                feed.visit(visit)
+
     def play(self, began: float) -> None:
         """Start each visit at its time, whether or not the earlier ones have ended."""
         recorder = self._recorder
         recorder.begin_at(began)
-        self._start_heartbeat()
+        if self._uses_gevent:
+            self._heartbeat()
+        else:
+            self._loop.call_soon_threadsafe(self._heartbeat)
         for visit in self._plan.visits:
             if visit.worker != recorder.worker:
                 continue
@@ -90,22 +101,16 @@ class Commands:
                 _thread.start_new_thread(feed.visit, (visit,))  # gevent makes it a greenlet
         time.sleep(max(SECONDS - recorder.now(), 0))
 
-    def _start_heartbeat(self) -> None:
-        """Watch for stalls on a real thread, so that a call which blocks the event loop or hub is not taken for one."""
+    def _heartbeat(self) -> None:
+        """Note a stall if this is late, and plan the next heartbeat on the event loop or gevent's hub."""
+        now = self._recorder.now()
+        if now > self._last_heartbeat + HEARTBEAT + STALL:
+            self._stalls.append((self._last_heartbeat, now))
+        self._last_heartbeat = now
         if self._uses_gevent:
-            from gevent.monkey import get_original
-
-            get_original("_thread", "start_new_thread")(self._watch_stalls, (get_original("time", "sleep"),))
+            sys.modules["gevent"].spawn_later(HEARTBEAT, self._heartbeat)
         else:
-            _thread.start_new_thread(self._watch_stalls, (time.sleep,))
-
-    def _watch_stalls(self, sleep: Callable[[float], None]) -> None:
-        while self._last_heartbeat < SECONDS:
-            sleep(HEARTBEAT)
-            now = self._recorder.now()
-            if now > self._last_heartbeat + HEARTBEAT + STALL:
-                self._stalls.append((self._last_heartbeat, now))
-            self._last_heartbeat = now
+            self._loop.call_later(HEARTBEAT, self._heartbeat)
 
     def report(self) -> dict[str, Any]:
         return {

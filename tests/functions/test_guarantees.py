@@ -239,7 +239,7 @@ def test_shielding_simultaneous_refreshes_never_remove_the_result(new_key, at_ow
 
 
 def test_shielding_a_busy_owner_answers_with_its_stale_result(stack):
-    nodes = stack.enter_context(peerage.testing.fleet(2, timeout=0.5, load_threads=1))
+    nodes = stack.enter_context(peerage.testing.fleet(2, timeout=2, load_threads=1))
     key = Key(nodes, at_owner=True, stale="1h")
     key.store_stale()
     key.hang(page=1)
