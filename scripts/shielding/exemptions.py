@@ -195,12 +195,13 @@ def list_stops_waiting(key: Timeline, breach: Breach) -> bool:
     return False
 
 
-@exemption(["One run"], "GUARANTEES.md", "Two runs may also overlap after a run for several ids has failed.")
+@exemption(["One run"], "GUARANTEES.md", "Two runs may also overlap after a call for several ids has failed.")
 def takeover_of_list(key: Timeline, breach: Breach) -> bool:
     if breach.basis is None or breach.basis.ended <= breach.event.began:
         return False
-    failed = [run for run in key.runs if len(run.keys) > 1 and run.outcome in ("error", "expected")]
-    return any(run.ended <= breach.until and key.settled(run) >= breach.since for run in failed)
+    failed = [event for event in (*key.runs, *key.calls) if event.outcome in ("error", "expected", "timeout")]
+    since = key.history.before(breach.since)
+    return any(len(event.keys) > 1 and since <= event.ended <= key.history.after(breach.until) for event in failed)
 
 
 @exemption(

@@ -25,7 +25,7 @@ def call(began, got="", seconds=0.02, outcome="result", verb="lookup", **fields)
     )
 
 
-def reports_of(events, **options):
+def reports_of(events, is_alone=True, **options):
     """Judge these events, which come after the run r0 has stored a result for 10 s."""
     events = [run(0), call(0, "r0"), *events]
     history = History(
@@ -33,7 +33,7 @@ def reports_of(events, **options):
         functions=[Function("feed", 10, 1, **options), Function("crowd", 10, 1, at_owner=True)],
         ended=100,
         slack=0.1,
-        is_alone=True,
+        is_alone=is_alone,
         runs=[event for event in events if type(event) is Run],
         calls=[event for event in events if type(event) is Call],
         log=[event for event in events if type(event) is LogLine],
@@ -57,6 +57,12 @@ STORIES = {
         {},
         [*FAILED, call(20.03, "r20", outcome="error")],
         [*FAILED, call(20.015, "r20", outcome="error")],
+    ),
+    "retry between workers": (
+        "Age",
+        {"is_async": True, "is_alone": False},
+        [run(20, outcome="unkept", call="c20"), call(20, "r20"), call(20.03, "r20")],
+        [run(20, outcome="unkept", call="c20"), call(20, "r20"), call(20.03, "r20"), call(20.015, "r20")],
     ),
     "expired": ("Age", {"stale": 11}, [HUNG, call(22, "r0")], [HUNG, call(20.5, "r0")]),
     "other tenant": ("Age", {}, [run(20, keys=[Key("feed", 0, "south")]), call(20, "r20")], [run(20), call(20, "r20")]),
