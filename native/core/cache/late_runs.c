@@ -147,6 +147,15 @@ static bool has_moved_away(const struct cache *s, const struct flight *f)
     return f->role == FLIGHT_OWNS && f->started_ms <= s->view.moved_ms && !cache_is_alone(s) && !owns(s, f->channel_hash);
 }
 
+/* Return the earliest time for a relief. After one failure, the next ends all waits. If the function's own timeout
+ * equals the load timeout, that failure is about to come, and a relief's caller would wait a third time for nothing. */
+static uint64_t relief_ms(const struct cache *s, const struct flight *f)
+{
+    uint64_t timeout_ms = load_timeout_of(s, f);
+
+    return f->failed ? f->run_ms + timeout_ms + timeout_ms / 8 : 0;
+}
+
 static bool help_caller(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
     if (late_runs_end_if_spent(s, f, now_ms, fx))
@@ -155,6 +164,10 @@ static bool help_caller(struct cache *s, struct flight *f, uint64_t now_ms, stru
         flight_supersede(f);
     f->until_ms = now_ms + load_timeout_of(s, f);
     cache_redirect_if_passed(s, f, now_ms, fx);
+    if (now_ms < relief_ms(s, f)) {
+        f->until_ms = relief_ms(s, f);
+        return true;
+    }
     struct waiter *w = choose_relief(s, f, now_ms);
     if (w) {
         relieve(s, f, w, now_ms, fx);
@@ -205,6 +218,7 @@ void late_runs_hear_repeat(struct cache *s, const struct message *ping, uint64_t
 
     if (!f || !f->holder || f->holder->node_id != ping->sender_id)
         return;
+    f->failed = true;
     f->run_ms = now_ms;
     f->until_ms = late_runs_due_ms(s, f);
 }
