@@ -109,7 +109,7 @@ static PyObject *claim(struct blocks_object *self, PyObject *given)
 
     if (!ticket)
         return NULL;
-    if (self->running && is_usable(ticket))
+    if (self->running && is_usable(ticket) && ticket->node == self->node->native)      /* testing.clean replaces it */
         verdict = throttling_claim(ticket->node->p, ticket->native);
     if (verdict.answer == THROTTLE_PENDING)
         Py_RETURN_FALSE;

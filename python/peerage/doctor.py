@@ -234,7 +234,7 @@ class Doctor:
         for row in verdicts.merge(map(json.loads, filter(None, self.usage.values()))):
             for line in usage_text.failure_lines([row]):
                 self.find("note", "functions", "function-fails", line,
-                          "Check its upstream. If the exception is an answer, such as a 404, name its class in expected=")
+                          f"Check its upstream. {usage_text.failure_advice(row)}")
             if row["loss"]:
                 name = row["name"] or row["cache"]
                 self.find("note", "functions", "loses-time", f"{name}: {row['loss'].removesuffix('.')}",

@@ -22,6 +22,7 @@ log = logging.getLogger("peerage")
 IDLE_MS = 60_000        # a loader thread that had nothing to do for so long ends
 FREE_MS = 1000          # no later are objects freed that the native part needs no more
 JOIN_S = 5.0
+THROTTLED_JOIN_S = 0.5  # a block that has outlasted the drain keeps its slot for only 2 s, so its process must end
 
 
 class Threads:
@@ -79,7 +80,8 @@ class Threads:
         """Wait until all threads have ended. Close the node first."""
         with self._lock:
             ending, self._started = self._started, []
-        until = time.monotonic() + JOIN_S
+        holds_slots = ending and self._node.address() and self._node.stats()["throttles_running"]
+        until = time.monotonic() + (THROTTLED_JOIN_S if holds_slots else JOIN_S)
         for thread in ending:
             if thread is not threading.current_thread():
                 thread.join(max(0.0, until - time.monotonic()))

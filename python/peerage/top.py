@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 EVERY_S = 1.0
 SIDE_BY_SIDE_COLUMNS = 140      # in a narrower terminal, the caches stand below the functions
 NAME_WIDTH_MIN = 16
+TALL_LINES = 30                 # a lower terminal has no chart and less advice, so that the tables have room
 COLOURS = {"well": "green", "care": "yellow", "bad": "bold red"}
 LEVELS = {"silent": "bad", "dead": "bad", "busy": "care"}       # of a worker's state
 Row = Mapping[str, Any]
@@ -110,6 +111,7 @@ class Table(DataTable[Text]):
 class Top(App[None]):
     TITLE = "peerage"
     ENABLE_COMMAND_PALETTE = False
+    VERTICAL_BREAKPOINTS = [(0, "short"), (TALL_LINES, "tall")]  # noqa: RUF012
     BINDINGS: ClassVar[list[BindingType]] = [
         ("q", "quit", "End"), ("space", "hold", "Pause"), ("tab", "focus_next", "Next table")]
     CSS = """
@@ -127,6 +129,8 @@ class Top(App[None]):
     #throttles { display: none; max-height: 20%; margin-top: 1; }
     #usage { max-height: 25%; margin-top: 1; }
     #selected { dock: bottom; height: auto; max-height: 30%; margin-bottom: 1; padding: 0 1; background: $surface; }
+    .short Sparkline, .short #chosen { display: none; }
+    .short #selected { max-height: 3; }
     #events { height: 1fr; min-height: 4; padding: 1; color: $text-muted; }
     """
 

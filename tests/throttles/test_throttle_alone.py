@@ -5,12 +5,14 @@ import email.utils
 import logging
 import pickle
 import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 import pytest
-from rig import output_of, until
+from rig import DEADLINE_S, output_of, until
 
 import peerage
+from peerage.fleet import Fleet
 
 pytestmark = pytest.mark.quick
 
@@ -69,7 +71,7 @@ def test_the_forms_of_a_pause(alone):
             email.utils.formatdate(soon, usegmt=True),
             time.asctime(time.gmtime(soon)),
         ],
-        0: ["0", "Sunday, 06-Nov-94 08:49:37 GMT"],
+        0: ["0", -0.01, "Sunday, 06-Nov-94 08:49:37 GMT"],
         500: [None, "", "later", "-5", "nan", "²", b"\xff", "Fri, 99 Dec 2099 23:59:59 GMT"],
         86400: ["9" * 5000, "Fri, 31 Dec 9999 23:59:59 GMT"],
         172800: [timedelta(days=2)],
@@ -105,6 +107,30 @@ def test_a_closed_node_still_limits_its_own_callers(alone):
             asyncio.run(origin.__aenter__())
     with pytest.raises(RuntimeError, match="more often"):
         origin.__exit__(None, None, None)
+
+
+def test_a_reset_refuses_those_who_wait(alone):
+    origin = alone.throttle("origin", concurrency=1, wait=None)
+    with ThreadPoolExecutor() as threads, origin:
+        waiting = threads.submit(origin.__enter__)
+        until(lambda: origin.stats()["waiting"])
+        alone.configure()
+        assert waiting.exception(DEADLINE_S).reason == "closed"
+
+
+def test_a_refusal_is_not_advised_as_expected(alone):
+    origin = alone.throttle("origin")
+    origin.pause("1h")
+
+    @alone.cache().cached(name="page")
+    def page(number):
+        with origin:
+            return number
+
+    for number in range(30):
+        with pytest.raises(peerage.ThrottledError):
+            page(number)
+    until(lambda: "A throttle refuses its runs" in Fleet(alone).snapshot()["verdict"][1])
 
 
 def test_idle_names_are_forgotten(alone):

@@ -68,6 +68,30 @@ def test_a_block_keeps_its_slot_while_its_worker_closes(three, leaver, drain):
     assert [three[leaver]("hold", "idle", concurrency=3) for _ in range(2)] == ["entered", "concurrency"]
 
 
+HUNG_RUN = """
+import time, peerage, peerage.threads
+peerage.threads.JOIN_S = 3600
+peers = peerage.get_peers().start()
+
+@peers.cache().cached(name="hung", at_owner=True, timeout="100ms")
+def hung():
+    with peerage.throttle("slots", concurrency=1):
+        time.sleep(3600)
+
+try:
+    hung()
+except peerage.LoadTimeout:
+    while not peers.stats()["throttles_running"]:
+        time.sleep(0.01)
+    peers.close(0.1)
+    print("closed")
+"""
+
+
+def test_a_worker_does_not_outlive_its_slots_for_a_hung_background_run(peer_env):
+    assert output_of("-c", HUNG_RUN, env=peer_env()).split() == ["closed"]
+
+
 def test_a_pause_outlasts_a_reload_without_overlap(gunicorn):
     server = gunicorn("throttled_app:application", "sync", 1)
     await_port(server.port)

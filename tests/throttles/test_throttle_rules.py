@@ -139,6 +139,13 @@ def test_failures_in_a_row_open_the_breaker(both):
     until(lambda: first.stats()["breaker_open"] and second.stats()["breaker_open"])
 
 
+def test_a_block_from_before_the_failures_does_not_close_the_breaker(both):
+    first, second = both(failures=1, rest="1h")
+    with first:
+        fail(second)
+    assert refusal(first).reason == "breaker"
+
+
 def test_an_open_breaker_lets_one_in_for_each_rest_until_one_succeeds(both):
     first, second = both(failures=1, rest="50ms", wait=None)
     began = time.monotonic()

@@ -169,7 +169,7 @@ void admission_count_outcome(struct throttles *t, const struct throttle_ticket *
     if (ticket->state < TICKET_GRANTED)
         return;
     bool was_open = memo_is_open(&g->memo);
-    if (outcome == THROTTLE_SUCCEEDED)
+    if (outcome == THROTTLE_SUCCEEDED && (!was_open || ticket->is_trial))
         memo_count_success(&g->memo, throttles_next_version(t));
     else if (outcome == THROTTLE_FAILED && ticket->limits.failures)
         memo_count_failure(&g->memo, &ticket->limits, t->now_ms, throttles_next_version(t));

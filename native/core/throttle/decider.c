@@ -288,6 +288,8 @@ static void adopt_session(struct throttles *t, struct throttle_partner *p, uint6
     feed_reset(&p->feed, t->config.timeout_ms);
     p->session = session;
     p->is_complete = false;
+    p->newest_ticket_id = 0;
+    p->newest_since_ms = INT64_MIN;
     p->is_in_force = false;
     tell_memos(t, p);
 }

@@ -56,6 +56,8 @@ struct throttle_page feed_pending_page(const struct throttle_feed *f, int64_t no
 bool feed_begin_call(struct throttle_feed *f, bool needs_answer, int64_t now_ms)
 {
     bool has_unsent = f->sent < f->acknowledged + min_size(feed_pending_bytes(f), PAGE_BYTES);
+    /* A page that has left in an answer is acknowledged only by chance, and holds back the pages behind it. */
+    bool needs_acknowledgement = feed_pending_bytes(f) > PAGE_BYTES && !f->calls;
 
     if (!feed_pending_bytes(f) && !needs_answer) {
         f->retry_ms = ALARM_NEVER;
@@ -64,7 +66,7 @@ bool feed_begin_call(struct throttle_feed *f, bool needs_answer, int64_t now_ms)
     }
     if (f->retry_ms == ALARM_NEVER || now_ms >= f->retry_ms)
         f->calls = 0;
-    else if (!has_unsent || f->calls >= CALLS_MAX)
+    else if (!(has_unsent || needs_acknowledgement) || f->calls >= CALLS_MAX)
         return false;
     f->calls++;
     f->retry_ms = now_ms + f->timeout_ms;

@@ -57,6 +57,7 @@ struct throttle_ticket {
     int64_t since_ms, until_ms, granted_ms;
     uint64_t pause_version;     /* the memo's at the grant */
     unsigned late_claims;
+    bool is_trial;              /* the breaker was open at the grant, so its success closes it */
 };
 
 enum partner_state {

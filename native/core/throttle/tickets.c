@@ -133,6 +133,7 @@ void ticket_move(struct throttles *t, struct throttle_ticket *ticket, enum ticke
 void ticket_grant(struct throttles *t, struct throttle_ticket *ticket, int64_t granted_ms)
 {
     ticket->granted_ms = granted_ms;
+    ticket->is_trial = memo_is_open(&ticket->gate->memo);
     ticket->pause_version = ticket->gate->memo.pause.version;
     ticket_move(t, ticket, TICKET_GRANTED);
     if (!ticket->partner)

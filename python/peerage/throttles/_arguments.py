@@ -82,7 +82,7 @@ def pause_ms(duration: object, unreadable_ms: int) -> int:
     if duration is None:
         return unreadable_ms
     if not isinstance(duration, str):
-        return duration_ms("pause", duration)
+        return duration_ms("pause", max(checks.seconds("pause", duration), 0))
     seconds = _read_retry_after(duration.strip())
     return unreadable_ms if seconds is None else math.ceil(min(max(seconds, 0), DAY_S) * 1000)
 
