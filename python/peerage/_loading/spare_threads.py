@@ -1,7 +1,8 @@
 """Runs a plain function with `at_owner=True` beside its caller, so that the caller can leave after its `timeout`.
 
 A caller gets such a load if no loader thread has taken it in time. The upstream may hang, so a node has at most as many
-spare threads as loader threads, and one more for each function that has none. Further callers wait for one.
+spare threads as loader threads, and one more for each function that has none. Further callers wait for one,
+unless they have one already: a recursive function would wait for itself.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import os
 import sys
+import threading
 import time
 from collections.abc import Callable
 
@@ -32,19 +34,24 @@ class SpareRun:
         self._node = node
         self._terms = terms
         self._job = job
+        self._thread_id = 0
         self._deadline = time.monotonic() + timeout_s
-        self._ended = greenlets.Wakeup()
+        self._is_greenlet = greenlets.are_used() and greenlets.in_main_hub()
+        # A greenlet could only poll a Wakeup.
+        self._ended = sys.modules["gevent.event"].Event() if self._is_greenlet else greenlets.Wakeup()
         self._outcomes: list[Hit | BaseException] = []
 
     def start(self) -> bool:
         """Start the run as soon as it can have a thread. Raises LoadTimeout if the time is over first. Returns False
-        if the process can start no thread."""
-        if greenlets.are_used() and greenlets.in_main_hub():
+        if the caller must run the function, as when the process can start no thread."""
+        if self._is_greenlet:
             sys.modules["gevent"].spawn(self._run)
             return True
         try:
             while not self._try_to_start():
                 self._release()
+                if any(run._thread_id == threading.get_native_id() for run in list(_runs)):
+                    return False
                 if time.monotonic() >= self._deadline:
                     raise LoadTimeout(NO_THREAD)
                 time.sleep(POLL_S)
@@ -57,7 +64,7 @@ class SpareRun:
 
     def result(self) -> Hit:
         """Wait for the run's result or exception. Raises LoadTimeout if the time is over first."""
-        if not self._ended.wait(self._deadline - time.monotonic()):
+        if not self._ended.wait(max(self._deadline - time.monotonic(), 0)):
             raise LoadTimeout(TOO_LATE)
         outcome = self._outcomes.pop()
         if isinstance(outcome, BaseException):
@@ -77,6 +84,7 @@ class SpareRun:
         return True
 
     def _run(self) -> None:
+        self._thread_id = threading.get_native_id()
         try:
             self._outcomes.append(self._job())
         except BaseException as error:

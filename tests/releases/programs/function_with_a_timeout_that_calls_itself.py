@@ -1,0 +1,19 @@
+"""A function with `at_owner=True` and `timeout` recurses deeper than there are loader threads."""
+
+# release: 0.10.0
+import dataclasses
+
+import peerage
+
+
+@dataclasses.dataclass(frozen=True)
+class Month:
+    number: int
+
+
+@peerage.cache(ttl="1h").cached(name="balance", at_owner=True, timeout="20s")
+def balance(month):
+    return month.number and 100 + balance(Month(month.number - 1))
+
+
+print(balance(Month(36)))
