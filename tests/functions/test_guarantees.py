@@ -298,6 +298,13 @@ def test_waiting_timeout_holds_for_a_call_that_the_owner_cannot_read_from_its_ke
     assert len(key.runs) == 1
 
 
+def test_waiting_timeout_does_not_replace_the_exception_of_the_callers_own_run(stack):
+    key = Key([stack.enter_context(peerage.Peers())], stale="1h", timeout=0.05)
+    call, run = key.hang()
+    key.hang("refresh")
+    assert isinstance(end(call, run, ConnectionError()), ConnectionError)
+
+
 def test_waiting_timeout_holds_for_a_greenlet():
     program = """
 from gevent import monkey; monkey.patch_all()
