@@ -6,6 +6,7 @@ from contextvars import ContextVar
 from typing import Any, Concatenate, Generic, NamedTuple, ParamSpec, TypeVar, overload
 
 from ._changes import Item, Report
+from .errors import Original
 from .functions import CacheInfo, Definition
 from .keys import Key
 
@@ -89,7 +90,7 @@ class Load(NamedTuple):
 
 class Failed(NamedTuple):
     encoded: bytes
-    exception: Exception | None     # itself, if it was raised in this process
+    exception: Original | None      # if it was raised in this process
     is_kept: bool
 
 class Manifest(NamedTuple):
@@ -190,7 +191,7 @@ class Node:
     def take_due_copies(self) -> list[Manifest]: ...
     def finish(self, load_id: int, items: list[Item], /) -> bool: ...
     def fail(
-        self, load_id: int, encoded: bytes, exception: BaseException | None, negative_ttl_ms: int, tags: bytes = b"", /
+        self, load_id: int, encoded: bytes, exception: Original | None, negative_ttl_ms: int, tags: bytes = b"", /
     ) -> None: ...
     def lose(self, load_id: int, /) -> None: ...
     def expect_error(self, load_id: int, /) -> None: ...

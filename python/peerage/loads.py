@@ -102,4 +102,4 @@ def fail_before_run(node: Node, load: Load, function_name: str, error: BaseExcep
     try:
         log_if_hidden(node, load.load_id, function_name, error)
     finally:
-        node.fail(load.load_id, errors.encode(error), error, 0)
+        node.fail(load.load_id, errors.encode(error), errors.Original(error), 0)

@@ -103,6 +103,18 @@ def test_each_caller_of_one_process_reads_the_body(client, options, peers, cache
     assert upstream.fetches["/chunked"] <= 2
 
 
+@pytest.mark.parametrize("client", STREAMS)
+def test_each_caller_at_the_owner_reads_the_body(client, peers, cache, upstream, patient):
+    def page():
+        until_waiting([peers], 3)
+        fetch(client, upstream.url("chunked"))
+
+    page.__qualname__ = "page"
+    cached = cache.cached(at_owner=True, name="page")(page)
+    with ThreadPoolExecutor(4) as threads:
+        assert list(threads.map(lambda _: body_of(raised(cached)), range(4))) == [BODY] * 4
+
+
 @pytest.mark.parametrize("client", ["httpx", "requests", *STREAMS])
 def test_a_huge_body_is_truncated_only_for_others(client, upstream, patient):
     error = raised(fetch, client, upstream.url("huge"))

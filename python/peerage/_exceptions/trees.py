@@ -42,8 +42,9 @@ def pack(error: BaseException, bytes_max: int, *, may_wait: bool) -> Parcel:
 
     `bytes_max` limits an exception that holds nothing of an HTTP client. Without `may_wait`, it can raise MustWait."""
     bodies = Bodies(may_wait=may_wait)
+    writer = _Writer(bodies)
     try:
-        tree = _checked_tree(error, bodies, bytes_max)
+        tree = _checked_tree(error, writer, bytes_max)
     except MustWait:
         raise
     except Obstacle as obstacle:
@@ -52,7 +53,8 @@ def pack(error: BaseException, bytes_max: int, *, may_wait: bool) -> Parcel:
         return refusal(TOO_LARGE)
     except expected(Exception):
         return refusal("it can't be made from its class's name and its attributes")
-    return {"version": VERSION, "tree": tree, "is_truncated": bodies.is_truncated, "has_stream": bodies.has_stream}
+    flags = {"has_http": writer.has_http, "is_truncated": bodies.is_truncated, "has_stream": bodies.has_stream}
+    return {"version": VERSION, "tree": tree, **flags}
 
 
 def refusal(reason: str) -> Parcel:
@@ -70,8 +72,7 @@ def unpack(parcel: Parcel) -> Exception:
     return error
 
 
-def _checked_tree(error: BaseException, bodies: Bodies, bytes_max: int) -> Node:
-    writer = _Writer(bodies)
+def _checked_tree(error: BaseException, writer: _Writer, bytes_max: int) -> Node:
     tree = writer.write(error, error, 0)
     if writer.has_http:
         tree = _redacted(tree)
