@@ -77,7 +77,8 @@ def read(node: Node, source: Source, request: ListRequest) -> Iterator[list[byte
 def _fetch(node: Node, source: Source, request: ListRequest, cursor: bytes) -> bytes | None:
     deadline = time.monotonic() + PAGE_TIMEOUT_S
     while not (page := greenlets.run_blocking(node.native.list_keys, source.address, request.encode(cursor))):
-        node.check_serving()
+        if not (node.closing.is_under_way and node.is_running):  # a closing node still finishes a listing or a delete
+            node.check_open()
         if not (uses_redis(node) if source == REDIS else source in members(node)):
             return None
         if source == REDIS and (node.native.stats()["redis_state"] == REDIS_IN_USE[-1] or time.monotonic() > deadline):
