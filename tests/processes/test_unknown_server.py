@@ -38,6 +38,19 @@ async def main():
 asyncio.run(main())
 """
 TASKS_WITH_METRICS = "threading.Thread(target=listen(lambda: b'up 1').serve_forever, daemon=True).start(); run_tasks()"
+# It uses the cache while a client is connected. During its slow exit, no stack shows that it was a command.
+ENDING_COMMAND = """
+import django.core.management
+
+class Command(django.core.management.BaseCommand):
+    requires_system_checks = []
+
+    def handle(self, **options):
+        listen(lambda: cache.get_or_load("page", lambda: b"page")).handle_request()
+
+django.core.management.call_command(Command())
+time.sleep(600)
+"""
 
 
 @pytest.fixture
@@ -72,8 +85,8 @@ def test_an_unknown_server_is_told_to_set_the_role(start, peer_env, program):
 
 @pytest.mark.parametrize(
     ("program", "settings"),
-    [("run_tasks()", {}), (TASKS_WITH_METRICS, {}), (WSGI, {"PEER_ROLE": "guest"})],
-    ids=["command", "task worker with a port", "declared guest"],
+    [("run_tasks()", {}), (TASKS_WITH_METRICS, {}), (ENDING_COMMAND, {}), (WSGI, {"PEER_ROLE": "guest"})],
+    ids=["command", "task worker with a port", "command at its exit", "declared guest"],
 )
 def test_other_guests_get_no_advice(start, peer_env, program, settings):
     guest = start(program, **settings)

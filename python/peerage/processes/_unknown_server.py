@@ -44,7 +44,8 @@ class UnknownServer:
         self._next_look = time.monotonic() + self._pause_s
         has_client = self._native.has_client()
         if has_client is not None:
-            self._balance += 1 if has_client else -1
+            is_serving = has_client and not is_tool()  # asked now, because a tool's frames are gone during its exit
+            self._balance += 1 if is_serving else -1
 
     def tick(self, *, is_guest_by_default: bool) -> None:
         """Judge the evidence, and log the advice once. Call it at the node's start, and then once a second."""
@@ -57,7 +58,7 @@ class UnknownServer:
         if self._workerless_since is None:
             self._workerless_since = now
         if not self.is_found:
-            self.is_found = self._balance > 0 and now >= self._workerless_since + WORKERLESS_S and not is_tool()
+            self.is_found = self._balance > 0 and now >= self._workerless_since + WORKERLESS_S
         self.wants_look = not self.is_found and now >= self._next_look
         if self.is_found and not self._has_logged:
             self._has_logged = True
