@@ -7,7 +7,7 @@ import sys
 
 import pytest
 from restarting.web_servers import GUNICORN, HOOKS, serving
-from rig.releases import LAST, PRESENT, ROOT, V0_2, V0_7, V0_9, built, since
+from rig.releases import LAST, PRESENT, ROOT, V0_2, V0_7, V0_9, V0_10, built, since
 
 import peerage
 from peerage import _release
@@ -127,6 +127,10 @@ def test_a_master_of_0_9_asks_for_a_restart_where_it_needs_the_new_way_of_a_miss
 
 def test_a_master_of_0_9_goes_on_with_the_plain_functions_that_it_has(tmp_path):
     assert last_error(V0_9, tmp_path, {}, DEFINED, "f(1), f.invalidate(1), f.refresh(1); exit('done')") == "done"
+
+
+def test_a_master_of_0_10_goes_on_if_its_workers_import_an_orm(tmp_path):
+    assert last_error(V0_10, tmp_path, {}, DEFINED, "import sqlalchemy.orm; f(object()); exit('done')") == "done"
 
 
 def last_error(release, tmp_path, options, before, after):

@@ -12,7 +12,7 @@ import weakref
 from typing import Any
 
 from ..._isolation.moments import Moments
-from ..._keys.rows.models import load_adapters, model_of
+from ..._keys.rows.models import _adapters, model_of
 from ..._patches import install
 from .. import libraries
 from ..weak_keys import WeakKeys
@@ -34,7 +34,7 @@ _lock = threading.RLock()
 def watch(name: str) -> None:
     """Record the load times of rows for all of a library's classes with `__cache_key__`, also future ones."""
     with install(f"{name}.models"):
-        load_adapters()  # not at the first miss, which may find no free descriptor
+        _adapters()  # not at the first miss, which may find no free descriptor
         library = libraries.BY_NAME[name]
         adapter = library.load("ages")
         library.ages = adapter

@@ -123,7 +123,7 @@ def _plain(value: Any) -> Any:
     return value
 
 
-def load_adapters() -> list[Any]:
+def _adapters() -> list[Any]:
     return [
         importlib.import_module(f"{__package__}.{name}") for module, name in ADAPTERS.items() if module in sys.modules
     ]
@@ -132,7 +132,7 @@ def load_adapters() -> list[Any]:
 def _model_of(cls: type) -> Model | None:
     """Return the Model of a class of rows, or None for any other class or for an unsupported version of its library."""
     with ignoring(Exception):
-        return next(filter(None, (adapter.model_of(cls) for adapter in load_adapters())), None)
+        return next(filter(None, (adapter.model_of(cls) for adapter in _adapters())), None)
     return None
 
 
