@@ -210,11 +210,14 @@ def takeover_of_list(key: Timeline, breach: Breach) -> bool:
     "So may that of a dependent function, if an invalidation comes during its run.",
 )
 def overtaken_refresh(key: Timeline, breach: Breach) -> bool:
+    """Like `invalidate`, that removal reaches all tenants."""
+    tenants = [other for other in key.others.values() if other.key._replace(tenant=key.key.tenant) == key.key]
     return breach.basis is not None and any(
         breach.since <= call.ended
         and key.history.before(call.ended) <= breach.until
         and key.has_removal(call.began, call.ended)
-        for call in key.refreshes
+        for tenant in tenants
+        for call in tenant.refreshes
         if key.function.inner_ttl
     )
 

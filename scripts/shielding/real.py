@@ -18,6 +18,7 @@ from shielding.plan import FLEETS, SECONDS, THREADS, Plan, uses_gevent
 SLACK = 0.25
 PEER_TIMEOUT = 1
 SILENCE = 0.6  # after a stall of this length, the others may take a worker for unreachable
+SHORT_SILENCE = 0.15  # or after this, if it is about to answer that it is busy
 AVOIDED = 3  # and then they don't ask it for so long
 
 
@@ -43,7 +44,15 @@ def start_workers(stack: contextlib.ExitStack, seed: int, name: str, release: st
     started(workers, "start")
     if fleet.workers > 1:
         settled(workers)
-    return started(workers, "warm_up")
+    started(workers, "warm_up")
+    if count_silences(workers):
+        time.sleep(AVOIDED)
+    return workers
+
+
+def count_silences(workers: list[Worker]) -> int:
+    """Return how often a worker has taken another for unreachable."""
+    return sum(worker("stats")["asks_silent"] for worker in workers)
 
 
 def read_events(records: list[dict[str, Any]]) -> list[dict[str, Any]]:
@@ -76,6 +85,7 @@ def history_of(seed: int, name: str, release: str = releases.PRESENT) -> History
         for playing in [worker.ask("play", began) for worker in workers]:
             playing.result(DEADLINE_S)
         reports = [worker("report") for worker in workers]
+        silence = SHORT_SILENCE if count_silences(workers) else SILENCE
     stalls = [Period(*stall) for report in reports for stall in report["stalls"]]
     history = History(
         setting=f"fleet {name}, with {'greenlets' if uses_gevent(seed) else 'threads and tasks'}",
@@ -88,7 +98,7 @@ def history_of(seed: int, name: str, release: str = releases.PRESENT) -> History
         log=[LogLine(number, text) for number, report in enumerate(reports) for text in report["log"]],
         threads=THREADS,
         stalls=merged(stalls),
-        changes=[Period(stall.began, stall.ended + AVOIDED) for stall in stalls if stall.ended - stall.began > SILENCE],
+        changes=[Period(stall.began, stall.ended + AVOIDED) for stall in stalls if stall.ended - stall.began > silence],
         owners=owners,
     )
     if fleet.has_older_worker:

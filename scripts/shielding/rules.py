@@ -32,8 +32,10 @@ Cases = Iterator[Breach | None]
 def answers(key: Timeline) -> Iterator[tuple[Call, Run]]:
     """Yield each call that has got the outcome of one of the key's runs, with that run."""
     for call in key.calls:
-        if call.run in key.run_named:
-            yield call, key.run_named[call.run]
+        run = key.run_named.get(call.run)
+        # A call for several ids may have got an exception because of another of them.
+        if run and (call.outcome != "error" or set(call.keys[1:]).isdisjoint(run.keys)):
+            yield call, run
 
 
 def age(key: Timeline) -> Cases:
@@ -105,7 +107,7 @@ def run_beside_run(key: Timeline) -> Cases:
         for other in key.runs[:at]:
             if other.ended <= run.began:
                 continue
-            since = min(key.requested(run), key.requested(other))
+            since = min(key.first_requested(run), key.first_requested(other))
             if (
                 key.may_be_late(other, run.began)
                 or key.has_removal(since, run.began)

@@ -71,6 +71,11 @@ class Timeline:
         """Return the earliest time at which the call that has led to a run may have begun."""
         return self._requested[run.name]
 
+    def first_requested(self, run: Run) -> float:
+        """Return the same, but for the failed run that a waiting caller repeats, if there may be one."""
+        repeated = [other for other in self.failures if self.decided(run) <= other.ended <= run.began]
+        return min(map(self.requested, [run, *repeated]))
+
     def decided(self, run: Run) -> float:
         """Return the earliest time at which peerage may have decided to start a run."""
         return max(self.requested(run), self.history.before(run.began))

@@ -8,6 +8,7 @@ import dataclasses
 import json
 import logging
 import os
+import select
 import sys
 import threading
 import time
@@ -121,10 +122,15 @@ class Commands:
         }
 
 
+def read_command() -> str:
+    select.select([sys.stdin], [], [])  # under gevent, the hub must go on serving the other workers
+    return sys.stdin.readline()
+
+
 def main(seed: int, fleet: str, number: int) -> None:
     commands = Commands(seed, fleet, number)
     print(json.dumps({"id": 0, "value": os.getpid()}), flush=True)
-    for asked in map(json.loads, sys.stdin):
+    for asked in map(json.loads, iter(read_command, "")):
         value = getattr(commands, asked["do"])(*asked["args"])
         print(json.dumps({"id": asked["id"], "value": value}), flush=True)
     os._exit(0)  # some runs hang for an hour
