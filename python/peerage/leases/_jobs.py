@@ -52,10 +52,11 @@ def run(function: Callable[[], Any], held: Held, node: Node) -> None:
         result = function()
     if inspect.isawaitable(result):
         loop = node.loops.lasting()
-        if loop is None or not loop.is_running():
-            asyncio.run(_await_while_held(result, held))
-        else:
-            _run_on(loop, result, held, node)
+        with node.closing.awaiting_async_job():
+            if loop is None or not loop.is_running():
+                asyncio.run(_await_while_held(result, held))
+            else:
+                _run_on(loop, result, held, node)
     elif inspect.isgenerator(result) or inspect.isasyncgen(result):
         raise TypeError(GENERATOR)
 

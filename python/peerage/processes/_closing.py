@@ -39,6 +39,7 @@ class Closing:
     def __init__(self) -> None:
         self._began_at: float | None = None  # None outside of that phase
         self._awaits_save = False
+        self._async_jobs: set[int] = set()  # the threads that wait for one
 
     @property
     def is_under_way(self) -> bool:
@@ -59,13 +60,26 @@ class Closing:
         finally:
             self._awaits_save = False
 
+    @contextlib.contextmanager
+    def awaiting_async_job(self) -> Iterator[None]:
+        """Serve asyncio's default executor like a job during the block."""
+        self._async_jobs.add(threading.get_ident())
+        try:
+            yield
+        finally:
+            self._async_jobs.discard(threading.get_ident())
+
     def seconds_left(self) -> float:
         """Return for how long the caller is still served. Outside of the phase, it sets no limit."""
         began_at = self._began_at
         if began_at is None or work.get() == "owned":
             return math.inf
+        grace_s = began_at + JOB_GRACE_S - time.monotonic()
         if work.get() == "job":
-            return began_at + JOB_GRACE_S - time.monotonic()
-        if self._awaits_save and threading.current_thread().name.startswith("asyncio_"):
-            return math.inf
+            return grace_s
+        if threading.current_thread().name.startswith("asyncio_"):
+            if self._awaits_save:
+                return math.inf
+            if self._async_jobs:
+                return grace_s
         return 0.0
