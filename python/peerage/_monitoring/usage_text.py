@@ -109,7 +109,7 @@ def failure(row: Row) -> str:
 
 
 def failure_advice(row: Row) -> str:
-    """Return what to do about the last failure. A throttle's refusal is no answer: `expected` would delete stale results."""
+    """Return what to do about the last failure. For a throttle's refusal, `expected` would delete stale results."""
     if (last := row.get("failure")) and last["exception"].rpartition(".")[2] == "ThrottledError":
         return "A throttle refuses its runs; if the upstream is well, raise that throttle's limits or its wait="
     return "If the exception is an answer, such as a 404, name its class in expected="
