@@ -79,7 +79,7 @@ def late_run_at_owner(key: Timeline, breach: Breach) -> bool:
         return False
     return any(
         run.worker == call.worker
-        and run.began <= call.ended
+        and key.decided(run) <= call.ended
         and key.settled(run) >= call.began
         and key.may_be_late(run, min(call.ended, key.settled(run)))
         for run in key.runs

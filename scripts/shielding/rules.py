@@ -192,7 +192,7 @@ def waiting(key: Timeline) -> Cases:
         due = after(call.began) + key.function.timeout
         for run in key.own_runs[call.name]:
             if run.began <= after(due):
-                due += after(run.ended) - run.began
+                due = after(run.ended) + max(due - run.began, 0)
         if min(call.ended, key.history.ended) > after(due):
             yield Breach(call, "waited beyond its timeout", call.began, after(due))
         else:
@@ -286,8 +286,9 @@ def hidden_failures(key: Timeline) -> Cases:
         if key.receivers[run.name] or due > history.ended:
             continue
         caller = key.call_named.get(run.call)
-        stored = key.stored(run.began, due)
-        if not ((caller and caller.outcome == "result") or (stored and stored.usable_until > due)):
+        earlier = [other for other in key.results if other.worker == run.worker and other.ended < run.began]
+        served = [call for other in earlier for call in key.receivers[other.name] if call.began > run.ended]
+        if not ((caller and caller.outcome == "result") or any(call.worker == run.worker for call in served)):
             continue
         error = "ThrottledError" if run.is_refused else "OutageError"
         lines = [
