@@ -56,6 +56,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "owner_hit_sync_56k_encrypted": partial(owner.owner_hit_sync, label="56k", encrypted=True),
     "owner_hit_async_56k": partial(owner.owner_hit_async, label="56k"),
     "owner_hit_async_1k": partial(owner.owner_hit_async, label="1k"),
+    "owner_run_1k": owner.owner_run,
     "get_many_1k": owner.get_many,
     "owner_floor_56k": owner.owner_floor,
     "owner_cpu_1k": partial(owner.owner_cpu, label="1k"),

@@ -6,6 +6,7 @@ production."""
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import random
@@ -71,6 +72,23 @@ MADE = value_of("made", 1024)
 
 def registered(cache):
     return cache.cached("{key}", name="made")(made)
+
+
+def page(key: str) -> bytes:
+    """A result whose size begins its key, as in "1024-7"."""
+    return value_of(key, int(key.partition("-")[0]))
+
+
+async def apage(key: str) -> bytes:
+    return page(key)
+
+
+def cached_page(cache, is_async: bool):
+    return cache.cached(name="apage")(apage) if is_async else cache.cached(name="page")(page)
+
+
+def made_at_owner(cache):
+    return cache.cached(name="made_at_owner", at_owner=True)(made)
 
 
 class Process:
@@ -188,20 +206,28 @@ class Pair:
                 found.append(key)
         return found
 
-    def unseen(self, count: int, prefix: str) -> list[str]:
-        """Keys for `made` that the owner owns and has not loaded."""
-        return self._owned(self.made.key, count, prefix)
+    def unseen(self, count: int, prefix: str, function=None) -> list[str]:
+        """Keys for `made`, or another function, that the owner owns and has not loaded."""
+        return self._owned((function or self.made).key, count, prefix)
+
+    def pages(self, is_async: bool, asked: int) -> dict[str, tuple]:
+        """Let the owner run a cached function. Returns the subjects that time it in both callers."""
+        near, far = (cached_page(cache, is_async) for cache in (self.cache, self.cache_tcp))
+        keys = self.unseen(self.count, str(self.size), near)
+        self.owner("run_pages", keys, is_async)
+        return {who: (function, lambda: self.shuffled(asked, among=keys))
+                for who, function in (("ours", near), ("ours TCP", far))}
 
     def asked(self, keys: list[str]) -> list[str]:
         """Count these keys as questions. Returns them."""
         self._asked += len(keys)
         return keys
 
-    def shuffled(self, count: int, ours: bool = True) -> list[str]:
+    def shuffled(self, count: int, ours: bool = True, among: Sequence[str] = ()) -> list[str]:
         """The next `count` keys in random order. All keys come once before any comes again."""
         keys: list[str] = []
         while len(keys) < count:
-            keys += random.sample(self.keys, len(self.keys))
+            keys += random.sample(among or self.keys, self.count)
         return self.asked(keys[:count]) if ours else keys[:count]
 
     def check_sent(self) -> str:
@@ -224,6 +250,7 @@ def main() -> None:
     peers = peerage.Peers.from_env()
     cache = peers.cache("bench", ttl=3600)
     registered(cache)
+    made_at_owner(cache)
 
     def start() -> str:
         if peers.enabled:
@@ -234,6 +261,14 @@ def main() -> None:
         for key in keys:
             cache.set(key, value_of(key, size))
         return len(keys)
+
+    def run_pages(keys: list[str], is_async: bool) -> int:
+        function = cached_page(cache, is_async)
+
+        async def await_all() -> list[bytes]:
+            return [await function(key) for key in keys]
+
+        return len(asyncio.run(await_all()) if is_async else list(map(function, keys)))
 
     def ready() -> int:
         return len(owners(peers))
@@ -265,7 +300,7 @@ def main() -> None:
         return sum(cache.get(key) is not None for key in keys)
 
     commands = {"start": start, "fill": fill, "ready": ready, "stats": peers.stats, "load": load,
-                "get_or_set": get_or_set, "find": find, "leave": peers.close}  # fmt: skip
+                "get_or_set": get_or_set, "find": find, "run_pages": run_pages, "leave": peers.close}  # fmt: skip
     for line in sys.stdin:
         do, *args = json.loads(line)
         print(json.dumps(commands[do](*args)), flush=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import itertools
 import json
 import os
 import random
@@ -11,12 +12,13 @@ import re
 import socket
 import statistics
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from . import rivals
 from .measure import Row, Size, cpu_us, row_of, time_awaits, time_calls
-from .nodes import KB56, Pair, socket_of, value_of
+from .nodes import KB56, MADE, SETTLED_S, Pair, made_at_owner, socket_of, value_of
 
 NATIVE = Path(__file__).resolve().parents[2] / "native"
 SIZES = {"1k": 1024, "56k": KB56}
@@ -149,8 +151,8 @@ def owner_hit_sync(size: Size, label: str, encrypted: bool = False) -> Iterator[
         bare = PingPong(port, pair.size)
 
         timed = time_calls({
-            "ours": (pair.cache.get, keys),
-            "ours TCP": (pair.cache_tcp.get, keys),
+            **pair.pages(False, asked),
+            "ours get": (pair.cache.get, keys),
             "redis-py TLS": (clients["TLS"].get, theirs),
             "redis-py": (clients["TCP"].get, theirs),
             "redis-py Unix": (clients["Unix"].get, theirs),
@@ -164,6 +166,31 @@ def owner_hit_sync(size: Size, label: str, encrypted: bool = False) -> Iterator[
     if not encrypted:
         goal = {"56k": 1.3, "1k": 0.8}[label]
         yield row_of(name + "_plain", "us", timed, "redis-py", goal, "the same run")
+
+
+def owner_run(size: Size) -> Iterator[Row]:
+    """A miss of a function that takes no time, beside the GET and SET with which a client of Redis would cache it."""
+    asked, rounds = size.calls(500, 20), itertools.count()
+    with contextlib.closing(Pair(len(MADE), 8)) as pair, contextlib.closing(rivals.Redis()) as server:
+        at_owner = made_at_owner(pair.cache)
+        time.sleep(0 if size.quick else SETTLED_S)
+
+        def new_keys(function=None) -> list[str]:
+            return pair.unseen(asked, f"run{next(rounds)}", function)
+
+        def by_hand(client) -> Callable[[str], object]:
+            return lambda key: client.get(key) or client.set(key, MADE, ex=3600)
+
+        timed = time_calls({
+            "ours": (at_owner, lambda: new_keys(at_owner)),
+            "ours in the caller": (pair.made, new_keys),
+            "redis-py": (by_hand(server.client()), new_keys),
+            "redis-py Unix": (by_hand(server.client("Unix")), new_keys),
+            "redis-py TLS": (by_hand(server.client("TLS")), new_keys),
+        }, size)
+        runs = pair.owner("stats")["loads"]
+        assert runs >= asked * size.rounds, "the owner has not run the function for every call"
+    yield row_of("owner_run_1k", "us", timed, "redis-py", 1.7, f"the owner ran {runs} loads; {rivals.versions()}")
 
 
 def get_many(size: Size) -> Iterator[Row]:
@@ -194,8 +221,8 @@ def owner_hit_async(size: Size, label: str) -> Iterator[Row]:
         transport, protocol = await asyncio.get_running_loop().create_unix_connection(
             lambda: BareProtocol(pair.size), sock=connected(port))
         timed = await time_awaits({
-            "ours": (pair.cache.aget, keys),
-            "ours TCP": (pair.cache_tcp.aget, keys),
+            **pair.pages(True, size.calls(700, 40)),
+            "ours get": (pair.cache.aget, keys),
             "redis.asyncio TLS": (clients["TLS"].get, theirs),
             "redis.asyncio": (clients["TCP"].get, theirs),
             "redis.asyncio Unix": (clients["Unix"].get, theirs),

@@ -60,6 +60,7 @@ def remote_reads(client: str) -> dict[str, str]:
         "peerage": "ours",
         "p99": "p99",
         "over TCP": "ours TCP",
+        "`get`": "ours get",
         **{who: who for who in (client, f"{client} Unix", f"{client} TLS", "ping-pong")},
     }
 
@@ -340,6 +341,16 @@ TABLES = {
         "owner_hit_async_1k",
         remote_reads("redis.asyncio"),
         {"1 KB, asyncio": "owner_hit_async_1k", "1 KB, uvloop": "owner_hit_async_1k_uvloop"},
+    ),
+    "owner_run": Table(
+        "owner_run",
+        {
+            "at the owner": "ours",
+            "p99": "p99",
+            "in the caller": "ours in the caller",
+            **{who: who for who in ("redis-py", "redis-py Unix", "redis-py TLS")},
+        },
+        {"1 KB": "owner_run_1k"},
     ),
     "floor": Table(
         "owner_floor",
