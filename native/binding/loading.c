@@ -202,6 +202,18 @@ PyObject *loading_hides_failure(struct node_object *self, PyObject *load_id)
     return native ? PyBool_FromLong(owner_runs_hides_failure(native->p, id)) : NULL;
 }
 
+/* decline(load_id), before lose: its caller was not cancelled */
+PyObject *loading_decline(struct node_object *self, PyObject *load_id)
+{
+    uint64_t id = PyLong_AsUnsignedLongLong(load_id);
+    struct native_node *native = PyErr_Occurred() ? NULL : node_native(self);
+
+    if (!native)
+        return NULL;
+    owner_runs_decline(native->p, id);
+    Py_RETURN_NONE;
+}
+
 /* size_pool(threads) -> how many threads should take loads now */
 PyObject *loading_size_pool(struct node_object *self, PyObject *threads)
 {

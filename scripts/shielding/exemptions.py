@@ -140,17 +140,6 @@ def result_ends_pause(key: Timeline, breach: Breach) -> bool:
     )
 
 
-@exemption(["Shielding"], "GUARANTEES.md", "A worker that has got a cached exception keeps it for its `negative_ttl`")
-def copy_of_kept_exception(key: Timeline, breach: Breach) -> bool:
-    """The exception was kept before a slower run brought its result, and the caller's worker had got it by then."""
-    call = breach.event
-    result = breach.basis
-    if not isinstance(call, Call) or call.outcome != "error" or result is None or key.history.is_alone:
-        return False
-    earlier = [other for other in key.receivers[call.run] if other.began <= key.settled(result)]
-    return bool(key.function.negative_ttl) and any(other.worker == call.worker for other in earlier)
-
-
 @exemption(["Recovery", "Fairness"], "GUARANTEES.md", "and each can always have one, also beyond `PEER_LOAD_THREADS`")
 def function_has_its_thread(key: Timeline, breach: Breach) -> bool:
     return any(run.keys[0].function == key.function.name for run in pooled_runs(key, breach.since, breach.until))
@@ -195,15 +184,6 @@ def list_stops_waiting(key: Timeline, breach: Breach) -> bool:
     return False
 
 
-@exemption(["One run"], "GUARANTEES.md", "Two runs may also overlap after a call for several ids has failed.")
-def takeover_of_list(key: Timeline, breach: Breach) -> bool:
-    if breach.basis is None or breach.basis.ended <= breach.event.began:
-        return False
-    failed = [event for event in (*key.runs, *key.calls) if event.outcome in ("error", "expected", "timeout")]
-    since = key.history.before(breach.since)
-    return any(len(event.keys) > 1 and since <= event.ended <= key.history.after(breach.until) for event in failed)
-
-
 @exemption(
     ["One run", "Shielding", "Recovery"],
     "GUARANTEES.md",
@@ -231,7 +211,8 @@ def rival_has_ended(key: Timeline, breach: Breach) -> bool:
     run = breach.basis
     if run is None:
         return False
-    rivals = [other for other in key.runs if other is not run and key.settled(other) >= run.began]
+    since = min(key.decided(each) for each in (run, breach.event) if isinstance(each, Run))
+    rivals = [other for other in key.runs if other is not run and key.settled(other) >= since]
     if run.ended > breach.until:
         return any(other.outcome == "result" and other.ended <= breach.until for other in rivals)
     return run.outcome == "error" and any(

@@ -40,15 +40,12 @@ def answers(key: Timeline) -> Iterator[tuple[Call, Run]]:
 
 def age(key: Timeline) -> Cases:
     function = key.function
-    lifetimes = {
-        "result": function.ttl + function.stale,
-        "error": function.negative_ttl,
-        "expected": function.negative_ttl,
-    }
     for call, run in answers(key):
         limit = key.settled(run)
-        if lifetime := lifetimes.get(run.outcome):
-            limit += lifetime + ROUNDING
+        if run.outcome in ("error", "expected") and function.negative_ttl:
+            limit += function.negative_ttl + ROUNDING
+        if run.outcome == "result":
+            limit = key.latest_expiry(run) + function.stale
         if call.began > limit:
             yield Breach(
                 call, f"got the outcome of {run.name}, which was over by {limit:.3f}", run.began, call.ended, run
@@ -161,6 +158,8 @@ def shielding(key: Timeline) -> Cases:
         since = key.requested(stored.run)
         if ended > due and not (key.own_runs[call.name] and stored.fresh_until <= due):
             yield Breach(call, f"waited in spite of the result of {stored.run.name}", since, due, stored.run)
+            continue
+        if call.outcome == "timeout" and ended <= due:  # a stall has used up its time
             continue
         at_end = key.stored(call.began, ended)
         if call.outcome not in ("result", "open", "lost") and at_end and at_end.usable_until > key.history.after(ended):

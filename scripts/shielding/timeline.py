@@ -88,7 +88,12 @@ class Timeline:
         return min(run.ended + self.function.ttl, run.inner_expiry)
 
     def latest_expiry(self, run: Run) -> float:
-        return self.settled(run) + self.function.ttl + ROUNDING
+        expiry = self.settled(run) + self.function.ttl + ROUNDING
+        # A refresh sends the stored result to the backup again, and a stall may hold that message back.
+        for stall in self.history.stalls:
+            if stall.overlaps(run.ended, expiry) and self.has_refresh(stall.began, stall.ended):
+                expiry += stall.ended - stall.began
+        return expiry
 
     def may_be_late(self, run: Run, moment: float, times: int = 1) -> bool:
         """Return whether a run may have outlasted so many times `load_timeout` at this moment."""

@@ -374,6 +374,32 @@ import os; os._exit(0)
     assert flights <= 10 + keys
 
 
+@pytest.mark.parametrize("at", [0, -1], ids=["at the owner", "by permit"])
+def test_one_run_also_after_a_list_has_failed_because_of_another_id(three, at):
+    upstream = Key(three)
+
+    def pages(ids, name):
+        return dict.fromkeys(ids, fetch(name))
+
+    def joined():
+        return three[0].stats()["loads_joined"]
+
+    options = {"name": f"list_{upstream.name}", "channel": "{name}", "expected": KeyError, "load_timeout": 3600}
+    functions = [node.cache(ttl="1h").cached_many(**options)(pages) for node in three]
+    in_thread(functions[at], [1, 2], upstream.name)
+    until(lambda: upstream.runs)
+    before = joined()
+    in_thread(functions[0], [1], upstream.name)
+    until(lambda: joined() >= before + 2)  # a list first asks without waiting
+    upstream.runs[0].set_result(KeyError(2))
+    until(lambda: len(upstream.runs) == 2)
+    before = joined()
+    late = in_thread(functions[0], [1], upstream.name)
+    until(lambda: joined() >= before + 2 or len(upstream.runs) > 2)
+    assert len(upstream.runs) == 2
+    assert end(late, upstream.runs[1], "found") == {1: "found"}
+
+
 def test_recovery_a_hung_run_of_a_list_is_relieved(three, stack):
     upstream = Key(three)
     upstream.planned.append(Loaded("old", ttl=0.01))

@@ -46,6 +46,18 @@ void pinged(struct cache *s, uint64_t flight_id, const struct message *m, uint64
         lose_flight(s, f, now_ms, fx);
 }
 
+/* Return whether another flight of the key may still bring a value. */
+static bool has_earlier_run(struct cache *s, const struct flight *f)
+{
+    if (!flights_may_have_sibling(s->flights, f))
+        return false;
+    FOREACH_FLIGHT_OF_KEY(s->flights, f->key, other) {
+        if (other != f && other->superseded)
+            return true;
+    }
+    return false;
+}
+
 void permit(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms,
             struct effects *fx)
 {
@@ -60,7 +72,7 @@ void permit(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms
         m.flags |= MESSAGE_HEDGE;
     else if (f->takeover != TAKEOVER_NONE)
         m.flags |= MESSAGE_TAKEN_OVER;
-    if (f->reliefs)
+    if (f->reliefs || (!f->fresh && has_earlier_run(s, f)))
         m.flags |= MESSAGE_RELIEF;
     cache_begin_run(s, f, now_ms);
     f->state = FLIGHT_PERMITTED;
@@ -152,6 +164,7 @@ void permit_frame(struct cache *s, struct waiter *w, const struct message *m, st
         return;
     }
     bool is_last = f->holder == w;
+    f->is_declined = is_last && m->kind == MESSAGE_RETURNED && m->flags & MESSAGE_DECLINED;
     s->stats.permits_returned++;
     forget_remote(s, w);
     if (is_last && !takeover_begin(s, f, now_ms, fx))

@@ -217,7 +217,7 @@ static bool queue(const struct permit *m, struct stream *stream)
     unsigned count = bundle_count(m->items);
     struct message base = {
         .kind = m->kind,
-        .flags = m->kind == MESSAGE_RAISED ? m->flags : 0,
+        .flags = m->kind == MESSAGE_RAISED ? m->flags : m->flags & MESSAGE_DECLINED,
         .request_id = m->request_id,
         .delete_id = m->delete_id,
         .value_type = m->kind == MESSAGE_RAISED ? VALUE_ERROR : 0,
@@ -374,6 +374,7 @@ static int tell_end(struct peerage *p, struct ending *e, struct locked *t)
         goes_on = cache_lose(s, e->load_id, t->now_ms, &t->effects);
     struct permit *permit = find_permit(p, e->load_id);
     if (permit && goes_on) {
+        permit->flags &= (uint8_t)~MESSAGE_DECLINED;
         permit->flags |= e->error ? MESSAGE_SECOND : 0;
     } else if (permit) {
         permit->clock = cache_clock(s, t->now_ms);
@@ -462,6 +463,18 @@ void peerage_expect_error(peerage *p, uint64_t load_id)
     struct permit *permit = find_permit(p, load_id);
     if (permit)
         permit->flags |= MESSAGE_EXPECTED | MESSAGE_SECOND;
+    pthread_mutex_unlock(&p->lock);
+}
+
+void owner_runs_decline(peerage *p, uint64_t load_id)
+{
+    if (shell_is_foreign(p))
+        return;
+    pthread_mutex_lock(&p->lock);
+    cache_decline(node_cache(p->node), load_id);
+    struct permit *permit = find_permit(p, load_id);
+    if (permit)
+        permit->flags |= MESSAGE_DECLINED;
     pthread_mutex_unlock(&p->lock);
 }
 

@@ -11,5 +11,7 @@
 unsigned owner_runs_size_pool(peerage *, unsigned pool_threads);
 /* Return whether a stored value would hide a failure of this load from all callers. */
 bool owner_runs_hides_failure(peerage *, uint64_t load_id);
+/* Before peerage_lose: the caller has failed because of another key, and was not cancelled (core/cache/takeover.c). */
+void owner_runs_decline(peerage *, uint64_t load_id);
 
 #endif

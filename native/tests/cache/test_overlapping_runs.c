@@ -326,6 +326,19 @@ static void a_backup_that_has_waited_for_a_result_keeps_it_for_its_whole_ttl(voi
     end(&s);
 }
 
+static void no_copy_of_an_error_hides_the_result_of_a_slower_run(void **state)
+{
+    struct story s = {.fates = {RETURNS(3000), {.takes_ms = 10, .fails = true, .kept_ms = HOUR}}};
+
+    (void)state;
+    begin(&s);
+    ask(&s, OWNER, FLEET_LOADS, 10);
+    ask(&s, THIRD, FLEET_LOADS, 1500);
+    assert_string_equal(ask(&s, THIRD, FLEET_LOADS, 2000)->value, KEY "#1");
+    assert_string_equal(ask(&s, THIRD, FLEET_LOADS, 10)->value, KEY "#0");
+    end(&s);
+}
+
 /* The judges of these histories are in Python. Here they also run under the sanitizers. */
 static void a_seed_gives_the_same_history_again(void **state)
 {
@@ -364,6 +377,7 @@ int main(void)
         cmocka_unit_test(a_function_runs_at_the_owner_while_a_lookup_asks_redis),
         cmocka_unit_test(a_former_owner_leaves_the_relief_of_its_late_run_to_the_new_one),
         cmocka_unit_test(a_backup_that_has_waited_for_a_result_keeps_it_for_its_whole_ttl),
+        cmocka_unit_test(no_copy_of_an_error_hides_the_result_of_a_slower_run),
         cmocka_unit_test(a_seed_gives_the_same_history_again),
     };
 
