@@ -8,16 +8,11 @@ from .._values.modules import is_of_library, package_of
 MAPPING_NAMES = "headers", "dict", "dictproxy", "params", "httpmessage"
 
 
-class KeylessError(TypeError):
-    """Says that the objects of the class `cls` have no key."""
-
-    cls: type
-
-    @classmethod
-    def of(cls, keyless: type) -> KeylessError:
-        error = cls(why_keyless(keyless))
-        error.cls = keyless
-        return error
+def error_for(cls: type) -> TypeError:
+    """Return the error that says that the objects of a class have no key. It carries that class for `explain`."""
+    error = TypeError(why_keyless(cls))
+    vars(error)["_keyless"] = cls
+    return error
 
 
 def why_keyless(cls: type, name: str = "...", package: str = "") -> str:
@@ -42,11 +37,12 @@ def _substitute(cls: type, name: str) -> str:
 
 def explain(error: TypeError, name: str, value: object, package: str) -> str:
     """Return why the argument `name` has no key. `package` is that of the cached function."""
-    if not isinstance(error, KeylessError):
+    cls = vars(error).get("_keyless")
+    if cls is None:
         return str(error)
-    is_whole = error.cls is type(value)
+    is_whole = cls is type(value)
     if name != "self":
-        return why_keyless(error.cls, name if is_whole else "...", package)
+        return why_keyless(cls, name if is_whole else "...", package)
     # The caller of a method can't pass anything else.
     advice = f"{type(value).__name__} needs a method __cache_key__()"
-    return advice if is_whole else f"{advice}, because the {error.cls.__name__} in it has no key"
+    return advice if is_whole else f"{advice}, because the {cls.__name__} in it has no key"
