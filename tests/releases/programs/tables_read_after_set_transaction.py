@@ -20,4 +20,4 @@ def count():
 for _ in range(2):
     send(engine, "INSERT INTO balance VALUES (1)")
     print(count(), count(), f"({len(runs)} runs)")
-send(admin, "DROP TABLE balance")
+send(engine, "DROP TABLE balance")
