@@ -1,15 +1,20 @@
 /* The types Ticket and Blocks, and the module's functions for throttles.
  *
  * Blocks is the base class of peerage.Throttle. Its __exit__ is native, because a signal handler could raise at the
- * first line of a Python method, and the slot would then stay taken. The running blocks of one object have equal
- * tickets, so an exit gives back the newest one, whichever thread or task has entered.
+ * first line of a Python method, and the slot would then stay taken.
+ *
+ * Only the ticket of a trial can close a circuit breaker, so a with statement gives back the ticket that its own frame
+ * has taken. An exit from another frame, as by an ExitStack, gives back the newest one.
  */
 #include "throttles.h"
+
+#include <frameobject.h>
 
 struct ticket_object {
     PyObject_HEAD
     struct native_node *node;
     struct throttle_ticket *native;     /* NULL: it was given back */
+    const void *frame;                  /* of its with statement; only compared, since it holds no reference */
     bool has_entered;
 };
 
@@ -101,6 +106,16 @@ static PyObject *enqueue(struct blocks_object *self, PyObject *unused)
     return PyErr_Occurred() ? NULL : PyErr_NoMemory();
 }
 
+/* Return the address of the frame that has called __enter__, or awaits __aenter__. */
+static const void *entering_frame(void)
+{
+    PyFrameObject *method = PyEval_GetFrame();
+    PyFrameObject *caller = method ? PyFrame_GetBack(method) : NULL;
+
+    Py_XDECREF(caller);         /* it lives for as long as it runs */
+    return caller;
+}
+
 /* _claim(ticket) -> True if the block has begun, False if it must wait, or (enum throttle_answer, retry_after_ms) */
 static PyObject *claim(struct blocks_object *self, PyObject *given)
 {
@@ -115,22 +130,36 @@ static PyObject *claim(struct blocks_object *self, PyObject *given)
         Py_RETURN_FALSE;
     if (verdict.answer != THROTTLE_ENTERED)
         return Py_BuildValue("iL", (int)verdict.answer, (long long)verdict.retry_after_ms);
-    if (PyList_Append(self->running, given) < 0)
+    ticket->frame = entering_frame();
+    if (PyErr_Occurred() || PyList_Append(self->running, given) < 0)
         return NULL;
     Py_INCREF(self);
     ticket->has_entered = true;
     Py_RETURN_TRUE;
 }
 
+/* Return the index of the frame's newest ticket, or else that of the newest of all. */
+static Py_ssize_t find_ticket(PyObject *running, const void *frame)
+{
+    Py_ssize_t newest = PyList_GET_SIZE(running) - 1;
+
+    for (Py_ssize_t at = newest; at >= 0; at--) {
+        if (((struct ticket_object *)PyList_GET_ITEM(running, at))->frame == frame)
+            return at;
+    }
+    return newest;
+}
+
 /* Take the ticket of one running block. The reference is the caller's. */
-static PyObject *pop_ticket(struct blocks_object *self)
+static PyObject *pop_ticket(struct blocks_object *self, const void *frame)
 {
     Py_ssize_t count = self->running ? PyList_GET_SIZE(self->running) : 0;
 
     if (!count)
         return PyErr_Format(PyExc_RuntimeError, "the throttle was left more often than it was entered; use it in a with statement");
-    PyObject *ticket = Py_NewRef(PyList_GET_ITEM(self->running, count - 1));
-    if (PyList_SetSlice(self->running, count - 1, count, NULL) < 0)
+    Py_ssize_t at = find_ticket(self->running, frame);
+    PyObject *ticket = Py_NewRef(PyList_GET_ITEM(self->running, at));
+    if (PyList_SetSlice(self->running, at, at + 1, NULL) < 0)
         Py_CLEAR(ticket);
     else
         Py_DECREF(self);
@@ -138,9 +167,9 @@ static PyObject *pop_ticket(struct blocks_object *self)
 }
 
 /* End one block. Returns whether its caller should wait until the decider knows, or -1. */
-static int end_block(struct blocks_object *self, enum throttle_outcome outcome)
+static int end_block(struct blocks_object *self, const void *frame, enum throttle_outcome outcome)
 {
-    PyObject *ticket = pop_ticket(self);
+    PyObject *ticket = pop_ticket(self, frame);
 
     if (!ticket)
         return -1;
@@ -170,7 +199,7 @@ static PyObject *abandon(struct blocks_object *self, PyObject *given)
         return NULL;
     if (!ticket->has_entered)
         give_back(ticket, THROTTLE_ABANDONED);
-    else if (end_block(self, THROTTLE_ABANDONED) < 0)
+    else if (end_block(self, ticket->frame, THROTTLE_ABANDONED) < 0)
         return NULL;
     Py_RETURN_NONE;
 }
@@ -188,7 +217,7 @@ static PyObject *exit_block(struct blocks_object *self, PyObject *args)
 
     if (!PyArg_UnpackTuple(args, "__exit__", 3, 3, &type, &error, &traceback))
         return NULL;
-    int is_awaited = end_block(self, outcome_of(self, type));
+    int is_awaited = end_block(self, PyEval_GetFrame(), outcome_of(self, type));
     if (is_awaited < 0)
         return NULL;
     return is_awaited ? PyObject_CallMethod((PyObject *)self, "_after_exit", NULL) : Py_NewRef(Py_None);
@@ -202,10 +231,10 @@ static PyObject *aexit_block(struct blocks_object *self, PyObject *args)
         return NULL;
     enum throttle_outcome outcome = outcome_of(self, type);
     if (type != Py_None && type != PyExc_GeneratorExit) {       /* a coroutine that is being closed must not wait */
-        PyObject *ticket = pop_ticket(self);
+        PyObject *ticket = pop_ticket(self, PyEval_GetFrame());
         return ticket ? PyObject_CallMethod((PyObject *)self, "_aexit_with_error", "Ni", ticket, (int)outcome) : NULL;
     }
-    int is_awaited = end_block(self, outcome);
+    int is_awaited = end_block(self, PyEval_GetFrame(), outcome);
     return is_awaited < 0 ? NULL : PyObject_CallMethod((PyObject *)self, "_after_aexit", "i", is_awaited);
 }
 

@@ -146,6 +146,36 @@ def test_a_block_from_before_the_failures_does_not_close_the_breaker(both):
     assert refusal(first).reason == "breaker"
 
 
+@contextlib.asynccontextmanager
+async def plain_block(throttle):
+    with throttle:
+        yield
+
+
+@contextlib.asynccontextmanager
+async def async_block(throttle):
+    async with throttle:
+        yield
+
+
+@pytest.mark.parametrize("block", [plain_block, async_block])
+@pytest.mark.parametrize("error", [None, OSError])
+def test_only_the_trial_closes_the_breaker_if_an_earlier_block_ends_during_it(both, block, error):
+    first, _ = both(failures=1, rest="10ms", wait=None)
+
+    async def main():
+        earlier = block(first)
+        await earlier.__aenter__()
+        fail(first)
+        async with block(first):
+            await earlier.__aexit__(error, None, None)
+            await first.apause(0)
+            assert first.stats()["breaker_open"]
+        await auntil(lambda: not first.stats()["breaker_open"])
+
+    asyncio.run(main())
+
+
 def test_an_open_breaker_lets_one_in_for_each_rest_until_one_succeeds(both):
     first, second = both(failures=1, rest="50ms", wait=None)
     began = time.monotonic()
