@@ -13,6 +13,11 @@ from typing import NamedTuple
 from shielding.history import Call, Function, History, Key, Period, Run
 
 ROUNDING = 0.002  # the engine counts whole milliseconds
+# The sentence of docs/GUARANTEES.md that allows `latest_expiry` to add a stall.
+STALLED_REFRESH_QUOTE = (
+    "If a worker stalls during a `refresh`, the backup may keep that result fresh for longer, "
+    "by the length of the stall."
+)
 
 
 class Stored(NamedTuple):

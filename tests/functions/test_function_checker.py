@@ -7,6 +7,7 @@ import pytest
 from shielding.exemptions import EXEMPTIONS
 from shielding.history import Call, Function, History, Key, LogLine, Period, Run
 from shielding.rules import JUDGES
+from shielding.timeline import STALLED_REFRESH_QUOTE
 from shielding.verdict import Verdict
 
 pytestmark = pytest.mark.quick
@@ -106,3 +107,7 @@ def test_each_rule_of_the_manual_has_judges_and_a_story(root):
 def test_each_exemption_quotes_the_manual(root, exemption):
     assert exemption.quote in " ".join((root / "docs" / exemption.page).read_text().split())
     assert set(exemption.rules) <= set(JUDGES)
+
+
+def test_the_allowance_for_a_stalled_refresh_quotes_the_manual(root):
+    assert STALLED_REFRESH_QUOTE in " ".join((root / "docs/GUARANTEES.md").read_text().split())
