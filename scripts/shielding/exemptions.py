@@ -163,12 +163,6 @@ def list_runs_for_other_id(key: Timeline, breach: Breach) -> bool:
     return call.ended > breach.until and any(key.key not in run.keys for run in key.own_runs[call.name])
 
 
-@exemption(["One run"], "LISTS.md", "or caches it for `negative_ttl`, only if the run had a single id")
-def failure_of_list(key: Timeline, breach: Breach) -> bool:
-    run = breach.basis
-    return run is not None and run.outcome == "error" and run.ended <= breach.event.began and len(run.keys) > 1
-
-
 @exemption(["One run"], "dev/LOADS.md", "the call stops waiting, and loads all its remaining ids itself")
 def list_stops_waiting(key: Timeline, breach: Breach) -> bool:
     for run in (breach.event, breach.basis):
