@@ -16,7 +16,7 @@ import contextlib
 import functools
 import importlib
 from collections.abc import Awaitable, Collection, Hashable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .._dependent.runs import Run
 from .._diagnosis import lock_misses
@@ -29,7 +29,9 @@ from .ages.overtaken import Overtaken, may_keep
 from .locks.calls import CallerLocks, locks_of
 from .locks.witnesses import Ask
 from .transactions.callers import invalidators, tables_of_next_flush, written_tables
-from .transactions.run_watcher import Watcher
+
+if TYPE_CHECKING:
+    from .transactions.run_watcher import Watcher
 
 
 @functools.cache  # only the first miss pays for the import
@@ -64,7 +66,7 @@ class DatabaseIsolation(Isolation):
 
     def _renew_watcher(self) -> None:
         if watches_queries(self._terms):
-            self._watcher = Watcher(self._node, self._calls)
+            self._watcher = _part("transactions.run_watcher").Watcher(self._node, self._calls)
 
     # -- before the run ------------------------------------------------------------------------------
 

@@ -115,6 +115,7 @@ class Library(Generic[Record]):
         else:
             with install(f"{self.name}.transactions", fall_back=self.turn_cache_off):
                 self.transactions = self.load("transactions")
+                importlib.import_module(f"{__package__}.transactions.run_watcher")  # a miss may find no free descriptor
 
     def turn_cache_off(self) -> None:
         """Stop caching the functions that rely on watching this library's transactions, because a patch has failed."""
