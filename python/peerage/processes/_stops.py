@@ -11,6 +11,8 @@ import asyncio
 import contextlib
 import weakref
 
+import peerage._release  # noqa: F401
+
 from .. import _native
 from ._recognition import server_frames
 from ._servers import SERVERS
