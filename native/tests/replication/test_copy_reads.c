@@ -99,6 +99,39 @@ static void a_copy_that_nobody_reads_causes_no_request(void **state)
     fleet_free(f);
 }
 
+/* Deliver a push of the result that a node has already. */
+static void push_again(struct fleet *f, unsigned node, const char *key)
+{
+    struct store_hit held;
+    struct effects fx;
+
+    assert_true(fleet_find(f, node, key, &held));
+    struct blob *value = blob_copy(held.bytes);
+    struct message push = {.kind = MESSAGE_PUSH, .key = span_text(key), .ttl_ms = TTL_MS, .sender_id = UINT64_MAX,
+                           .channel_hash = held.channel_hash, .delete_id = held.version};
+    effects_init(&fx);
+    node_frame(fleet_node(f, node), 1, &push, value, fleet_now_ms(f), &fx);
+    effects_deinit(&fx);
+    blob_unref(value);
+}
+
+/* A backup that asks for a result gets it twice. The owner's push may arrive after the answer, on another connection. */
+static void a_hit_of_a_backup_counts_although_the_push_replaces_its_copy(void **state)
+{
+    struct fleet *f = fleet_new(&usual);
+    unsigned reader = fleet_rank(f, "k", 1);
+
+    (void)state;
+    fleet_ask(f, reader, "k", FLEET_REGISTERED, TTL_MS, 0);
+    fleet_run(f, 100);
+    owner_has_heard(f, "k");
+    hit(f, reader, "k");
+    push_again(f, reader, "k");
+    fleet_run(f, 10000);
+    assert_true(owner_has_heard(f, "k"));
+    fleet_free(f);
+}
+
 static void more_copies_than_a_pass_names_take_turns(void **state)
 {
     struct fleet *f = fleet_new(&usual);
@@ -128,6 +161,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_replicas_keep_what_is_read_from_a_copy),
         cmocka_unit_test(a_copy_that_nobody_reads_causes_no_request),
+        cmocka_unit_test(a_hit_of_a_backup_counts_although_the_push_replaces_its_copy),
         cmocka_unit_test(more_copies_than_a_pass_names_take_turns),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
