@@ -358,6 +358,13 @@ class CachedFunction(Generic[P, R_co]):
 
 CacheMethod = CachedFunction        # at run time a type of its own, which no instance binds
 
+class ClassFunction(CachedFunction[P, R_co]):
+    """A decorated classmethod that returns an instance of its class. Only type checkers see it."""
+
+    def __get__(
+        self: CachedFunction[Concatenate[Any, Q], R_co], instance: object, owner: type | None = None, /
+    ) -> CachedFunction[Q, R_co]: ...
+
 def watch_shared(watcher: Callable[[bytes, Any, Any], None] | None, /) -> None: ...
 def encode(value: Any, pickle: bool, classes: Any = None, bytes_max: int = ..., /) -> tuple[int, bytes]: ...
 def decode(type: int, value: bytes, pickle: bool, /) -> Any: ...

@@ -1,7 +1,7 @@
 """The callers of a function that returns `Loaded[T]` get a `T`, and all other functions keep their type."""
 
 from collections.abc import Iterable
-from typing import Any, SupportsInt, TypeVar, assert_type
+from typing import Any, Self, SupportsInt, TypeVar, assert_type
 
 import peerage
 from peerage import Hit, Loaded
@@ -76,7 +76,26 @@ def make(model: type[T]) -> T:
     return model()
 
 
+@cache.cached  # type: ignore[untyped-decorator, misc, unused-ignore]
+def of_anything(key: Any) -> str:
+    raise NotImplementedError
+
+
 class Shop:
+    @cache.cached
+    @classmethod
+    def find(cls, key: int) -> Self:
+        return cls()
+
+    @cache.cached
+    @classmethod
+    async def afind(cls, key: int) -> Self:
+        return cls()
+
+    @cache.cached
+    async def reloaded(self) -> Self:
+        return self
+
     @cache.cached
     def price(self, item: int) -> float | Loaded[float]:
         return Loaded(1.0)
@@ -106,7 +125,14 @@ async def calls() -> None:
     assert_type(Shop().price.peek(1), Hit | None)
     assert_type(await async_either.peek(1), Hit | None)
     assert_type(make(Shop), Shop)
+    assert_type(await Shop.afind(1), Shop)
+    assert_type(await Shop().reloaded(), Shop)
+    of_anything(1)
     same("text").upper()
     always("text")  # wrong
     always.peek("text")  # wrong
     await async_always("text")  # wrong
+
+
+def first_shop() -> Shop:
+    return Shop.find(1)

@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from ..._batches.types import ById, CachedMany, ManyDecorator
-    from ..._functions.result_types import Async, Bare, Untyped
-    from ..._native import CachedFunction
+    from ..._functions.result_types import Async, Bare, Factory, Untyped
+    from ..._native import CachedFunction, ClassFunction
     from ...cache import Decorator, P, R
     from ...options import Options
     from ...terms import Loaded
@@ -66,15 +66,13 @@ def _cache_for(localized: bool, vary: Vary, options: Iterable[str]) -> Cache:
 
 
 @overload
-def cached(function: Callable[P, Untyped], /) -> CachedFunction[P, Untyped]: ...
+def cached(function: Callable[P, Untyped], /) -> CachedFunction[P, Untyped]: ...  # type: ignore[overload-overlap, unused-ignore]
 @overload
-def cached(
-    function: Callable[Concatenate[type[Bare], P], Bare], /
-) -> CachedFunction[Concatenate[type[Bare], P], Bare]: ...
+def cached(function: Factory[Bare, P], /) -> ClassFunction[Concatenate[type[Bare], P], Bare]: ...
 @overload
-def cached(function: Callable[..., NoReturn], /) -> CachedFunction[..., Any]: ...  # type: ignore[overload-cannot-match, unused-ignore]
+def cached(function: Callable[P, NoReturn], /) -> CachedFunction[..., Any]: ...  # type: ignore[overload-cannot-match, unused-ignore]
 @overload
-def cached(function: Callable[P, Async[Bare]], /) -> CachedFunction[P, Async[Bare]]: ...
+def cached(function: Callable[P, Async[Bare | Loaded[NoReturn]]], /) -> CachedFunction[P, Async[Bare]]: ...
 @overload
 def cached(function: Callable[P, Async[Bare | Loaded[R]]], /) -> CachedFunction[P, Async[Bare | R]]: ...
 @overload
