@@ -82,7 +82,8 @@ def test_headers_that_may_be_those_of_a_request_do_not_cross(upstream):
 
 def test_the_caller_who_ran_the_function_keeps_its_credentials(cache, upstream):
     cached = cache.cached(negative_ttl=60)(fetch)
-    first, second = (raised(cached, "httpx", upstream.url("status")) for _ in range(2))
+    first = raised(cached, "httpx", upstream.url("status"))
+    second = errors.rebuild(errors.encode(first))  # as in another worker
     assert first.request.headers["X-Key"] == first.request.url.password == first.response.cookies["id"] == SECRET
     assert "X-Key" not in second.request.headers
     assert not second.response.cookies
