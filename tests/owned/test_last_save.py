@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from rig import DEADLINE_S
@@ -92,3 +93,26 @@ def test_a_job_waits_for_a_taken_lease_only_as_long_as_it_is_served(peers, monke
         closer.start()
         assert was_refused.wait(DEADLINE_S)
     closer.join()
+
+
+def test_a_thread_from_before_the_close_gets_no_lease_beside_the_last_save(peers):
+    documents = peers.owned("documents", ["a"])
+    steps = []
+
+    @documents.open
+    async def opened(name, epoch):
+        steps.append("opened")
+        yield
+        with pytest.raises(peerage.ClosedError, match="is closing"):
+            await asyncio.wrap_future(pool.submit(peers.lease("import").hold))
+        steps.append("refused")
+
+    async def main():
+        await peers.astart()
+        await until(lambda: steps)
+        await peers.aclose(600)
+
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(int).result()
+        asyncio.run(main())
+    assert steps == ["opened", "refused"]

@@ -39,6 +39,7 @@ class Closing:
     def __init__(self) -> None:
         self._began_at: float | None = None  # None outside of that phase
         self._awaits_save = False
+        self._older_threads: set[threading.Thread] = set()  # those that ran before that phase
         self._async_jobs: set[int] = set()  # the threads that wait for one
 
     @property
@@ -46,14 +47,16 @@ class Closing:
         return self._began_at is not None
 
     def begin(self) -> None:
+        self._older_threads = set(threading.enumerate())
         self._began_at = time.monotonic()
 
     def end(self) -> None:
         self._began_at = None
+        self._older_threads = set()
 
     @contextlib.contextmanager
     def awaiting_save(self) -> Iterator[None]:
-        """Also serve asyncio's default executor during the block, because `run_in_executor` passes on no context."""
+        """Also serve asyncio's default executor and new threads during the block, because they inherit no context."""
         self._awaits_save = True
         try:
             yield
@@ -77,9 +80,10 @@ class Closing:
         grace_s = began_at + JOB_GRACE_S - time.monotonic()
         if work.get() == "job":
             return grace_s
-        if threading.current_thread().name.startswith("asyncio_"):
-            if self._awaits_save:
-                return math.inf
-            if self._async_jobs:
-                return grace_s
+        thread = threading.current_thread()
+        is_executor = thread.name.startswith("asyncio_")
+        if self._awaits_save and (is_executor or thread not in self._older_threads):
+            return math.inf
+        if self._async_jobs and is_executor:
+            return grace_s
         return 0.0
