@@ -282,7 +282,8 @@ facts()
 # ---- settings: would the new release refuse them?
 
 # It starts no node. A file in a volume, or beside the release's folder, is out of its reach, and so are the
-# addresses of a container. Earlier releases run it too, of which some have no leases.
+# addresses of a container. Earlier releases run it too, of which some have no leases. An application that takes no
+# lease needs no driver for its arbiter.
 read_by_release='
 import errno, os, socket, sys, peerage
 path = os.environ.get("PEER_SECRET_FILE")
@@ -298,8 +299,9 @@ if "://" in os.environ.get("PEER_ARBITER", "") and hasattr(getattr(peers, "_leas
     try:
         peers._leases.check_arbiter(False, "a lease")
     except peerage.Error as error:
-        print("refused:", error)
-        sys.exit()
+        if not isinstance(error.__cause__, ImportError):
+            print("refused:", error)
+            sys.exit()
 listen = os.environ.get("PEER_LISTEN", "").strip(" []")
 if listen and peers.enabled and sys.argv[1] == "process":
     try:

@@ -45,3 +45,11 @@ def test_it_names_a_setting_that_can_not_work(setting):
 def test_it_accepts_settings_that_work(settings):
     done = check(*settings)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+
+
+@pytest.mark.parametrize(("driver", "scheme"), [("redis", "redis"), ("psycopg", "postgresql")])
+def test_it_accepts_an_arbiter_whose_driver_is_missing(tmp_path, driver, scheme):
+    (tmp_path / f"{driver}.py").write_text("open(__file__ + '.imported', 'w').close()\nraise ImportError")
+    done = check(f"PEER_ARBITER={scheme}://127.0.0.1:1/1", f"PYTHONPATH={tmp_path}")
+    assert (tmp_path / f"{driver}.py.imported").exists()
+    assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
