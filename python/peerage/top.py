@@ -34,6 +34,11 @@ def rate(value: float | None) -> str:
     return "-" if value is None else f"{value:,.0f}" if value >= 9.95 else f"{value:.1f}"
 
 
+def _from_cache(row: Row) -> str:
+    """Format the share of the requests that were hits, or have waited for another caller's run."""
+    return part(row.get("hits", 0) + row.get("waited", 0), row.get("requests"))
+
+
 def end_of(name: str, width: int) -> str:
     """Shorten a name at its start, because the end is the function itself."""
     if cell_len(name) <= width:
@@ -151,7 +156,7 @@ class Top(App[None]):
             "State": lambda row: str(row["says"]),
             "Up for": lambda row: duration(time.time() - row["started"] if row["started"] else None),
             "Requests/s": lambda row: rate(row.get("requests")),
-            "From cache": lambda row: part(row.get("hits"), row.get("requests")),
+            "From cache": _from_cache,
             "Runs/s": lambda row: rate(row.get("runs")), "Memory": lambda row: mib(row.get("cache_bytes")),
         }, optional=("Up for", "Process", "Memory"))  # fmt: skip
         yield Table("throttles", lambda row: str(row["name"]), {
@@ -162,13 +167,13 @@ class Top(App[None]):
         with Container(id="pair"):
             yield Table("functions", lambda row: f"{row['cache']}\0{row['name']}", {
                 "Function": lambda row: str(row["name"]), "Takes": lambda row: duration(max(row["mean"], row["oldest"])),
-                "From cache": lambda row: part(row["hits"], row["requests"]),
+                "From cache": _from_cache,
                 "Waited": lambda row: part(row["waited"], row["requests"]),
                 "Runs": lambda row: f"{row['runs']:,.0f}", "Failed": lambda row: f"{row['failed']:,.0f}",
             }, optional=("Waited", "Takes"))  # fmt: skip
             yield Table("caches", lambda row: str(row["name"]), {
                 "Cache": lambda row: str(row["name"]), "Requests/s": lambda row: rate(row["requests"]),
-                "From cache": lambda row: part(row["hits"], row["requests"]),
+                "From cache": _from_cache,
             })  # fmt: skip
         yield Table("usage", usage_text.identity, usage_text.COLUMNS, name_width=32,
                     optional=("Waited", "Causes", "Net gain"))
@@ -235,7 +240,7 @@ class Top(App[None]):
         self.query_one("#state", Static).update(Text(printable(words), style=COLOURS[level]))
         total = found["total"]
         self.query_one("#total", Static).update(Text(
-            f"{rate(total['requests'])} requests/s, {part(total['hits'], total['requests'])} from cache "
+            f"{rate(total['requests'])} requests/s, {_from_cache(total)} from cache "
             f"({part(total['waited'], total['requests'])} waited), "
             f"{rate(total['runs'])} function runs/s, {mib(total['cache_bytes'])} in memory"))  # fmt: skip
         self.query_one(Sparkline).data = [

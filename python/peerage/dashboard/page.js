@@ -26,7 +26,7 @@ function perSecond(steps, stepS) {
   if (!steps.length) return null;
   const mean = (field) => steps.reduce((sum, step) => sum + step[field], 0) / (steps.length * stepS);
   return {
-    ...Object.fromEntries(["requests", "hits", "runs", "failed"].map((field) => [field, mean(field)])),
+    ...Object.fromEntries(["requests", "hits", "waited", "runs", "failed"].map((field) => [field, mean(field)])),
     longest: Math.max(...steps.map((step) => step.longest)), bytes: steps.at(-1).bytes,
   };
 }
@@ -78,9 +78,10 @@ class History {
   }
 }
 
+const answered = ({ hits, waited }) => hits + (waited || 0);       // a worker of an earlier release sends no `waited`
 const ratio = (a, b) => (b ? Math.min(1, a / b) : KEEP);
 const requests = () => ({ chart: new Chart("Requests/s", rate), value: (step, s) => step.requests / s });
-const fromCache = () => ({ chart: new Chart("From cache", part, 1), value: (step) => ratio(step.hits, step.requests) });
+const fromCache = () => ({ chart: new Chart("From cache", part, 1), value: (step) => ratio(answered(step), step.requests) });
 const runs = () => ({ chart: new Chart("Function runs/s", rate), value: (step, s) => step.runs / s });
 const longest = () => ({ chart: new Chart("Longest run", duration), value: (step) => (step.runs ? step.longest : KEEP) });
 const memory = () => ({ chart: new Chart("Memory", bytes), value: (step) => step.bytes });
@@ -127,8 +128,8 @@ const workers = new Table(find("#workers"), {
       cell: (row, cell) => write(cell, row.started ? text(duration(Math.max(1, row.time - row.started))) : "–") },
     { title: "Keys", kind: "wide", cell: number((row) => text(part(row.owned_share))), order: (row) => -row.owned_share },
     { title: "Requests/s", cell: number((row) => text(rate(row.requests))), order: (row) => -row.requests },
-    { title: "From cache", kind: "wide", cell: number((row) => (row.requests ? text(part(row.hits / row.requests)) : "–")),
-      order: (row) => row.hits / row.requests },
+    { title: "From cache", kind: "wide", cell: number((row) => (row.requests ? text(part(answered(row) / row.requests)) : "–")),
+      order: (row) => answered(row) / row.requests },
     { title: "Runs/s", kind: "wide", cell: number((row) => text(rate(row.runs))), order: (row) => -row.runs },
     { title: "Memory", kind: "wide", cell: number((row) => text(bytes(row.cache_bytes))), order: (row) => -row.cache_bytes },
   ],
@@ -158,8 +159,8 @@ function bar(value, most, say) {
 }
 
 const hitRatio = {
-  title: "From cache", order: (row) => row.hits / row.requests,
-  cell: (row, cell) => write(cell, row.requests ? text(part(row.hits / row.requests)) : "–"),
+  title: "From cache", order: (row) => answered(row) / row.requests,
+  cell: (row, cell) => write(cell, row.requests ? text(part(answered(row) / row.requests)) : "–"),
 };
 
 /* Returns the class of a function's last failure, and the age of the stale results that hide it. */
@@ -192,7 +193,7 @@ const functions = new Table(find("#functions"), {
   details: (row) => details(
     new History({ cache: row.cache, function: row.name }, [runs(), longest(), failures()]),
     (now) => [
-      `cache ${now.cache}`, now.requests > 0 && `${text(part(now.hits / now.requests))} from cache`,
+      `cache ${now.cache}`, now.requests > 0 && `${text(part(answered(now) / now.requests))} from cache`,
       `longest run ${text(duration(now.longest))}`,
       now.running > 0 && `${count(now.running)} running, the first for ${text(duration(now.oldest))}`,
     ].filter(Boolean).join(" · ")),
