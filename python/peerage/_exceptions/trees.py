@@ -53,7 +53,7 @@ def pack(error: BaseException, bytes_max: int, *, may_wait: bool) -> Parcel:
         return refusal(TOO_LARGE)
     except expected(Exception):
         return refusal("it can't be made from its class's name and its attributes")
-    flags = {"has_http": writer.has_http, "is_truncated": bodies.is_truncated, "has_stream": bodies.has_stream}
+    flags = {"is_truncated": bodies.is_truncated, "has_stream": bodies.has_stream}
     return {"version": VERSION, "tree": tree, **flags}
 
 
