@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import threading
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from rig import DEADLINE_S
@@ -95,7 +94,7 @@ def test_a_job_waits_for_a_taken_lease_only_as_long_as_it_is_served(peers, monke
     closer.join()
 
 
-def test_a_thread_from_before_the_close_gets_no_lease_beside_the_last_save(peers):
+def test_a_request_gets_no_lease_beside_the_last_save(peers):
     documents = peers.owned("documents", ["a"])
     steps = []
 
@@ -103,16 +102,20 @@ def test_a_thread_from_before_the_close_gets_no_lease_beside_the_last_save(peers
     async def opened(name, epoch):
         steps.append("opened")
         yield
+        steps.append("saving")
+        await until(lambda: "refused" in steps)
+
+    async def request():
+        await until(lambda: "saving" in steps)
         with pytest.raises(peerage.ClosedError, match="is closing"):
-            await asyncio.wrap_future(pool.submit(peers.lease("import").hold))
+            async with peers.lease("import").hold():
+                pass
         steps.append("refused")
 
     async def main():
         await peers.astart()
         await until(lambda: steps)
-        await peers.aclose(600)
+        await asyncio.gather(peers.aclose(600), request())
 
-    with ThreadPoolExecutor(1) as pool:
-        pool.submit(int).result()
-        asyncio.run(main())
-    assert steps == ["opened", "refused"]
+    asyncio.run(main())
+    assert steps == ["opened", "saving", "refused"]

@@ -2,6 +2,10 @@
 
 A scheduled job is served for the first JOB_GRACE_S of the close, because it may loop until it gets `ClosedError`.
 The work of an owned name is served until it ends, because its last save must not be lost.
+
+Both are known by their context. But `run_in_executor` passes on no context, so any thread without an event loop may
+work for a coroutine. Such a thread counts as the last save during that save, and otherwise as a job if an async job
+or an owned name may need it.
 """
 
 from __future__ import annotations
@@ -20,7 +24,7 @@ T = TypeVar("T")
 JOB_GRACE_S = 5.0
 REFUSAL = (
     f"the peer layer is closing. It still serves a scheduled job for {JOB_GRACE_S:g} s, and an owned name until its "
-    "last save has ended. A thread that works for one of those needs its context, as asyncio.to_thread passes it on"
+    "last save has ended. A thread that works for a job needs its context, as asyncio.to_thread passes it on"
 )
 
 work: contextvars.ContextVar[Literal["job", "owned", ""]] = contextvars.ContextVar("peerage.work", default="")
@@ -39,7 +43,7 @@ class Closing:
     def __init__(self) -> None:
         self._began_at: float | None = None  # None outside of that phase
         self._awaits_save = False
-        self._older_threads: set[threading.Thread] = set()  # those that ran before that phase
+        self._has_owned_names = False
         self._async_jobs: set[int] = set()  # the threads that wait for one
 
     @property
@@ -47,16 +51,17 @@ class Closing:
         return self._began_at is not None
 
     def begin(self) -> None:
-        self._older_threads = set(threading.enumerate())
         self._began_at = time.monotonic()
 
     def end(self) -> None:
         self._began_at = None
-        self._older_threads = set()
+
+    def note_owned_names(self) -> None:
+        self._has_owned_names = True
 
     @contextlib.contextmanager
     def awaiting_save(self) -> Iterator[None]:
-        """Also serve asyncio's default executor and new threads during the block, because they inherit no context."""
+        """Serve threads like the last save during the block."""
         self._awaits_save = True
         try:
             yield
@@ -65,7 +70,7 @@ class Closing:
 
     @contextlib.contextmanager
     def awaiting_async_job(self) -> Iterator[None]:
-        """Serve asyncio's default executor like a job during the block."""
+        """Serve threads like a job during the block."""
         self._async_jobs.add(threading.get_ident())
         try:
             yield
@@ -80,10 +85,10 @@ class Closing:
         grace_s = began_at + JOB_GRACE_S - time.monotonic()
         if work.get() == "job":
             return grace_s
-        thread = threading.current_thread()
-        is_executor = thread.name.startswith("asyncio_")
-        if self._awaits_save and (is_executor or thread not in self._older_threads):
+        if asyncio._get_running_loop() is not None:
+            return 0.0
+        if self._awaits_save:
             return math.inf
-        if self._async_jobs and is_executor:
+        if self._async_jobs or self._has_owned_names:
             return grace_s
         return 0.0
