@@ -57,9 +57,9 @@ class Bodies:
         return self.take(*self._peek(stream))
 
     def _peek(self, stream: Any) -> Body:
-        file = getattr(stream, "fp", stream)
-        if file is None or file.closed:
+        if not is_open(stream):
             return Body(b"", is_whole=True)
+        file = getattr(stream, "fp", stream)
         if isinstance(file, io.BytesIO):
             return Body(file.getvalue()[file.tell() :], is_whole=True)
         raw = getattr(file, "raw", None)
@@ -72,6 +72,12 @@ class Bodies:
         if self._deadline is None:
             self._deadline = time.monotonic() + WAIT_S
         return _read_ahead(stream, self._deadline)
+
+
+def is_open(stream: Any) -> bool:
+    """Return whether an `HTTPResponse` or a `BytesIO` may still have a body."""
+    file = getattr(stream, "fp", stream)
+    return file is not None and not file.closed
 
 
 def _read_ahead(response: Any, deadline: float) -> Body:

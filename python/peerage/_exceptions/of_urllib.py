@@ -8,7 +8,7 @@ from typing import Any
 
 from . import classes
 from .adapters import Adapter, Fields, attributes, imported
-from .bodies import Bodies
+from .bodies import Bodies, is_open
 from .credentials import without_cookies
 
 SET_BY_CONSTRUCTOR = {"code", "msg", "hdrs", "fp", "file", "name", "delete", "_closer"}
@@ -23,10 +23,11 @@ def _request(cls: Any, fields: Fields) -> Any:
 
 
 def _error_fields(error: Any, bodies: Bodies) -> Fields:
-    bodies.note_consumable()
     stream = error.fp
     if isinstance(stream, io.StringIO) and not stream.getvalue():  # some versions of Python put this in place of None
         stream = None
+    if is_open(stream):
+        bodies.note_consumable()
     # The error caches each method of its file that was used, and marks it with `_closer`.
     further = {
         name: value
