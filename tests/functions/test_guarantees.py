@@ -289,7 +289,8 @@ def test_waiting_timeout_holds_with_a_full_pool_and_threads_stay_bounded(stack):
     assert len(key.runs) <= 4
 
 
-def test_waiting_timeout_holds_for_a_call_that_the_owner_cannot_read_from_its_key(new_key):
+@pytest.mark.parametrize("new_key", ["alone-task", "peers-task"], indirect=True)
+def test_waiting_timeout_holds_for_an_async_call_that_the_owner_cannot_read_from_its_key(new_key):
     key = new_key(at_owner=True, timeout=0.3)
     call, run = key.hang(page="long" * 1000)
     assert isinstance(call.exception(WAIT_S), LoadTimeout)
@@ -308,19 +309,21 @@ def test_waiting_timeout_does_not_replace_the_exception_of_the_callers_own_run(s
 def test_waiting_timeout_holds_for_a_greenlet():
     program = """
 from gevent import monkey; monkey.patch_all()
-import time, peerage
+import os, time, peerage
 
-@peerage.cache(ttl="1h").cached(name="page", at_owner=True, timeout=0.1)
-def page(text):
+@peerage.Peers(load_threads=1, timeout=0.05).cache(ttl="1h").cached(name="page", at_owner=True, timeout=0.3)
+def page(number):
     time.sleep(3600)
 
-try:
-    page("long" * 1000)
-except peerage.LoadTimeout:
-    print("left")
+for number in range(2):  # the first run fills the pool
+    try:
+        page(number)
+    except peerage.LoadTimeout:
+        print("left", flush=True)
+os._exit(0)
 """
     pytest.importorskip("gevent")
-    assert output_of("-c", program, cwd=SCRIPTS).strip() == "left"
+    assert output_of("-c", program, cwd=SCRIPTS).split() == ["left", "left"]
 
 
 @pytest.mark.parametrize("at_owner, method", [(False, "lookup"), (False, "refresh"), (True, "lookup")])

@@ -3,6 +3,9 @@
 A caller gets such a load if no loader thread has taken it in time. The upstream may hang, so a node has at most as many
 spare threads as loader threads, and one more for each function that has none. Further callers wait for one,
 unless they have one already: a recursive function would wait for itself.
+
+Only a call that this process would also run on a loader thread gets a spare one. So a guest has none, because the
+workers may lack its function.
 """
 
 from __future__ import annotations
