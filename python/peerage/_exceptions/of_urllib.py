@@ -26,7 +26,7 @@ def _error_fields(error: Any, bodies: Bodies) -> Fields:
     stream = error.fp
     if isinstance(stream, io.StringIO) and not stream.getvalue():  # some versions of Python put this in place of None
         stream = None
-    if is_open(stream):
+    if is_open(stream) and getattr(stream, "length", None) != 0:
         bodies.note_consumable()
     # The error caches each method of its file that was used, and marks it with `_closer`.
     further = {

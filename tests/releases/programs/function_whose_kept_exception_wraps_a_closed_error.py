@@ -1,12 +1,16 @@
-"""During `negative_ttl`, an exception keeps its cause, which is an error of urllib that the function has closed."""
+"""During `negative_ttl`, an exception keeps its cause, which is an error of urllib that is closed or has no body."""
 # release: 0.10.0
+# arguments: closed empty
 
 import http.server
+import sys
 import threading
 import urllib.error
 import urllib.request
 
 import peerage
+
+METHOD = "GET" if sys.argv[1] == "closed" else "HEAD"
 
 
 class Unavailable(Exception):
@@ -22,9 +26,10 @@ opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 def feed():
     print("run")
     try:
-        opener.open(f"http://127.0.0.1:{server.server_port}/")
+        opener.open(urllib.request.Request(f"http://127.0.0.1:{server.server_port}/", method=METHOD))
     except urllib.error.HTTPError as error:
-        error.close()
+        if sys.argv[1] == "closed":
+            error.close()
         raise Unavailable(error) from error
 
 
