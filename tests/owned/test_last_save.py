@@ -94,19 +94,17 @@ def test_a_job_waits_for_a_taken_lease_only_as_long_as_it_is_served(peers, monke
     closer.join()
 
 
-def test_a_request_gets_no_lease_beside_the_last_save(peers):
-    documents = peers.owned("documents", ["a"])
+def test_a_request_gets_no_lease_beside_an_async_job(peers):
+    is_closing = threading.Event()
     steps = []
 
-    @documents.open
-    async def opened(name, epoch):
-        steps.append("opened")
-        yield
-        steps.append("saving")
+    @peers.every(1)
+    async def job():
+        steps.append("begun")
         await until(lambda: "refused" in steps)
 
     async def request():
-        await until(lambda: "saving" in steps)
+        await until(is_closing.is_set)
         with pytest.raises(peerage.ClosedError, match="is closing"):
             async with peers.lease("import").hold():
                 pass
@@ -117,5 +115,6 @@ def test_a_request_gets_no_lease_beside_the_last_save(peers):
         await until(lambda: steps)
         await asyncio.gather(peers.aclose(600), request())
 
+    peers._node.at_close(lambda drain: is_closing.set())
     asyncio.run(main())
-    assert steps == ["opened", "saving", "refused"]
+    assert "refused" in steps

@@ -3,9 +3,9 @@
 A scheduled job is served for the first JOB_GRACE_S of the close, because it may loop until it gets `ClosedError`.
 The work of an owned name is served until it ends, because its last save must not be lost.
 
-Both are known by their context. But `run_in_executor` passes on no context, so any thread without an event loop may
-work for a coroutine. Such a thread counts as the last save during that save, and otherwise as a job if an async job
-or an owned name may need it.
+Both are known by their context. But an executor or a queue passes on no context, so any code may work for a coroutine.
+During a last save, every other caller is therefore served. While an async job runs or a name is held, code outside the
+worker's event loop counts as a job.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import contextvars
 import math
 import threading
 import time
-from collections.abc import Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sized
 from typing import Any, Literal, TypeVar
 
 T = TypeVar("T")
@@ -24,7 +24,7 @@ T = TypeVar("T")
 JOB_GRACE_S = 5.0
 REFUSAL = (
     f"the peer layer is closing. It still serves a scheduled job for {JOB_GRACE_S:g} s, and an owned name until its "
-    "last save has ended. A thread that works for a job needs its context, as asyncio.to_thread passes it on"
+    "last save has ended. Code that works for one of those needs its context, as asyncio.to_thread passes it on"
 )
 
 work: contextvars.ContextVar[Literal["job", "owned", ""]] = contextvars.ContextVar("peerage.work", default="")
@@ -40,10 +40,11 @@ def create_owned_task(coroutine: Coroutine[Any, Any, T], name: str | None = None
 class Closing:
     """Tracks the phase in which a closed node waits for its jobs and owned names."""
 
-    def __init__(self) -> None:
+    def __init__(self, main_loop: Callable[[], asyncio.AbstractEventLoop | None]) -> None:
+        self._main_loop = main_loop
         self._began_at: float | None = None  # None outside of that phase
         self._awaits_save = False
-        self._has_owned_names = False
+        self._held_names: list[Sized] = []
         self._async_jobs: set[int] = set()  # the threads that wait for one
 
     @property
@@ -56,12 +57,13 @@ class Closing:
     def end(self) -> None:
         self._began_at = None
 
-    def note_owned_names(self) -> None:
-        self._has_owned_names = True
+    def watch_names(self, held: Sized) -> None:
+        """Register a collection that is not empty while this worker holds an owned name."""
+        self._held_names.append(held)
 
     @contextlib.contextmanager
     def awaiting_save(self) -> Iterator[None]:
-        """Serve threads like the last save during the block."""
+        """Serve callers without such a context like the last save during the block."""
         self._awaits_save = True
         try:
             yield
@@ -70,7 +72,7 @@ class Closing:
 
     @contextlib.contextmanager
     def awaiting_async_job(self) -> Iterator[None]:
-        """Serve threads like a job during the block."""
+        """Serve code outside the worker's event loop like a job during the block."""
         self._async_jobs.add(threading.get_ident())
         try:
             yield
@@ -85,10 +87,11 @@ class Closing:
         grace_s = began_at + JOB_GRACE_S - time.monotonic()
         if work.get() == "job":
             return grace_s
-        if asyncio._get_running_loop() is not None:
-            return 0.0
         if self._awaits_save:
             return math.inf
-        if self._async_jobs or self._has_owned_names:
+        loop = asyncio._get_running_loop()
+        if loop is not None and loop is self._main_loop():
+            return 0.0
+        if self._async_jobs or any(self._held_names):
             return grace_s
         return 0.0
