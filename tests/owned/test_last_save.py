@@ -94,6 +94,38 @@ def test_a_job_waits_for_a_taken_lease_only_as_long_as_it_is_served(peers, monke
     closer.join()
 
 
+def test_a_task_of_a_job_serves_the_last_save_after_the_time_for_jobs(peers, monkeypatch):
+    monkeypatch.setattr(_closing, "JOB_GRACE_S", 0)
+    documents = peers.owned("documents", ["a"])
+    writers = []
+    steps = []
+
+    async def write():
+        await until(lambda: "saving" in steps)
+        async with peers.lease("index").hold():
+            steps.append("saved")
+
+    @documents.open
+    async def opened(name, epoch):
+        steps.append("opened")
+        yield
+        steps.append("saving")
+        await writers[0]
+
+    @peers.every(1)
+    async def job():
+        if not writers:
+            writers.append(asyncio.create_task(write()))
+
+    async def main():
+        await peers.astart()
+        await until(lambda: steps and writers)
+        await peers.aclose(600)
+
+    asyncio.run(main())
+    assert steps == ["opened", "saving", "saved"]
+
+
 def test_a_request_gets_no_lease_beside_an_async_job(peers):
     is_closing = threading.Event()
     steps = []

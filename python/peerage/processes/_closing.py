@@ -4,8 +4,8 @@ A scheduled job is served for the first JOB_GRACE_S of the close, because it may
 The work of an owned name is served until it ends, because its last save must not be lost.
 
 Both are known by their context. But an executor or a queue passes on no context, so any code may work for a coroutine.
-During a last save, every other caller is therefore served. While an async job runs or a name is held, code outside the
-worker's event loop counts as a job.
+While the close waits for a last save, every caller is therefore served. Code outside the worker's event loop counts as
+a job while an async job runs, and if the worker held a name when the close began.
 """
 
 from __future__ import annotations
@@ -44,7 +44,8 @@ class Closing:
         self._main_loop = main_loop
         self._began_at: float | None = None  # None outside of that phase
         self._awaits_save = False
-        self._held_names: list[Sized] = []
+        self._held_names: dict[str, Sized] = {}  # by the name of their set
+        self._began_with_names = False
         self._async_jobs: set[int] = set()  # the threads that wait for one
 
     @property
@@ -52,18 +53,19 @@ class Closing:
         return self._began_at is not None
 
     def begin(self) -> None:
+        self._began_with_names = any(self._held_names.values())
         self._began_at = time.monotonic()
 
     def end(self) -> None:
         self._began_at = None
 
-    def watch_names(self, held: Sized) -> None:
-        """Register a collection that is not empty while this worker holds an owned name."""
-        self._held_names.append(held)
+    def watch_names(self, set_name: str, held: Sized) -> None:
+        """Register the collection of the names that this worker holds in one set of owned names."""
+        self._held_names[set_name] = held
 
     @contextlib.contextmanager
     def awaiting_save(self) -> Iterator[None]:
-        """Serve callers without such a context like the last save during the block."""
+        """Serve every caller during the block."""
         self._awaits_save = True
         try:
             yield
@@ -82,16 +84,14 @@ class Closing:
     def seconds_left(self) -> float:
         """Return for how long the caller is still served. Outside of the phase, it sets no limit."""
         began_at = self._began_at
-        if began_at is None or work.get() == "owned":
+        if began_at is None or self._awaits_save or work.get() == "owned":
             return math.inf
         grace_s = began_at + JOB_GRACE_S - time.monotonic()
         if work.get() == "job":
             return grace_s
-        if self._awaits_save:
-            return math.inf
         loop = asyncio._get_running_loop()
         if loop is not None and loop is self._main_loop():
             return 0.0
-        if self._async_jobs or any(self._held_names):
+        if self._async_jobs or self._began_with_names:
             return grace_s
         return 0.0
