@@ -3,7 +3,7 @@
 A scheduled job is served for the first JOB_GRACE_S of the close, because it may loop until it gets `ClosedError`.
 The work of an owned name is served until it ends, because its last save must not be lost.
 
-Both are known by their context. But an executor or a queue passes on no context, so any code may work for a coroutine.
+A context variable marks both kinds of work. Executors and queues don't pass it on, so their helpers may be unmarked.
 While the close waits for a last save, every caller is therefore served. Code outside the worker's event loop counts as
 a job while an async job runs, and if the worker held a name when the close began.
 """
