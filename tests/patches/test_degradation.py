@@ -322,6 +322,11 @@ SERVERS = [
     ),
     ("gunicorn.heartbeat", KINDS["gunicorn"].command, "read_only('gunicorn.workers.workertmp:WorkerTmp', 'close')"),
     (
+        "gunicorn.loop",
+        GUNICORN + "-k asgi --asgi-loop asyncio {site}:asgi",
+        "read_only('asyncio:SelectorEventLoop', 'close')",
+    ),
+    (
         "gunicorn.hooks",
         KINDS["gunicorn"].command,
         "refusing('gunicorn.config:Config', 'set', lambda _, name, hook: name == 'worker_abort')",

@@ -171,6 +171,31 @@ def test_a_stop_keeps_all_sessions(site, cell):
     site.assert_sessions_outlive_a_kill()
 
 
+# The workers of these servers remove their signal handlers before they exit.
+WITHOUT_HANDLERS = {
+    "uvicorn": ROWS["uvicorn"].command,
+    "gunicorn_asgi": ROWS["gunicorn_asgi"].command,
+    "gunicorn_aiohttp": f"{GUNICORN} -k aiohttp.GunicornWebWorker stopped_site:aiohttp_app",
+}
+
+
+@pytest.mark.parametrize(
+    ("server", "stop", "passed_on"),
+    [
+        ("uvicorn", "SIGINT", "SIGTERM"),
+        ("gunicorn_asgi", "SIGTERM", "SIGTERM"),
+        ("gunicorn_asgi", "SIGINT", "SIGQUIT"),
+        ("gunicorn_aiohttp", "SIGTERM", "SIGTERM"),
+        ("gunicorn_aiohttp", "SIGINT", "SIGQUIT"),
+    ],
+)
+def test_a_master_passes_a_stop_on_to_workers_that_already_exit(site, server, stop, passed_on):
+    site.start(Row(f"env LATE_SIGNAL={passed_on} {WITHOUT_HANDLERS[server]}"))
+    site.server.send_signal(signal.SIGSTOP)  # each worker sends itself the master's signal, at the worst moment
+    os.killpg(site.server.pid, signal.Signals[stop])
+    site.assert_sessions_outlive_a_kill()
+
+
 @pytest.mark.parametrize("server", ["aiohttp", "daphne", "hypercorn_serve"])
 def test_a_worker_notices_sigterm_while_a_request_blocks_its_event_loop(site, server):
     site.start(ROWS[server])

@@ -1,12 +1,14 @@
 """An application for every server, which a test can hold up in its boot or in a request.
 
 BOOT says where it reads the cache and waits for the file `booted`: at "import", or in the "startup" of its lifespan.
-A request or task makes the file `busy`, and never ends.
+A request or task makes the file `busy`, and never ends. LATE_SIGNAL reaches a worker as it exits.
 """
 
 import asyncio
+import atexit
 import ctypes
 import os
+import signal
 import sys
 import time
 from pathlib import Path
@@ -51,7 +53,7 @@ async def asgi(scope, receive, send):
     await send({"type": "lifespan.shutdown.complete"})
 
 
-def run_aiohttp(port):
+async def aiohttp_app():
     from aiohttp import web
 
     async def respond(request):
@@ -60,7 +62,13 @@ def run_aiohttp(port):
     app = web.Application()
     app.on_startup.append(lambda app: asyncio.to_thread(boot, "startup"))
     app.router.add_get("/{path}", respond)
-    web.run_app(app, host="127.0.0.1", port=port, shutdown_timeout=20)
+    return app
+
+
+def run_aiohttp(port):
+    from aiohttp import web
+
+    web.run_app(aiohttp_app(), host="127.0.0.1", port=port, shutdown_timeout=20)
 
 
 def run_hypercorn(port):
@@ -80,5 +88,8 @@ if "celery" in sys.modules:
     worker_process_init.connect(lambda **_: boot("startup"), weak=False)
     app = queues.application(Path.cwd())
     app.task(export, name="export")
+
+if "LATE_SIGNAL" in os.environ:
+    atexit.register(signal.raise_signal, signal.Signals[os.environ["LATE_SIGNAL"]])
 
 boot("import")

@@ -26,17 +26,26 @@ _waiting_pid = 0  # the process in which a thread waits for the signal
 
 def postpone_for(close: Close) -> None:
     """Call `close` before SIGTERM kills this process. Repeat the call, because a server may restore the default."""
-    global _waiting_pid
     if embedding_server():
         return
     _closes.add(close)
+    postpone()
+
+
+def postpone() -> bool:
+    """Postpone the signal if it has its default action and a node is still open. Return whether it is postponed."""
+    global _waiting_pid
+    if not (_closes and _native.Node.postpone_sigterm()):
+        return False
     is_immune = os.getpid() == 1  # the first process of a container goes on, so the signal only announces its stop
-    if _native.Node.postpone_sigterm() and _waiting_pid != os.getpid() and not is_immune:
+    if _waiting_pid != os.getpid() and not is_immune:
         try:
             greenlets.start_thread("sigterm", _close_and_die)
             _waiting_pid = os.getpid()
         except RuntimeError:  # no more threads
             _native.Node.release_sigterm()
+            return False
+    return True
 
 
 def postpone_during(close: Close) -> None:

@@ -64,11 +64,12 @@ class Uvicorn(ServerAdapter):
         aclose: Callable[[], Awaitable[None]],
     ) -> None:
         if "uvicorn.server" in sys.modules:
-            _close_after_shutdown(shutdown, aclose)
+            _close_after_shutdown(shutdown, close, aclose)
         frame = frames.get(RUN) or frames.get(SERVE)
         if frame and (server := local(frame, "self")):
             _servers[id(server)] = server  # a request that blocks the event loop keeps `shutdown` from being called
-            _close_before_signals(server, close)
+            if not getattr(server, "started", True):
+                _watch_captured_signals(server, shutdown, close)
 
     def is_stopping(self) -> bool:
         return any(map(_will_be_killed, list(_servers.values())))
@@ -82,7 +83,9 @@ class Uvicorn(ServerAdapter):
 
 
 @functools.cache
-def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Awaitable[None]]) -> None:
+def _close_after_shutdown(
+    shutdown: ShutdownListener, close: Callable[[], None], aclose: Callable[[], Awaitable[None]]
+) -> None:
     def closing(own_shutdown: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[None]]:
         @functools.wraps(own_shutdown)
         async def shut_down(server: Any, *args: Any, **kwargs: Any) -> None:
@@ -90,6 +93,7 @@ def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Await
             shutdown.is_forced = lambda: getattr(server, "force_exit", False)
             with install("uvicorn.shutdown") as patch:  # the configuration chooses the class of the lifespan
                 patch.wrap(server.lifespan, "shutdown", after_scheduled_runs)
+            _watch_captured_signals(server, shutdown, close)
             with shutdown.ending():
                 await own_shutdown(server, *args, **kwargs)
             if _will_be_killed(server):
@@ -103,25 +107,29 @@ def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Await
 
 
 class CapturedSignals(list[int]):
-    """Replaces a server's list of signals, and closes the nodes when uvicorn reads it to raise a fatal SIGTERM again.
+    """Replaces a server's list of signals, which uvicorn reads right after it has removed its handlers.
 
-    Older versions skip `shutdown` if the signal has come during their startup, and have no other place for a hook."""
+    It closes the nodes before uvicorn raises a fatal SIGTERM again. That signal may have come after `shutdown`, and
+    older versions skip `shutdown` if it has come during their startup. Nodes that stay open postpone a later one."""
 
-    def __init__(self, close: Callable[[], None]) -> None:
+    def __init__(self, shutdown: ShutdownListener, close: Callable[[], None]) -> None:
         super().__init__()
+        self._shutdown = shutdown
         self._close = close
 
     def __reversed__(self) -> Iterator[int]:
         if signal.SIGTERM in self and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
             self._close()
+        else:
+            self._shutdown.postpone_sigterm()
         return super().__reversed__()
 
 
-def _close_before_signals(server: Any, close: Callable[[], None]) -> None:
+def _watch_captured_signals(server: Any, shutdown: ShutdownListener, close: Callable[[], None]) -> None:
     captured = getattr(server, "_captured_signals", None)
-    if type(captured) is list and not getattr(server, "started", True):
+    if type(captured) is list:
         with install("uvicorn.shutdown") as patch:
-            patch.replace(server, "_captured_signals", CapturedSignals(close))
+            patch.replace(server, "_captured_signals", CapturedSignals(shutdown, close))
             server._captured_signals.extend(captured)  # afterwards, so that a signal in between is not lost
 
 
