@@ -1,5 +1,7 @@
 """Queries with joins for the workers of carts_shop.py, and the histories that draw them."""
 
+import itertools
+
 import carts_schema
 from carts_histories import DRIVERS, WRITES, History, has_waiter, lines_of
 from rig import DEADLINE_S, until
@@ -68,6 +70,10 @@ SQLALCHEMY_JOINS = """
     fetch(LINES.where(L.cart_id.not_in(sa.select(C.id).where(C.person_id == {p})))) # line
     fetch(LINES.where(sa.select(sa.func.count()).where(C.id == L.cart_id, C.person_id == {p}).exists())) # line
     fetch(LINES.where(sa.select(1).where(C.id == L.cart_id, C.id == {c}).having(sa.text('true')).exists())) # line"""
+# The lookup of the first query has one step, and that of the second has two.
+CROWDED = """
+    rows(lines.filter(cart__person={p}), 'id', 'n')
+    rows(lines.filter(person={p}), 'cart__person__n')"""
 
 # Most of these name their rows, because the invalidation of a whole table would hide a missing slice.
 MOVES = """
@@ -150,6 +156,22 @@ class JoinHistory(History):
         self.do(mover, "send_invalidation(0)")
         self.check(reader, reads)
 
+    def crowded_lookups(self):
+        """One person gets all lines and carts, which are too many for a bounded lookup. Then each row changes."""
+        worker, person = self.random.choice(self.workers[:2]), self.random.randint(1, 3)
+        reads = [(self.fill(line, p=person), self.tenant, "psycopg") for line in lines_of(CROWDED)]
+
+        def write(line, row):
+            self.do(worker, f"attempt({self.fill(line, p=person, c=row)!r}, {self.tenant!r})")
+
+        for row in range(1, 5):
+            write("lines.filter(pk={c}).update(cart={c}, person={p})", row)
+            write("carts.filter(pk={c}).update(person={p})", row)
+        self.check(worker, reads)
+        for table, row in itertools.product(("lines", "Person.objects"), range(1, 5)):
+            write(table + ".filter(pk={c}).update(n={n})", row)
+            self.check(worker, reads)
+
     def skipped_source(self):
         """A function skips the table from which it joins, so it may miss a move, but no write to the new partner."""
         worker, line, cart = self.workers[0], self.random.randint(1, 4), self.random.randint(1, 4)
@@ -178,6 +200,7 @@ class JoinHistory(History):
             self.late_invalidations,
             self.move_before_lookup,
             self.move_before_lookup,
+            self.crowded_lookups,
             self.skipped_source,
             self.report,
         ]
