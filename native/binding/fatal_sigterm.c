@@ -15,6 +15,7 @@ static _Atomic pid_t prepared_pid;      /* it has `arrival` */
 static _Atomic pid_t signalled_pid;     /* the handler has run */
 static _Atomic pid_t dying_pid;         /* the watchdog runs */
 static _Atomic pid_t killed_pid;        /* the default action is back for good */
+static _Atomic int fatal_number;        /* the signal for which the handler has run */
 static struct wakeup arrival;
 static int limit_ms;
 
@@ -23,14 +24,15 @@ static bool is_pending(void) { return atomic_load(&signalled_pid) == getpid(); }
 static void take_default_action(void)
 {
     struct sigaction action = {.sa_handler = SIG_DFL};
-    sigset_t sigterm;
+    int number = atomic_load(&fatal_number);
+    sigset_t fatal;
 
     atomic_store(&killed_pid, getpid());
-    sigaction(SIGTERM, &action, NULL);
-    sigemptyset(&sigterm);
-    sigaddset(&sigterm, SIGTERM);
-    pthread_sigmask(SIG_UNBLOCK, &sigterm, NULL);
-    kill(getpid(), SIGTERM);
+    sigaction(number, &action, NULL);
+    sigemptyset(&fatal);
+    sigaddset(&fatal, number);
+    pthread_sigmask(SIG_UNBLOCK, &fatal, NULL);
+    kill(getpid(), number);
 }
 
 static void on_sigterm(int number)
@@ -41,6 +43,8 @@ static void on_sigterm(int number)
     /* A library's handler may call the one that it has replaced. It would not have called the default action. */
     if (sigaction(number, NULL, &action) == 0 && !fatal_sigterm_is_default(&action))
         return;
+    if (!is_pending())
+        atomic_store(&fatal_number, number);
     if (atomic_load(&prepared_pid) == getpid()) {
         atomic_store(&signalled_pid, getpid());
         wakeup_set(&arrival);
@@ -55,23 +59,23 @@ bool fatal_sigterm_is_default(const struct sigaction *action)
     return action->sa_handler == SIG_DFL || action->sa_handler == on_sigterm;
 }
 
-static bool has_handler(void (*handler)(int))
+static bool has_handler(int number, void (*handler)(int))
 {
     struct sigaction action;
 
-    return sigaction(SIGTERM, NULL, &action) == 0 && action.sa_handler == handler;
+    return sigaction(number, NULL, &action) == 0 && action.sa_handler == handler;
 }
 
 /* Replace the handler if it is `expected`. One that another thread installs meanwhile is put back. */
-static bool swap_handler(void (*expected)(int), void (*handler)(int))
+static bool swap_handler(int number, void (*expected)(int), void (*handler)(int))
 {
     struct sigaction action = {.sa_handler = handler, .sa_flags = SA_RESTART | SA_ONSTACK};
     struct sigaction replaced;
 
-    if (!has_handler(expected) || sigaction(SIGTERM, &action, &replaced) != 0)
+    if (!has_handler(number, expected) || sigaction(number, &action, &replaced) != 0)
         return false;
     if (replaced.sa_handler != expected)
-        sigaction(SIGTERM, &replaced, NULL);
+        sigaction(number, &replaced, NULL);
     return replaced.sa_handler == expected;
 }
 
@@ -89,11 +93,20 @@ PyObject *fatal_sigterm_postpone(PyObject *type, PyObject *unused)
 {
     (void)type;
     (void)unused;
-    if (has_handler(on_sigterm))
+    if (has_handler(SIGTERM, on_sigterm))
         return PyBool_FromLong(prepare());
-    if (!has_handler(SIG_DFL) || atomic_load(&killed_pid) == getpid())
+    if (!has_handler(SIGTERM, SIG_DFL) || atomic_load(&killed_pid) == getpid())
         Py_RETURN_FALSE;
-    return PyBool_FromLong(prepare() && swap_handler(SIG_DFL, on_sigterm));
+    return PyBool_FromLong(prepare() && swap_handler(SIGTERM, SIG_DFL, on_sigterm));
+}
+
+PyObject *fatal_sigterm_postpone_sigquit(PyObject *type, PyObject *unused)
+{
+    (void)type;
+    (void)unused;
+    if (has_handler(SIGTERM, on_sigterm))
+        swap_handler(SIGQUIT, SIG_DFL, on_sigterm);
+    Py_RETURN_NONE;
 }
 
 static void *run_watchdog(void *unused)
@@ -135,7 +148,8 @@ PyObject *fatal_sigterm_release(PyObject *type, PyObject *unused)
 {
     (void)type;
     (void)unused;
-    swap_handler(on_sigterm, SIG_DFL);
+    swap_handler(SIGTERM, on_sigterm, SIG_DFL);
+    swap_handler(SIGQUIT, on_sigterm, SIG_DFL);
     if (is_pending() && getpid() != 1)      /* the default action spares the first process of a container */
         take_default_action();
     Py_RETURN_NONE;

@@ -2,7 +2,7 @@
  *
  *   1. The handler notes the signal, and wakes a thread of Python (python/peerage/processes/_fatal_sigterm.py).
  *   2. That thread starts a watchdog before it takes the GIL, which it may never get.
- *   3. The thread closes the nodes. Then it, or else the watchdog, sends SIGTERM again with the default action.
+ *   3. The thread closes the nodes. Then it, or else the watchdog, sends the signal again with the default action.
  *
  * The handler is installed only in place of the default action, and Python does not know of it. So `signal.getsignal`
  * still returns SIG_DFL, and any other handler replaces this one. A forked child has the default action.
@@ -16,6 +16,8 @@
 
 /* postpone_sigterm() installs the handler if SIGTERM has its default action, and returns whether it is installed. */
 PyObject *fatal_sigterm_postpone(PyObject *type, PyObject *unused);
+/* postpone_sigquit() treats the default action of SIGQUIT in the same way, for as long as SIGTERM is postponed. */
+PyObject *fatal_sigterm_postpone_sigquit(PyObject *type, PyObject *unused);
 /* await_sigterm(limit_ms) blocks until the handler has run. The process then dies after at most `limit_ms`. */
 PyObject *fatal_sigterm_await(PyObject *type, PyObject *args);
 /* is_sigterm_pending() -> whether the handler has run */

@@ -191,7 +191,7 @@ WITHOUT_HANDLERS = {
 )
 def test_a_master_passes_a_stop_on_to_workers_that_already_exit(site, server, stop, passed_on):
     site.start(Row(f"env LATE_SIGNAL={passed_on} {WITHOUT_HANDLERS[server]}"))
-    site.server.send_signal(signal.SIGSTOP)  # each worker sends itself the master's signal, at the worst moment
+    site.server.send_signal(signal.SIGSTOP)  # each worker gets the master's signal in an exit hook instead
     os.killpg(site.server.pid, signal.Signals[stop])
     site.assert_sessions_outlive_a_kill()
 

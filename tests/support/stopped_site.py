@@ -8,7 +8,7 @@ import asyncio
 import atexit
 import ctypes
 import os
-import signal
+import subprocess
 import sys
 import time
 from pathlib import Path
@@ -23,6 +23,14 @@ def boot(place):
         sessions.get("feature flags")
         while not Path("booted").exists():
             time.sleep(0.05)
+
+
+def await_signal_in_c(name):
+    """Get a signal while no handler of Python can run, as in a call of a database's driver."""
+    libc, mutex = ctypes.CDLL(None), ctypes.create_string_buffer(64)
+    libc.pthread_mutex_lock(mutex)
+    subprocess.Popen(["sh", "-c", f"kill -s {name.removeprefix('SIG')} {os.getpid()}"])
+    libc.pthread_mutex_lock(mutex)
 
 
 def export():
@@ -90,6 +98,6 @@ if "celery" in sys.modules:
     app.task(export, name="export")
 
 if "LATE_SIGNAL" in os.environ:
-    atexit.register(signal.raise_signal, signal.Signals[os.environ["LATE_SIGNAL"]])
+    atexit.register(await_signal_in_c, os.environ["LATE_SIGNAL"])
 
 boot("import")

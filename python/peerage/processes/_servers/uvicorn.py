@@ -64,12 +64,12 @@ class Uvicorn(ServerAdapter):
         aclose: Callable[[], Awaitable[None]],
     ) -> None:
         if "uvicorn.server" in sys.modules:
-            _close_after_shutdown(shutdown, close, aclose)
+            _close_after_shutdown(shutdown, aclose)
         frame = frames.get(RUN) or frames.get(SERVE)
         if frame and (server := local(frame, "self")):
             _servers[id(server)] = server  # a request that blocks the event loop keeps `shutdown` from being called
             if not getattr(server, "started", True):
-                _watch_captured_signals(server, shutdown, close)
+                _watch_captured_signals(server, shutdown)
 
     def is_stopping(self) -> bool:
         return any(map(_will_be_killed, list(_servers.values())))
@@ -83,9 +83,7 @@ class Uvicorn(ServerAdapter):
 
 
 @functools.cache
-def _close_after_shutdown(
-    shutdown: ShutdownListener, close: Callable[[], None], aclose: Callable[[], Awaitable[None]]
-) -> None:
+def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Awaitable[None]]) -> None:
     def closing(own_shutdown: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[None]]:
         @functools.wraps(own_shutdown)
         async def shut_down(server: Any, *args: Any, **kwargs: Any) -> None:
@@ -93,7 +91,7 @@ def _close_after_shutdown(
             shutdown.is_forced = lambda: getattr(server, "force_exit", False)
             with install("uvicorn.shutdown") as patch:  # the configuration chooses the class of the lifespan
                 patch.wrap(server.lifespan, "shutdown", after_scheduled_runs)
-            _watch_captured_signals(server, shutdown, close)
+            _watch_captured_signals(server, shutdown)
             with shutdown.ending():
                 await own_shutdown(server, *args, **kwargs)
             if _will_be_killed(server):
@@ -109,27 +107,26 @@ def _close_after_shutdown(
 class CapturedSignals(list[int]):
     """Replaces a server's list of signals, which uvicorn reads right after it has removed its handlers.
 
-    It closes the nodes before uvicorn raises a fatal SIGTERM again. That signal may have come after `shutdown`, and
+    It hands the entries off before uvicorn raises a fatal SIGTERM again. That signal may have come after `shutdown`, and
     older versions skip `shutdown` if it has come during their startup. Nodes that stay open postpone a later one."""
 
-    def __init__(self, shutdown: ShutdownListener, close: Callable[[], None]) -> None:
+    def __init__(self, shutdown: ShutdownListener) -> None:
         super().__init__()
         self._shutdown = shutdown
-        self._close = close
 
     def __reversed__(self) -> Iterator[int]:
         if signal.SIGTERM in self and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
-            self._close()
+            self._shutdown.hand_off()
         else:
             self._shutdown.postpone_sigterm()
         return super().__reversed__()
 
 
-def _watch_captured_signals(server: Any, shutdown: ShutdownListener, close: Callable[[], None]) -> None:
+def _watch_captured_signals(server: Any, shutdown: ShutdownListener) -> None:
     captured = getattr(server, "_captured_signals", None)
     if type(captured) is list:
         with install("uvicorn.shutdown") as patch:
-            patch.replace(server, "_captured_signals", CapturedSignals(shutdown, close))
+            patch.replace(server, "_captured_signals", CapturedSignals(shutdown))
             server._captured_signals.extend(captured)  # afterwards, so that a signal in between is not lost
 
 
