@@ -62,16 +62,11 @@ def release_for(close: Close) -> None:
             _native.Node.release_sigterm()
 
 
-def hand_off() -> None:
-    """Close the nodes now, because the process is about to die."""
-    for close in list(_closes):
-        close(DRAIN_MS)
-
-
 def _close_and_die() -> None:
     _native.Node.await_sigterm(LIMIT_MS)
     try:
-        hand_off()
+        for close in list(_closes):
+            close(DRAIN_MS)
     finally:
         _native.Node.release_sigterm()
 

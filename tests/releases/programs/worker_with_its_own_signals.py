@@ -1,6 +1,6 @@
 """A program serves, owns keys, and deals with stop signals itself. Its handlers, children and exit code stay."""
 # release: 0.10.0
-# arguments: default handler ignored dump asyncio_run pool outlives
+# arguments: default handler ignored dump asyncio_run pool outlives late
 
 import asyncio
 import contextlib
@@ -122,8 +122,31 @@ def outlives():
     print(cache.get("user"))
 
 
+def late():
+    """SIGTERM comes after uvicorn's shutdown. The process does not wait for an owned name, whose loop has stopped."""
+
+    class Server(uvicorn.Server):
+        async def main_loop(self):
+            await opened.wait()
+
+        async def shutdown(self, sockets=None):
+            await super().shutdown(sockets)
+            signal.raise_signal(signal.SIGTERM)
+            threading.Timer(4.5, print, ["still waiting"]).start()
+
+    opened = asyncio.Event()
+
+    @peerage.owned("documents", ["first"]).open
+    async def document(name, epoch):
+        opened.set()
+        yield
+
+    Server(uvicorn.Config(app, port=0, lifespan="off", log_level="error")).run()
+
+
 def main():
     env = os.environ | {"ENABLE_PEERS": "true", "PEER_JOURNAL": "false", "PEER_STATE_DIR": "state"}
+    env["PEER_ARBITER"] = "host"
     with contextlib.ExitStack() as stack:
         if sys.argv[1] == "outlives":
             for _ in range(2):  # a stopping worker gives up its keys only if two others stay

@@ -107,18 +107,15 @@ def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Await
 class CapturedSignals(list[int]):
     """Replaces a server's list of signals, which uvicorn reads right after it has removed its handlers.
 
-    It hands the entries off before uvicorn raises a fatal SIGTERM again. That signal may have come after `shutdown`, and
-    older versions skip `shutdown` if it has come during their startup. Nodes that stay open postpone a later one."""
+    Nodes that are still open then postpone SIGTERM. The master may yet send one, and uvicorn raises one that has come
+    after `shutdown`. Older versions skip `shutdown` if the signal has come during their startup."""
 
     def __init__(self, shutdown: ShutdownListener) -> None:
         super().__init__()
         self._shutdown = shutdown
 
     def __reversed__(self) -> Iterator[int]:
-        if signal.SIGTERM in self and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
-            self._shutdown.hand_off()
-        else:
-            self._shutdown.postpone_sigterm()
+        self._shutdown.postpone_sigterm()
         return super().__reversed__()
 
 
