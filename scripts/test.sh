@@ -77,6 +77,14 @@ build_native()
     done
 }
 
+# uvloop gets a folder of its own, because all servers would choose it if they could import it.
+install_uvloop()
+{
+    [ ! -d "$VENV/uvloop" ] || return 0
+    quietly pip-uvloop.log "$VENV/bin/python" -m pip install --disable-pip-version-check -c "$CEILINGS" \
+        --target "$VENV/uvloop" uvloop || die "pip could not install uvloop, see above"
+}
+
 prepare()
 {
     say "Checking what is installed"
@@ -94,6 +102,7 @@ prepare()
     # shellcheck disable=SC2064      # with the value of now
     trap "kill $builder 2>/dev/null; end_started" EXIT
     PIP_COMPILE=0 install_for_tests $extras     # the tests import a small part of what is installed
+    [[ $part =~ plain|quick ]] || install_uvloop
     if [[ ${#named[@]} -eq 0 && ! $part =~ plain|quick ]]; then
         say "Building the earlier releases"
         quietly releases.log "$VENV/bin/python" tests/support/releases.py ||

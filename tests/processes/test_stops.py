@@ -196,6 +196,28 @@ def test_a_master_passes_a_stop_on_to_workers_that_already_exit(site, server, st
     site.assert_sessions_outlive_a_kill()
 
 
+UVLOOP = Path(sys.prefix, "uvloop")
+WITH_UVLOOP = {
+    "asgi": "-k asgi --asgi-loop uvloop stopped_site:asgi",
+    "asgi_reuse_port": "-k asgi --asgi-loop uvloop --reuse-port stopped_site:asgi",
+    "aiohttp": "-k aiohttp.GunicornUVLoopWebWorker stopped_site:aiohttp_app",
+}
+
+
+@pytest.mark.skipif(not UVLOOP.exists(), reason="scripts/test.sh --prepare installs uvloop")
+@pytest.mark.parametrize("stop", ["SIGTERM", "SIGINT"])
+@pytest.mark.parametrize("worker", WITH_UVLOOP)
+def test_a_worker_obeys_a_stop_that_arrived_before_its_uvloop_ran(site, worker, stop):
+    site.start(Row(f"{GUNICORN} --pythonpath {UVLOOP} {WITH_UVLOOP[worker]}"), is_booting=True)
+    site.server.send_signal(signal.Signals[stop])
+    site.end_boot()
+    site.server.wait(DEADLINE_S)
+    site.assert_sessions_outlive_a_kill()
+    log = site.server.log.read_text()
+    assert "SIGKILL" not in log
+    assert "uvloop not available" not in log
+
+
 @pytest.mark.parametrize("server", ["aiohttp", "daphne", "hypercorn_serve"])
 def test_a_worker_notices_sigterm_while_a_request_blocks_its_event_loop(site, server):
     site.start(ROWS[server])
