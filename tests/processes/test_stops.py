@@ -175,6 +175,7 @@ def test_a_stop_keeps_all_sessions(site, cell):
 WITHOUT_HANDLERS = {
     "uvicorn": ROWS["uvicorn"].command,
     "gunicorn_asgi": ROWS["gunicorn_asgi"].command,
+    "gunicorn_post_fork": f"{GUNICORN} -k asgi -c python:reading_hooks stopped_site:asgi",
     "gunicorn_aiohttp": f"{GUNICORN} -k aiohttp.GunicornWebWorker stopped_site:aiohttp_app",
 }
 
@@ -185,6 +186,7 @@ WITHOUT_HANDLERS = {
         ("uvicorn", "SIGINT", "SIGTERM"),
         ("gunicorn_asgi", "SIGTERM", "SIGTERM"),
         ("gunicorn_asgi", "SIGINT", "SIGQUIT"),
+        ("gunicorn_post_fork", "SIGINT", "SIGQUIT"),
         ("gunicorn_aiohttp", "SIGTERM", "SIGTERM"),
         ("gunicorn_aiohttp", "SIGINT", "SIGQUIT"),
     ],
@@ -197,9 +199,12 @@ def test_a_master_passes_a_stop_on_to_workers_that_already_exit(site, server, st
 
 
 UVLOOP = Path(sys.prefix, "uvloop")
+UVLOOP_ASGI = "-k asgi --asgi-loop uvloop"
 WITH_UVLOOP = {
-    "asgi": "-k asgi --asgi-loop uvloop stopped_site:asgi",
-    "asgi_reuse_port": "-k asgi --asgi-loop uvloop --reuse-port stopped_site:asgi",
+    "asgi": f"{UVLOOP_ASGI} stopped_site:asgi",
+    "reuse_port": f"{UVLOOP_ASGI} --reuse-port stopped_site:asgi",
+    "post_fork": f"{UVLOOP_ASGI} -c python:reading_hooks stopped_site:asgi",
+    "loop_at_import": f"{UVLOOP_ASGI} -e BOOT_RUNS_LOOP=1 stopped_site:asgi",
     "aiohttp": "-k aiohttp.GunicornUVLoopWebWorker stopped_site:aiohttp_app",
 }
 
@@ -207,14 +212,16 @@ WITH_UVLOOP = {
 @pytest.mark.skipif(not UVLOOP.exists(), reason="scripts/test.sh --prepare installs uvloop")
 @pytest.mark.parametrize("stop", ["SIGTERM", "SIGINT"])
 @pytest.mark.parametrize("worker", WITH_UVLOOP)
-def test_a_worker_obeys_a_stop_that_arrived_before_its_uvloop_ran(site, worker, stop):
+def test_a_worker_obeys_a_stop_that_arrived_before_its_uvloop_ran(site, tmp_path, worker, stop):
     site.start(Row(f"{GUNICORN} --pythonpath {UVLOOP} {WITH_UVLOOP[worker]}"), is_booting=True)
+    until(lambda: len(list(tmp_path.glob("booting-*"))) == 2)
     site.server.send_signal(signal.Signals[stop])
     site.end_boot()
     site.server.wait(DEADLINE_S)
     site.assert_sessions_outlive_a_kill()
     log = site.server.log.read_text()
-    assert "SIGKILL" not in log
+    assert log.count("Worker exiting") == 2
+    assert "WORKER TIMEOUT" not in log
     assert "uvloop not available" not in log
 
 

@@ -21,6 +21,9 @@ sessions = peerage.cache("sessions", ttl="1h", copies=False)
 def boot(place):
     if os.environ.get("BOOT") == place:
         sessions.get("feature flags")
+        if "BOOT_RUNS_LOOP" in os.environ:
+            asyncio.get_event_loop().run_until_complete(asyncio.sleep(0.1))
+        Path(f"booting-{os.getpid()}").touch()
         while not Path("booted").exists():
             time.sleep(0.05)
 
