@@ -77,7 +77,7 @@ build_native()
     done
 }
 
-# uvloop gets a folder of its own, because all servers would choose it if they could import it.
+# Installs uvloop into a folder of its own, because the tests' servers would use it by default if they could import it.
 install_uvloop()
 {
     [ ! -d "$VENV/uvloop" ] || return 0

@@ -1,6 +1,7 @@
 """An application for every server, which a test can hold up in its boot or in a request.
 
 BOOT says where it reads the cache and waits for the file `booted`: at "import", or in the "startup" of its lifespan.
+A waiting worker makes the file `booting-PID`. With BOOT_RUNS_LOOP, the worker first runs its event loop briefly.
 A request or task makes the file `busy`, and never ends. LATE_SIGNAL reaches a worker as it exits.
 """
 
