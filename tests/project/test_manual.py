@@ -6,7 +6,7 @@ import re
 import faults
 import pytest
 from rig.manual import BLOCK, PAGES, ROOT
-from rig.releases import LAST, source
+from rig.releases import LAST, RELEASES, source
 
 from peerage import settings
 from peerage._compat.renamed import STATISTICS
@@ -110,9 +110,9 @@ def test_formats_and_the_names_of_tests_stay_out_of_the_pages_for_users():
 
 @pytest.mark.quick
 def test_only_the_table_of_releases_names_commits():
-    commits = "12028b4|f43e0bc|588afd2|4ef9f70c|d424e01b|75810a49|f3ff4747|4515dbfb|d13e32fe|c89b84e9|2feecdc9"
+    commits = "|".join(RELEASES)
     named = [page.name for page in PAGES for _ in re.findall(commits, page.read_text())]
-    assert named == ["COMPATIBILITY.md"] * 11
+    assert named == ["COMPATIBILITY.md"] * len(RELEASES)
 
 
 def test_each_guarantee_has_a_check():

@@ -8,7 +8,7 @@ import secrets
 import threading
 
 import pytest
-from releases import LAST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, python
+from releases import LAST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, python
 from rig import Worker, joined, until
 from rig.hosts import Hosts, why_not
 from rig.seeds import one_seed
@@ -184,6 +184,7 @@ def roll(start, stages, check, workers=WORKERS, writes=50):
         (V0_7, 2),
         (V0_8, 1),
         (V0_9, 2),
+        (V0_10, 1),
     ],
 )
 def test_a_rolling_upgrade_and_a_rollback_lose_nothing(earlier, hosts, start):
