@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "core/base/memory.h"
-#include "core/throttle/pages.h"
+#include "core/throttle/wire.h"
 
 #define OWN_ID 1u
 #define OTHER_ID 2u

@@ -14,7 +14,7 @@ static struct throttle_limits limits_of(const struct throttles *t, const struct 
     if (t->role == ROLE_SHARES) {
         limits.concurrency = share_of(limits.concurrency, t->workers);
         limits.burst = share_of(limits.burst, t->workers);
-        limits.interval_us = earlier_of(limits.interval_us * t->workers, MEMO_HORIZON_MS * 1000);
+        limits.interval_us = earlier_of(limits.interval_us * t->workers, THROTTLE_HORIZON_MS * 1000);
     }
     return limits;
 }
@@ -144,7 +144,7 @@ void admission_review(struct throttles *t, struct throttle_gate *g)
 {
     if (t->role == ROLE_REPORTS)
         return;
-    gates_mark_changed(t, g);
+    names_mark_changed(t, g);
     admission_serve(t, g);
     LIST_FOREACH(&g->lanes, of_gate) {
         struct throttle_lane *lane = CONTAINER_OF(of_gate, struct throttle_lane, of_gate);
@@ -168,12 +168,12 @@ void admission_count_outcome(struct throttles *t, const struct throttle_ticket *
 
     if (ticket->state < TICKET_GRANTED)
         return;
-    bool was_open = memo_is_open(&g->memo);
+    bool was_open = breaker_is_open(&g->memo.breaker);
     if (outcome == THROTTLE_SUCCEEDED && (!was_open || ticket->is_trial))
-        memo_count_success(&g->memo, throttles_next_version(t));
+        breaker_count_success(&g->memo.breaker, throttles_next_version(t));
     else if (outcome == THROTTLE_FAILED && ticket->limits.failures)
         memo_count_failure(&g->memo, &ticket->limits, t->now_ms, throttles_next_version(t));
-    if (was_open || memo_is_open(&g->memo)) {
+    if (was_open || breaker_is_open(&g->memo.breaker)) {
         decider_spread(t, g);
         admission_review(t, g);
     }
@@ -197,14 +197,14 @@ void admission_repeat_orders(struct throttles *t)
             memo_resume(&g->memo, t->now_ms, throttles_next_version(t));
         if (g->orders.pause_until_ms)
             memo_pause_until(&g->memo, g->orders.pause_until_ms, throttles_next_version(t));
-        gates_mark_changed(t, g);
+        names_mark_changed(t, g);
         decider_spread(t, g);
     }
 }
 
 struct throttle_gate *admission_pause(struct throttles *t, const struct throttle_record *record)
 {
-    struct throttle_gate *g = gates_open(t, record->name);
+    struct throttle_gate *g = names_open(t, record->name);
 
     if (!g)
         return NULL;

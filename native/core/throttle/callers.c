@@ -26,7 +26,7 @@ struct throttle_ticket *throttles_enter(struct throttles *t, const struct thrott
     };
     struct throttle_ticket *ticket = ticket_new(t, NULL, &want);
     if (ticket && ticket->gate)
-        gates_show(t, ticket->gate);
+        names_show(t, ticket->gate);
     if (ticket && is_closed(t, ticket->gate))
         ticket_refuse(t, ticket, THROTTLE_CLOSED, t->now_ms);
     else if (ticket)
@@ -37,7 +37,7 @@ struct throttle_ticket *throttles_enter(struct throttles *t, const struct thrott
 
 static void requeue_if_outdated(struct throttles *t, struct throttle_ticket *ticket)
 {
-    const struct memo_pause *pause = &ticket->gate->memo.pause;
+    const struct throttle_pause *pause = &ticket->gate->memo.pause;
 
     if (pause->version != ticket->pause_version && t->now_ms < pause->until_ms) {
         admission_request(t, ticket);
@@ -88,7 +88,7 @@ bool throttles_pause(struct throttles *t, struct span name, int64_t pause_ms, ui
     struct throttle_gate *g = admission_pause(t, &record);
     bool has_room = g != NULL;
     if (g) {
-        gates_show(t, g);
+        names_show(t, g);
         reporter_tell(t, &record);
         if (t->role == ROLE_SHARES)
             notes_send(t, g);

@@ -79,7 +79,7 @@ static void keep_slots(struct throttles *t, const struct map *tickets)
         if (ticket->state < TICKET_GRANTED || t->config.broken_rules & THROTTLE_RULE_LINGER)
             continue;
         memo_linger(&ticket->gate->memo, t->now_ms);
-        gates_mark_changed(t, ticket->gate);
+        names_mark_changed(t, ticket->gate);
         decider_spread(t, ticket->gate);
     }
 }
@@ -344,7 +344,7 @@ static void take_report(struct throttles *t, struct throttle_partner *p, const s
         admission_pause(t, record);
         break;
     case THROTTLE_MEMO:
-        gates_merge(t, record);
+        names_merge(t, record);
         break;
     case THROTTLE_COMPLETE:
         p->is_complete = true;
@@ -397,7 +397,7 @@ bool decider_answer(struct throttles *t, uint64_t node_id, struct throttle_page 
         return false;
     take_reports(t, p, page);
     decider_advance(t);
-    gates_settle(t);
+    names_settle(t);
     *answer = page_for(t, p);
     return true;
 }

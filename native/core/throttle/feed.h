@@ -7,7 +7,7 @@
 #ifndef PEERAGE_THROTTLE_FEED_H
 #define PEERAGE_THROTTLE_FEED_H
 
-#include "core/throttle/pages.h"
+#include "core/throttle/wire.h"
 
 struct throttle_feed {
     uint8_t *buffer;            /* has the unacknowledged records from `begin` to `end` */

@@ -93,7 +93,7 @@ static void begin_sharing(struct throttles *t)
         return;
     struct throttle_page untold = feed_pending_page(&t->reporter.feed, t->now_ms);
     for (struct throttle_record order; next_order(t, &untold, &order);) {
-        const struct throttle_gate *g = gates_open(t, order.name);
+        const struct throttle_gate *g = names_open(t, order.name);
         if (g)
             notes_send(t, g);
     }
@@ -197,7 +197,7 @@ static void take_verdicts(struct throttles *t, struct throttle_page *page)
     feed_accept(&r->feed, page, t->now_ms);
     while (throttle_page_next(page, t->now_ms, &record)) {
         if (record.kind == THROTTLE_MEMO)
-            gates_merge(t, &record);
+            names_merge(t, &record);
         else if (record.kind == THROTTLE_IN_FORCE)
             r->is_in_force = true;
         else if (record.kind == THROTTLE_DISMISS)

@@ -153,15 +153,15 @@ struct blob *throttles_encode(struct throttles *, struct throttle_page *);
 /* Send an EFFECT_CALL whose call_id has only its purpose. Takes its value. */
 void throttles_call(struct throttles *, struct effect *);
 
-/* gates.c */
+/* names.c */
 /* Find or make the gate of a name, and mark it as changed. Returns NULL if there is no room. */
-struct throttle_gate *gates_open(struct throttles *, struct span name);
-void gates_mark_changed(struct throttles *, struct throttle_gate *);
-void gates_show(struct throttles *, struct throttle_gate *);
+struct throttle_gate *names_open(struct throttles *, struct span name);
+void names_mark_changed(struct throttles *, struct throttle_gate *);
+void names_show(struct throttles *, struct throttle_gate *);
 /* Merge a MEMO record. Returns its gate, or NULL if it has expired or there is no room. */
-struct throttle_gate *gates_merge(struct throttles *, const struct throttle_record *);
+struct throttle_gate *names_merge(struct throttles *, const struct throttle_record *);
 /* Serve each changed gate, and then set its alarm or free it. No other function frees a gate. */
-void gates_settle(struct throttles *);
+void names_settle(struct throttles *);
 
 /* tickets.c */
 /* Make the ticket of a WANT or HOLD record. NULL: out of memory. */
@@ -221,7 +221,7 @@ void reporter_reply(struct throttles *, uint64_t call_id, uint8_t kind, struct t
 /* Call the decider if that is due. `client` may send the request itself, or is NULL. */
 void reporter_send(struct throttles *, void *client);
 
-/* notes.c */
+/* without_decider.c */
 void notes_send(struct throttles *, const struct throttle_gate *);
 void notes_take(struct throttles *, struct throttle_page *);
 

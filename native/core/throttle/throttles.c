@@ -61,7 +61,7 @@ void throttles_end_event(struct throttles *t)
 {
     if (t->role == ROLE_DECIDES)
         decider_advance(t);
-    gates_settle(t);
+    names_settle(t);
     decider_send(t);
     if (feed_pending_bytes(&t->reporter.feed) || t->reporter.feed.is_broken)
         throttles_due_by(t, t->now_ms + t->config.timeout_ms);
@@ -94,7 +94,7 @@ void throttles_tick(struct throttles *t, uint64_t now_ms, struct effects *fx)
 
     throttles_begin_event(t, now_ms, fx);
     for (unsigned n = 0; n < ALARMS_PER_TICK && (due = alarms_take(&t->gate_alarms, t->now_ms)); n++)
-        gates_mark_changed(t, CONTAINER_OF(due, struct throttle_gate, alarm));
+        names_mark_changed(t, CONTAINER_OF(due, struct throttle_gate, alarm));
     for (unsigned n = 0; n < ALARMS_PER_TICK && (due = alarms_take(&t->ticket_alarms, t->now_ms)); n++)
         admission_expire(t, CONTAINER_OF(due, struct throttle_ticket, alarm));
     send_and_end_event(t);

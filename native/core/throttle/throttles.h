@@ -50,6 +50,7 @@
 #define THROTTLE_WAITERS_MAX 65536u     /* in one node; the decider has those of all nodes */
 #define THROTTLE_SHOWN_MAX 200u         /* the most recently used names keep their statistics */
 #define THROTTLE_TIME_MS_MAX (INT64_C(366) * 86400 * 1000)      /* of a wait, a rest, a pause or an interval */
+#define THROTTLE_HORIZON_MS (10 * THROTTLE_TIME_MS_MAX)         /* no time lies further from now, so no sum overflows */
 #define THROTTLE_SILENCE_MS_MIN 500     /* a crash must be known before its silence makes anybody share */
 #define THROTTLE_DISPUTE_MS 3000        /* gossip repairs lost news within this time */
 #define THROTTLE_LINGER_MS 2000         /* blocks keep their slots for so long after their node has closed */

@@ -15,7 +15,7 @@ struct throttle_ticket *ticket_new(struct throttles *t, struct throttle_partner 
     struct throttle_ticket *ticket = mem_alloc(sizeof *ticket);
     if (!ticket)
         return NULL;
-    *ticket = (struct throttle_ticket){.partner = partner, .gate = gates_open(t, record->name), .limits = record->limits,
+    *ticket = (struct throttle_ticket){.partner = partner, .gate = names_open(t, record->name), .limits = record->limits,
                                        .since_ms = record->since_ms, .until_ms = record->until_ms};
     list_init(&ticket->waiters);
     map_add(map_of(t, ticket), &ticket->of_id, record->ticket_id);
@@ -61,7 +61,7 @@ static void set_state(struct throttles *t, struct throttle_ticket *ticket, enum 
         alarms_set(&t->ticket_alarms, &ticket->alarm, state == TICKET_WAITING ? ticket->until_ms : ALARM_NEVER);
     }
     ticket->state = state;
-    gates_mark_changed(t, g);
+    names_mark_changed(t, g);
 }
 
 static bool are_equal(const struct throttle_limits *a, const struct throttle_limits *b)
@@ -133,7 +133,7 @@ void ticket_move(struct throttles *t, struct throttle_ticket *ticket, enum ticke
 void ticket_grant(struct throttles *t, struct throttle_ticket *ticket, int64_t granted_ms)
 {
     ticket->granted_ms = granted_ms;
-    ticket->is_trial = memo_is_open(&ticket->gate->memo);
+    ticket->is_trial = breaker_is_open(&ticket->gate->memo.breaker);
     ticket->pause_version = ticket->gate->memo.pause.version;
     ticket_move(t, ticket, TICKET_GRANTED);
     if (!ticket->partner)

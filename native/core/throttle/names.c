@@ -28,22 +28,22 @@ static struct throttle_gate *find_or_add(struct throttles *t, struct span name)
     return g;
 }
 
-struct throttle_gate *gates_open(struct throttles *t, struct span name)
+struct throttle_gate *names_open(struct throttles *t, struct span name)
 {
     struct throttle_gate *g = find_or_add(t, name);
 
     if (g)
-        gates_mark_changed(t, g);
+        names_mark_changed(t, g);
     return g;
 }
 
-void gates_mark_changed(struct throttles *t, struct throttle_gate *g)
+void names_mark_changed(struct throttles *t, struct throttle_gate *g)
 {
     if (list_empty(&g->of_changed))
         list_add_tail(&t->changed, &g->of_changed);
 }
 
-void gates_show(struct throttles *t, struct throttle_gate *g)
+void names_show(struct throttles *t, struct throttle_gate *g)
 {
     if (list_empty(&g->of_shown))
         t->shown_count++;
@@ -54,14 +54,14 @@ void gates_show(struct throttles *t, struct throttle_gate *g)
     struct throttle_gate *oldest = CONTAINER_OF(t->shown.next, struct throttle_gate, of_shown);
     list_remove(&oldest->of_shown);
     t->shown_count--;
-    gates_mark_changed(t, oldest);
+    names_mark_changed(t, oldest);
 }
 
-struct throttle_gate *gates_merge(struct throttles *t, const struct throttle_record *record)
+struct throttle_gate *names_merge(struct throttles *t, const struct throttle_record *record)
 {
     if (record->memo.keep_until_ms <= t->now_ms || t->config.broken_rules & THROTTLE_RULE_MEMOS)
         return NULL;
-    struct throttle_gate *g = gates_open(t, record->name);
+    struct throttle_gate *g = names_open(t, record->name);
     if (g && memo_merge(&g->memo, &record->memo, t->now_ms)) {
         t->version = max_u64(t->version, g->memo.pause.version);
         decider_spread(t, g);
@@ -73,7 +73,7 @@ struct throttle_gate *gates_merge(struct throttles *t, const struct throttle_rec
 /* Only a node that decides logs a change, so that a fleet logs it once. */
 static void announce(struct throttles *t, struct throttle_gate *g, enum throttle_news news)
 {
-    gates_show(t, g);
+    names_show(t, g);
     if (t->role != ROLE_REPORTS)
         throttles_log(t, news, g);
 }
@@ -81,7 +81,7 @@ static void announce(struct throttles *t, struct throttle_gate *g, enum throttle
 static void announce_changes(struct throttles *t, struct throttle_gate *g)
 {
     bool is_paused = t->now_ms < g->memo.pause.until_ms;
-    bool is_open = memo_is_open(&g->memo);
+    bool is_open = breaker_is_open(&g->memo.breaker);
 
     if (is_paused != g->is_paused)
         announce(t, g, is_paused ? THROTTLE_PAUSE_BEGAN : THROTTLE_PAUSE_ENDED);
@@ -127,7 +127,7 @@ static void settle_gate(struct throttles *t, struct throttle_gate *g)
     }
 }
 
-void gates_settle(struct throttles *t)
+void names_settle(struct throttles *t)
 {
     while (!list_empty(&t->changed))
         settle_gate(t, CONTAINER_OF(t->changed.next, struct throttle_gate, of_changed));

@@ -1,4 +1,4 @@
-/* Notes: pages of memos outside any session.
+/* Passes memos on without a decider, as *notes*: pages outside any session.
  *
  * A sharing node sends its pauses to every member, once, and so does a decider with the slots of a node that leaves.
  * A decider that leaves itself saves its memos, because a reload may end all old workers before a new one has joined.
@@ -34,7 +34,7 @@ void notes_take(struct throttles *t, struct throttle_page *page)
     struct throttle_record record;
 
     while (throttle_page_next(page, t->now_ms, &record)) {
-        if (record.kind == THROTTLE_MEMO && gates_merge(t, &record))
+        if (record.kind == THROTTLE_MEMO && names_merge(t, &record))
             reporter_tell(t, &record);
     }
 }
@@ -42,9 +42,9 @@ void notes_take(struct throttles *t, struct throttle_page *page)
 /* Return until when a memo holds callers back. */
 static int64_t restricts_until_ms(const struct throttle_memo *m)
 {
-    if (memo_is_open(m))
+    if (breaker_is_open(&m->breaker))
         return m->keep_until_ms;
-    return later_of(m->pause.until_ms, (m->rate.began_us + m->rate.debt_us) / 1000);
+    return later_of(m->pause.until_ms, rate_full_ms(&m->rate));
 }
 
 /* Write the memos that do or don't concern all, as far as there is room. Returns until when they hold callers back. */

@@ -2,8 +2,8 @@
  *
  * Times travel on the sender's clock, so a record stays right if it is sent again. Reading converts them.
  */
-#ifndef PEERAGE_THROTTLE_PAGES_H
-#define PEERAGE_THROTTLE_PAGES_H
+#ifndef PEERAGE_THROTTLE_WIRE_H
+#define PEERAGE_THROTTLE_WIRE_H
 
 #include "core/throttle/memo.h"
 

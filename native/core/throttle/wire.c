@@ -1,5 +1,5 @@
-/* Encoding and decoding pages and their records (see pages.h). */
-#include "core/throttle/pages.h"
+/* Encoding and decoding pages and their records (see wire.h). */
+#include "core/throttle/wire.h"
 
 #define FORMAT 1u
 #define HEAD_BYTES 57u
@@ -114,13 +114,13 @@ struct clock_pair {
 static int64_t own_time(uint64_t time, struct clock_pair clocks, int64_t per_ms)
 {
     int64_t ahead = (int64_t)(time - clocks.sent_ms * (uint64_t)per_ms);
-    int64_t horizon = MEMO_HORIZON_MS * per_ms;
+    int64_t horizon = THROTTLE_HORIZON_MS * per_ms;
 
     return clocks.now_ms * per_ms + later_of(-horizon, earlier_of(ahead, horizon));
 }
 
 static int64_t take_ms(struct reader *r, struct clock_pair clocks) { return own_time(take_u64(r), clocks, 1); }
-static int64_t take_duration_us(struct reader *r) { return (int64_t)min_u64(take_u64(r), MEMO_HORIZON_MS * 1000); }
+static int64_t take_duration_us(struct reader *r) { return (int64_t)min_u64(take_u64(r), THROTTLE_HORIZON_MS * 1000); }
 
 static uint8_t take_between(struct reader *r, uint8_t least, uint8_t most)
 {

@@ -1,0 +1,33 @@
+/* Counting and merging failures (see breaker.h). */
+#include "core/throttle/breaker.h"
+
+void breaker_begin_trial(struct throttle_breaker *b, int64_t now_ms, uint64_t version)
+{
+    b->rests_from_ms = now_ms;
+    b->version = version;
+}
+
+void breaker_count_failure(struct throttle_breaker *b, const struct throttle_limits *limits, int64_t now_ms, uint64_t version)
+{
+    if (!breaker_is_open_for(b, limits))
+        b->rests_from_ms = now_ms;
+    if (b->failures < UINT32_MAX)
+        b->failures++;
+    b->threshold = limits->failures;
+    b->version = version;
+}
+
+void breaker_count_success(struct throttle_breaker *b, uint64_t version)
+{
+    if (b->failures)
+        *b = (struct throttle_breaker){.version = version};
+}
+
+bool breaker_merge(struct throttle_breaker *own, const struct throttle_breaker *copy)
+{
+    if (copy->version <= own->version)
+        return false;
+    bool is_news = breaker_is_open(own) || breaker_is_open(copy);
+    *own = *copy;
+    return is_news;
+}

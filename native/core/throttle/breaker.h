@@ -1,0 +1,34 @@
+/* The circuit breaker.
+ *
+ *     closed --- `failures` in a row ---> open --- `rest` ---> half-open: one caller, the *trial*, enters
+ *        ^                                  ^------------- at once -------'    |
+ *        '------------------------------ a trial succeeds ---------------------'
+ *
+ * Only the count is stored, because each caller compares it with its own limit.
+ */
+#ifndef PEERAGE_THROTTLE_BREAKER_H
+#define PEERAGE_THROTTLE_BREAKER_H
+
+#include "core/throttle/throttles.h"
+
+struct throttle_breaker {
+    uint32_t failures;          /* in a row */
+    uint32_t threshold;         /* the limit of the caller that failed last */
+    int64_t rests_from_ms;      /* when it opened, or last let a caller in */
+    uint64_t version;
+};
+
+static inline bool breaker_is_open(const struct throttle_breaker *b) { return b->failures && b->failures >= b->threshold; }
+
+static inline bool breaker_is_open_for(const struct throttle_breaker *b, const struct throttle_limits *limits)
+{
+    return limits->failures && b->failures >= limits->failures;
+}
+
+void breaker_begin_trial(struct throttle_breaker *, int64_t now_ms, uint64_t version);
+void breaker_count_failure(struct throttle_breaker *, const struct throttle_limits *, int64_t now_ms, uint64_t version);
+void breaker_count_success(struct throttle_breaker *, uint64_t version);
+/* Keep the newer count. Returns whether that concerns an open breaker. */
+bool breaker_merge(struct throttle_breaker *, const struct throttle_breaker *copy);
+
+#endif

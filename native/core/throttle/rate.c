@@ -1,0 +1,45 @@
+/* The arithmetic of a rate limit (see rate.h). */
+#include "core/throttle/rate.h"
+
+static int64_t within_horizon_us(double us)
+{
+    return us < (double)THROTTLE_HORIZON_MS * 1000 ? (int64_t)us : THROTTLE_HORIZON_MS * 1000;
+}
+
+/* Return the debt that is left at `at_us`, for a caller with this interval. */
+static int64_t debt_at(const struct throttle_rate *rate, int64_t interval_us, int64_t at_us)
+{
+    if (!rate->interval_us)
+        return 0;
+    double scale = (double)interval_us / (double)rate->interval_us;
+    int64_t paid_us = rate->began_us + within_horizon_us((double)rate->debt_us * scale);
+    return earlier_of(later_of(paid_us - at_us, 0), THROTTLE_HORIZON_MS * 1000);
+}
+
+int64_t rate_turn_us(const struct throttle_rate *rate, const struct throttle_limits *limits, uint32_t ahead, int64_t from_us)
+{
+    if (!limits->interval_us)
+        return from_us;
+    double beyond_burst = (double)ahead + 1 - limits->burst;
+    double wait_us = (double)debt_at(rate, limits->interval_us, from_us) + beyond_burst * (double)limits->interval_us;
+    return wait_us > 0 ? from_us + within_horizon_us(wait_us) : from_us;
+}
+
+void rate_count_entry(struct throttle_rate *rate, const struct throttle_limits *limits, int64_t at_us)
+{
+    int64_t debt_us = debt_at(rate, limits->interval_us, at_us) + limits->interval_us;
+
+    *rate = (struct throttle_rate){at_us, debt_us, limits->interval_us};
+}
+
+void rate_merge(struct throttle_rate *own, const struct throttle_rate *copy)
+{
+    if (!copy->interval_us)
+        return;
+    struct throttle_rate older = *copy;
+    if (!own->interval_us || copy->began_us > own->began_us) {
+        older = *own;
+        *own = *copy;
+    }
+    own->debt_us = later_of(own->debt_us, debt_at(&older, own->interval_us, own->began_us));
+}

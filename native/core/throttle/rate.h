@@ -1,0 +1,26 @@
+/* The rate limit, by the generic cell rate algorithm (ITU-T I.371).
+ *
+ * Its debt is rescaled to each caller's own interval, so a deploy that raises a rate need not wait out the old one.
+ */
+#ifndef PEERAGE_THROTTLE_RATE_H
+#define PEERAGE_THROTTLE_RATE_H
+
+#include "core/throttle/alarms.h"
+#include "core/throttle/throttles.h"
+
+struct throttle_rate {
+    int64_t began_us;           /* the last entry */
+    int64_t debt_us;            /* so long after that, the whole burst is available again */
+    int64_t interval_us;        /* that entry's; 0: there was none */
+};
+
+/* Return the first turn from `from_us` on, for a caller with so many others `ahead` of it. */
+int64_t rate_turn_us(const struct throttle_rate *, const struct throttle_limits *, uint32_t ahead, int64_t from_us);
+void rate_count_entry(struct throttle_rate *, const struct throttle_limits *, int64_t at_us);
+/* Keep the later entry, with the greater of both debts. */
+void rate_merge(struct throttle_rate *, const struct throttle_rate *copy);
+
+/* Return when the whole burst is available again. */
+static inline int64_t rate_full_ms(const struct throttle_rate *rate) { return (rate->began_us + rate->debt_us) / 1000; }
+
+#endif
