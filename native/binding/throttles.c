@@ -4,30 +4,42 @@
  * first line of a Python method, and the slot would then stay taken.
  *
  * Only the ticket of a trial can close a circuit breaker, so a with statement gives back the ticket that its own frame
- * has taken. An exit from another frame, as by an ExitStack, gives back the newest one.
+ * has taken. An exit from another frame, as by an ExitStack, gives back the newest one. The ticket of a *slot* belongs to
+ * no statement: its caller keeps it, and passes it to _give_back.
  */
 #include "throttles.h"
 
 #include <frameobject.h>
+
+#include "shell/system/clock.h"
 
 struct ticket_object {
     PyObject_HEAD
     struct native_node *node;
     struct throttle_ticket *native;     /* NULL: it was given back */
     const void *frame;                  /* of its with statement; only compared, since it holds no reference */
+    bool is_slot;
     bool has_entered;
+    struct list of_running;             /* in `running_tickets`, while its block runs */
+    struct block_origin {
+        PyObject *name;                 /* bytes */
+        PyCodeObject *code;             /* NULL: unknown, as for a slot */
+        int offset;                     /* of the with statement in that code */
+        uint64_t began_ms;
+    } origin;
 };
 
 struct blocks_object {
     PyObject_HEAD
     PyObject *arguments;        /* the next three fields borrow from them */
     struct node_object *node;
-    PyObject *expected;
+    PyObject *name;
     struct throttle_request request;
     PyObject *running;          /* a list of tickets; each stands for a reference to this object too */
 };
 
 static PyTypeObject *ticket_type;
+static struct list running_tickets = {&running_tickets, &running_tickets};      /* of all nodes, the oldest first */
 
 /* Tickets. One that a forked child has inherited stays its parent's. */
 
@@ -41,16 +53,22 @@ static bool give_back(struct ticket_object *ticket, enum throttle_outcome outcom
     bool is_awaited = is_usable(ticket) && throttling_exit(ticket->node->p, ticket->native, outcome);
 
     ticket->native = NULL;
+    list_remove(&ticket->of_running);
     return is_awaited;
 }
 
 static void dealloc_ticket(struct ticket_object *ticket)
 {
     PyTypeObject *type = Py_TYPE(ticket);
+    struct lock_hold hold;
 
+    lock_enter(&hold);
     give_back(ticket, THROTTLE_ABANDONED);
     if (ticket->node)
         node_leave(ticket->node);
+    lock_leave(&hold);
+    Py_XDECREF(ticket->origin.name);
+    Py_XDECREF(ticket->origin.code);
     type->tp_free(ticket);
     Py_DECREF(type);
 }
@@ -65,16 +83,17 @@ static struct ticket_object *as_ticket(PyObject *given)
 
 /* Blocks. */
 
-/* Blocks(node, expected, name, concurrency, interval_us, burst, failures, rest_ms, wait_ms) */
+/* Blocks(node, name, concurrency, interval_us, burst, failures, rest_ms, wait_ms) */
 static int init_blocks(struct blocks_object *self, PyObject *args, PyObject *kwargs)
 {
     struct throttle_request r;
     struct throttle_limits *limits = &r.limits;
-    PyObject *node, *expected;
+    PyObject *node, *name;
 
-    if (!PyArg_ParseTuple(args, "O!Oy#ILIILL", state.node, &node, &expected, &r.name.at, &r.name.bytes, &limits->concurrency,
-                          &limits->interval_us, &limits->burst, &limits->failures, &limits->rest_ms, &r.wait_ms))
+    if (!PyArg_ParseTuple(args, "O!SILIILL", state.node, &node, &name, &limits->concurrency, &limits->interval_us,
+                          &limits->burst, &limits->failures, &limits->rest_ms, &r.wait_ms))
         return -1;
+    r.name = (struct span){(const uint8_t *)PyBytes_AS_STRING(name), (size_t)PyBytes_GET_SIZE(name)};
     if (kwargs || self->running || !r.name.bytes || r.name.bytes > THROTTLE_NAME_BYTES_MAX ||
         !throttle_limits_are_valid(limits) || r.wait_ms > THROTTLE_TIME_MS_MAX) {
         errors_raise(PEERAGE_E_UNSUPPORTED, NULL);
@@ -82,38 +101,91 @@ static int init_blocks(struct blocks_object *self, PyObject *args, PyObject *kwa
     }
     self->arguments = Py_NewRef(args);
     self->node = (struct node_object *)node;
-    self->expected = expected;
+    self->name = name;
     self->request = r;
     self->running = PyList_New(0);
     return self->running ? 0 : -1;
 }
 
-/* _enqueue() -> Ticket */
-static PyObject *enqueue(struct blocks_object *self, PyObject *unused)
+static struct ticket_object *join_queue(struct blocks_object *self)
 {
-    (void)unused;
-    if (!self->running)
-        return errors_raise(PEERAGE_E_UNSUPPORTED, NULL);
+    if (!self->running) {
+        errors_raise(PEERAGE_E_UNSUPPORTED, NULL);
+        return NULL;
+    }
     struct ticket_object *ticket = (struct ticket_object *)ticket_type->tp_alloc(ticket_type, 0);
     if (!ticket)
         return NULL;
+    list_init(&ticket->of_running);
+    ticket->origin.name = Py_NewRef(self->name);
     ticket->node = node_enter(self->node);
     if (ticket->node)
         ticket->native = throttling_enter(ticket->node->p, &self->request);
     if (ticket->native)
-        return (PyObject *)ticket;
+        return ticket;
     Py_DECREF(ticket);
-    return PyErr_Occurred() ? NULL : PyErr_NoMemory();
+    if (!PyErr_Occurred())
+        PyErr_NoMemory();
+    return NULL;
 }
 
-/* Return the address of the frame that has called __enter__, or awaits __aenter__. */
-static const void *entering_frame(void)
+/* Return the caller of a frame, or NULL. It is borrowed, since it lives for as long as it runs. */
+static PyFrameObject *caller_of(PyFrameObject *frame)
 {
-    PyFrameObject *method = PyEval_GetFrame();
-    PyFrameObject *caller = method ? PyFrame_GetBack(method) : NULL;
+    PyFrameObject *caller = frame ? PyFrame_GetBack(frame) : NULL;
 
-    Py_XDECREF(caller);         /* it lives for as long as it runs */
+    Py_XDECREF(caller);
     return caller;
+}
+
+static bool is_exit_stack(const PyCodeObject *code)
+{
+    return PyUnicode_CompareWithASCIIString(code->co_name, "enter_context") == 0 ||
+           PyUnicode_CompareWithASCIIString(code->co_name, "enter_async_context") == 0;
+}
+
+/* Note where the application enters the block. Finding the line would be slower, so Python does that when it needs it. */
+static void note_place(struct block_origin *origin, PyFrameObject *frame)
+{
+    origin->code = PyFrame_GetCode(frame);
+    PyFrameObject *caller = is_exit_stack(origin->code) ? caller_of(frame) : NULL;
+    if (caller) {
+        frame = caller;
+        Py_SETREF(origin->code, PyFrame_GetCode(frame));
+    }
+#if PY_VERSION_HEX >= 0x030B0000
+    origin->offset = PyFrame_GetLasti(frame);
+#else
+    origin->offset = frame->f_lasti * 2;
+#endif
+}
+
+/* _enqueue() -> Ticket, for the frame that has called __enter__, or awaits __aenter__ */
+static PyObject *enqueue(struct blocks_object *self, PyObject *unused)
+{
+    struct ticket_object *ticket = join_queue(self);
+
+    (void)unused;
+    if (!ticket)
+        return NULL;
+    PyFrameObject *frame = caller_of(PyEval_GetFrame());
+    ticket->frame = frame;
+    if (frame)
+        note_place(&ticket->origin, frame);
+    if (PyErr_Occurred())
+        Py_CLEAR(ticket);
+    return (PyObject *)ticket;
+}
+
+/* _enqueue_slot() -> Ticket */
+static PyObject *enqueue_slot(struct blocks_object *self, PyObject *unused)
+{
+    struct ticket_object *ticket = join_queue(self);
+
+    (void)unused;
+    if (ticket)
+        ticket->is_slot = true;
+    return (PyObject *)ticket;
 }
 
 /* _claim(ticket) -> True if the block has begun, False if it must wait, or (enum throttle_answer, retry_after_ms) */
@@ -130,11 +202,15 @@ static PyObject *claim(struct blocks_object *self, PyObject *given)
         Py_RETURN_FALSE;
     if (verdict.answer != THROTTLE_ENTERED)
         return Py_BuildValue("iL", (int)verdict.answer, (long long)verdict.retry_after_ms);
-    ticket->frame = entering_frame();
-    if (PyErr_Occurred() || PyList_Append(self->running, given) < 0)
-        return NULL;
-    Py_INCREF(self);
+    if (!ticket->is_slot) {
+        if (PyList_Append(self->running, given) < 0)
+            return NULL;
+        Py_INCREF(self);
+    }
     ticket->has_entered = true;
+    ticket->origin.began_ms = clock_coarse_ms();
+    list_remove(&ticket->of_running);
+    list_add_tail(&running_tickets, &ticket->of_running);
     Py_RETURN_TRUE;
 }
 
@@ -197,18 +273,32 @@ static PyObject *abandon(struct blocks_object *self, PyObject *given)
 
     if (!ticket)
         return NULL;
-    if (!ticket->has_entered)
+    if (!ticket->has_entered || ticket->is_slot)
         give_back(ticket, THROTTLE_ABANDONED);
     else if (end_block(self, ticket->frame, THROTTLE_ABANDONED) < 0)
         return NULL;
     Py_RETURN_NONE;
 }
 
-static enum throttle_outcome outcome_of(const struct blocks_object *self, PyObject *error_type)
+/* Return the `enum throttle_outcome` of a block. If asking Python raises, as a signal handler may, end the block and
+ * return -1. */
+static int judge_block(struct blocks_object *self, PyObject *type, PyObject *error)
 {
-    if (error_type == Py_None || PyErr_GivenExceptionMatches(error_type, self->expected))
+    PyObject *traceback;
+
+    if (type == Py_None)
         return THROTTLE_SUCCEEDED;
-    return PyErr_GivenExceptionMatches(error_type, PyExc_Exception) ? THROTTLE_FAILED : THROTTLE_ABANDONED;
+    if (type == PyExc_GeneratorExit)        /* the interpreter may be shutting down */
+        return THROTTLE_ABANDONED;
+    PyObject *answer = PyObject_CallMethod((PyObject *)self, "_outcome_of", "OO", type, error);
+    long outcome = answer ? PyLong_AsLong(answer) : -1;
+    Py_XDECREF(answer);
+    if (!PyErr_Occurred())
+        return (int)min_u64((uint64_t)outcome, THROTTLE_FAILED);
+    PyErr_Fetch(&type, &error, &traceback);
+    end_block(self, PyEval_GetFrame(), THROTTLE_ABANDONED);
+    PyErr_Restore(type, error, traceback);
+    return -1;
 }
 
 static PyObject *exit_block(struct blocks_object *self, PyObject *args)
@@ -217,7 +307,10 @@ static PyObject *exit_block(struct blocks_object *self, PyObject *args)
 
     if (!PyArg_UnpackTuple(args, "__exit__", 3, 3, &type, &error, &traceback))
         return NULL;
-    int is_awaited = end_block(self, PyEval_GetFrame(), outcome_of(self, type));
+    int outcome = judge_block(self, type, error);
+    if (outcome < 0)
+        return NULL;
+    int is_awaited = end_block(self, PyEval_GetFrame(), (enum throttle_outcome)outcome);
     if (is_awaited < 0)
         return NULL;
     return is_awaited ? PyObject_CallMethod((PyObject *)self, "_after_exit", NULL) : Py_NewRef(Py_None);
@@ -229,12 +322,14 @@ static PyObject *aexit_block(struct blocks_object *self, PyObject *args)
 
     if (!PyArg_UnpackTuple(args, "__aexit__", 3, 3, &type, &error, &traceback))
         return NULL;
-    enum throttle_outcome outcome = outcome_of(self, type);
+    int outcome = judge_block(self, type, error);
+    if (outcome < 0)
+        return NULL;
     if (type != Py_None && type != PyExc_GeneratorExit) {       /* a coroutine that is being closed must not wait */
         PyObject *ticket = pop_ticket(self, PyEval_GetFrame());
-        return ticket ? PyObject_CallMethod((PyObject *)self, "_aexit_with_error", "Ni", ticket, (int)outcome) : NULL;
+        return ticket ? PyObject_CallMethod((PyObject *)self, "_aexit_with_error", "Ni", ticket, outcome) : NULL;
     }
-    int is_awaited = end_block(self, PyEval_GetFrame(), outcome);
+    int is_awaited = end_block(self, PyEval_GetFrame(), (enum throttle_outcome)outcome);
     return is_awaited < 0 ? NULL : PyObject_CallMethod((PyObject *)self, "_after_aexit", "i", is_awaited);
 }
 
@@ -386,7 +481,67 @@ static PyObject *describe_rows(PyObject *module, PyObject *args)
     return out;
 }
 
+static uint64_t age_ms_of(const struct block_origin *origin, uint64_t now_ms)
+{
+    return now_ms - min_u64(origin->began_ms, now_ms);      /* the coarse clock may be a millisecond ahead */
+}
+
+/* Copy the origins of a node's blocks that have run for `age_ms_min`, with references of their own, and count them.
+ * `out` may be NULL. No Python code runs meanwhile, which could end a block. */
+static size_t copy_origins(const struct native_node *native, uint64_t now_ms, uint64_t age_ms_min, struct block_origin *out)
+{
+    size_t count = 0;
+
+    LIST_FOREACH(&running_tickets, link) {
+        const struct ticket_object *ticket = CONTAINER_OF(link, struct ticket_object, of_running);
+        if (age_ms_of(&ticket->origin, now_ms) < age_ms_min)
+            break;
+        if (ticket->node != native || !is_usable(ticket))
+            continue;
+        if (out) {
+            out[count] = ticket->origin;
+            Py_INCREF(ticket->origin.name);
+            Py_XINCREF(ticket->origin.code);
+        }
+        count++;
+    }
+    return count;
+}
+
+/* running_blocks(node, age_ms_min) -> [(name, age_ms, code or None, offset)], the oldest first */
+static PyObject *describe_blocks(PyObject *module, PyObject *args)
+{
+    struct node_object *node;
+    unsigned age_ms_min;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!I", state.node, &node, &age_ms_min))
+        return NULL;
+    struct native_node *native = node_native(node);
+    if (!native)
+        return NULL;
+    uint64_t now_ms = clock_now_ms();
+    struct block_origin *origins = PyMem_RawCalloc(copy_origins(native, now_ms, age_ms_min, NULL), sizeof *origins);
+    if (!origins)
+        return PyErr_NoMemory();
+    size_t count = copy_origins(native, now_ms, age_ms_min, origins);
+    PyObject *out = PyList_New(0);
+    for (const struct block_origin *origin = origins; origin < origins + count; origin++) {
+        PyObject *code = origin->code ? (PyObject *)origin->code : Py_None;
+        unsigned long long age_ms = age_ms_of(origin, now_ms);
+        PyObject *block = out ? Py_BuildValue("OKOi", origin->name, age_ms, code, origin->offset) : NULL;
+        if (!block || PyList_Append(out, block) < 0)
+            Py_CLEAR(out);
+        Py_XDECREF(block);
+        Py_DECREF(origin->name);
+        Py_XDECREF(origin->code);
+    }
+    PyMem_RawFree(origins);
+    return out;
+}
+
 static PyMethodDef functions[] = {
+    {"running_blocks", describe_blocks, METH_VARARGS, NULL},
     {"throttle_wait", block_thread, METH_VARARGS, NULL},
     {"save_throttles", save_memos, METH_VARARGS, NULL},
     {"restore_throttles", restore_memos, METH_VARARGS, NULL},
@@ -396,6 +551,7 @@ static PyMethodDef functions[] = {
 
 static PyMethodDef blocks_methods[] = {
     {"_enqueue", METHOD_CAST(enqueue), METH_NOARGS, NULL},
+    {"_enqueue_slot", METHOD_CAST(enqueue_slot), METH_NOARGS, NULL},
     {"_claim", METHOD_CAST(claim), METH_O, NULL},
     {"_abandon", METHOD_CAST(abandon), METH_O, NULL},
     {"_give_back", METHOD_CAST(give_back_later), METH_VARARGS, NULL},

@@ -69,6 +69,17 @@ def is_interruption(error: BaseException) -> bool:
     return False
 
 
+def is_own_cancellation(error: BaseException) -> bool:
+    """Return whether this is a CancelledError in a task that nobody has cancelled, such as that of an awaited future.
+
+    It is a failure of the code that has raised it. Python 3.10 can't tell."""
+    asyncio = sys.modules.get("asyncio")
+    if asyncio is None or not isinstance(error, asyncio.CancelledError) or asyncio._get_running_loop() is None:
+        return False
+    task = asyncio.current_task()
+    return hasattr(task, "cancelling") and not task.cancelling()
+
+
 def _is_expected(error: BaseException, classes: tuple[type[BaseException], ...]) -> bool:
     cls: type = type(error)
     if classes:

@@ -13,6 +13,7 @@ from rig import DEADLINE_S, output_of, until
 
 import peerage
 from peerage.fleet import Fleet
+from peerage.throttles import _retry_after
 
 pytestmark = pytest.mark.quick
 
@@ -70,9 +71,17 @@ def test_the_forms_of_a_pause(alone):
             "16m40s",
             email.utils.formatdate(soon, usegmt=True),
             time.asctime(time.gmtime(soon)),
+            time.strftime("%b %d, %Y %H:%M:%S GMT", time.gmtime(soon)),
+            email.utils.formatdate(soon),
+            time.strftime("%a, %d %b %Y %H:%M:%S +0900", time.gmtime(soon + 9 * 3600)),
+            *(form(at) for at in (soon, int(soon), soon * 1000, int(soon * 1000)) for form in (str, float)),
+            "5, 1000, 20",
+            "1000,5",
+            "1000, later",
+            f"5, {email.utils.formatdate(soon - 900, usegmt=True)}, {email.utils.formatdate(soon, usegmt=True)}",
         ],
-        0: ["0", -0.01, "Sunday, 06-Nov-94 08:49:37 GMT"],
-        500: [None, "", "later", "-5", "nan", "²", b"\xff", "Fri, 99 Dec 2099 23:59:59 GMT"],
+        0: ["0", -0.01, "Sunday, 06-Nov-94 08:49:37 GMT", "1700000000", soon - 2000],
+        500: [None, "", "later", "-5", "nan", "²", b"\xff", "Fri, 99 Dec 2099 23:59:59 GMT", ",", "1,000", "5, x"],
         86400: ["9" * 5000, "Fri, 31 Dec 9999 23:59:59 GMT"],
         172800: [timedelta(days=2)],
     }
@@ -81,6 +90,35 @@ def test_the_forms_of_a_pause(alone):
             origin.pause(value)
             assert origin.stats()["paused_seconds"] == pytest.approx(seconds, abs=60), value
             origin.resume()
+
+
+@pytest.mark.parametrize("zone", ["JST", "+09:00", "GMT+9"])
+def test_a_date_in_an_unknown_zone_pauses_for_the_rest_with_one_warning(alone, caplog, monkeypatch, zone):
+    monkeypatch.setattr(_retry_after, "_warned", {})
+    origin = alone.throttle("origin", rest=500)
+    text = time.strftime(f"%a, %d %b %Y %H:%M:%S {zone}", time.gmtime(time.time() + 9 * 3600))
+    origin.pause(None)
+    origin.pause(text)
+    origin.pause(text)
+    assert origin.stats()["paused_seconds"] == pytest.approx(500, abs=60)
+    (line,) = (line for line in caplog.messages if "pauses for its rest" in line)
+    assert text in line
+
+
+def test_an_upstream_does_not_flood_the_log_with_unreadable_pauses(alone, caplog, monkeypatch):
+    monkeypatch.setattr(_retry_after, "_warned", {})
+    for number in range(100):
+        alone.throttle("origin").pause(f"soon {number}")
+    assert caplog.text.count("pauses for its rest") == _retry_after.WARNINGS_MAX
+
+
+def test_a_rate_with_a_point_for_thousands_warns(alone, caplog):
+    for rate in "0.125/s", "1.5/s", "1.667/s", "0.500/s":
+        alone.throttle("origin", rate=rate)
+    assert not caplog.messages
+    for rate in "1.000/h", "12.500/d":
+        alone.throttle("origin", rate=rate)
+        assert rate in caplog.text
 
 
 def test_the_log_has_the_beginning_and_end_of_pauses_and_open_breakers(alone, caplog):
@@ -141,7 +179,7 @@ def test_idle_names_are_forgotten(alone):
 
 
 @pytest.mark.slow
-def test_too_many_names_or_waiters_get_a_clear_error(alone):
+def test_too_many_names_or_waiters_get_a_clear_error(alone, caplog):
     origin = alone.throttle("origin", concurrency=1, wait=None)
     with origin:
         tickets = [origin._enqueue() for _ in range(65536)]
@@ -155,6 +193,7 @@ def test_too_many_names_or_waiters_get_a_clear_error(alone):
         pass
     with pytest.raises(peerage.FullError, match="131,072 throttles"):
         origin.pause(1)
+    assert caplog.text.count("has no room for another throttle") == 1
 
 
 HELPERS = """

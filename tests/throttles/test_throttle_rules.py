@@ -284,7 +284,7 @@ def test_an_interruption_on_any_line_gives_the_slot_back(both):
     first, second = both(concurrency=1, wait=None)
     kept = []  # with their frames, so that the garbage collector frees nothing
     visit(first)
-    for step in range(30):
+    for step in range(80):
         try:
             with interrupted_at(step):
                 visit(first)
@@ -292,7 +292,27 @@ def test_an_interruption_on_any_line_gives_the_slot_back(both):
             kept.append(error)
         assert first.stats()["running"] == first.stats()["waiting"] == 0
     visit(second)
-    assert 5 < len(kept) < 30
+    assert 5 < len(kept) < 80
+
+
+def test_an_interruption_while_an_exception_is_judged_gives_the_slot_back(both):
+    first, second = both(concurrency=1, wait=None)
+    kept = []
+    visit(first)
+
+    def work():
+        with first:
+            raise OSError
+
+    for step in range(120):
+        try:
+            with interrupted_at(step):
+                work()
+        except (KeyboardInterrupt, OSError) as error:
+            kept.append(error)
+        assert first.stats()["running"] == 0
+    visit(second)
+    assert type(kept[-1]) is OSError
 
 
 def test_a_block_keeps_its_slot_without_a_reference_to_its_throttle(both):

@@ -1,7 +1,11 @@
-"""Throttles: a concurrency limit, a rate limit, a pause and a circuit breaker for all workers together.
+"""Throttles: a concurrency limit, a rate limit, a quota, a pause and a circuit breaker for all workers together.
 
-The engine decides (native/core/throttle). `_throttle.py` has the context manager, `_arguments.py` reads its arguments,
-`_waits.py` waits for the engine, and `_refusals.py` has the exception. `_status.py` serves the monitors.
+The engine decides (native/core/throttle).
+
+- `_throttle.py` has the public class, `_block.py` enters and leaves it, and `_slots.py` does so for shielded clients.
+- `_arguments.py` reads the limits, and `_retry_after.py` the length of a pause.
+- `_waits.py` waits for the engine, and `_refusals.py` words its refusals.
+- `_reports.py` serves the monitors, and `_hints.py` the log.
 """
 
 import peerage._release  # noqa: F401

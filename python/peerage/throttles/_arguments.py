@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import email.utils
+import functools
 import math
 import re
-from datetime import timezone
 
-from .. import _native, checks
-from .._interruptions import expected
+from .. import checks
+from .._warnings import warn_once
 
 NAME_BYTES_MAX = 255
 COUNT_MAX = 10**9
@@ -17,6 +16,7 @@ TIME_S_MAX = 366 * DAY_S
 UNLIMITED = -1
 
 _RATE = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(?:/|per\s)\s*(\S.*)")
+_THOUSANDS = re.compile(r"[1-9][0-9]{0,2}\.[0-9]{2}0")  # a fraction needs no 0 at its end
 
 
 def name_bytes(name: str) -> bytes:
@@ -65,36 +65,17 @@ def interval_us(rate: object) -> int:
     return min(math.ceil(1e6 / per_second), TIME_S_MAX * 10**6)
 
 
+@functools.lru_cache  # a program may make a throttle for each call
 def _read_rate(text: str) -> float:
     if len(text) <= checks.DURATION_CHARS_MAX and (found := _RATE.fullmatch(text)):
         count, period = found.groups()
         if period[0].isalpha():
             period = "1" + period
         if checks.reads_as_duration(period) and (seconds := checks.seconds("rate", period)):
+            if _THOUSANDS.fullmatch(count):
+                warn_once(
+                    f"The rate {checks.shown(text)} counts {float(count):g} in that period, because its point is a "
+                    f"decimal point. If you mean {count.replace('.', '')}, leave the point out"
+                )
             return float(count) / seconds
     raise ValueError(f"rate: a count and a period, such as '30/s' or '100/5m', not {checks.shown(text)}")
-
-
-def pause_ms(duration: object, unreadable_ms: int) -> int:
-    """Return the length of a pause. A text or None may come from an upstream, so those never raise."""
-    if isinstance(duration, bytes):
-        duration = duration.decode("latin-1")
-    if duration is None:
-        return unreadable_ms
-    if not isinstance(duration, str):
-        return duration_ms("pause", max(checks.seconds("pause", duration), 0))
-    seconds = _read_retry_after(duration.strip())
-    return unreadable_ms if seconds is None else math.ceil(min(max(seconds, 0), DAY_S) * 1000)
-
-
-def _read_retry_after(text: str) -> float | None:
-    """Return the seconds of a duration, or those until an HTTP date (RFC 9110, section 10.2.3)."""
-    if text.isascii() and text.isdigit():
-        return float(text)
-    if checks.reads_as_duration(text):
-        return checks.seconds("pause", text)
-    try:
-        date = email.utils.parsedate_to_datetime(text[: checks.DURATION_CHARS_MAX])
-    except expected(ValueError, OverflowError, IndexError):
-        return None
-    return date.replace(tzinfo=date.tzinfo or timezone.utc).timestamp() - _native.wall_ms() / 1000

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from .. import checks
-from .._native import Error
+from .._exceptions.throttled import UNKNOWN_RETRY_S, ThrottledError
+from .._native import wall_ms
 
-UNKNOWN_RETRY_S = 1.0
 NO_ROOM = "at most 131,072 throttles can be in use at once, with 65,536 waiting callers"
 
 # The reason and its explanation, by the engine's `enum throttle_answer`.
@@ -19,22 +19,11 @@ _REASONS = {
 }
 
 
-class ThrottledError(Error):
-    """A throttle has refused a caller, so the block has not run.
-
-    It has the throttle's `name`, a `reason` such as "rate", and `retry_after` in seconds (docs/THROTTLES.md)."""
-
-    __module__ = "peerage"  # so a worker can rebuild it without having imported this module
-
-    def __init__(self, *args: object, name: str = "", reason: str = "", retry_after: float = UNKNOWN_RETRY_S) -> None:
-        super().__init__(*args)
-        self.name = name
-        self.reason = reason
-        self.retry_after = retry_after
-
-
 def refusal(name: str, answer: int, retry_after_ms: int) -> ThrottledError:
     """Return the exception for a refusal. Its text has no time, so that the log can tell repeated ones."""
     reason, explanation = _REASONS[answer]
     text = f"the throttle {checks.shown(name)} has refused this call: {explanation}"
-    return ThrottledError(text, name=name, reason=reason, retry_after=retry_after_ms / 1000 or UNKNOWN_RETRY_S)
+    error = ThrottledError(text, name=name, reason=reason, retry_after=retry_after_ms / 1000 or UNKNOWN_RETRY_S)
+    if retry_after_ms:
+        error._ends_at_ms = wall_ms() + retry_after_ms
+    return error

@@ -1,26 +1,23 @@
-"""The context manager. Its `__exit__` and `__aexit__` are in native/binding/throttles.c."""
+"""The public class of a throttle."""
 
 from __future__ import annotations
 
-import asyncio
+import sys
 from collections.abc import Iterable
 from typing import Any
 
 from .. import _native, checks, options
 from ..checks import Seconds
 from ..node import Node
-from . import _arguments, _waits
-from ._refusals import NO_ROOM, refusal
+from . import _arguments, _hints, _reports, _retry_after, _waits
+from ._block import Block
+from ._refusals import NO_ROOM
 
-# An exit waits until the decider knows of it, so that the next caller in any worker finds the slot free and the failure
-# counted. After this time the news travels on without the caller.
-EXIT_MS_MAX = 100
-ABORT_S = 0.01  # for the upstream to notice an aborted request
-SUCCEEDED = 1  # the engine's `enum throttle_outcome`
 RESUME = -1
+UNUSED = {"running": 0, "waiting": 0, "entered": 0, "refused": 0, "paused_seconds": 0.0, "breaker_open": False}
 
 
-class Throttle(_native.Blocks):
+class Throttle(Block):
     """Limits a block of code for all workers together. `peerage.throttle` and `Peers.throttle` make it.
 
         origin = peerage.throttle("origin", concurrency=8, rate="30/s", failures=10)
@@ -46,83 +43,37 @@ class Throttle(_native.Blocks):
     ) -> None:
         self.name = name
         self._node = node
-        self._has_slots = concurrency is not None
         self._rest_ms = _arguments.rest_ms(rest)
+        self._wait_ms = _arguments.wait_ms(wait)
+        classes = options.exception_classes(expected)
+        self._is_expected = lambda error: isinstance(error, classes)
         super().__init__(
             node.native,
-            options.exception_classes(expected),
             _arguments.name_bytes(name),
             _arguments.optional_count("concurrency", concurrency),
             _arguments.interval_us(rate),
             _arguments.burst_count(burst, rate),
             _arguments.optional_count("failures", failures),
             self._rest_ms,
-            _arguments.wait_ms(wait),
+            self._wait_ms,
         )
+        limits = {"concurrency": concurrency, "rate": rate, "burst": burst > 1 and burst, "failures": failures}
+        self._limits = {limit: value for limit, value in limits.items() if value}
+        _reports.note_limits(name, self._limits)
 
     def __repr__(self) -> str:
         return f"<peerage.Throttle {self.name!r}>"
 
-    def __enter__(self) -> Throttle:
-        if not _waits.is_prepared(self._node):
-            _waits.prepare(self._node)
-        ticket = None
-        try:
-            ticket = self._enqueue()
-            while (verdict := self._claim(ticket)) is False:
-                _waits.wait(self._node, ticket)
-            if verdict is not True:
-                raise refusal(self.name, *verdict)
-            return self
-        except BaseException:
-            if ticket is not None:
-                self._abandon(ticket)
-            raise
-
-    async def __aenter__(self) -> Throttle:
-        if not _waits.is_prepared(self._node):
-            await _waits.aprepare(self._node)
-        ticket = None
-        try:
-            ticket = self._enqueue()
-            while (verdict := self._claim(ticket)) is False:
-                await _waits.await_engine(self._node, ticket)
-            if verdict is not True:
-                raise refusal(self.name, *verdict)
-            return self
-        except BaseException:
-            if ticket is not None:
-                self._abandon(ticket)
-            raise
-
-    def _after_exit(self) -> None:
-        _waits.wait(self._node, None, EXIT_MS_MAX)
-
-    async def _after_aexit(self, is_awaited: int) -> None:
-        if is_awaited:
-            await _waits.await_engine(self._node, None, EXIT_MS_MAX)
-
-    async def _aexit_with_error(self, ticket: _native.Ticket, outcome: int) -> None:
-        """Give the slot back a moment later, because asyncio closes an aborted request's socket only in its next turn.
-
-        Otherwise another worker's request could reach the upstream first."""
-        try:
-            may_be_overtaken = self._has_slots and self._node.enabled and outcome != SUCCEEDED
-            await asyncio.sleep(ABORT_S if may_be_overtaken else 0)
-        finally:
-            is_awaited = self._give_back(ticket, outcome)
-        await self._after_aexit(is_awaited)
-
     def pause(self, duration: Seconds | bytes | None) -> None:
         """Let nobody enter for this time, in any worker. Blocks that run go on, and a longer pause stays.
 
-        `duration` may also be the value of a `Retry-After` header, as seconds or as a date. A text pauses for at most a
-        day. None, or a text that can't be read, pauses for `rest`."""
-        self._change_pause(_arguments.pause_ms(duration, self._rest_ms))
+        `duration` may also be a Unix time, or the value of a `Retry-After` header. A text pauses for at most a day.
+        None, or a text that can't be read, pauses for `rest`."""
+        self._change_pause(_retry_after.pause_ms(self.name, duration, self._rest_ms))
 
     async def apause(self, duration: Seconds | bytes | None) -> None:
         """`pause`, from an event loop."""
-        await self._achange_pause(_arguments.pause_ms(duration, self._rest_ms))
+        await self._achange_pause(_retry_after.pause_ms(self.name, duration, self._rest_ms))
 
     def resume(self) -> None:
         """End a pause, in all workers. An open circuit breaker stays open."""
@@ -135,10 +86,8 @@ class Throttle(_native.Blocks):
     def stats(self) -> dict[str, Any]:
         """Return this worker's `running`, `waiting`, `entered` and `refused` callers, and the `paused_seconds` and
         `breaker_open` of the fleet. All are 0 unless the name is among the 200 that this worker has used last."""
-        for row in _native.throttle_rows(self._node.native):
-            if row.pop("name") == self.name:
-                return row
-        return {"running": 0, "waiting": 0, "entered": 0, "refused": 0, "paused_seconds": 0.0, "breaker_open": False}
+        row = _reports.engine_row(self._node.native, self.name)
+        return {field: row.get(field, default) for field, default in UNUSED.items()}
 
     def _change_pause(self, pause_ms: int) -> None:
         if not _waits.is_prepared(self._node):
@@ -154,4 +103,9 @@ class Throttle(_native.Blocks):
 
     def _record_pause(self, pause_ms: int) -> None:
         if not self._pause(pause_ms):
+            _hints.log_lack_of_room()
             raise _native.FullError(f"there is no room for the throttle {checks.shown(self.name)}: {NO_ROOM}")
+        caller = sys._getframe()
+        while caller.f_globals is globals() and caller.f_back is not None:
+            caller = caller.f_back
+        _reports.note_pause(self.name, self._limits, pause_ms, caller)

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import time
-import weakref
 
 from .. import _native, greenlets
 from .._interruptions import expected
@@ -19,11 +18,9 @@ from ..processes._state import saved_throttles
 
 RETRY_S = 0.01
 
-_prepared: weakref.WeakKeyDictionary[Node, int] = weakref.WeakKeyDictionary()  # each node's `life` at that time
-
 
 def is_prepared(node: Node) -> bool:
-    return node.is_running and _prepared.get(node) == node.life
+    return node.is_running and node.throttles_life == node.life
 
 
 def prepare(node: Node) -> None:
@@ -52,7 +49,7 @@ async def aprepare(node: Node) -> None:
 
 def _note_prepared(node: Node) -> None:
     if node.is_running:
-        _prepared[node] = node.life
+        node.throttles_life = node.life
 
 
 def _log_failure(node: Node, error: Exception) -> None:
