@@ -92,6 +92,7 @@ class History:
     runs: list[Run] = field(default_factory=list)
     calls: list[Call] = field(default_factory=list)
     log: list[LogLine] | None = None  # the simulator has none
+    has_python: bool = True  # the simulator lacks it, and so deletes no older result after a run
     threads: float = math.inf  # PEER_LOAD_THREADS
     stalls: list[Period] = field(default_factory=list)  # a worker got no CPU; sorted, and without overlaps
     changes: list[Period] = field(default_factory=list)  # workers may not have reached each other

@@ -99,6 +99,28 @@ def order(key: Timeline) -> Cases:
             yield None
 
 
+def removal(key: Timeline) -> Cases:
+    """Find the calls that have got an older result after a caller had got an outcome which removes it."""
+    if not key.history.has_python:
+        return
+    for run in key.runs:
+        if run.outcome not in ("expected", "unkept") or not key.receivers[run.name]:
+            continue
+        since = key.requested(run)
+        if any(other is not run and other.began <= run.ended and key.settled(other) >= since for other in key.runs):
+            continue  # of runs that overlap, any may decide
+        returned = min(call.ended for call in key.receivers[run.name])
+        for call, got in answers(key):
+            if call.began <= returned:
+                continue
+            if got.outcome == "result" and got.ended < since:
+                yield Breach(
+                    call, f"got the result of {got.name}, which {run.name} has removed", since, call.ended, run
+                )
+            else:
+                yield None
+
+
 def run_beside_run(key: Timeline) -> Cases:
     for at, run in enumerate(key.runs):
         for other in key.runs[:at]:
@@ -331,7 +353,7 @@ def fairness(key: Timeline) -> Cases:
 
 JUDGES: dict[str, list[Callable[[Timeline], Cases]]] = {
     "Age": [age, retry, origin],
-    "Order": [order],
+    "Order": [order, removal],
     "One run": [run_beside_run, run_beside_result, run_during_negative_ttl],
     "Shielding": [shielding],
     "Flags": [flags],

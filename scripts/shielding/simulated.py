@@ -25,6 +25,7 @@ def histories(seeds: range) -> Iterator[History]:
                 ended=found["ended"],
                 slack=SLACK,
                 is_alone=found["workers"] == 1,
+                has_python=False,
                 runs=[Run(keys=KEYS, **run) for run in found["runs"]],
                 calls=[Call(keys=KEYS, **call) for call in found["calls"]],
                 changes=[Period(**change) for change in found["changes"]],

@@ -74,6 +74,12 @@ STORIES = {
         [call(1, "r1", verb="refresh"), run(1), call(2, "r0")],
         [call(1, "r1", outcome="error", verb="refresh"), run(1, outcome="error"), call(2, "r0")],
     ),
+    "removed": (
+        "Order",
+        STALE,
+        [run(20, outcome="unkept"), call(20, "r20"), run(21, math.inf, "open"), call(21.5, "r0")],
+        [run(20, outcome="unkept"), call(20, "r20"), run(21, math.inf, "open"), call(20.015, "r0")],
+    ),
     "two runs": ("One run", {}, [HUNG, run(20.5)], [HUNG, run(21)]),
     "beside a result": ("One run", {}, [run(5)], [INVALIDATED, run(5)]),
     "negative_ttl": ("One run", {"negative_ttl": 5}, [*FAILED, run(24)], [*FAILED, run(26)]),

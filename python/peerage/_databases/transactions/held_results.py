@@ -43,16 +43,19 @@ class HeldResult:
     conditions: list[Callable[[], bool]] = dataclasses.field(default_factory=list)
 
     def _aged(self) -> list[Item]:
-        """Return the items with the TTL that they have left."""
+        """Return the items with the TTL that they have left. One that is not to be stored keeps its 0."""
         age_ms = int((time.monotonic() - self.made) * 1000)
         return [
-            item._replace(ttl_ms=item.ttl_ms - age_ms) if item.ttl_ms < FOREVER_MS else item
+            item._replace(ttl_ms=item.ttl_ms - age_ms) if 0 < item.ttl_ms < FOREVER_MS else item
             for item in self.items.values()
         ]
 
     def _is_usable(self, by: Transaction, place: Place) -> bool:
+        return self.items[place[0]].ttl_ms > (time.monotonic() - self.made) * 1000 and self._is_current(by, place)
+
+    def _is_current(self, by: Transaction, place: Place) -> bool:
         item = self.items[place[0]]
-        if self.is_void or item.ttl_ms <= (time.monotonic() - self.made) * 1000:
+        if self.is_void:
             return False
         return all(holds() for holds in self.conditions) and all(
             by.invalidated.get(name, 0) < self.number for name, _ in places_of(self.terms, place, item.tags)
@@ -86,5 +89,7 @@ class HeldResult:
     def note_commit(self, transaction: Transaction) -> None:
         """Store the result for all callers if this was the last transaction that it waited for. This call blocks."""
         self.holders.discard(transaction)
-        if self.share is not None and not self.holders and self._is_usable(transaction, self.place):
+        is_unstored = self.items[self.place[0]].ttl_ms == 0  # it only removes an older result
+        is_due = self._is_current if is_unstored else self._is_usable
+        if self.share is not None and not self.holders and is_due(transaction, self.place):
             self.share(self.place, self._aged())
