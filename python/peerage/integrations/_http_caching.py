@@ -11,42 +11,20 @@ import hashlib
 import re
 import time
 from collections.abc import Iterable
-from email.utils import mktime_tz, parsedate_tz
 
+from .._http_headers import Headers, directives, end_to_end, length_of, names_in, number, stated_age, time_of, value_of
 from .asgi import Message
 
-Headers = list[tuple[bytes, bytes]]
-
 BODY_BYTES_MAX = 8_000_000  # a body is buffered, and stored on the event loop: in one frame, with its headers
-NUMBER_MAX = 2**31  # the largest number of seconds in a header (1.2.2)
-# The headers that concern one connection or proxy, and are never stored (3.1).
-HOP_BY_HOP = {
-    b"connection",
-    b"keep-alive",
-    b"proxy-connection",
-    b"te",
-    b"transfer-encoding",
-    b"upgrade",
-    b"proxy-authenticate",
-    b"proxy-authentication-info",
-    b"proxy-authorization",
-}
-CONDITIONS = {b"if-none-match", b"if-modified-since"}
 # The statuses that concern only one request: partial content, 304, and those of RFC 6585. So do all from 500 on.
 UNSTORED_STATUSES = {206, 304, 428, 429, 431}
 # The prefixes of the headers that browsers keep from their stored response, whatever a 304 says.
 FIXED_HEADERS = b"content-", b"x-content-", b"x-frame-options", b"x-xss-protection"
-_DIRECTIVE = re.compile(rb'([^\s,=]+)(?:=("(?:[^"\\]|\\.)*"|[^\s,]*))?')
 _NONCE = re.compile(rb"""<(?:script|style|link)\b[^<>]*\snonce=["']?[\w+/-]""", re.IGNORECASE)
 
 
 def headers_of(start: Message) -> Headers:
     return [(bytes(name).lower(), bytes(value)) for name, value in start.get("headers", ())]
-
-
-def value_of(headers: Headers, name: bytes, separator: bytes = b", ") -> bytes:
-    """Return all values of this header, joined into one."""
-    return separator.join([value for found, value in headers if found == name])
 
 
 def selected(headers: Headers, names: Iterable[bytes]) -> Headers:
@@ -57,47 +35,8 @@ def selected(headers: Headers, names: Iterable[bytes]) -> Headers:
     return [(name, given.get(name, b"\0")) for name in names]
 
 
-def names_in(headers: Headers, name: bytes) -> list[bytes]:
-    """Return the sorted, lower-case words of a header that is a list, such as `Vary`."""
-    return sorted({word.strip().lower() for word in value_of(headers, name).split(b",")} - {b""})
-
-
-def end_to_end(headers: Headers) -> Headers:
-    """Return the headers without the hop-by-hop ones."""
-    dropped = HOP_BY_HOP.union(names_in(headers, b"connection"))
-    return [header for header in headers if header[0] not in dropped]
-
-
-def directives(headers: Headers) -> dict[bytes, bytes]:
-    """Return the directives of `Cache-Control` with their arguments. Of a repeated one, the first counts (4.2.1)."""
-    found = _DIRECTIVE.findall(value_of(headers, b"cache-control").lower())
-    return {name: argument.strip(b'"') for name, argument in reversed(found)}
-
-
-def _number(text: bytes) -> int | None:
-    if not text.strip().isdigit():
-        return None
-    return int(min(float(text), NUMBER_MAX))
-
-
 def shared_max_age(cache_control: bytes) -> int:
-    return _number(directives([(b"cache-control", cache_control)]).get(b"s-maxage", b"")) or 0
-
-
-def length_of(headers: Headers) -> int | None:
-    return _number(value_of(headers, b"content-length"))
-
-
-def time_of(headers: Headers, name: bytes) -> int | None:
-    try:
-        parts = parsedate_tz(value_of(headers, name).decode("latin-1"))
-        return None if parts is None else mktime_tz(parts)
-    except (ValueError, OverflowError):
-        return None
-
-
-def stated_age(headers: Headers) -> int:
-    return _number(value_of(headers, b"age").partition(b",")[0]) or 0
+    return number(directives([(b"cache-control", cache_control)]).get(b"s-maxage", b"")) or 0
 
 
 def initial_age(headers: Headers) -> int:
@@ -147,7 +86,7 @@ def stated_lifetime(headers: Headers) -> int:
     said = directives(headers)
     if said.keys() & {b"private", b"no-store", b"no-cache"}:
         return 0
-    return _number(said.get(b"s-maxage", said.get(b"max-age", b""))) or 0
+    return number(said.get(b"s-maxage", said.get(b"max-age", b""))) or 0
 
 
 def stale_s(headers: Headers) -> int:
@@ -156,7 +95,7 @@ def stale_s(headers: Headers) -> int:
     must_revalidate = said.keys() & {b"must-revalidate", b"proxy-revalidate"}
     if must_revalidate:
         return 0
-    return _number(said.get(b"stale-while-revalidate", b"")) or 0
+    return number(said.get(b"stale-while-revalidate", b"")) or 0
 
 
 def etag_of(headers: Headers, body: bytes) -> bytes:
@@ -169,12 +108,3 @@ def etag_of(headers: Headers, body: bytes) -> bytes:
     digest = hashlib.sha256(repr(parts).encode())
     digest.update(body)
     return b'"%s"' % digest.hexdigest()[:32].encode()
-
-
-def is_unmodified(request: Headers, response: Headers) -> bool:
-    """Return whether the request's conditions show that the client has this response already (4.3.2)."""
-    if etags := value_of(request, b"if-none-match"):
-        known = {etag.strip().removeprefix(b"W/") for etag in etags.split(b",")}
-        return bool(known & {b"*", value_of(response, b"etag").removeprefix(b"W/")})
-    since = time_of(request, b"if-modified-since")
-    return since is not None and (modified := time_of(response, b"last-modified")) is not None and modified <= since

@@ -5,18 +5,10 @@ from __future__ import annotations
 from typing import NamedTuple
 from urllib.parse import quote, unquote
 
+from ..._http_headers import CONDITIONS, Headers, is_unmodified, length_of, stated_age, value_of
 from ...cache import Cache
 from ...keys import Key
-from .._http_caching import (
-    CONDITIONS,
-    UNSTORED_STATUSES,
-    Headers,
-    is_unmodified,
-    length_of,
-    stated_age,
-    value_of,
-    with_age,
-)
+from .._http_caching import UNSTORED_STATUSES, with_age
 from ..asgi import Message, Scope
 
 KEY_STARTS = b"http\n", b"https\n"

@@ -15,9 +15,10 @@ import functools
 from collections.abc import Callable
 
 from ... import _integration_api
+from ..._http_headers import Headers
 from ..._native import Error
 from ...cache import Cache
-from .._http_caching import Headers, stated_lifetime
+from .._http_caching import stated_lifetime
 from ..asgi import Message, Scope, Send
 from .stored import key_of
 
