@@ -42,6 +42,11 @@ def pause_ms(name: str, duration: object, rest_ms: int) -> int:
     return max(rest_ms if seconds is None else math.ceil(min(max(seconds, 0), DAY_S) * 1000) for seconds in readings)
 
 
+def is_readable(text: str) -> bool:
+    """Return whether `pause_ms` reads this header without a warning."""
+    return None not in _read_header(text.strip())
+
+
 def _number_ms(duration: object) -> int:
     seconds = checks.seconds("pause", duration)
     if not isinstance(duration, timedelta) and abs(left := _seconds_until(seconds)) <= TIME_S_MAX:

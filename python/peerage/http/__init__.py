@@ -1,0 +1,24 @@
+"""Shields an upstream with one line in its HTTP client. docs/HTTP.md is the manual.
+
+    client = peerage.http.shield(httpx.Client(timeout=8), peerage.cache("feeds"), ttl="1m", throttle=origin)
+
+A request passes these files from top to bottom:
+
+    _httpx.py, _requests.py     one adapter for each library, behind the interface in _calls.py
+    _shield.py                  sorts requests into reads, writes and those that pass the cache by
+    _keys.py, _routes.py        decide who may get whose response
+    _reads.py                   answers a read: a hit, a shared fetch, a revalidation or a stale response
+    _store.py, _entries.py      keep responses in the fleet, and coalesce the fetches of a key
+    _fetch.py, _limits.py       send one request within the throttle
+
+`_rules.py` has the rules of RFC 9111 and RFC 5861, without I/O. `_options.py` checks the arguments of `shield`,
+`_background.py` runs revalidations that no caller waits for, and `_origins.py` counts and logs.
+
+The logic is written once, as coroutines. For a sync client they never suspend, and `run_to_end` drives them.
+"""
+
+import peerage._release  # noqa: F401
+
+from ._attach import shield
+
+__all__ = ["shield"]

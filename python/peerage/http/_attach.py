@@ -1,0 +1,93 @@
+"""`shield`, which checks its arguments and hands the client to the adapter of its library."""
+
+from __future__ import annotations
+
+import functools
+import sys
+from collections.abc import Callable, Iterable, Mapping
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from .. import checks
+from .._suggestions import suggests_keywords
+from ..cache import Cache
+from ..checks import Seconds
+from . import _httpx, _requests
+from ._options import MAX_BODY, Options, check_cache, check_throttle
+from ._shield import Shield
+
+if TYPE_CHECKING:
+    from ..throttles._throttle import Throttle
+
+ClientT = TypeVar("ClientT")
+
+SHIELDED = "_peerage_is_shielded"
+
+
+@suggests_keywords
+def shield(
+    client: ClientT,
+    cache: Cache | None = None,
+    *,
+    ttl: Seconds | Mapping[str, Seconds | None] | None = None,
+    stale: Seconds = 0,
+    background: bool = False,
+    throttle: Throttle | Callable[[str], Throttle | None] | None = None,
+    force: bool = False,
+    ignore_headers: Iterable[str] = (),
+    ignore_cookies: Iterable[str] = (),
+    max_body: int = MAX_BODY,
+    identity: str | None = None,
+) -> ClientT:
+    """Make an HTTP client cache and coalesce its requests across all workers, and return that client.
+
+    | parameter | meaning |
+    |---|---|
+    | `client` | A `Client` or `AsyncClient` of httpx or httpx2, or a `requests.Session`. |
+    | `cache` | Stores the responses. Its own `ttl` and `stale` don't apply. Without it, the client only throttles. |
+    | `ttl` | The lifetime of responses, or a mapping from patterns of paths to lifetimes. By default, headers decide. |
+    | `stale` | For how long an expired response may be served during its revalidation, or after a failure. |
+    | `background` | Revalidate in the background, so that no caller of a stale response waits. |
+    | `throttle` | Limits the requests to the upstream. A function gets the origin, and returns a throttle or `None`. |
+    | `force` | Let `ttl` overrule `no-store`, and `private` on the paths that its patterns name. |
+    | `ignore_headers` | Patterns of further request headers that change no response. |
+    | `ignore_cookies` | Patterns of further cookies that change no response. |
+    | `max_body` | The size of the largest body that is stored, in bytes. |
+    | `identity` | A text that stands for the certificate and proxy of a transport that hides them. |
+    """
+    attach = _adapter_for(client)
+    if SHIELDED in vars(client):
+        raise ValueError("this client is shielded already; pass all options to one call of shield()")
+    options = Options(
+        ttl=ttl,
+        stale=stale,
+        background=background,
+        force=force,
+        ignore_headers=ignore_headers,
+        ignore_cookies=ignore_cookies,
+        max_body=max_body,
+        identity=identity,
+    )
+    check_throttle(throttle)
+    check_cache(cache, options, has_throttle=throttle is not None)
+    attach(functools.partial(Shield, cache, options, throttle))
+    vars(client)[SHIELDED] = True
+    return client
+
+
+def _adapter_for(client: Any) -> Callable[[Callable[..., Shield]], None]:
+    """Return the function that attaches a shield to this client. Its library is imported already, so no other is."""
+    for name in "httpx", "httpx2":
+        httpx = sys.modules.get(name)
+        if httpx is not None and isinstance(client, (httpx.Client, httpx.AsyncClient)):
+            return functools.partial(_httpx.attach, httpx, client)
+    requests = sys.modules.get("requests")
+    if requests is not None and isinstance(client, requests.Session):
+        return functools.partial(_requests.attach, requests, client)
+    if isinstance(client, type):
+        given = f"the class {client.__name__} itself"
+    else:
+        given = checks.line(f"{type(client).__module__}.{type(client).__qualname__}")
+    raise TypeError(
+        f"shield() takes a Client or AsyncClient of httpx or httpx2, or a requests.Session, not {given}. "
+        "Give an SDK a shielded client, and call any other client in a cached function (docs/SHIELDING.md)"
+    )

@@ -1,0 +1,172 @@
+"""Sends one request within its throttle, reads the body ahead, and tells the circuit breaker how that has ended."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from .._http_headers import Headers
+from .._interruptions import expected, is_interruption
+from ..throttles._refusals import ThrottledError
+from ..throttles._slots import FAILED, NEITHER, SUCCEEDED
+from . import _rules
+from ._calls import Call, Fault
+from ._limits import Limits, refusal_of
+from ._rules import Reply
+
+
+class Fetch:
+    """One request to the upstream. After `run`, it has a `refusal`, or else a `reply`, an `error` or both.
+
+    An error in the body is not raised here. The caller meets it when it reads the body, as with a bare client."""
+
+    def __init__(self, call: Call, limits: Limits) -> None:
+        self.call = call
+        self.limits = limits
+        self.refusal: ThrottledError | None = None
+        self.reply: Reply | None = None  # with as much of the body as was read
+        self.headers: Headers = []  # those of the reply, in lower case
+        self.is_whole = False  # the reply has all of its body
+        self.error: Exception | None = None
+        self.fault: Fault | None = None  # of the error
+        self.sent_at: float | None = None  # by `time.time`
+        self._has_read = False
+
+    async def run(
+        self,
+        conditions: Headers,
+        *,
+        may_read_ahead: Callable[[int, Headers], bool] = lambda status, headers: False,
+        read_ahead_max: float = math.inf,
+        on_progress: Callable[[], Awaitable[None]] | None = None,
+    ) -> None:
+        """Send the request. The two options for reading ahead concern only a caller with `stream=True`."""
+        try:
+            try:
+                await self.limits.enter()
+            except expected(ThrottledError) as refusal:
+                self.refusal = refusal
+            else:
+                await self._exchange(conditions, may_read_ahead, read_ahead_max, on_progress)
+            await self._leave()
+        except GeneratorExit:  # nothing may be awaited now, and the slot goes back when it is freed
+            raise
+        except BaseException:
+            try:
+                await self.call.close()
+            finally:
+                await self.limits.leave(NEITHER, is_aborted=True)
+            raise
+
+    async def _exchange(
+        self,
+        conditions: Headers,
+        may_read_ahead: Callable[[int, Headers], bool],
+        read_ahead_max: float,
+        on_progress: Callable[[], Awaitable[None]] | None,
+    ) -> None:
+        call = self.call
+        self.sent_at = time.time()
+        try:
+            reply = await call.send(conditions)
+        except Exception as error:  # `response` raises it
+            self._note_error(error)
+            return
+        self.reply = reply
+        self.headers = _rules.lowered(reply.headers)
+        await self.limits.obey(reply.status, self.headers)
+        if not call.streams:
+            await self._read_body(reply, math.inf, on_progress)
+        elif may_read_ahead(reply.status, self.headers):
+            await self._read_body(reply, read_ahead_max, on_progress)
+
+    async def _read_body(
+        self, reply: Reply, bytes_max: float, on_progress: Callable[[], Awaitable[None]] | None
+    ) -> None:
+        parts: list[bytes] = []
+        count = 0
+        length = _rules.stated_length(self.headers) if _rules.has_body(self.call.method, reply.status) else 0
+        self._has_read = True
+        try:
+            while count <= bytes_max:
+                if on_progress is not None and count != length:
+                    await on_progress()
+                part = await self.call.read_part()
+                if part is None:
+                    self.is_whole = True
+                    break
+                parts.append(part)
+                count += len(part)
+        except Exception as error:  # the response's body raises it
+            if is_interruption(error):
+                raise
+            self._note_error(error)
+        if self.is_whole or self.error is not None:
+            await self.call.close()
+        self.reply = reply._replace(body=b"".join(parts))
+
+    def _note_error(self, error: Exception) -> None:
+        self.error = error
+        self.fault = Fault.OTHER if is_interruption(error) else self.call.fault_of(error)
+
+    async def _leave(self) -> None:
+        if self.error is not None:
+            outcome = FAILED if self.fault is Fault.UPSTREAM else NEITHER
+            await self.limits.leave(outcome, self.failure_name(), is_aborted=True)
+        elif self.reply is None:
+            await self.limits.leave(NEITHER)
+        elif self.reply.status >= 500:
+            await self.limits.leave(FAILED, self.failure_name())
+        else:
+            await self.limits.leave(SUCCEEDED)
+
+    @property
+    def has_failed(self) -> bool:
+        return self.reply is None or self.error is not None or _rules.is_failure(self.reply.status)
+
+    @property
+    def may_have_written(self) -> bool:
+        """Whether the upstream may have applied the request. It also holds while `run` is interrupted."""
+        if self.reply is not None:
+            return _rules.may_have_written(self.reply.status)
+        if self.error is not None:
+            return not self.call.is_unsent(self.error)
+        return self.sent_at is not None
+
+    def failure_name(self) -> str:
+        """Return what has gone wrong, for the log and the monitors. It has nothing of the request."""
+        if self.error is not None:
+            return type(self.error).__name__ if self.fault is Fault.OTHER else self.call.name_of(self.error)
+        if self.reply is not None:
+            return f"HTTP {self.reply.status}"
+        return "ThrottledError"
+
+    def response(self, status: bytes) -> Any:
+        """Return what the library would have returned, or raise what it would have raised.
+
+        `status` has the parameters of our `Cache-Status`."""
+        if self.refusal is not None:
+            return refused_response(self.call, refusal_of(self.refusal), self.refusal.reason)
+        if self.reply is None:
+            assert self.error is not None
+            raise self.error
+        body = self.reply.body if self._has_read else None
+        return self.call.own_response(cache_status(status), body, self.error, is_whole=self.is_whole)
+
+
+def cache_status(parameters: bytes) -> bytes:
+    """Return our member of the header `Cache-Status` (RFC 9211)."""
+    return b"peerage; " + parameters
+
+
+def made_response(call: Call, reply: Reply, parameters: bytes, *more: tuple[bytes, bytes]) -> Any:
+    """Return a response for a reply that is not the upstream's answer to this call, with further headers."""
+    status, reason, version, headers, body = reply
+    headers = [*headers, *more, (b"Cache-Status", cache_status(parameters))]
+    return call.response_of(Reply(status, reason, version, headers, b"" if call.method == "HEAD" else body))
+
+
+def refused_response(call: Call, refusal: Reply, reason: str) -> Any:
+    return made_response(call, refusal, b"detail=" + reason.encode())

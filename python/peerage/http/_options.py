@@ -1,0 +1,151 @@
+"""Checks the options of `shield`, and matches names and paths against their patterns."""
+
+from __future__ import annotations
+
+import fnmatch
+import re
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
+
+from .. import checks
+from ..cache import Cache
+from ..throttles._throttle import Throttle
+from ._rules import PathTerms
+
+MAX_BODY = 8_000_000
+MAX_BODY_MAX = 100_000_000  # a value in pieces has at most 128 MiB
+
+# These differ in each request or connection, and change no response.
+IGNORED_HEADERS = (
+    "b3",
+    "baggage",
+    "connection",
+    "keep-alive",
+    "newrelic",
+    "sentry-trace",
+    "traceparent",
+    "tracestate",
+    "uber-trace-id",
+    "x-amzn-trace-id",
+    "x-b3-*",
+    "x-cloud-trace-context",
+    "x-correlation-id",
+    "x-datadog-*",
+    "x-request-id",
+    "x-stainless-read-timeout",
+    "x-stainless-retry-count",
+)
+# The cookies of load balancers.
+IGNORED_COOKIES = ("__cf_bm", "__cflb", "_cfuvid", "ARRAffinity*", "AWSALB*", "GCLB")
+
+_NAME_PATTERN = re.compile(r"[!-+\--9<>-~]+")  # printable ASCII, without what separates names from values
+
+
+class Options:
+    """The checked options of one shielded client. `for_storing` has all that decide what is stored, for the key."""
+
+    def __init__(
+        self,
+        *,
+        ttl: Any = None,
+        stale: Any = 0,
+        background: Any = False,
+        force: Any = False,
+        ignore_headers: Any = (),
+        ignore_cookies: Any = (),
+        max_body: Any = MAX_BODY,
+        identity: Any = None,
+    ) -> None:
+        self._ttls = _ttls_by_pattern(ttl)
+        self.has_ttl = bool(self._ttls)
+        self.stale_s = checks.duration("stale", stale)
+        self.background = _flag("background", background)
+        self.force = _flag("force", force)
+        if self.force and not self.has_ttl:
+            raise ValueError(
+                "force lets a ttl overrule the upstream, and none is set; pass ttl= too, or leave force out"
+            )
+        self.max_body = checks.whole("max_body", max_body, MAX_BODY_MAX)
+        self.identity = _identity(identity)
+        headers = sorted({pattern.lower() for pattern in _name_patterns("ignore_headers", ignore_headers)})
+        cookies = sorted(set(_name_patterns("ignore_cookies", ignore_cookies)))
+        self.ignores_header = _matcher([*IGNORED_HEADERS, *headers])  # of a name in lower case
+        self.ignores_cookie = _matcher([*IGNORED_COOKIES, *cookies])
+        self.for_storing = repr((self._ttls, self.stale_s, self.force, headers, cookies, self.max_body))
+
+    def terms_of(self, path: str) -> PathTerms:
+        """Return what the options say about the responses of a path. The first pattern of `ttl` that fits counts."""
+        for pattern, ttl_s in self._ttls:
+            if fnmatch.fnmatchcase(path, pattern):
+                return PathTerms(ttl_s, self.stale_s, self.force, is_named=ttl_s is not None and pattern != "*")
+        return PathTerms(None, self.stale_s, self.force, is_named=False)
+
+
+def check_throttle(throttle: object) -> None:
+    if not (throttle is None or isinstance(throttle, Throttle) or callable(throttle)):
+        raise TypeError(
+            f"throttle: a result of peerage.throttle(), or a function that returns one, not {checks.kind(throttle)}"
+        )
+
+
+def check_cache(cache: object, options: Options, *, has_throttle: bool) -> None:
+    if isinstance(cache, Cache):
+        return
+    if cache is not None:
+        hint = "; pass a throttle as throttle=" if isinstance(cache, Throttle) else ""
+        raise TypeError(f"cache: a result of peerage.cache(), not {checks.kind(cache)}{hint}")
+    if not has_throttle:
+        raise ValueError("shield() has neither a cache nor a throttle; pass at least one of them")
+    for name, is_set in ("ttl", options.has_ttl), ("stale", options.stale_s), ("background", options.background):
+        if is_set:
+            raise ValueError(
+                f"{name} needs a cache; pass peerage.cache(...) as the second argument, or leave {name} out"
+            )
+
+
+def _ttls_by_pattern(ttl: object) -> list[tuple[str, float | None]]:
+    if ttl is None:
+        return []
+    if not isinstance(ttl, Mapping):
+        return [("*", checks.duration("ttl", ttl))]
+    found: list[tuple[str, float | None]] = []
+    for pattern, duration in ttl.items():
+        if not isinstance(pattern, str):
+            raise TypeError(f"ttl: a pattern of paths is a str, not {checks.kind(pattern)}")
+        if not pattern.startswith(("/", "*")):
+            raise ValueError(f'ttl: a pattern matches only the path, as "/feeds/*" does, not {checks.shown(pattern)}')
+        if duration is None:
+            found.append((pattern, None))
+        else:
+            found.append((pattern, checks.duration(f"ttl of {checks.shown(pattern)}", duration)))
+    return found
+
+
+def _flag(what: str, value: object) -> bool:
+    if not isinstance(value, bool):
+        raise TypeError(f"{what}: True or False, not {checks.kind(value)}")
+    return value
+
+
+def _identity(identity: object) -> str | None:
+    if identity is None:
+        return None
+    if not isinstance(identity, str):
+        raise TypeError(f"identity: a str, not {checks.kind(identity)}")
+    if not identity:
+        raise ValueError("identity is empty; pass at least one character, or leave it out")
+    return str.__str__(identity)
+
+
+def _name_patterns(what: str, given: object) -> list[str]:
+    patterns = list(checks.several(f"names for {what}", given))
+    for pattern in patterns:
+        if not isinstance(pattern, str):
+            raise TypeError(f"{what}: each name is a str, not {checks.kind(pattern)}")
+        if not _NAME_PATTERN.fullmatch(pattern):
+            raise ValueError(f'{what}: each is one name or pattern, such as "x-trace-*", not {checks.shown(pattern)}')
+    return patterns
+
+
+def _matcher(patterns: Iterable[str]) -> Callable[[bytes], object]:
+    return re.compile("|".join(map(fnmatch.translate, patterns)).encode()).match

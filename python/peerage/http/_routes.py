@@ -1,0 +1,110 @@
+"""The route of a request: what its transport adds below HTTP, such as a client certificate or a proxy.
+
+An upstream may answer by the route as it does by a header, so the route is a part of the key. What we can't read, we
+treat as hidden, and the responses of such a transport are not shared with any other.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import hashlib
+import os
+import ssl
+import weakref
+from typing import Any, NamedTuple
+
+from .._interruptions import expected
+
+# What OpenSSL says if a server has no certificate.
+_NO_CERTIFICATE = {"NO_SHARED_CIPHER", "NO_SUITABLE_SIGNATURE_ALGORITHM"}
+_PLAIN_CONTEXTS = {"ssl", "gevent.ssl"}  # the modules whose contexts hold their certificate themselves
+_HANDSHAKE_STEPS = 3
+
+_certificates: weakref.WeakKeyDictionary[ssl.SSLContext, bytes | None] = weakref.WeakKeyDictionary()
+
+
+class Route(NamedTuple):
+    """The parts of a route. Each has a `repr` that is the same in all workers."""
+
+    certificate: bytes = b""  # a digest
+    proxy_host: str = ""
+    has_unix_socket: bool = False
+    others: tuple[object, ...] = ()
+    hidden_by: str = ""  # the class of a transport whose route we can't read
+    token: bytes = b""  # random, and stands for that transport
+
+
+def hidden_route(transport: object) -> Route:
+    """Return a new route that equals no other."""
+    return Route(hidden_by=type(transport).__qualname__, token=os.urandom(16))
+
+
+def digest_of_file(path: Any) -> bytes:
+    """Return a digest of a certificate's contents, because two hosts may give one path to two users."""
+    try:
+        with open(os.fspath(path), "rb") as file:
+            return hashlib.sha256(file.read()).digest()
+    except expected(OSError, TypeError, ValueError):  # the library says what is wrong
+        return os.urandom(16)
+
+
+def read_context(context: Any, *, anew: bool = False) -> tuple[bytes, bool, bool] | None:
+    """Return the digest of a TLS context's certificate, and whether it verifies the chain and the host's name.
+
+    Return None if the context hides them. The certificate is remembered, unless it is read `anew`."""
+    if type(context).__module__.startswith("truststore"):
+        context = getattr(context, "_ctx", None)
+    if type(context).__module__ not in _PLAIN_CONTEXTS:
+        return None
+    if anew or context not in _certificates:
+        _certificates[context] = _certificate_in(context)
+    certificate = _certificates[context]
+    if certificate is None:
+        return None
+    return certificate, context.verify_mode != ssl.CERT_NONE, context.check_hostname
+
+
+def _certificate_in(context: ssl.SSLContext) -> bytes | None:
+    """Return the digest of a context's own certificate, b"" if it has none, or None if that is unknown."""
+    for version in ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3:  # some kinds of keys work in only one
+        try:
+            certificate = _shown_in_handshake(context, version)
+        except expected(Exception) as error:
+            if getattr(error, "reason", None) not in _NO_CERTIFICATE:
+                return None
+        else:
+            return hashlib.sha256(certificate).digest() if certificate else None
+    return b""
+
+
+def _shown_in_handshake(context: ssl.SSLContext, version: ssl.TLSVersion) -> bytes | None:
+    """Return the certificate of a context, for which the module `ssl` has no getter.
+
+    A server in memory takes it from the context, as it would for a virtual host, and shows it to a client."""
+    to_server = ssl.MemoryBIO()
+    to_client = ssl.MemoryBIO()
+    client = _lenient_context(ssl.PROTOCOL_TLS_CLIENT, version).wrap_bio(to_client, to_server, server_hostname="self")
+    server = _lenient_context(ssl.PROTOCOL_TLS_SERVER, version).wrap_bio(to_server, to_client, server_side=True)
+    vars(server)["virtual_host"] = context
+    for end in (client, server) * _HANDSHAKE_STEPS:
+        with contextlib.suppress(ssl.SSLWantReadError):
+            end.do_handshake()
+    return client.getpeercert(binary_form=True)
+
+
+@functools.cache
+def _lenient_context(protocol: int, version: ssl.TLSVersion) -> ssl.SSLContext:
+    context = ssl.SSLContext(protocol)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    context.minimum_version = version
+    context.maximum_version = version
+    context.set_ciphers("ALL:!aNULL:@SECLEVEL=0")
+    if protocol == ssl.PROTOCOL_TLS_SERVER:
+        context.sni_callback = _choose_virtual_host
+    return context
+
+
+def _choose_virtual_host(server: Any, _name: object, _context: object) -> None:
+    server.context = server.virtual_host
