@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import weakref
+
 from .._values.modules import is_of_library, package_of
 
 # How libraries end the names of their classes for headers and parameters, in lower case.
 MAPPING_NAMES = "headers", "dict", "dictproxy", "params", "httpmessage"
 
+# An error holds only the id of its class, because pickle refuses a local class, and no class crosses workers.
+_classes: weakref.WeakValueDictionary[int, type] = weakref.WeakValueDictionary()
+
 
 def error_for(cls: type) -> TypeError:
-    """Return the error that says that the objects of a class have no key. It carries that class for `explain`."""
+    """Return the error that says that the objects of a class have no key. It notes that class for `explain`."""
     error = TypeError(why_keyless(cls))
-    vars(error)["_keyless"] = cls
+    _classes[id(cls)] = cls
+    vars(error)["_keyless"] = id(cls)
     return error
 
 
@@ -37,7 +43,7 @@ def _substitute(cls: type, name: str) -> str:
 
 def explain(error: TypeError, name: str, value: object, package: str) -> str:
     """Return why the argument `name` has no key. `package` is that of the cached function."""
-    cls = vars(error).get("_keyless")
+    cls = _classes.get(vars(error).get("_keyless", 0))
     if cls is None:
         return str(error)
     is_whole = cls is type(value)
