@@ -1,4 +1,8 @@
-"""Keeps each record of the log on one line. Topics, keys and names may come from a URL. Also thins out repeats."""
+"""Keeps each record of the log on one line, and free of credentials. Also thins out repeats.
+
+Topics, keys and names may come from a URL, and an exception may quote a request. Spans and the copies of exceptions
+are redacted in the same way.
+"""
 
 from __future__ import annotations
 
@@ -15,10 +19,24 @@ from ._interruptions import expected, ignoring
 _FRAME = re.compile(r'[ |]*  File "')
 _PACKAGE = os.path.dirname(__file__) + os.sep
 
+_USER_INFO = re.compile(r'://[^/?#\s"<>]*@')
+_LOGIN_AS_PORT = re.compile(r"nonnumeric port: ('[^'\s]*@)")  # urllib takes a URL's password for its port
+# The `repr` of aiohttp's exceptions shows all headers, and the login for a proxy.
+_AIOHTTP_REPR = re.compile(r"(<CIMultiDictProxy\(|proxy_auth=BasicAuth\().*")
+# A client that refuses a header quotes its value. These are the words of h11, http.client, h2 and requests.
+_HEADER_VALUE = re.compile(
+    r"((?:Illegal header value|Invalid header value|header value surrounded by whitespace) (?=b\\*['\"])"
+    r"|(?:'|character\(s\)) in header value: |Header part (?=\()).*"
+)
+
 REPEAT_S = 60.0
 TEXTS_MAX = 5  # the most texts for one class and place in REPEAT_S, since a text may name the client or message
 KINDS_MAX = 100  # the most pairs of class and place in REPEAT_S
 CAUSES_MAX = 10
+
+
+class RedactedError(Exception):
+    """Takes the place of an exception that shows credentials in a record. Its text is the traceback without them."""
 
 
 class _Logged:
@@ -87,30 +105,52 @@ def printable(text: str) -> str:
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
 
 
+def redact(text: str) -> str:
+    """Return a text without the user names and passwords of its URLs, and without the headers that a client quotes."""
+    text = _USER_INFO.sub("://", text)
+    if password := _LOGIN_AS_PORT.search(text):
+        text = text.replace(password[1], "'")  # the error's context quotes it too
+    text = _HEADER_VALUE.sub(r"\1...", text)
+    return _AIOHTTP_REPR.sub(r"\1...", text)
+
+
+def quotes_header(text: str) -> bool:
+    """Return whether a text has the words with which a client refuses a header's value."""
+    return bool(_HEADER_VALUE.search(text))
+
+
 def escape_record(record: logging.LogRecord) -> bool:
-    """Escape a log record so that it stays on one line, and return True, as a logger's filter must.
+    """Redact a log record, escape it so that it stays on one line, and return True, as a logger's filter must.
 
     Harmless records keep their template, by which error trackers group them.
     """
     if record.exc_info and record.exc_info[1] is not None and not record.exc_text:
-        record.exc_text = _escaped_traceback(record.exc_info[1])
+        _clean_traceback(record, record.exc_info[1])
     try:
         message = record.getMessage()
     except expected(Exception):  # the handler reports that, and the caller goes on
         return True
-    if not message.isprintable():
-        record.msg = printable(message)
+    cleaned = printable(redact(message))
+    if cleaned != message:
+        record.msg = cleaned
         record.args = ()
     return True
 
 
-def _escaped_traceback(error: BaseException) -> str | None:
-    """Return the traceback with the text of each exception on one line.
-
-    Return None if it needs no escapes, so that a handler can use its own format.
-    """
+def _clean_traceback(record: logging.LogRecord, error: BaseException) -> None:
+    """Escape and redact the traceback of a record. A harmless one stays, so that a handler can use its own format."""
     report = traceback.TracebackException.from_exception(error, compact=True)
-    unescaped = list(report.format())
+    original = "".join(report.format())
+    escaped = _escaped_traceback(report)
+    cleaned = redact(escaped)
+    if cleaned != original:
+        record.exc_text = cleaned.removesuffix("\n")
+    if cleaned != escaped:  # error trackers and formatters for JSON read the exception itself
+        record.exc_info = RedactedError, RedactedError(record.exc_text), None
+
+
+def _escaped_traceback(report: traceback.TracebackException) -> str:
+    """Return the traceback with the text of each exception on one line."""
     _escape_notes(report)
     escaped = [
         "\n".join(map(printable, part.split("\n")))
@@ -118,9 +158,7 @@ def _escaped_traceback(error: BaseException) -> str | None:
         else part.replace(line := part.strip("\n"), printable(line), 1)
         for part in report.format()
     ]
-    if escaped == unescaped:
-        return None
-    return "".join(escaped).removesuffix("\n")
+    return "".join(escaped)
 
 
 def _escape_notes(report: traceback.TracebackException) -> None:

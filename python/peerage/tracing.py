@@ -2,7 +2,7 @@
 
 Nothing has to be turned on. If the application has set a provider of OpenTelemetry, peerage uses it. Otherwise it costs
 nothing, although many libraries import OpenTelemetry's API. Answers from the own store make no span, because they take
-less time than one. Spans name caches and functions, never keys.
+less time than one. Spans name caches and functions, never keys. Their exceptions show no credentials.
 
 If a function runs at the key's owner, its span belongs to the trace of the caller who asked first.
 """
@@ -13,12 +13,15 @@ import contextlib
 import functools
 import struct
 import sys
+import traceback
 import weakref
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any, Protocol, TypeVar
 
 from . import _native
+from ._log_lines import redact
+from .errors import class_name, text_of
 
 CONTEXT = struct.Struct("=4Q")      # of a span: both halves of the trace's id, the span's id, the flags
 LOW = 2**64 - 1
@@ -82,12 +85,46 @@ def _names(usage: Named) -> dict[str, str]:
     return {name: value for name, value in found.items() if value}
 
 
+class _Span:
+    """Starts a span, for `with`. If its exception shows credentials, the span records that exception without them."""
+
+    def __init__(self, name: str, usage: Named, **options: Any) -> None:
+        self._block = tracer.start_as_current_span(name, attributes=_names(usage), **options)
+
+    def __enter__(self) -> Any:
+        self._span = self._block.__enter__()
+        return self._span
+
+    def __exit__(self, kind: object, error: object, trace: object) -> None:
+        try:
+            if isinstance(error, Exception) and self._span.is_recording() and self._record_redacted(error):
+                kind = error = trace = None
+        finally:
+            self._block.__exit__(kind, error, trace)
+
+    def _record_redacted(self, error: Exception) -> bool:
+        """Record an exception as OpenTelemetry would, if it needs to be redacted. Return whether it did."""
+        stacktrace = "".join(traceback.format_exception(error))
+        redacted = redact(stacktrace)
+        if redacted == stacktrace:
+            return False
+        message = redact(text_of(error))
+        self._span.add_event("exception", {
+            "exception.type": class_name(type(error)).removeprefix("builtins."),
+            "exception.message": message,
+            "exception.stacktrace": redacted,
+        })
+        api = _api()
+        self._span.set_status(api.Status(api.StatusCode.ERROR, f"{type(error).__name__}: {message}"))
+        return True
+
+
 @contextlib.contextmanager
 def trace_question(usage: Named, expected: tuple[type[Exception], ...] = ()) -> Iterator[Answered]:
     """The span of a question that the own store could not answer. Only with a tracer."""
     name, kind = f"get {usage.function or usage.cache}", _api().SpanKind.CLIENT
     with contextlib.ExitStack() as stack:
-        span = stack.enter_context(tracer.start_as_current_span(name, kind=kind, attributes=_names(usage)))
+        span = stack.enter_context(_Span(name, usage, kind=kind))
 
         def answered(answer: T, /) -> T:
             span.set_attribute("peerage.answer", getattr(answer, "tier", "miss"))
@@ -104,7 +141,7 @@ def trace_run(usage: Named) -> Any:
     """The span of a function that runs, as an entered context manager; None without a tracer."""
     if tracer is None:
         return None
-    span = tracer.start_as_current_span(f"run {usage.function or usage.cache}", attributes=_names(usage))
+    span = _Span(f"run {usage.function or usage.cache}", usage)
     span.__enter__()
     return span
 

@@ -103,6 +103,26 @@ def test_a_failed_run_is_an_error_of_its_span(telemetry, peers):
     assert not run.status.is_ok and run.events[0].attributes["exception.type"] == "LookupError"
 
 
+def test_a_span_shows_no_password(telemetry, peers):
+    exporter, _ = telemetry
+    secret = "hunter" + "2"
+
+    @peers.cache("prices").cached
+    def fails():
+        raise LookupError(f"https://ann:{secret}@prices.example/ is down") from OSError(f"redis://:{secret}@cache")
+
+    def ask():
+        with pytest.raises(LookupError, match=secret):
+            fails()
+
+    ours = [one for one in requested(exporter, ask) if one.name != "GET /price"]
+    assert len(ours) == 2
+    for one in ours:
+        assert secret not in one.to_json()
+        assert one.status.description == "LookupError: https://prices.example/ is down"
+        assert [event.attributes["exception.type"] for event in one.events] == ["LookupError"]
+
+
 def test_all_statistics_are_metrics_with_a_text(telemetry):
     _, reader = telemetry
     with peerage.Peers() as peers:

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from .bodies import Bodies
+from .unsendable import client_class
 
 Fields = dict[str, Any]
 
@@ -29,7 +30,7 @@ class Adapter(NamedTuple):
             return False
         if self.takes_subclasses:
             return is_instance(value, self.path)
-        return type(value) is imported(self.path)
+        return client_class(value) is imported(self.path)
 
 
 def imported(path: str) -> Any:
@@ -51,3 +52,9 @@ def dropped(path: str) -> Adapter:
 def attributes(value: object, *names: str) -> Fields:
     """Return these attributes of an object by name."""
     return {name: getattr(value, name) for name in names}
+
+
+def history_of(response: Any) -> Any:
+    """Return the redirects before a response. requests before 2.34 and aiohttp may list the response among them."""
+    earlier = [each for each in response.history if each is not response]
+    return tuple(earlier) if isinstance(response.history, tuple) else earlier

@@ -80,6 +80,11 @@ def is_open(stream: Any) -> bool:
     return file is not None and not file.closed
 
 
+def has_unread_body(stream: Any) -> bool:
+    """Return whether one reader of an `HTTPResponse` or a `BytesIO` could take something from another."""
+    return is_open(stream) and getattr(stream, "length", None) != 0
+
+
 def _read_ahead(response: Any, deadline: float) -> Body:
     recorder = _Recorder(response.fp, deadline)
     twin = io.BufferedIOBase.__new__(type(response))

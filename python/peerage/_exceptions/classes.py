@@ -6,6 +6,8 @@ import sys
 from types import GetSetDescriptorType, MemberDescriptorType
 from typing import Any
 
+from .._interruptions import expected
+
 HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE: a class that Python code made
 NOT_STATE = {
     "__class__",
@@ -18,15 +20,26 @@ NOT_STATE = {
 }
 
 
-def find(module: str, name: str) -> type[Exception]:
-    """Return an exception class of a module that is already imported. Raise if there is no such class."""
+def find(module: str, name: str, base: type = Exception) -> Any:
+    """Return a subclass of `base` from a module that is already imported. Raise if there is no such class."""
     found: Any = sys.modules[module]
     for part in name.split("."):
         found = getattr(found, part)
     cls: type = found
-    if not issubclass(cls, Exception) or (cls.__module__, cls.__qualname__) != (module, name):
+    if not issubclass(cls, base) or (cls.__module__, cls.__qualname__) != (module, name):
         raise LookupError(name)
     return cls
+
+
+def is_unlisted(module: str, name: str) -> bool:
+    """Return whether no import would find this class, because it is local, or its imported module lacks it."""
+    if module not in sys.modules:
+        return "<locals>" in name
+    try:
+        find(module, name)
+    except expected(Exception):
+        return True
+    return False
 
 
 def builtin_base(cls: type) -> Any:

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 
+from .._log_lines import quotes_header, redact
+
 COOKIE_HEADERS = "set-cookie", "set-cookie2"
-_USER_INFO = re.compile(r'://[^/?#\s"<>]*@')
-# The `repr` of aiohttp's exceptions shows all headers, and the login for a proxy.
-_AIOHTTP_REPR = re.compile(r"(<CIMultiDictProxy\(|proxy_auth=BasicAuth\().*")
+CLIENTS = "aiohttp", "httpcore", "httpcore2", "httpx", "httpx2", "requests", "urllib", "urllib3"
 
 
-def redact(text: str) -> str:
-    """Return a text without the user names and passwords of its URLs, and without aiohttp's listing of headers."""
-    return _AIOHTTP_REPR.sub(r"\1...", _USER_INFO.sub("://", text))
+def quotes_credentials(error: BaseException) -> bool:
+    """Return whether an HTTP client has put a request's credentials into the arguments of an exception.
+
+    A refused header counts in any class, because http.client raises a plain ValueError for it."""
+    texts = [argument for argument in error.args if isinstance(argument, str)]
+    module = type(error).__module__
+    if module == "http.client" or module.partition(".")[0] in CLIENTS:
+        return any(redact(text) != text for text in texts)
+    return any(map(quotes_header, texts))
 
 
 def without_cookies(headers: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:

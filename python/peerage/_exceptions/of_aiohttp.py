@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 from typing import Any
 
-from .adapters import Adapter, Fields, attributes, imported
+from .adapters import Adapter, Fields, attributes, history_of, imported
 from .bodies import Bodies
 from .credentials import without_cookies
 
@@ -25,7 +25,8 @@ def _request(cls: Any, fields: Fields) -> Any:
 def _response_fields(response: Any, bodies: Bodies) -> Fields:
     # Nobody can read the body of a response that was released unread.
     body = bodies.take(response._body or b"", is_whole=response._body is not None or response._released)
-    return attributes(response, "method", "status", "reason", "url", "real_url", "request_info", "history") | {
+    return attributes(response, "method", "status", "reason", "url", "real_url", "request_info") | {
+        "history": history_of(response),
         "version": tuple(response.version),
         "headers": without_cookies(response.headers.items()),
         "body": body,

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from .adapters import Adapter, Fields, attributes
+from . import unsendable
+from .adapters import Adapter, Fields, attributes, history_of
 from .bodies import UNAVAILABLE, Bodies
 from .credentials import without_cookies
 
@@ -12,11 +13,16 @@ EXTENSIONS = "http_version", "reason_phrase"
 
 
 def _request_fields(request: Any, _bodies: Bodies) -> Fields:
-    return {"method": request.method, "url": request.url}
+    has_body = bool(getattr(request, "_content", None))  # a header announces a body that is a stream
+    is_partial = unsendable.loses_parts(request, request.url, request.headers.multi_items(), has_body=has_body)
+    return {"method": request.method, "url": request.url, "is_partial": is_partial}
 
 
 def _request(cls: Any, fields: Fields) -> Any:
-    return cls(fields["method"], fields["url"])
+    request = cls(fields["method"], fields["url"])
+    if fields.get("is_partial"):
+        return unsendable.guard(request, "stream")
+    return request
 
 
 def _response_fields(response: Any, bodies: Bodies) -> Fields:
@@ -29,7 +35,8 @@ def _response_fields(response: Any, bodies: Bodies) -> Fields:
     encoding = vars(response).get("_encoding") or response.charset_encoding or response.default_encoding
     if callable(encoding):  # it detects the encoding from the body
         encoding = encoding(body or b"")
-    return attributes(response, "status_code", "history", "next_request") | {
+    return attributes(response, "status_code", "next_request") | {
+        "history": history_of(response),
         "headers": without_cookies(headers),
         "body": body,
         "encoding": encoding,

@@ -5,15 +5,20 @@ from __future__ import annotations
 import io
 from typing import Any
 
-from .adapters import Adapter, Fields, attributes, dropped, imported
-from .bodies import UNAVAILABLE, Bodies
+from . import unsendable
+from .adapters import Adapter, Fields, attributes, dropped, history_of, imported
+from .bodies import UNAVAILABLE, Bodies, has_unread_body
 from .credentials import without_cookies
 
 OF_RESPONSE = "status_code", "reason", "url", "encoding", "elapsed", "history", "request"
+OF_UNPREPARED = "data", "files", "params", "auth", "cookies"
 
 
 def _request_fields(request: Any, _bodies: Bodies) -> Fields:
-    return attributes(request, "method", "url")
+    parts = vars(request)
+    has_body = bool(parts.get("body")) or parts.get("json") is not None or any(map(parts.get, OF_UNPREPARED))
+    is_partial = unsendable.loses_parts(request, request.url, (request.headers or {}).items(), has_body=has_body)
+    return attributes(request, "method", "url") | {"is_partial": is_partial}
 
 
 def _request(cls: Any, fields: Fields) -> Any:
@@ -21,6 +26,8 @@ def _request(cls: Any, fields: Fields) -> Any:
     request.method = fields["method"]
     request.url = fields["url"]
     request.headers = imported("requests.structures.CaseInsensitiveDict")()
+    if fields.get("is_partial"):
+        return unsendable.guard(request, "hooks")
     return request
 
 
@@ -32,11 +39,17 @@ def _response_fields(response: Any, bodies: Bodies) -> Fields:
     elif raw.tell() or getattr(raw, "chunk_left", None) is not None:  # the function has read a part
         body = bodies.take(*UNAVAILABLE)
     else:
-        body = bodies.take_stream(getattr(raw, "_fp", raw))
-        if not bodies.is_truncated:  # otherwise, callers that share the response get more from its `content`
+        stream = getattr(raw, "_fp", raw)
+        body = bodies.take_stream(stream)
+        # Callers that share a response get more from its `content` than from a truncated copy.
+        if has_unread_body(stream) and not bodies.is_truncated:
             bodies.note_consumable()
-    headers = without_cookies(response.headers.items())
-    return attributes(response, *OF_RESPONSE) | {"headers": headers, "body": body, "is_read": is_read}
+    return attributes(response, *OF_RESPONSE) | {
+        "history": history_of(response),
+        "headers": without_cookies(response.headers.items()),
+        "body": body,
+        "is_read": is_read,
+    }
 
 
 def _response(cls: Any, fields: Fields) -> Any:

@@ -6,27 +6,31 @@ import io
 from types import SimpleNamespace
 from typing import Any
 
-from . import classes
+from . import classes, unsendable
 from .adapters import Adapter, Fields, attributes, imported
-from .bodies import Bodies, is_open
+from .bodies import Bodies, has_unread_body
 from .credentials import without_cookies
 
 SET_BY_CONSTRUCTOR = {"code", "msg", "hdrs", "fp", "file", "name", "delete", "_closer"}
 
 
 def _request_fields(request: Any, _bodies: Bodies) -> Fields:
-    return {"method": request.get_method(), "url": request.full_url}
+    is_partial = unsendable.loses_parts(request, request.full_url, request.header_items(), has_body=bool(request.data))
+    return {"method": request.get_method(), "url": request.full_url, "is_partial": is_partial}
 
 
 def _request(cls: Any, fields: Fields) -> Any:
-    return cls(fields["url"], method=fields["method"])
+    request = cls(fields["url"], method=fields["method"])
+    if fields.get("is_partial"):
+        return unsendable.guard(request, "type")
+    return request
 
 
 def _error_fields(error: Any, bodies: Bodies) -> Fields:
     stream = error.fp
     if isinstance(stream, io.StringIO) and not stream.getvalue():  # some versions of Python put this in place of None
         stream = None
-    if is_open(stream) and getattr(stream, "length", None) != 0:
+    if has_unread_body(stream):
         bodies.note_consumable()
     # The error caches each method of its file that was used, and marks it with `_closer`.
     further = {

@@ -6,15 +6,17 @@ held twice travels once, and is one object again for the reader.
 
 from __future__ import annotations
 
+import enum
 import re
 from typing import Any
 
 from .. import _native
 from .._interruptions import expected
+from .._log_lines import redact
 from . import classes, of_aiohttp, of_httpx, of_requests, of_urllib
 from .adapters import imported
 from .bodies import Bodies, MustWait
-from .credentials import redact
+from .credentials import quotes_credentials
 
 VERSION = 1
 DEPTH_MAX = 24
@@ -54,7 +56,7 @@ def pack(error: BaseException, bytes_max: int, *, may_wait: bool) -> Parcel:
     except expected(Exception):
         return refusal("it can't be made from its class's name and its attributes")
     flags = {"is_truncated": bodies.is_truncated, "has_stream": bodies.has_stream}
-    return {"version": VERSION, "tree": tree, **flags}
+    return {"version": VERSION, "tree": tree, "causes": writer.held_causes(), **flags}
 
 
 def refusal(reason: str) -> Parcel:
@@ -66,22 +68,27 @@ def unpack(parcel: Parcel) -> Exception:
     """Return the exception of a parcel. Raise any exception if it can't be made here."""
     if parcel["version"] != VERSION:
         raise ValueError("an unknown version")
-    error = _Reader().read(parcel["tree"])
+    reader = _Reader()
+    error = reader.read(parcel["tree"])
     if not isinstance(error, Exception):
         raise TypeError("no exception")
+    for effect, cause in parcel.get("causes", ()):
+        reader.read(["same", effect]).__cause__ = reader.read(["same", cause])
     return error
 
 
 def _checked_tree(error: BaseException, writer: _Writer, bytes_max: int) -> Node:
     tree = writer.write(error, error, 0)
-    if writer.has_http:
+    is_redacted = writer.has_http or writer.has_credentials
+    if is_redacted:
         tree = _redacted(tree)
+    if writer.has_http:
         bytes_max = HTTP_BYTES_MAX
     # The two lists stand for the levels that enclose the tree on the wire.
     if len(_native.encode([[tree]], False, {}, bytes_max)[1]) > bytes_max:
         raise Obstacle(TOO_LARGE)
     text = str(_Reader().read(tree))
-    if not writer.has_http and text != str(error):  # an HTTP error's text may show what was left out on purpose
+    if not is_redacted and text != str(error):  # an HTTP error's text may show what was left out on purpose
         raise Obstacle("its message depends on more than its attributes")
     return tree
 
@@ -102,6 +109,7 @@ class _Writer:
         self._numbered: dict[int, tuple[int, object]] = {}  # by id, which stays unique while the object is held here
         self._nodes = 0
         self.has_http = False
+        self.has_credentials = False  # a client quotes some in an exception, which need not hold a request
 
     def write(self, value: Any, holder: BaseException, depth: int) -> Node:
         """Return the node of a value. `holder` is the innermost exception that holds it."""
@@ -127,6 +135,13 @@ class _Writer:
                 return ["object", number, adapter.path, self.write(fields, holder, depth + 1)]
         if issubclass(cls, Exception):
             return self._write_exception(value, depth)
+        if issubclass(cls, enum.Enum):
+            # A combination of flags has no name of its own.
+            key = value.value if issubclass(cls, enum.Flag) else value.name
+            return ["member", cls.__module__, cls.__qualname__, key]
+        if issubclass(cls, str):
+            state = [self.write(each, holder, depth + 1) for each in (str.__str__(value), _attributes(value))]
+            return ["text", cls.__module__, cls.__qualname__, *state]
         try:
             _native.encode([value], False, {}, HTTP_BYTES_MAX)
         except expected(TypeError):
@@ -136,10 +151,19 @@ class _Writer:
     def _write_exception(self, error: Exception, depth: int) -> Node:
         cls = type(error)
         number = self._number(error)
+        self.has_credentials |= quotes_credentials(error)
         members = {name: getattr(error, name) for name in sorted(classes.members(cls)) if hasattr(error, name)}
         args = members.pop("args")
         state = [self.write(each, error, depth + 1) for each in (args, vars(error), members)]
         return ["exception", number, cls.__module__, cls.__qualname__, *state]
+
+    def held_causes(self) -> list[tuple[int, int]]:
+        """Return the numbers of each written exception and of its cause, if that cause has been written too."""
+        return [
+            (number, self._numbered[id(value.__cause__)][0])
+            for number, value in self._numbered.values()
+            if isinstance(value, Exception) and id(value.__cause__) in self._numbered
+        ]
 
     def _number(self, value: object) -> int:
         number = len(self._numbered)
@@ -164,6 +188,12 @@ class _Reader:
             case ["dict", *items]:
                 values = [self.read(each) for each in items]
                 return dict(zip(values[::2], values[1::2], strict=True))
+            case ["member", module, name, int(bits)]:
+                return classes.find(module, name, enum.Flag)(bits)
+            case ["member", module, name, str(member)]:
+                return classes.find(module, name, enum.Enum)[member]
+            case ["text", module, name, text, attributes]:
+                return _make_text(classes.find(module, name, str), self.read(text), self.read(attributes))
             case ["same", number]:
                 return self._numbered[number]
             case ["object", number, path, fields]:
@@ -177,6 +207,20 @@ class _Reader:
                 _set_members(error, self.read(members) | {"args": arguments})
                 return error
         raise ValueError("an unknown node")
+
+
+def _attributes(text: str) -> dict[str, Any]:
+    """Return the attributes of an object of a subclass of `str`, including its slots."""
+    slots = {name: getattr(text, name) for name in sorted(classes.members(type(text))) if hasattr(text, name)}
+    return getattr(text, "__dict__", {}) | slots
+
+
+def _make_text(cls: type[str], content: str, attributes: dict[str, Any]) -> str:
+    """Return an object of a subclass of `str`, without running the class's own `__new__` or `__init__`."""
+    text = str.__new__(cls, content)
+    for name, value in attributes.items():
+        object.__setattr__(text, name, value)
+    return text
 
 
 def _set_members(error: Exception, members: dict[str, Any]) -> None:
