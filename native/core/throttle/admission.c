@@ -70,7 +70,9 @@ int64_t admission_serve(struct throttles *t, struct throttle_gate *g)
 
     while (may_grant(t) && (ticket = next_in_turn(t, g, &due_ms))) {
         struct throttle_limits limits = limits_of(t, ticket);
-        memo_count_entry(&g->memo, &limits, turn_us(t, ticket), throttles_next_version(t));
+        memo_count_entry(&g->memo, &limits, turn_us(t, ticket));
+        if (breaker_is_open_for(&g->memo.breaker, &limits))
+            decider_spread(t, g);
         ticket_grant(t, ticket, t->now_ms);
     }
     return due_ms;
@@ -162,6 +164,21 @@ void admission_review_all(struct throttles *t)
         admission_review(t, CONTAINER_OF(l, struct throttle_gate, of_queued));
 }
 
+static bool counts_success(const struct throttles *t, const struct throttle_ticket *ticket)
+{
+    const struct throttle_breaker *breaker = &ticket->gate->memo.breaker;
+
+    if (breaker_is_open(breaker))
+        return ticket->is_trial;
+    return breaker->failures || (ticket->limits.failures && throttles_keep(t, THROTTLE_RULE_SUCCESSES));
+}
+
+static uint64_t outcome_version(struct throttles *t, const struct throttle_gate *g)
+{
+    t->version = max_u64(t->version, g->memo.breaker.version);
+    return throttles_next_version(t);
+}
+
 void admission_count_outcome(struct throttles *t, const struct throttle_ticket *ticket, enum throttle_outcome outcome)
 {
     struct throttle_gate *g = ticket->gate;
@@ -169,10 +186,10 @@ void admission_count_outcome(struct throttles *t, const struct throttle_ticket *
     if (ticket->state < TICKET_GRANTED)
         return;
     bool was_open = breaker_is_open(&g->memo.breaker);
-    if (outcome == THROTTLE_SUCCEEDED && (!was_open || ticket->is_trial))
-        breaker_count_success(&g->memo.breaker, throttles_next_version(t));
+    if (outcome == THROTTLE_SUCCEEDED && counts_success(t, ticket))
+        breaker_count_success(&g->memo.breaker, outcome_version(t, g));
     else if (outcome == THROTTLE_FAILED && ticket->limits.failures)
-        memo_count_failure(&g->memo, &ticket->limits, t->now_ms, throttles_next_version(t));
+        memo_count_failure(&g->memo, &ticket->limits, t->now_ms, outcome_version(t, g));
     if (was_open || breaker_is_open(&g->memo.breaker)) {
         decider_spread(t, g);
         admission_review(t, g);

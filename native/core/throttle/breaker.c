@@ -1,10 +1,11 @@
 /* Counting and merging failures (see breaker.h). */
 #include "core/throttle/breaker.h"
 
-void breaker_begin_trial(struct throttle_breaker *b, int64_t now_ms, uint64_t version)
+/* A trial's beginning is no outcome, so its version outdates only the earlier copies of this count. */
+void breaker_begin_trial(struct throttle_breaker *b, int64_t now_ms)
 {
     b->rests_from_ms = now_ms;
-    b->version = version;
+    b->version++;
 }
 
 void breaker_count_failure(struct throttle_breaker *b, const struct throttle_limits *limits, int64_t now_ms, uint64_t version)
@@ -19,15 +20,22 @@ void breaker_count_failure(struct throttle_breaker *b, const struct throttle_lim
 
 void breaker_count_success(struct throttle_breaker *b, uint64_t version)
 {
-    if (b->failures)
-        *b = (struct throttle_breaker){.version = version};
+    *b = (struct throttle_breaker){.version = version, .success_version = version};
 }
 
 bool breaker_merge(struct throttle_breaker *own, const struct throttle_breaker *copy)
 {
-    if (copy->version <= own->version)
+    if (!copy->version || copy->version == own->version)
         return false;
     bool is_news = breaker_is_open(own) || breaker_is_open(copy);
-    *own = *copy;
+    struct throttle_breaker earlier = *copy;
+    if (copy->version > own->version) {
+        earlier = *own;
+        *own = *copy;
+    }
+    if (own->failures && own->failures < earlier.failures && own->success_version < earlier.version) {
+        own->failures = earlier.failures;
+        own->version++;
+    }
     return is_news;
 }

@@ -5,6 +5,9 @@
  *        '------------------------------ a trial succeeds ---------------------'
  *
  * Only the count is stored, because each caller compares it with its own limit.
+ *
+ * Nodes that can't reach each other count apart. When their counts meet, the later outcome wins. So a success leaves a
+ * version even if nothing has failed, and a count falls only if a success has come after it.
  */
 #ifndef PEERAGE_THROTTLE_BREAKER_H
 #define PEERAGE_THROTTLE_BREAKER_H
@@ -15,7 +18,8 @@ struct throttle_breaker {
     uint32_t failures;          /* in a row */
     uint32_t threshold;         /* the limit of the caller that failed last */
     int64_t rests_from_ms;      /* when it opened, or last let a caller in */
-    uint64_t version;
+    uint64_t version;           /* of the last outcome */
+    uint64_t success_version;   /* of the last success */
 };
 
 static inline bool breaker_is_open(const struct throttle_breaker *b) { return b->failures && b->failures >= b->threshold; }
@@ -25,10 +29,13 @@ static inline bool breaker_is_open_for(const struct throttle_breaker *b, const s
     return limits->failures && b->failures >= limits->failures;
 }
 
-void breaker_begin_trial(struct throttle_breaker *, int64_t now_ms, uint64_t version);
+/* Return whether the last outcome was a success. */
+static inline bool breaker_has_succeeded(const struct throttle_breaker *b) { return b->version && !b->failures; }
+
+void breaker_begin_trial(struct throttle_breaker *, int64_t now_ms);
 void breaker_count_failure(struct throttle_breaker *, const struct throttle_limits *, int64_t now_ms, uint64_t version);
 void breaker_count_success(struct throttle_breaker *, uint64_t version);
-/* Keep the newer count. Returns whether that concerns an open breaker. */
+/* Keep the later outcome. Returns whether the two differed, and one of them was open. */
 bool breaker_merge(struct throttle_breaker *, const struct throttle_breaker *copy);
 
 #endif

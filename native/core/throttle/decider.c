@@ -61,7 +61,7 @@ static void add_partner(struct throttles *t, const struct listed_member *member)
     map_init(&p->tickets);
     map_add(&t->decider.partners, &p->of_id, p->node_id & CALL_NODE_MASK);
     begin_term(t, p);
-    if (t->decider.roll_call == ROLL_CALL_RUNS && !(t->config.broken_rules & THROTTLE_RULE_ROLL_CALL))
+    if (t->decider.roll_call == ROLL_CALL_RUNS && throttles_keep(t, THROTTLE_RULE_ROLL_CALL))
         await_partner(t, p);
 }
 
@@ -76,7 +76,7 @@ static void keep_slots(struct throttles *t, const struct map *tickets)
 {
     LIST_FOREACH(&tickets->all, l) {
         struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
-        if (ticket->state < TICKET_GRANTED || t->config.broken_rules & THROTTLE_RULE_LINGER)
+        if (ticket->state < TICKET_GRANTED || !throttles_keep(t, THROTTLE_RULE_LINGER))
             continue;
         memo_linger(&ticket->gate->memo, t->now_ms);
         names_mark_changed(t, ticket->gate);
@@ -142,7 +142,7 @@ static void tell_memos(struct throttles *t, struct throttle_partner *p)
 {
     LIST_FOREACH(&t->gates.all, l) {
         const struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
-        if (t->now_ms < g->memo.keep_until_ms && (t->is_closing || memo_concerns_all(&g->memo))) {
+        if (memo_matters(&g->memo, t->now_ms) && (t->is_closing || memo_concerns_all(&g->memo))) {
             struct throttle_record memo = gate_memo_record(g);
             decider_tell(t, p, &memo);
         }

@@ -29,14 +29,14 @@ struct memo_turn memo_next_turn(const struct throttle_memo *m, const struct thro
     return turn;
 }
 
-void memo_count_entry(struct throttle_memo *m, const struct throttle_limits *limits, int64_t at_us, uint64_t version)
+void memo_count_entry(struct throttle_memo *m, const struct throttle_limits *limits, int64_t at_us)
 {
     if (limits->interval_us) {
         rate_count_entry(&m->rate, limits, at_us);
         keep_until(m, rate_full_ms(&m->rate) + 1);
     }
     if (breaker_is_open_for(&m->breaker, limits)) {
-        breaker_begin_trial(&m->breaker, at_us / 1000, version);
+        breaker_begin_trial(&m->breaker, at_us / 1000);
         keep_until(m, at_us / 1000 + limits->rest_ms + FAILURES_KEPT_MS);
     }
 }
@@ -80,4 +80,13 @@ bool memo_merge(struct throttle_memo *m, const struct throttle_memo *copy, int64
     }
     keep_until(m, copy->keep_until_ms);
     return is_news;
+}
+
+void memo_expire(struct throttle_memo *m)
+{
+    struct throttle_memo rest = {0};
+
+    if (breaker_has_succeeded(&m->breaker))
+        rest.breaker = m->breaker;
+    *m = rest;
 }

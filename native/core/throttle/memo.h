@@ -30,7 +30,7 @@ struct memo_turn {
 
 /* Return the first turn from `from_ms` on, for a caller with so many others `ahead` of it. */
 struct memo_turn memo_next_turn(const struct throttle_memo *, const struct throttle_limits *, uint32_t ahead, int64_t from_ms);
-void memo_count_entry(struct throttle_memo *, const struct throttle_limits *, int64_t at_us, uint64_t version);
+void memo_count_entry(struct throttle_memo *, const struct throttle_limits *, int64_t at_us);
 void memo_count_failure(struct throttle_memo *, const struct throttle_limits *, int64_t now_ms, uint64_t version);
 void memo_pause_until(struct throttle_memo *, int64_t until_ms, uint64_t version);
 void memo_resume(struct throttle_memo *, int64_t now_ms, uint64_t version);
@@ -38,6 +38,14 @@ void memo_resume(struct throttle_memo *, int64_t now_ms, uint64_t version);
 void memo_linger(struct throttle_memo *, int64_t now_ms);
 /* Merge a copy into a memo. Returns whether that brought news which all members must get. */
 bool memo_merge(struct throttle_memo *, const struct throttle_memo *copy, int64_t now_ms);
+/* Forget all but the last success, which stays to outdate the failures that a returning node may bring. */
+void memo_expire(struct throttle_memo *);
+
+/* Return whether a memo has anything to tell. */
+static inline bool memo_matters(const struct throttle_memo *m, int64_t now_ms)
+{
+    return now_ms < m->keep_until_ms || breaker_has_succeeded(&m->breaker);
+}
 
 static inline uint32_t memo_lingering_slots(const struct throttle_memo *m, int64_t now_ms)
 {
@@ -47,7 +55,7 @@ static inline uint32_t memo_lingering_slots(const struct throttle_memo *m, int64
 /* Return whether the memo has more than a rate, so that a new member needs a copy. */
 static inline bool memo_concerns_all(const struct throttle_memo *m)
 {
-    return m->pause.version || m->pause.resume_version || m->breaker.version || m->lingering.slots;
+    return m->pause.version || m->pause.resume_version || m->breaker.failures || m->lingering.slots;
 }
 
 #endif

@@ -1,7 +1,33 @@
-/* The table of names. A gate stays while it has a ticket or a memo, or is among the most recently used. */
+/* The table of names. A gate stays while it has a ticket or a memo, or is among the most recently used.
+ *
+ * A gate that has only a last success is *retired*: it counts as forgotten, and stays until newer ones displace it.
+ */
 #include "core/throttle/throttle_state.h"
 
 #include "core/base/memory.h"
+
+#define RETIRED_MAX 1024u
+
+static void end_retirement(struct throttles *t, struct throttle_gate *g)
+{
+    if (!list_empty(&g->of_retired))
+        t->retired_count--;
+    list_remove(&g->of_retired);
+}
+
+static void free_gate(struct throttles *t, struct throttle_gate *g)
+{
+    end_retirement(t, g);
+    map_remove(&t->gates, &g->of_name);
+    mem_free(g);
+}
+
+static void retire(struct throttles *t, struct throttle_gate *g)
+{
+    list_add_tail(&t->retired, &g->of_retired);
+    if (++t->retired_count > RETIRED_MAX)
+        free_gate(t, CONTAINER_OF(t->retired.next, struct throttle_gate, of_retired));
+}
 
 static struct throttle_gate *find_or_add(struct throttles *t, struct span name)
 {
@@ -12,7 +38,7 @@ static struct throttle_gate *find_or_add(struct throttles *t, struct span name)
         if (span_equal(gate_name(g), name))
             return g;
     }
-    if (t->gates.count >= THROTTLE_NAMES_MAX || !alarms_reserve(&t->gate_alarms, t->gates.count + 1))
+    if (t->gates.count - t->retired_count >= THROTTLE_NAMES_MAX || !alarms_reserve(&t->gate_alarms, t->gates.count + 1))
         return NULL;
     struct throttle_gate *g = mem_zalloc(sizeof *g + name.bytes);
     if (!g)
@@ -20,6 +46,7 @@ static struct throttle_gate *find_or_add(struct throttles *t, struct span name)
     list_init(&g->of_changed);
     list_init(&g->of_queued);
     list_init(&g->of_shown);
+    list_init(&g->of_retired);
     list_init(&g->lanes);
     g->name_bytes = (uint8_t)name.bytes;
     memcpy(g->name, name.at, name.bytes);
@@ -39,6 +66,7 @@ struct throttle_gate *names_open(struct throttles *t, struct span name)
 
 void names_mark_changed(struct throttles *t, struct throttle_gate *g)
 {
+    end_retirement(t, g);
     if (list_empty(&g->of_changed))
         list_add_tail(&t->changed, &g->of_changed);
 }
@@ -59,10 +87,14 @@ void names_show(struct throttles *t, struct throttle_gate *g)
 
 struct throttle_gate *names_merge(struct throttles *t, const struct throttle_record *record)
 {
-    if (record->memo.keep_until_ms <= t->now_ms || t->config.broken_rules & THROTTLE_RULE_MEMOS)
+    struct throttle_memo copy = record->memo;
+
+    if (!memo_matters(&copy, t->now_ms) || !throttles_keep(t, THROTTLE_RULE_MEMOS))
         return NULL;
+    if (copy.keep_until_ms <= t->now_ms)
+        memo_expire(&copy);
     struct throttle_gate *g = names_open(t, record->name);
-    if (g && memo_merge(&g->memo, &record->memo, t->now_ms)) {
+    if (g && memo_merge(&g->memo, &copy, t->now_ms)) {
         t->version = max_u64(t->version, g->memo.pause.version);
         decider_spread(t, g);
         admission_review(t, g);
@@ -113,7 +145,7 @@ static void settle_gate(struct throttles *t, struct throttle_gate *g)
 
     free_empty_lanes(g);
     if (is_idle)
-        g->memo = (struct throttle_memo){0};
+        memo_expire(&g->memo);
     else if (!g->tickets)       /* at a full second, so that a busy rate does not wake the node after each block */
         due_ms = (g->memo.keep_until_ms / 1000 + 1) * 1000;
     announce_changes(t, g);
@@ -121,10 +153,12 @@ static void settle_gate(struct throttles *t, struct throttle_gate *g)
         due_ms = earlier_of(due_ms, g->memo.pause.until_ms);
     alarms_set(&t->gate_alarms, &g->alarm, due_ms);
     list_remove(&g->of_changed);
-    if (is_idle && list_empty(&g->of_shown)) {
-        map_remove(&t->gates, &g->of_name);
-        mem_free(g);
-    }
+    if (!is_idle || !list_empty(&g->of_shown))
+        return;
+    if (breaker_has_succeeded(&g->memo.breaker))
+        retire(t, g);
+    else
+        free_gate(t, g);
 }
 
 void names_settle(struct throttles *t)

@@ -12,6 +12,7 @@ static void add_ticket_record(struct throttles *t, const struct throttle_ticket 
         .limits = ticket->limits,
         .since_ms = ticket->since_ms,
         .until_ms = ticket->until_ms,
+        .is_trial = ticket->is_trial && throttles_keep(t, THROTTLE_RULE_TRIALS),
     };
 
     feed_add(&t->reporter.feed, &record);
@@ -56,7 +57,7 @@ static void begin_session(struct throttles *t)
     r->session = ++t->serial;
     LIST_FOREACH(&t->gates.all, l) {
         struct throttle_record memo = gate_memo_record(MAP_ELEMENT(l, struct throttle_gate, of_name));
-        if (t->now_ms < memo.memo.keep_until_ms)
+        if (memo_matters(&memo.memo, t->now_ms))
             feed_add(&r->feed, &memo);
     }
     LIST_FOREACH(&t->tickets.all, l) {

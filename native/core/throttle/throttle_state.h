@@ -15,6 +15,7 @@
 struct throttle_gate {
     struct map_link of_name;
     struct list of_changed, of_queued, of_shown;    /* in those lists of struct throttles, or in none */
+    struct list of_retired;
     struct list lanes;
     struct alarm alarm;
     struct throttle_memo memo;
@@ -107,7 +108,8 @@ struct throttles {
     struct list changed;        /* gates to look at when the present event ends */
     struct list queued;         /* gates that have waiters */
     struct list shown;          /* gates that stay for their statistics, the least recently used first */
-    uint32_t shown_count, waiters;
+    struct list retired;        /* gates that stay only for their last success, the oldest first */
+    uint32_t shown_count, retired_count, waiters;
     struct alarms gate_alarms, ticket_alarms;
     struct throttle_stats stats;
 
@@ -133,6 +135,7 @@ struct throttles {
     } reporter;
 };
 
+static inline bool throttles_keep(const struct throttles *t, enum throttle_rule rule) { return !(t->config.broken_rules & rule); }
 static inline struct span gate_name(const struct throttle_gate *g) { return span_of(g->name, g->name_bytes); }
 
 static inline struct throttle_record gate_memo_record(const struct throttle_gate *g)

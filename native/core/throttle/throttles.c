@@ -4,6 +4,7 @@
 #include "core/base/memory.h"
 
 #define ALARMS_PER_TICK 2000u       /* other threads get the lock in between */
+#define ROUNDING_MS 2u              /* without it, two clocks could push each other ahead */
 
 struct throttles *throttles_new(const struct throttle_config *config, uint64_t now_ms)
 {
@@ -21,6 +22,7 @@ struct throttles *throttles_new(const struct throttle_config *config, uint64_t n
     list_init(&t->changed);
     list_init(&t->queued);
     list_init(&t->shown);
+    list_init(&t->retired);
     list_init(&t->decider.busy);
     list_init(&t->reporter.waiters);
     reporter_turn_to(t, NULL);
@@ -100,10 +102,23 @@ void throttles_tick(struct throttles *t, uint64_t now_ms, struct effects *fx)
     send_and_end_event(t);
 }
 
+static uint64_t present_version(const struct throttles *t) { return ((uint64_t)t->now_ms + t->wall_offset_ms) << VERSION_TIME_SHIFT; }
+
 uint64_t throttles_next_version(struct throttles *t)
 {
-    t->version = max_u64(t->version + 1, ((uint64_t)t->now_ms + t->wall_offset_ms) << VERSION_TIME_SHIFT);
+    t->version = max_u64(t->version + 1, present_version(t));
     return t->version;
+}
+
+/* Catch up with a clock that is ahead, so that versions show the order of events also after the two nodes are cut apart. */
+static void hear_version(struct throttles *t, uint64_t version)
+{
+    uint64_t heard_ms = version >> VERSION_TIME_SHIFT;
+    uint64_t own_ms = (uint64_t)t->now_ms + t->wall_offset_ms;
+
+    t->version = max_u64(t->version, version);
+    if (heard_ms > own_ms + ROUNDING_MS)
+        t->wall_offset_ms += heard_ms - own_ms - ROUNDING_MS;
 }
 
 void throttles_log(struct throttles *t, enum throttle_news news, const struct throttle_gate *g)
@@ -238,7 +253,7 @@ bool throttles_are_flushed(const struct throttles *t)
 struct blob *throttles_encode(struct throttles *t, struct throttle_page *page)
 {
     page->members_digest = t->members_digest;
-    page->version = t->version;
+    page->version = max_u64(t->version, present_version(t));
     page->sent_ms = (uint64_t)t->now_ms;
     return throttle_page_encode(page);
 }
@@ -256,14 +271,6 @@ void throttles_call(struct throttles *t, struct effect *call)
     t->stats.calls++;
 }
 
-static bool read_page(struct throttles *t, const struct blob *value, struct throttle_page *out)
-{
-    if (!throttle_page_decode(blob_span(value), out))
-        return false;
-    t->version = max_u64(t->version, out->version);
-    return true;
-}
-
 bool throttles_frame(struct throttles *t, uint64_t conn_id, const struct message *m, struct blob *value, uint64_t now_ms,
                      struct effects *fx)
 {
@@ -271,10 +278,11 @@ bool throttles_frame(struct throttles *t, uint64_t conn_id, const struct message
     struct blob *answered = NULL;
     bool is_ours = m->kind == MESSAGE_TICKETS || m->kind == MESSAGE_VERDICTS || m->kind == MESSAGE_MEMOS;
 
-    if (!is_ours || !read_page(t, value, &page))
+    if (!is_ours || !throttle_page_decode(blob_span(value), &page))
         return false;
     struct message answer = {.kind = MESSAGE_DONE, .request_id = m->request_id};
     throttles_begin_event(t, now_ms, fx);
+    hear_version(t, page.version);
     if (m->kind == MESSAGE_TICKETS)
         answer.kind = decider_answer(t, m->sender_id, &page, &answered) ? MESSAGE_VERDICTS : MESSAGE_NOT_ME;
     else if (m->kind == MESSAGE_VERDICTS)
@@ -293,9 +301,11 @@ void throttles_reply(struct throttles *t, uint64_t call_id, const struct message
     struct throttle_page page;
     uint8_t kind = m ? m->kind : 0;
     uint8_t expected = call_id & CALL_TO_DECIDER ? MESSAGE_VERDICTS : MESSAGE_TICKETS;
-    bool has_page = kind == expected && read_page(t, value, &page);
+    bool has_page = kind == expected && throttle_page_decode(blob_span(value), &page);
 
     throttles_begin_event(t, now_ms, fx);
+    if (has_page)
+        hear_version(t, page.version);
     if (call_id & CALL_TO_DECIDER)
         reporter_reply(t, call_id, kind, has_page ? &page : NULL);
     else if (call_id & CALL_TO_REPORTER)
@@ -307,7 +317,7 @@ struct throttle_stats throttles_stats(const struct throttles *t)
 {
     struct throttle_stats stats = t->stats;
 
-    stats.names = t->gates.count;
+    stats.names = t->gates.count - t->retired_count;
     stats.decides = t->is_used && t->role == ROLE_DECIDES;
     stats.shares = t->is_used && t->role == ROLE_SHARES;
     return stats;

@@ -104,7 +104,13 @@ enum throttle_news {
 };
 
 /* The simulator breaks these, to show that its checks notice. */
-enum throttle_rule { THROTTLE_RULE_ROLL_CALL = 1, THROTTLE_RULE_MEMOS = 2, THROTTLE_RULE_LINGER = 4 };
+enum throttle_rule {
+    THROTTLE_RULE_ROLL_CALL = 1,
+    THROTTLE_RULE_MEMOS = 2,
+    THROTTLE_RULE_LINGER = 4,
+    THROTTLE_RULE_SUCCESSES = 8,        /* a success outdates earlier failures that were counted apart */
+    THROTTLE_RULE_TRIALS = 16,          /* a trial stays one under the next decider */
+};
 
 struct throttle_config {
     const uint8_t *hash_key;    /* 16 bytes */

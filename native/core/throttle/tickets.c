@@ -16,7 +16,7 @@ struct throttle_ticket *ticket_new(struct throttles *t, struct throttle_partner 
     if (!ticket)
         return NULL;
     *ticket = (struct throttle_ticket){.partner = partner, .gate = names_open(t, record->name), .limits = record->limits,
-                                       .since_ms = record->since_ms, .until_ms = record->until_ms};
+                                       .since_ms = record->since_ms, .until_ms = record->until_ms, .is_trial = record->is_trial};
     list_init(&ticket->waiters);
     map_add(map_of(t, ticket), &ticket->of_id, record->ticket_id);
     if (ticket->gate)

@@ -55,6 +55,17 @@ static void put_memo(struct writer *w, const struct throttle_memo *m)
     put_time(w, m->lingering.until_ms);
 }
 
+static void put_annex(struct writer *w, const struct throttle_record *r, unsigned fields)
+{
+    if (fields & LIMITS && r->is_trial) {
+        put_u8(w, THROTTLE_REVISION);
+        put_u8(w, r->is_trial);
+    } else if (fields & MEMO && r->memo.breaker.failures) {
+        put_u8(w, THROTTLE_REVISION);
+        put_u64(w, r->memo.breaker.success_version);
+    }
+}
+
 void throttle_record_put(struct writer *w, const struct throttle_record *r)
 {
     unsigned fields = fields_of[r->kind];
@@ -80,6 +91,7 @@ void throttle_record_put(struct writer *w, const struct throttle_record *r)
         put_u8(w, (uint8_t)r->refusal);
     if (fields & MEMO)
         put_memo(w, &r->memo);
+    put_annex(w, r, fields);
     put_u16(&length, (uint16_t)(w->at - length.end));
 }
 
@@ -153,8 +165,19 @@ static void take_memo(struct reader *r, struct clock_pair clocks, struct throttl
     out->breaker.threshold = take_u32(r);
     out->breaker.rests_from_ms = take_ms(r, clocks);
     out->breaker.version = take_u64(r);
+    out->breaker.success_version = out->breaker.version;        /* without an annex, any count may follow a success */
     out->lingering.slots = take_u32(r);
     out->lingering.until_ms = take_ms(r, clocks);
+}
+
+static void take_annex(struct reader *r, unsigned fields, struct throttle_record *out)
+{
+    if (!reader_left(r) || take_u8(r) < THROTTLE_REVISION)
+        return;
+    if (fields & LIMITS)
+        out->is_trial = take_u8(r) != 0;
+    if (fields & MEMO)
+        out->memo.breaker.success_version = take_u64(r);
 }
 
 /* A later release may add kinds, and fields at the end of a record. Both are skipped. */
@@ -185,6 +208,7 @@ bool throttle_page_next(struct throttle_page *page, int64_t now_ms, struct throt
         out->refusal = take_between(&r, THROTTLE_NO_SLOT, THROTTLE_FULL);
     if (fields & MEMO)
         take_memo(&r, clocks, &out->memo);
+    take_annex(&r, fields, out);
     if (r.failed)
         return false;
     page->records = span_of(all.at, reader_left(&all));

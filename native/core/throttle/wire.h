@@ -1,13 +1,17 @@
 /* The value of a message about throttles: a head, and then records. docs/dev/PROTOCOL.md has the bytes ("Throttles").
  *
  * Times travel on the sender's clock, so a record stays right if it is sent again. Reading converts them.
+ *
+ * A record may end with an *annex*: the revision of the format, and the fields that it has added. Release 0.11.0, which
+ * has revision 1, skips that. An annex without news is left out.
  */
 #ifndef PEERAGE_THROTTLE_WIRE_H
 #define PEERAGE_THROTTLE_WIRE_H
 
 #include "core/throttle/memo.h"
 
-#define THROTTLE_RECORD_BYTES_MAX 384u
+#define THROTTLE_RECORD_BYTES_MAX 448u
+#define THROTTLE_REVISION 2u
 
 enum throttle_record_kind {
     /* From a reporter. */
@@ -40,6 +44,7 @@ struct throttle_record {
     enum throttle_outcome outcome;
     enum throttle_answer refusal;
     struct throttle_memo memo;
+    bool is_trial;
 };
 
 struct throttle_page {
