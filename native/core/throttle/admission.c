@@ -121,8 +121,6 @@ static void decide(struct throttles *t, struct throttle_ticket *ticket)
 void admission_request(struct throttles *t, struct throttle_ticket *ticket)
 {
     if (!ticket_enqueue(t, ticket)) {
-        if (ticket->state == TICKET_GRANTED)
-            reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash});
         ticket_refuse(t, ticket, THROTTLE_FULL, t->now_ms);
     } else if (t->role == ROLE_REPORTS) {
         if (ticket->until_ms <= t->now_ms)      /* the WANT shows that, so it needs no OVERDUE */
@@ -130,6 +128,21 @@ void admission_request(struct throttles *t, struct throttle_ticket *ticket)
         reporter_tell_ticket(t, ticket);
     } else {
         decide(t, ticket);
+    }
+}
+
+void admission_withdraw(struct throttles *t, const struct throttle_ticket *ticket)
+{
+    struct throttle_gate *g = ticket->gate;
+
+    if (t->role == ROLE_REPORTS) {
+        if (ticket->state >= TICKET_WAITING)
+            reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .is_withdrawn = true});
+    } else if (ticket->state == TICKET_GRANTED) {
+        struct throttle_limits limits = limits_of(t, ticket);
+        rate_return_turn(&g->memo.rate, &limits, (ticket->granted_ms - TIMER_SLACK_MS) * 1000, t->now_ms * 1000);
+        if (ticket->is_trial && breaker_cancel_trial(&g->memo.breaker, &limits, ticket->granted_ms, TIMER_SLACK_MS))
+            decider_spread(t, g);
     }
 }
 

@@ -8,6 +8,15 @@ void breaker_begin_trial(struct throttle_breaker *b, int64_t now_ms)
     b->version++;
 }
 
+bool breaker_cancel_trial(struct throttle_breaker *b, const struct throttle_limits *limits, int64_t granted_ms, int64_t slack_ms)
+{
+    if (!breaker_is_open_for(b, limits) || b->rests_from_ms > granted_ms || b->rests_from_ms < granted_ms - slack_ms)
+        return false;
+    b->rests_from_ms -= limits->rest_ms;
+    b->version++;
+    return true;
+}
+
 void breaker_count_failure(struct throttle_breaker *b, const struct throttle_limits *limits, int64_t now_ms, uint64_t version)
 {
     if (!breaker_is_open_for(b, limits))

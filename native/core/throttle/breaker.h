@@ -33,6 +33,8 @@ static inline bool breaker_is_open_for(const struct throttle_breaker *b, const s
 static inline bool breaker_has_succeeded(const struct throttle_breaker *b) { return b->version && !b->failures; }
 
 void breaker_begin_trial(struct throttle_breaker *, int64_t now_ms);
+/* Let the next caller try at once, if the last trial was granted within `slack_ms` before `granted_ms`. Returns whether it was. */
+bool breaker_cancel_trial(struct throttle_breaker *, const struct throttle_limits *, int64_t granted_ms, int64_t slack_ms);
 void breaker_count_failure(struct throttle_breaker *, const struct throttle_limits *, int64_t now_ms, uint64_t version);
 void breaker_count_success(struct throttle_breaker *, uint64_t version);
 /* Keep the later outcome. Returns whether the two differed, and one of them was open. */

@@ -1,9 +1,6 @@
 /* The calls of this node's application (see throttles.h). */
 #include "core/throttle/throttle_state.h"
 
-/* A caller that is late more often enters all the same, or a lagging event loop would never get a turn. */
-#define LATE_CLAIMS_MAX 2u
-
 /* Return whether this node has left the name to the workers that stay. */
 static bool is_closed(const struct throttles *t, struct throttle_gate *g)
 {
@@ -11,6 +8,14 @@ static bool is_closed(const struct throttles *t, struct throttle_gate *g)
         return false;
     g->was_used_at_close |= t->members != NULL;
     return g->was_used_at_close;
+}
+
+static void join_queue(struct throttles *t, struct throttle_ticket *ticket)
+{
+    if (is_closed(t, ticket->gate))
+        ticket_refuse(t, ticket, THROTTLE_CLOSED, t->now_ms);
+    else
+        admission_request(t, ticket);
 }
 
 struct throttle_ticket *throttles_enter(struct throttles *t, const struct throttle_request *request, uint64_t now_ms,
@@ -27,31 +32,35 @@ struct throttle_ticket *throttles_enter(struct throttles *t, const struct thrott
     struct throttle_ticket *ticket = ticket_new(t, NULL, &want);
     if (ticket && ticket->gate)
         names_show(t, ticket->gate);
-    if (ticket && is_closed(t, ticket->gate))
-        ticket_refuse(t, ticket, THROTTLE_CLOSED, t->now_ms);
-    else if (ticket)
-        admission_request(t, ticket);
+    if (ticket)
+        join_queue(t, ticket);
     throttles_end_event(t);
     return ticket;
 }
 
-static void requeue_if_outdated(struct throttles *t, struct throttle_ticket *ticket)
+/* Give a grant back if a pause has overtaken it, or its caller is late. */
+static void withdraw_if_outdated(struct throttles *t, struct throttle_ticket *ticket)
 {
     const struct throttle_pause *pause = &ticket->gate->memo.pause;
+    bool is_overtaken = pause->version != ticket->pause_version && t->now_ms < pause->until_ms;
+    bool is_late = ticket_is_late(t, ticket) && ticket->late_claims < THROTTLE_LATE_CLAIMS_MAX;
 
-    if (pause->version != ticket->pause_version && t->now_ms < pause->until_ms) {
-        admission_request(t, ticket);
-    } else if (ticket_is_late(t, ticket) && ticket->late_claims < LATE_CLAIMS_MAX) {
-        ticket->late_claims++;
-        admission_request(t, ticket);
-    }
+    if (!is_overtaken && !is_late)
+        return;
+    ticket->late_claims += !is_overtaken;
+    admission_withdraw(t, ticket);
+    ticket_move(t, ticket, TICKET_ABSENT);
 }
 
 struct throttle_verdict throttles_claim(struct throttles *t, struct throttle_ticket *ticket, uint64_t now_ms, struct effects *fx)
 {
-    if (ticket->state == TICKET_GRANTED) {
+    ticket->is_probed = false;
+    if (ticket->state == TICKET_GRANTED || ticket->state == TICKET_ABSENT) {
         throttles_begin_event(t, now_ms, fx);
-        requeue_if_outdated(t, ticket);
+        if (ticket->state == TICKET_GRANTED)
+            withdraw_if_outdated(t, ticket);
+        if (ticket->state == TICKET_ABSENT)
+            join_queue(t, ticket);
         if (ticket->state == TICKET_GRANTED)
             ticket_move(t, ticket, TICKET_RUNNING);
         throttles_end_event(t);
@@ -68,9 +77,11 @@ bool throttles_exit(struct throttles *t, struct throttle_ticket *ticket, enum th
     bool is_awaited = t->role == ROLE_REPORTS && outcome != THROTTLE_ABANDONED && affects_others;
 
     throttles_begin_event(t, now_ms, fx);
-    if (t->role != ROLE_REPORTS)
+    if (ticket->state != TICKET_RUNNING)
+        admission_withdraw(t, ticket);
+    else if (t->role != ROLE_REPORTS)
         admission_count_outcome(t, ticket, outcome);
-    else if (ticket->state != TICKET_OUTSIDE)
+    else
         reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .outcome = outcome});
     ticket_free(t, ticket);
     if (!is_awaited)
@@ -114,7 +125,7 @@ bool throttles_are_busy(const struct throttles *t)
 {
     LIST_FOREACH(&t->tickets.all, l) {
         const struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
-        if (ticket->state == TICKET_WAITING || (ticket->state != TICKET_OUTSIDE && ticket->limits.concurrency))
+        if (ticket_waits(ticket->state) || (ticket->state != TICKET_OUTSIDE && ticket->limits.concurrency))
             return true;
     }
     return false;

@@ -38,12 +38,12 @@ static void stop_awaiting(struct throttles *t, struct throttle_partner *p)
     p->awaited_until_ms = 0;
 }
 
-/* Make the partner begin a new session. Its tickets stay until then. */
-static void begin_term(struct throttles *t, struct throttle_partner *p)
+void decider_begin_term(struct throttles *t, struct throttle_partner *p)
 {
     p->term = ++t->serial;
     p->session = 0;
     p->state = PARTNER_UNHEARD;
+    p->recall = (struct partner_recall){0};
     feed_reset(&p->feed, t->config.timeout_ms);
     mark_busy(t, p);
 }
@@ -60,7 +60,7 @@ static void add_partner(struct throttles *t, const struct listed_member *member)
     list_init(&p->of_busy);
     map_init(&p->tickets);
     map_add(&t->decider.partners, &p->of_id, p->node_id & CALL_NODE_MASK);
-    begin_term(t, p);
+    decider_begin_term(t, p);
     if (t->decider.roll_call == ROLL_CALL_RUNS && throttles_keep(t, THROTTLE_RULE_ROLL_CALL))
         await_partner(t, p);
 }
@@ -269,7 +269,7 @@ void decider_send(struct throttles *t)
     LIST_FOREACH_SAFE(&t->decider.busy, l) {
         struct throttle_partner *p = CONTAINER_OF(l, struct throttle_partner, of_busy);
         if (p->feed.is_broken)
-            begin_term(t, p);
+            decider_begin_term(t, p);
         if (feed_begin_call(&p->feed, p->state == PARTNER_UNHEARD || p->awaited_until_ms, t->now_ms))
             throttles_call(t, &(struct effect){.call_id = CALL_TO_REPORTER, .addr = p->addr, .node_id = p->node_id,
                                                .message.kind = MESSAGE_VERDICTS, .value = page_for(t, p)});
@@ -287,6 +287,7 @@ static void adopt_session(struct throttles *t, struct throttle_partner *p, uint6
     free_tickets(t, p);
     feed_reset(&p->feed, t->config.timeout_ms);
     p->session = session;
+    p->recall = (struct partner_recall){0};
     p->is_complete = false;
     p->newest_ticket_id = 0;
     p->newest_since_ms = INT64_MIN;
@@ -318,6 +319,15 @@ static void add_ticket(struct throttles *t, struct throttle_partner *p, const st
     }
 }
 
+static void end_ticket(struct throttles *t, struct throttle_ticket *ticket, const struct throttle_record *exit)
+{
+    if (exit->is_withdrawn)
+        admission_withdraw(t, ticket);
+    else
+        admission_count_outcome(t, ticket, exit->outcome);
+    ticket_free(t, ticket);
+}
+
 static void take_report(struct throttles *t, struct throttle_partner *p, const struct throttle_record *record)
 {
     struct throttle_ticket *ticket = ticket_find(&p->tickets, record->ticket_id);
@@ -325,8 +335,10 @@ static void take_report(struct throttles *t, struct throttle_partner *p, const s
     switch (record->kind) {
     case THROTTLE_WANT:
     case THROTTLE_HOLD:
-        if (ticket)
+        if (ticket) {
+            admission_withdraw(t, ticket);
             ticket_free(t, ticket);
+        }
         add_ticket(t, p, record);
         break;
     case THROTTLE_OVERDUE:
@@ -334,10 +346,11 @@ static void take_report(struct throttles *t, struct throttle_partner *p, const s
             admission_expire(t, ticket);
         break;
     case THROTTLE_EXIT:
-        if (ticket) {
-            admission_count_outcome(t, ticket, record->outcome);
-            ticket_free(t, ticket);
-        }
+        if (ticket)
+            end_ticket(t, ticket, record);
+        break;
+    case THROTTLE_SESSION:
+        p->revision = record->revision;
         break;
     case THROTTLE_PAUSE:
     case THROTTLE_RESUME:
@@ -381,6 +394,7 @@ static void take_reports(struct throttles *t, struct throttle_partner *p, struct
     if (page->session > p->session)
         adopt_session(t, p, page->session);
     feed_accept(&p->feed, page, t->now_ms);
+    recalls_hear(t, p);
     while (throttle_page_next(page, t->now_ms, &record))
         take_report(t, p, &record);
     if (p->is_complete && !p->feed.is_broken)
@@ -399,6 +413,7 @@ bool decider_answer(struct throttles *t, uint64_t node_id, struct throttle_page 
     decider_advance(t);
     names_settle(t);
     *answer = page_for(t, p);
+    p->recall.answered_bytes = p->feed.sent;
     return true;
 }
 

@@ -24,6 +24,7 @@ struct throttle_feed {
 void feed_reset(struct throttle_feed *, int64_t timeout_ms);
 void feed_add(struct throttle_feed *, const struct throttle_record *);
 static inline size_t feed_pending_bytes(const struct throttle_feed *f) { return f->end - f->begin; }
+static inline uint64_t feed_end(const struct throttle_feed *f) { return f->acknowledged + feed_pending_bytes(f); }
 /* Return all unacknowledged records, as a page that borrows them. */
 struct throttle_page feed_pending_page(const struct throttle_feed *, int64_t now_ms);
 

@@ -32,6 +32,16 @@ void rate_count_entry(struct throttle_rate *rate, const struct throttle_limits *
     *rate = (struct throttle_rate){at_us, debt_us, limits->interval_us};
 }
 
+void rate_return_turn(struct throttle_rate *rate, const struct throttle_limits *limits, int64_t granted_us, int64_t now_us)
+{
+    int64_t unpaid_us = limits->interval_us - (now_us - granted_us);
+
+    if (!limits->interval_us || unpaid_us <= 0)
+        return;
+    int64_t debt_us = debt_at(rate, limits->interval_us, now_us) - unpaid_us;
+    *rate = (struct throttle_rate){now_us, later_of(debt_us, 0), limits->interval_us};
+}
+
 void rate_merge(struct throttle_rate *own, const struct throttle_rate *copy)
 {
     if (!copy->interval_us)

@@ -1,8 +1,6 @@
 /* A reporter's end of the protocol: its session with the decider, and the fallback to shares (see throttles.h). */
 #include "core/throttle/throttle_state.h"
 
-static uint64_t end_of(const struct throttle_feed *f) { return f->acknowledged + feed_pending_bytes(f); }
-
 static void add_ticket_record(struct throttles *t, const struct throttle_ticket *ticket)
 {
     struct throttle_record record = {
@@ -41,6 +39,7 @@ static void renew_feed(struct throttles *t)
     struct throttle_feed fresh = {0};
 
     feed_reset(&fresh, t->config.timeout_ms);
+    feed_add(&fresh, &(struct throttle_record){.kind = THROTTLE_SESSION});
     for (struct throttle_record order; next_order(t, &untold, &order);)
         feed_add(&fresh, &order);
     end_session(t);
@@ -62,14 +61,14 @@ static void begin_session(struct throttles *t)
     }
     LIST_FOREACH(&t->tickets.all, l) {
         const struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
-        if (ticket->state != TICKET_OUTSIDE)
+        if (ticket->state >= TICKET_WAITING)
             add_ticket_record(t, ticket);
     }
     if (t->is_closing)
         feed_add(&r->feed, &(struct throttle_record){.kind = THROTTLE_LEAVING});
     feed_add(&r->feed, &(struct throttle_record){.kind = THROTTLE_COMPLETE});
     LIST_FOREACH(&r->waiters, l)
-        CONTAINER_OF(l, struct waiter, link)->request_id = end_of(&r->feed);
+        CONTAINER_OF(l, struct waiter, link)->request_id = feed_end(&r->feed);
 }
 
 /* Even an idle node reports to a new decider. That may have decided before, and still have tickets of this node. */
@@ -123,7 +122,7 @@ void reporter_tell_ticket(struct throttles *t, const struct throttle_ticket *tic
 
 void reporter_await(struct throttles *t, struct waiter *w)
 {
-    w->request_id = end_of(&t->reporter.feed);
+    w->request_id = feed_end(&t->reporter.feed);
     list_add_tail(&t->reporter.waiters, &w->link);
 }
 

@@ -41,12 +41,15 @@ struct throttle_lane {
     uint32_t count;
 };
 
-/*   OUTSIDE --> WAITING <--> GRANTED --> RUNNING       A refusal or an exit leads back to OUTSIDE. */
-enum ticket_state { TICKET_OUTSIDE, TICKET_WAITING, TICKET_GRANTED, TICKET_RUNNING };
+/*   OUTSIDE --> WAITING <--> GRANTED --> RUNNING       A refusal or an exit leads back to OUTSIDE.
+ *                  ^            |
+ *                  '-> ABSENT <-'                      Its caller is stuck, and queues again once it runs.
+ */
+enum ticket_state { TICKET_OUTSIDE, TICKET_ABSENT, TICKET_WAITING, TICKET_GRANTED, TICKET_RUNNING };
 
 struct throttle_ticket {
     struct map_link of_id;      /* in the tickets of its partner, or of this node; the hash is its id */
-    struct list of_lane;
+    struct list of_lane;        /* or, once this node's ticket is GRANTED, of the unclaimed ones */
     struct list waiters;        /* struct waiter */
     struct throttle_partner *partner;       /* NULL: its caller is in this process */
     struct throttle_gate *gate;             /* NULL: there was no room for its name */
@@ -57,7 +60,9 @@ struct throttle_ticket {
     struct alarm alarm;         /* only the caller's own node watches the end of a wait */
     int64_t since_ms, until_ms, granted_ms;
     uint64_t pause_version;     /* the memo's at the grant */
+    uint64_t grant_end;         /* where its GRANT ends in the partner's feed */
     unsigned late_claims;
+    bool is_probed;             /* its caller has not run since the last probe (claims.c) */
     bool is_trial;              /* the breaker was open at the grant, so its success closes it */
 };
 
@@ -79,6 +84,15 @@ struct throttle_partner {
     int64_t awaited_until_ms;   /* nothing is granted before it has reported, or this time; 0: it is not awaited */
     uint64_t newest_ticket_id;
     int64_t newest_since_ms;
+    struct partner_recall {     /* positions in the feed, and the watch over them (recalls.c) */
+        uint64_t granted_bytes;         /* the end of the last grant */
+        uint64_t answered_bytes;        /* the end of the last page that has left in an answer */
+        uint64_t watched_bytes;         /* the end of the grant whose acknowledgement is overdue */
+        int64_t due_ms;
+        unsigned checks;
+        bool has_absent_waiters;
+    } recall;
+    uint8_t revision;           /* of its records; 0: it has not said so */
     bool is_complete;           /* its session has had that record */
     bool is_in_force;           /* its session has got that record */
     bool is_leaving;            /* it waits for its DISMISS */
@@ -113,6 +127,12 @@ struct throttles {
     struct alarms gate_alarms, ticket_alarms;
     struct throttle_stats stats;
 
+    struct throttle_claims {
+        struct list unclaimed;  /* this node's GRANTED tickets */
+        int64_t due_ms;
+        bool is_probing;
+    } claims;
+
     struct throttle_decider {
         enum roll_call roll_call;
         int64_t roll_call_until_ms;
@@ -136,6 +156,7 @@ struct throttles {
 };
 
 static inline bool throttles_keep(const struct throttles *t, enum throttle_rule rule) { return !(t->config.broken_rules & rule); }
+static inline bool ticket_waits(enum ticket_state state) { return state == TICKET_WAITING || state == TICKET_ABSENT; }
 static inline struct span gate_name(const struct throttle_gate *g) { return span_of(g->name, g->name_bytes); }
 
 static inline struct throttle_record gate_memo_record(const struct throttle_gate *g)
@@ -175,9 +196,10 @@ void ticket_free(struct throttles *, struct throttle_ticket *);
 bool ticket_enqueue(struct throttles *, struct throttle_ticket *);
 /* Put it into any other state, and wake its caller. */
 void ticket_move(struct throttles *, struct throttle_ticket *, enum ticket_state);
+void ticket_wake(struct throttles *, struct throttle_ticket *);
 void ticket_grant(struct throttles *, struct throttle_ticket *, int64_t granted_ms);
 void ticket_refuse(struct throttles *, struct throttle_ticket *, enum throttle_answer, int64_t retry_ms);
-/* Return whether a grant is so old that its block would disturb the rate. */
+/* Return whether a grant is so old that the decider may have taken it back, or its block would disturb the rate. */
 bool ticket_is_late(const struct throttles *, const struct throttle_ticket *);
 
 /* admission.c */
@@ -185,6 +207,8 @@ bool ticket_is_late(const struct throttles *, const struct throttle_ticket *);
 void admission_request(struct throttles *, struct throttle_ticket *);
 /* Ask for the verdict on a waiter whose time is over, or give it. */
 void admission_expire(struct throttles *, struct throttle_ticket *);
+/* Give up a ticket whose block has not begun: tell the decider, or return what its grant has taken. */
+void admission_withdraw(struct throttles *, const struct throttle_ticket *);
 void admission_count_outcome(struct throttles *, const struct throttle_ticket *, enum throttle_outcome);
 /* Apply a PAUSE or RESUME record. Returns its gate, or NULL if there is no room. */
 struct throttle_gate *admission_pause(struct throttles *, const struct throttle_record *);
@@ -196,7 +220,21 @@ int64_t admission_serve(struct throttles *, struct throttle_gate *);
 void admission_review(struct throttles *, struct throttle_gate *);
 void admission_review_all(struct throttles *);
 
+/* claims.c */
+/* Watch a new grant to a caller of this node. */
+void claims_expect(struct throttles *, const struct throttle_ticket *);
+void claims_tick(struct throttles *);
+
+/* recalls.c */
+void recalls_check(struct throttles *);
+/* Note that a page has come from the partner. */
+void recalls_hear(struct throttles *, struct throttle_partner *);
+/* Take back the grants that lie behind so many bytes of the partner's feed. */
+void recalls_take_back(struct throttles *, struct throttle_partner *, uint64_t delivered);
+
 /* decider.c */
+/* Make the partner begin a new session. Its tickets stay until then. */
+void decider_begin_term(struct throttles *, struct throttle_partner *);
 void decider_update_partners(struct throttles *);
 void decider_resign(struct throttles *);
 bool decider_may_grant(const struct throttles *);

@@ -16,6 +16,7 @@ struct throttles *throttles_new(const struct throttle_config *config, uint64_t n
     t->hash_key = siphash_key_of(config->hash_key);
     t->wall_offset_ms = config->wall_ms - now_ms;
     t->workers = 1;
+    t->claims.due_ms = ALARM_NEVER;
     map_init(&t->gates);
     map_init(&t->tickets);
     map_init(&t->decider.partners);
@@ -23,6 +24,7 @@ struct throttles *throttles_new(const struct throttle_config *config, uint64_t n
     list_init(&t->queued);
     list_init(&t->shown);
     list_init(&t->retired);
+    list_init(&t->claims.unclaimed);
     list_init(&t->decider.busy);
     list_init(&t->reporter.waiters);
     reporter_turn_to(t, NULL);
@@ -61,8 +63,10 @@ void throttles_begin_event(struct throttles *t, uint64_t now_ms, struct effects 
 
 void throttles_end_event(struct throttles *t)
 {
-    if (t->role == ROLE_DECIDES)
+    if (t->role == ROLE_DECIDES) {
+        recalls_check(t);
         decider_advance(t);
+    }
     names_settle(t);
     decider_send(t);
     if (feed_pending_bytes(&t->reporter.feed) || t->reporter.feed.is_broken)
@@ -87,6 +91,7 @@ uint64_t throttles_due_ms(const struct throttles *t)
 {
     int64_t due_ms = earlier_of(alarms_due_ms(&t->gate_alarms), alarms_due_ms(&t->ticket_alarms));
 
+    due_ms = earlier_of(due_ms, t->claims.due_ms);
     return due_ms == ALARM_NEVER ? NEVER_MS : (uint64_t)due_ms;
 }
 
@@ -99,6 +104,7 @@ void throttles_tick(struct throttles *t, uint64_t now_ms, struct effects *fx)
         names_mark_changed(t, CONTAINER_OF(due, struct throttle_gate, alarm));
     for (unsigned n = 0; n < ALARMS_PER_TICK && (due = alarms_take(&t->ticket_alarms, t->now_ms)); n++)
         admission_expire(t, CONTAINER_OF(due, struct throttle_ticket, alarm));
+    claims_tick(t);
     send_and_end_event(t);
 }
 
@@ -205,9 +211,9 @@ static void refuse_own_waiters(struct throttles *t)
         struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
         if (ticket->gate)
             ticket->gate->was_used_at_close = true;
-        if (ticket->state != TICKET_WAITING)
+        if (!ticket_waits(ticket->state))
             continue;
-        reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash});
+        admission_withdraw(t, ticket);
         ticket_refuse(t, ticket, THROTTLE_CLOSED, t->now_ms);
     }
 }

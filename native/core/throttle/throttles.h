@@ -25,6 +25,7 @@
  *   2. A new decider grants nothing before its *roll call* has ended: each member has begun a session with it, and has
  *      shown the same member list. The former decider is such a member, so it has stopped granting by then.
  *   3. A decider frees a slot only at its EXIT, at a new session that lacks it, or when its node is no member any more.
+ *      It also takes back a grant that its node has not received in time to use it (recalls.c).
  *   4. A closing node stays until a decider that has ended its roll call dismisses it. Its slots then *linger* in the memo.
  *
  * The roll call leaves out a member that is silent for the timeout, or disagrees for THROTTLE_DISPUTE_MS. That, and
@@ -55,6 +56,8 @@
 #define THROTTLE_DISPUTE_MS 3000        /* gossip repairs lost news within this time */
 #define THROTTLE_LINGER_MS 2000         /* blocks keep their slots for so long after their node has closed */
 #define THROTTLE_LATE_MS 100            /* a grant under a rate is good for at least so long */
+#define THROTTLE_CLAIM_MS 1000          /* any grant goes back if its caller has not claimed it by then */
+#define THROTTLE_LATE_CLAIMS_MAX 2u     /* the next grant stays, or a lagging event loop would never get a turn */
 
 /* The top four bits of the ids of this folder's calls. */
 #define CALL_THROTTLE (UINT64_C(11) << 60)
@@ -110,6 +113,7 @@ enum throttle_rule {
     THROTTLE_RULE_LINGER = 4,
     THROTTLE_RULE_SUCCESSES = 8,        /* a success outdates earlier failures that were counted apart */
     THROTTLE_RULE_TRIALS = 16,          /* a trial stays one under the next decider */
+    THROTTLE_RULE_CLAIMS = 32,          /* an unclaimed grant goes back */
 };
 
 struct throttle_config {
@@ -134,7 +138,7 @@ bool throttle_limits_are_valid(const struct throttle_limits *);
 struct throttle_ticket *throttles_enter(struct throttles *, const struct throttle_request *, uint64_t now_ms,
                                         struct effects *);
 /* Return the ticket's verdict. After THROTTLE_ENTERED the block must begin at once. A grant that a pause has overtaken,
- * or that is too old for the rate, goes back into the queue. */
+ * or that is too old, goes back into the queue. */
 struct throttle_verdict throttles_claim(struct throttles *, struct throttle_ticket *, uint64_t now_ms, struct effects *);
 /* Give back the slot or the place in the queue, and free the ticket. Returns whether other callers may depend on that
  * news, so that the caller should await its arrival. Otherwise it is sent at once. */
@@ -142,7 +146,7 @@ bool throttles_exit(struct throttles *, struct throttle_ticket *, enum throttle_
 /* Pause a name, or resume it if `pause_ms` is negative. Returns false if there is no room for the name. */
 bool throttles_pause(struct throttles *, struct span name, int64_t pause_ms, uint64_t now_ms, struct effects *);
 /* Complete the waiter once the ticket has a verdict, or without a ticket, once the decider has all earlier records
- * and has ended its roll call. The waiter may leave by unlinking itself. */
+ * and has ended its roll call. The waiter may leave by unlinking itself. It may also be woken without a verdict. */
 void throttles_await(struct throttles *, struct throttle_ticket *, struct waiter *, uint64_t now_ms, struct effects *);
 
 /* The node. */

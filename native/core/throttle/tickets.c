@@ -16,7 +16,9 @@ struct throttle_ticket *ticket_new(struct throttles *t, struct throttle_partner 
     if (!ticket)
         return NULL;
     *ticket = (struct throttle_ticket){.partner = partner, .gate = names_open(t, record->name), .limits = record->limits,
-                                       .since_ms = record->since_ms, .until_ms = record->until_ms, .is_trial = record->is_trial};
+                                       .since_ms = record->since_ms, .until_ms = record->until_ms, .is_trial = record->is_trial,
+                                       .granted_ms = t->now_ms - THROTTLE_HORIZON_MS};
+    list_init(&ticket->of_lane);
     list_init(&ticket->waiters);
     map_add(map_of(t, ticket), &ticket->of_id, record->ticket_id);
     if (ticket->gate)
@@ -44,7 +46,7 @@ static bool has_slot(enum ticket_state state) { return state == TICKET_GRANTED |
 
 static void count_move(struct throttle_counts *counts, enum ticket_state from, enum ticket_state to)
 {
-    counts->waiting = counts->waiting - (from == TICKET_WAITING) + (to == TICKET_WAITING);
+    counts->waiting = counts->waiting - ticket_waits(from) + ticket_waits(to);
     counts->running = counts->running - has_slot(from) + has_slot(to);
     counts->entered += to == TICKET_RUNNING;
 }
@@ -119,13 +121,20 @@ void ticket_move(struct throttles *t, struct throttle_ticket *ticket, enum ticke
     if (lane) {
         if (lane->last_added == &ticket->of_lane)
             lane->last_added = ticket->of_lane.prev;
-        list_remove(&ticket->of_lane);
         lane->count--;
         t->waiters--;
         ticket->lane = NULL;
     }
+    list_remove(&ticket->of_lane);
+    if (state == TICKET_GRANTED && !ticket->partner)
+        list_add_tail(&t->claims.unclaimed, &ticket->of_lane);
     if (ticket->gate)
         set_state(t, ticket, state);
+    ticket_wake(t, ticket);
+}
+
+void ticket_wake(struct throttles *t, struct throttle_ticket *ticket)
+{
     LIST_FOREACH_SAFE(&ticket->waiters, l)
         effects_complete(t->effects, CONTAINER_OF(l, struct waiter, link), OUTCOME_VALUE, NULL);
 }
@@ -136,14 +145,18 @@ void ticket_grant(struct throttles *t, struct throttle_ticket *ticket, int64_t g
     ticket->is_trial = breaker_is_open(&ticket->gate->memo.breaker);
     ticket->pause_version = ticket->gate->memo.pause.version;
     ticket_move(t, ticket, TICKET_GRANTED);
-    if (!ticket->partner)
+    if (!ticket->partner) {
+        claims_expect(t, ticket);
         return;
+    }
     if (ticket->limits.interval_us) {
         struct throttle_record memo = gate_memo_record(ticket->gate);
         decider_tell(t, ticket->partner, &memo);
     }
     struct throttle_record grant = {.kind = THROTTLE_GRANT, .ticket_id = ticket->of_id.hash, .since_ms = granted_ms};
     decider_tell(t, ticket->partner, &grant);
+    ticket->grant_end = feed_end(&ticket->partner->feed);
+    ticket->partner->recall.granted_bytes = ticket->grant_end;
 }
 
 /* A partner's ticket is freed. One of this node keeps the verdict for its caller. */
@@ -163,11 +176,13 @@ void ticket_refuse(struct throttles *t, struct throttle_ticket *ticket, enum thr
         ticket->gate->counts.refused++;
 }
 
-/* A grant lasts for as long as the rate needs to replace a burst, so that a short delay wastes no scarce turn. */
+/* Under a rate, a grant lasts only until the rate has replaced a burst. */
 bool ticket_is_late(const struct throttles *t, const struct throttle_ticket *ticket)
 {
     const struct throttle_limits *limits = &ticket->limits;
     int64_t age_ms = t->now_ms - ticket->granted_ms;
 
+    if (age_ms >= THROTTLE_CLAIM_MS && throttles_keep(t, THROTTLE_RULE_CLAIMS))
+        return true;
     return limits->interval_us && age_ms > THROTTLE_LATE_MS && age_ms * 1000 / limits->burst > limits->interval_us;
 }

@@ -16,7 +16,7 @@ static const uint8_t fields_of[] = {
     [THROTTLE_GRANT] = TICKET | SINCE,
     [THROTTLE_REFUSE] = TICKET | UNTIL | REFUSAL,
     [THROTTLE_MEMO] = NAME | MEMO,
-    [THROTTLE_IN_FORCE] = 0,
+    [THROTTLE_SESSION] = 0,
 };
 
 bool throttle_limits_are_valid(const struct throttle_limits *limits)
@@ -63,6 +63,11 @@ static void put_annex(struct writer *w, const struct throttle_record *r, unsigne
     } else if (fields & MEMO && r->memo.breaker.failures) {
         put_u8(w, THROTTLE_REVISION);
         put_u64(w, r->memo.breaker.success_version);
+    } else if (fields & OUTCOME && r->is_withdrawn) {
+        put_u8(w, THROTTLE_REVISION);
+        put_u8(w, r->is_withdrawn);
+    } else if (r->kind == THROTTLE_SESSION) {
+        put_u8(w, THROTTLE_REVISION);
     }
 }
 
@@ -172,8 +177,11 @@ static void take_memo(struct reader *r, struct clock_pair clocks, struct throttl
 
 static void take_annex(struct reader *r, unsigned fields, struct throttle_record *out)
 {
-    if (!reader_left(r) || take_u8(r) < THROTTLE_REVISION)
+    out->revision = reader_left(r) ? take_u8(r) : 0;
+    if (out->revision < THROTTLE_REVISION)
         return;
+    if (fields & OUTCOME)
+        out->is_withdrawn = take_u8(r) != 0;
     if (fields & LIMITS)
         out->is_trial = take_u8(r) != 0;
     if (fields & MEMO)

@@ -31,6 +31,8 @@ enum throttle_record_kind {
     THROTTLE_MEMO,
     /* From the decider. */
     THROTTLE_IN_FORCE,          /* the roll call has ended, so what is acknowledged binds all members */
+    /* Since revision 2. */
+    THROTTLE_SESSION,           /* from both: the first record of a session, for its annex */
 };
 
 /* A kind uses only some of these fields. */
@@ -45,6 +47,8 @@ struct throttle_record {
     enum throttle_answer refusal;
     struct throttle_memo memo;
     bool is_trial;
+    bool is_withdrawn;          /* the ticket has left before its block began */
+    uint8_t revision;           /* of the annex that was read; 0: there was none */
 };
 
 struct throttle_page {

@@ -102,6 +102,107 @@ static void only_a_trial_closes_a_breaker_also_under_the_next_decider(void **sta
     run_blocks(1, breaker, THROTTLE_SUCCEEDED, 2);
 }
 
+/* Stuck callers. */
+
+static const struct throttle_request two_slots = {.limits.concurrency = 2, .wait_ms = -1};
+
+/* Queue many waiters of a node behind two blocks, and a waiter of node 2 behind them. Returns that one. */
+static struct stage_caller *crowd_queue(unsigned node, struct stage_caller *holders[2], struct stage_caller *crowd[40])
+{
+    for (unsigned i = 0; i < 2; i++)
+        holders[i] = stage_await(2, two_slots);
+    for (unsigned i = 0; i < 40; i++)
+        crowd[i] = stage_enter(node, two_slots);
+    stage_pass(10);
+    return stage_enter(2, two_slots);
+}
+
+static void a_stuck_loop_delays_others_once_and_keeps_its_places(void **state)
+{
+    struct stage_caller *holders[2], *crowd[40];
+
+    (void)state;
+    for (unsigned node = 0; node < 2; node++) {
+        stage_open(3, 0);
+        struct stage_caller *other = crowd_queue(node, holders, crowd);
+        for (unsigned i = 0; i < 39; i++)
+            crowd[i]->is_stuck = true;
+        stage_exit(holders[0], THROTTLE_SUCCEEDED);
+        stage_pass(700);
+        stage_exit(holders[1], THROTTLE_SUCCEEDED);
+        stage_pass(THROTTLE_CLAIM_MS - 700);
+        assert_int_equal(crowd[39]->verdict.answer, THROTTLE_ENTERED);
+        assert_int_equal(other->verdict.answer, THROTTLE_ENTERED);
+        struct stage_caller *later = stage_enter(2, two_slots);
+        crowd[5]->is_stuck = false;
+        stage_pass(1);
+        stage_exit(other, THROTTLE_SUCCEEDED);
+        assert_int_equal(crowd[5]->verdict.answer, THROTTLE_ENTERED);
+        assert_int_equal(later->verdict.answer, THROTTLE_PENDING);
+        stage_close(NULL);
+    }
+}
+
+static void a_stalled_process_delays_others_once_and_uses_no_old_grant(void **state)
+{
+    struct stage_caller *holders[2], *crowd[40];
+
+    (void)state;
+    stage_open(3, 0);
+    struct stage_caller *other = crowd_queue(1, holders, crowd);
+    stage[1].is_stalled = true;
+    stage_exit(holders[0], THROTTLE_SUCCEEDED);
+    stage_pass(2000);
+    assert_int_equal(other->verdict.answer, THROTTLE_ENTERED);
+    stage_exit(other, THROTTLE_SUCCEEDED);
+    heal(1);
+    assert_int_equal(throttles_stats(stage[1].core).counts.running, 1);
+    assert_int_equal(crowd[0]->verdict.answer, THROTTLE_ENTERED);
+}
+
+static void a_block_keeps_its_slot_while_its_process_stalls(void **state)
+{
+    const struct throttle_request one_slot = {.limits.concurrency = 1, .wait_ms = 5000};
+
+    (void)state;
+    stage_open(3, 0);
+    assert_int_equal(stage_await(1, one_slot)->verdict.answer, THROTTLE_ENTERED);
+    stage[1].is_stalled = true;
+    assert_int_equal(stage_run(2, one_slot, THROTTLE_SUCCEEDED), THROTTLE_NO_SLOT);
+}
+
+static void a_loop_that_always_lags_gets_its_turn(void **state)
+{
+    (void)state;
+    stage_open(2, 0);
+    stage[0].is_stalled = true;
+    struct stage_caller *lagging = stage_enter(1, two_slots);
+    for (unsigned i = 0; i <= THROTTLE_LATE_CLAIMS_MAX; i++) {
+        assert_int_equal(lagging->verdict.answer, THROTTLE_PENDING);
+        lagging->is_stuck = true;
+        heal(0);
+        stage_pass(500);
+        stage[0].is_stalled = true;
+        lagging->is_stuck = false;
+        stage_pass(1);
+    }
+    assert_int_equal(lagging->verdict.answer, THROTTLE_ENTERED);
+}
+
+static void an_unclaimed_grant_gives_back_its_turn_and_its_trial(void **state)
+{
+    const struct throttle_request scarce = {.limits = {.interval_us = 30000000, .failures = 1, .rest_ms = 20000}, .wait_ms = -1};
+
+    (void)state;
+    stage_open(3, 0);
+    run_blocks(0, scarce, THROTTLE_FAILED, 1);
+    stage_enter(1, scarce)->is_stuck = true;
+    stage_pass(10);
+    struct stage_caller *other = stage_enter(2, scarce);
+    stage_pass(30000 + THROTTLE_CLAIM_MS);
+    assert_int_equal(other->verdict.answer, THROTTLE_ENTERED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -110,6 +211,11 @@ int main(void)
         STORY(a_later_failure_closes_no_breaker),
         STORY(a_success_outlasts_its_decider_and_takes_no_room_from_other_names),
         STORY(only_a_trial_closes_a_breaker_also_under_the_next_decider),
+        cmocka_unit_test(a_stuck_loop_delays_others_once_and_keeps_its_places),
+        STORY(a_stalled_process_delays_others_once_and_uses_no_old_grant),
+        STORY(a_block_keeps_its_slot_while_its_process_stalls),
+        STORY(a_loop_that_always_lags_gets_its_turn),
+        STORY(an_unclaimed_grant_gives_back_its_turn_and_its_trial),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

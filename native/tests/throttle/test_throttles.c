@@ -53,6 +53,16 @@ static void give_back(struct throttle_node *node, struct throttle_ticket *ticket
     throttle_net_carry(&net, node);
 }
 
+/* Let time pass for callers that claim their grants in time. */
+static void pass_claiming(struct throttle_node *node, struct throttle_ticket **tickets, size_t count, unsigned ms)
+{
+    for (; ms; ms -= 10) {
+        pass(10);
+        for (size_t i = 0; i < count; i++)
+            claim(node, tickets[i]);
+    }
+}
+
 static void the_limits_hold_under_faults(void **state)
 {
     (void)state;
@@ -79,7 +89,7 @@ static void a_queue_uses_the_whole_rate_and_refuses_the_rest_at_once(void **stat
     for (size_t i = 0; i < ARRAY_COUNT(tickets); i++)
         tickets[i] = enter(node, limits, 1000);
     assert_int_equal(throttles_stats(node->core).counts.refused, 99);
-    pass(1000);
+    pass_claiming(node, tickets, ARRAY_COUNT(tickets), 1000);
     assert_int_equal(throttles_stats(node->core).counts.running, 301);
     for (size_t i = 0; i < ARRAY_COUNT(tickets); i++)
         give_back(node, tickets[i]);
@@ -95,7 +105,7 @@ static void callers_that_wake_late_do_not_begin_together(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(tickets); i++)
         tickets[i] = enter(node, (struct throttle_limits){.interval_us = 50000, .burst = 1}, -1);
-    pass(1000);
+    pass(900);
     for (size_t i = 0; i < ARRAY_COUNT(tickets); i++) {
         entered += claim(node, tickets[i]) == THROTTLE_ENTERED;
         give_back(node, tickets[i]);
@@ -112,12 +122,12 @@ static void a_session_may_begin_with_many_pages(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(tickets); i++)
         tickets[i] = enter(guest, (struct throttle_limits){.concurrency = 2000, .burst = 1}, -1);
-    pass(1000);
+    pass_claiming(guest, tickets, ARRAY_COUNT(tickets), 1000);
     throttle_net_start(&net, &net.nodes[2], false);
     pass(THROTTLE_NET_GOSSIP_MS);
     throttle_net_stop(&net, &net.nodes[0]);
     give_back(guest, tickets[0]);
-    pass(1000);
+    pass_claiming(guest, tickets + 1, ARRAY_COUNT(tickets) - 1, 1000);
     for (size_t i = 1; i < ARRAY_COUNT(tickets); i++) {
         assert_int_equal(claim(guest, tickets[i]), i <= 2000 ? THROTTLE_ENTERED : THROTTLE_PENDING);
         give_back(guest, tickets[i]);
@@ -133,13 +143,13 @@ static void a_failed_allocation_loses_no_slot_and_no_caller(void **state)
         struct throttle_limits one = {.concurrency = 1, .burst = 1};
         mem_fail_after(passing / 2);
         struct throttle_ticket *ticket = enter(node, one, 0);
-        pass(1000);
+        pass_claiming(node, &ticket, ticket != NULL, 1000);
         if (ticket) {
             assert_int_not_equal(claim(node, ticket), THROTTLE_PENDING);
             give_back(node, ticket);
         }
         ticket = enter(node, one, 0);
-        pass(1000);
+        pass_claiming(node, &ticket, 1, 1000);
         assert_int_equal(claim(node, ticket), THROTTLE_ENTERED);
         give_back(node, ticket);
         throttle_net_deinit(&net);
