@@ -4,21 +4,6 @@
 /* A turn counts from when it was due, if the timer was at most so late. Otherwise each late timer would lower the rate. */
 #define TIMER_SLACK_MS 5
 
-static uint32_t share_of(uint32_t limit, uint32_t workers) { return limit ? (uint32_t)max_u64(limit / workers, 1) : 0; }
-
-/* Return the limits that this node applies to a ticket. */
-static struct throttle_limits limits_of(const struct throttles *t, const struct throttle_ticket *ticket)
-{
-    struct throttle_limits limits = ticket->limits;
-
-    if (t->role == ROLE_SHARES) {
-        limits.concurrency = share_of(limits.concurrency, t->workers);
-        limits.burst = share_of(limits.burst, t->workers);
-        limits.interval_us = earlier_of(limits.interval_us * t->workers, THROTTLE_HORIZON_MS * 1000);
-    }
-    return limits;
-}
-
 static bool may_grant(const struct throttles *t) { return t->role == ROLE_SHARES || decider_may_grant(t); }
 
 static bool has_free_slot(const struct throttles *t, const struct throttle_gate *g, const struct throttle_limits *limits)
@@ -34,7 +19,7 @@ static bool has_free_slot(const struct throttles *t, const struct throttle_gate 
 static int64_t turn_us(const struct throttles *t, const struct throttle_ticket *ticket)
 {
     const struct throttle_memo *memo = &ticket->gate->memo;
-    struct throttle_limits limits = limits_of(t, ticket);
+    struct throttle_limits limits = shares_limits(t, &ticket->limits);
 
     if (has_free_slot(t, ticket->gate, &limits))
         return memo_next_turn(memo, &limits, 0, later_of(ticket->since_ms, t->now_ms - TIMER_SLACK_MS)).at_us;
@@ -69,7 +54,7 @@ int64_t admission_serve(struct throttles *t, struct throttle_gate *g)
     struct throttle_ticket *ticket;
 
     while (may_grant(t) && (ticket = next_in_turn(t, g, &due_ms))) {
-        struct throttle_limits limits = limits_of(t, ticket);
+        struct throttle_limits limits = shares_limits(t, &ticket->limits);
         memo_count_entry(&g->memo, &limits, turn_us(t, ticket));
         if (breaker_is_open_for(&g->memo.breaker, &limits))
             decider_spread(t, g);
@@ -81,7 +66,7 @@ int64_t admission_serve(struct throttles *t, struct throttle_gate *g)
 /* Refuse a waiter that can't enter in time, and return whether it was refused. A roll call alone refuses nobody. */
 static bool refuse_if_hopeless(struct throttles *t, struct throttle_ticket *ticket, uint32_t ahead)
 {
-    struct throttle_limits limits = limits_of(t, ticket);
+    struct throttle_limits limits = shares_limits(t, &ticket->limits);
     struct memo_turn turn = memo_next_turn(&ticket->gate->memo, &limits, ahead, t->now_ms);
 
     if (turn.at_us / 1000 > later_of(ticket->until_ms, t->now_ms))
@@ -139,7 +124,7 @@ void admission_withdraw(struct throttles *t, const struct throttle_ticket *ticke
         if (ticket->state >= TICKET_WAITING)
             reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .is_withdrawn = true});
     } else if (ticket->state == TICKET_GRANTED) {
-        struct throttle_limits limits = limits_of(t, ticket);
+        struct throttle_limits limits = shares_limits(t, &ticket->limits);
         rate_return_turn(&g->memo.rate, &limits, (ticket->granted_ms - TIMER_SLACK_MS) * 1000, t->now_ms * 1000);
         if (ticket->is_trial && breaker_cancel_trial(&g->memo.breaker, &limits, ticket->granted_ms, TIMER_SLACK_MS))
             decider_spread(t, g);

@@ -115,7 +115,8 @@ struct throttles {
 
     const struct member_list *members;
     uint64_t members_digest;
-    uint32_t workers;           /* in the last list that had this node; at least 1 */
+    uint32_t processes;         /* workers and guests, in the last list that had this node; at least 1 */
+    uint32_t rank;              /* of this node among them, from 0 */
     bool has_other_workers;     /* in that list */
 
     struct map gates, tickets;
@@ -219,6 +220,10 @@ int64_t admission_serve(struct throttles *, struct throttle_gate *);
 /* Serve a gate, and refuse the waiters that can't enter in time. */
 void admission_review(struct throttles *, struct throttle_gate *);
 void admission_review_all(struct throttles *);
+
+/* shares.c */
+/* Return the limits that this node applies: its share of them, if it shares. */
+struct throttle_limits shares_limits(const struct throttles *, const struct throttle_limits *);
 
 /* claims.c */
 /* Watch a new grant to a caller of this node. */

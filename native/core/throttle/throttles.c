@@ -15,7 +15,7 @@ struct throttles *throttles_new(const struct throttle_config *config, uint64_t n
     t->config = *config;
     t->hash_key = siphash_key_of(config->hash_key);
     t->wall_offset_ms = config->wall_ms - now_ms;
-    t->workers = 1;
+    t->processes = 1;
     t->claims.due_ms = ALARM_NEVER;
     map_init(&t->gates);
     map_init(&t->tickets);
@@ -173,7 +173,7 @@ static const struct listed_member *choose_decider(const struct throttles *t)
 
 static void count_members(struct throttles *t)
 {
-    uint32_t workers = 0;
+    uint32_t processes = 0;
 
     t->members_digest = 0;
     t->has_other_workers = false;
@@ -181,12 +181,14 @@ static void count_members(struct throttles *t)
         const struct listed_member *m = &t->members->members[i];
         if (!m->observer)
             t->members_digest += m->node_id * (1u + 2u * m->joining + 4u * m->draining + 8u * m->guest);
-        if (!m->observer && (!m->guest || m->candidate)) {
-            workers++;
-            t->has_other_workers |= !m->self;
-        }
+        bool is_worker = !m->observer && (!m->guest || m->candidate);
+        t->has_other_workers |= is_worker && !m->self;
+        if (m->self)
+            t->rank = processes;
+        if (is_worker || ((m->self || !m->observer) && throttles_keep(t, THROTTLE_RULE_GUESTS)))
+            processes++;
     }
-    t->workers = workers ? workers : 1;
+    t->processes = processes ? processes : 1;
 }
 
 static void take_role(struct throttles *t)

@@ -17,7 +17,7 @@
  *     DECIDES <--- members ---> REPORTS --- no answer, or an older release ---> SHARES
  *                                  ^------- an answer, or another decider --------'
  *
- * A node that SHARES decides for its own callers, with the limits divided by the number of workers.
+ * A node that SHARES decides for its own callers, with the limits divided among all processes (shares.c).
  *
  * Why the concurrency limit holds when the decider changes:
  *
@@ -114,6 +114,7 @@ enum throttle_rule {
     THROTTLE_RULE_SUCCESSES = 8,        /* a success outdates earlier failures that were counted apart */
     THROTTLE_RULE_TRIALS = 16,          /* a trial stays one under the next decider */
     THROTTLE_RULE_CLAIMS = 32,          /* an unclaimed grant goes back */
+    THROTTLE_RULE_GUESTS = 64,          /* guests count for the shares */
 };
 
 struct throttle_config {

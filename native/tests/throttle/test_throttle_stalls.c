@@ -203,6 +203,36 @@ static void an_unclaimed_grant_gives_back_its_turn_and_its_trial(void **state)
     assert_int_equal(other->verdict.answer, THROTTLE_ENTERED);
 }
 
+/* Shares. */
+
+/* Return how many blocks all nodes but the decider begin, of which each asks for ten. */
+static unsigned fill_shares(unsigned nodes, uint32_t concurrency)
+{
+    unsigned running = 0;
+
+    for (unsigned node = 1; node < nodes; node++) {
+        for (unsigned i = 0; i < 10; i++)
+            running += stage_await(node, (struct throttle_request){.limits.concurrency = concurrency})->verdict.answer == THROTTLE_ENTERED;
+    }
+    return running;
+}
+
+static void the_shares_of_workers_and_guests_add_up_to_the_limit(void **state)
+{
+    (void)state;
+    stage_open(2, 4);
+    stage[0].is_stalled = true;
+    assert_int_equal(fill_shares(6, 16), 16 - 3);
+}
+
+static void each_process_has_one_slot_at_least(void **state)
+{
+    (void)state;
+    stage_open(2, 4);
+    stage[0].is_stalled = true;
+    assert_int_equal(fill_shares(6, 2), 5);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -216,6 +246,8 @@ int main(void)
         STORY(a_block_keeps_its_slot_while_its_process_stalls),
         STORY(a_loop_that_always_lags_gets_its_turn),
         STORY(an_unclaimed_grant_gives_back_its_turn_and_its_trial),
+        STORY(the_shares_of_workers_and_guests_add_up_to_the_limit),
+        STORY(each_process_has_one_slot_at_least),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
