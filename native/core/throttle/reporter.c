@@ -1,6 +1,8 @@
 /* A reporter's end of the protocol: its session with the decider, and the fallback to shares (see throttles.h). */
 #include "core/throttle/throttle_state.h"
 
+#define POLL_MS_MAX 300         /* a grant is fetched long before the decider takes it back */
+
 static void add_ticket_record(struct throttles *t, const struct throttle_ticket *ticket)
 {
     struct throttle_record record = {
@@ -54,6 +56,7 @@ static void begin_session(struct throttles *t)
     r->is_in_force = false;
     r->is_dismissed = false;
     r->session = ++t->serial;
+    r->heard_ms = t->now_ms;
     LIST_FOREACH(&t->gates.all, l) {
         struct throttle_record memo = gate_memo_record(MAP_ELEMENT(l, struct throttle_gate, of_name));
         if (memo_matters(&memo.memo, t->now_ms))
@@ -148,6 +151,17 @@ static struct blob *next_page(struct throttles *t)
     return throttles_encode(t, &page);
 }
 
+/* Return when to ask the decider for news, in case it can't call this node, or ALARM_NEVER if nobody waits for any. */
+static int64_t poll_ms(const struct throttles *t)
+{
+    const struct throttle_reporter *r = &t->reporter;
+    bool is_awaited = t->waiters || !list_empty(&r->waiters) || (t->is_closing && !r->is_dismissed);
+
+    if (!is_awaited || !r->session || !throttles_keep(t, THROTTLE_RULE_POLLS))
+        return ALARM_NEVER;
+    return r->heard_ms + later_of(earlier_of(t->config.timeout_ms / 2, POLL_MS_MAX), 1);
+}
+
 /* A sharing node sends empty pages until the decider answers again. */
 void reporter_send(struct throttles *t, void *client)
 {
@@ -160,10 +174,13 @@ void reporter_send(struct throttles *t, void *client)
     reporter_complete_waiters(t);
     if (!r->node_id || r->is_older)
         return;
-    if (feed_begin_call(&r->feed, t->role == ROLE_SHARES, t->now_ms))
+    bool is_poll_due = t->now_ms >= poll_ms(t);
+    if (feed_begin_call(&r->feed, t->role == ROLE_SHARES || is_poll_due, t->now_ms))
         throttles_call(t, &(struct effect){.call_id = CALL_TO_DECIDER, .addr = r->addr, .node_id = r->node_id,
                                            .client = client, .message.kind = MESSAGE_TICKETS, .value = next_page(t)});
     throttles_due_by(t, r->feed.retry_ms);
+    if (!is_poll_due)
+        throttles_due_by(t, poll_ms(t));
 }
 
 /* Receiving. */
@@ -191,6 +208,7 @@ static void take_verdicts(struct throttles *t, struct throttle_page *page)
     r->is_older = false;
     if (!r->session || (r->term && page->term > r->term))
         begin_session(t);
+    r->heard_ms = t->now_ms;
     r->term = page->term;
     if (page->session != r->session)
         return;

@@ -152,6 +152,7 @@ struct throttles {
         bool is_in_force, is_dismissed;     /* this session has had that record */
         uint64_t term, session;
         struct throttle_feed feed;
+        int64_t heard_ms;       /* the decider's last page, or the beginning of the session */
         struct list waiters;    /* struct waiter; each waits until `request_id` bytes are acknowledged */
     } reporter;
 };

@@ -9,6 +9,8 @@
  *     the block runs              |
  *        |--- EXIT 7, failed ---->|
  *
+ * A reporter that waits for a verdict also asks again now and then, so it needs no incoming connection.
+ *
  * There is one decider, and not one for each name, so that most joins and leaves disturb no throttle, and a new name
  * needs no search for earlier holders.
  *
@@ -115,6 +117,7 @@ enum throttle_rule {
     THROTTLE_RULE_TRIALS = 16,          /* a trial stays one under the next decider */
     THROTTLE_RULE_CLAIMS = 32,          /* an unclaimed grant goes back */
     THROTTLE_RULE_GUESTS = 64,          /* guests count for the shares */
+    THROTTLE_RULE_POLLS = 256,          /* a node with waiters asks again */
 };
 
 struct throttle_config {

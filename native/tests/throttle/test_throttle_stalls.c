@@ -233,6 +233,41 @@ static void each_process_has_one_slot_at_least(void **state)
     assert_int_equal(fill_shares(6, 2), 5);
 }
 
+/* One-way links. */
+
+static void a_node_that_takes_no_calls_fetches_its_grant(void **state)
+{
+    const struct throttle_request one_slot = {.limits.concurrency = 1, .wait_ms = -1};
+
+    (void)state;
+    stage_open(3, 0);
+    stage[2].is_walled = true;
+    struct stage_caller *holder = stage_await(1, one_slot);
+    struct stage_caller *walled = stage_enter(2, one_slot);
+    uint64_t calls = throttles_stats(stage[2].core).calls;
+    stage_pass(10 * STAGE_TIMEOUT_MS);
+    assert_in_range(throttles_stats(stage[2].core).calls - calls, 10, 21);
+    stage_exit(holder, THROTTLE_SUCCEEDED);
+    stage_pass(STAGE_TIMEOUT_MS);
+    assert_int_equal(walled->verdict.answer, THROTTLE_ENTERED);
+    calls = throttles_stats(stage[2].core).calls;
+    struct stage_caller *next = stage_enter(1, one_slot);
+    stage_pass(5000);
+    assert_int_equal(next->verdict.answer, THROTTLE_PENDING);
+    assert_int_equal(throttles_stats(stage[2].core).calls, calls);
+}
+
+static void a_pause_returns_to_a_node_that_takes_no_calls(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    stage[2].is_walled = true;
+    stage_elect(1);
+    const struct waiter *call = stage_pause(2, HOUR_MS);
+    stage_pass(4 * STAGE_TIMEOUT_MS);
+    assert_true(list_empty(&call->link));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -248,6 +283,8 @@ int main(void)
         STORY(an_unclaimed_grant_gives_back_its_turn_and_its_trial),
         STORY(the_shares_of_workers_and_guests_add_up_to_the_limit),
         STORY(each_process_has_one_slot_at_least),
+        STORY(a_node_that_takes_no_calls_fetches_its_grant),
+        STORY(a_pause_returns_to_a_node_that_takes_no_calls),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
