@@ -1,5 +1,5 @@
 /* How long a frame has been on its way. A result's ttl counts from the moment when its function returned, so the
- * receiver of a LOADED or PUSH takes that time off.
+ * receiver of a LOADED or PUSH takes that time off. So does the receiver of a message about throttles.
  *
  * The frame has its sender's clock (clock.c). The receiver never compares that with its own, which may be ahead. It
  * compares it with an earlier frame of the same sender, whose clock has run on since:

@@ -171,8 +171,11 @@ static bool counts_success(const struct throttles *t, const struct throttle_tick
     return breaker->failures || (ticket->limits.failures && throttles_keep(t, THROTTLE_RULE_SUCCESSES));
 }
 
+/* An outcome that is read late keeps its own time, so that it does not outdate what sharing nodes have seen since. */
 static uint64_t outcome_version(struct throttles *t, const struct throttle_gate *g)
 {
+    if (t->late_version)
+        return max_u64(t->late_version, g->memo.breaker.version + 1);
     t->version = max_u64(t->version, g->memo.breaker.version);
     return throttles_next_version(t);
 }
@@ -217,18 +220,38 @@ void admission_repeat_orders(struct throttles *t)
     }
 }
 
-struct throttle_gate *admission_pause(struct throttles *t, const struct throttle_record *record)
+static void apply_order(struct throttles *t, struct throttle_gate *g, const struct throttle_record *record)
 {
-    struct throttle_gate *g = names_open(t, record->name);
-
-    if (!g)
-        return NULL;
     if (t->role == ROLE_DECIDES && t->decider.roll_call != ROLL_CALL_ENDED)
         remember_order(&g->orders, record);
     if (record->kind == THROTTLE_PAUSE)
         memo_pause_until(&g->memo, record->until_ms, throttles_next_version(t));
     else
         memo_resume(&g->memo, t->now_ms, throttles_next_version(t));
+}
+
+/* An order that is read late may have returned meanwhile, and a later one may have followed. So it keeps its own time. */
+static void merge_late_order(struct throttles *t, struct throttle_gate *g, const struct throttle_record *record)
+{
+    struct throttle_memo order = {0};
+
+    if (record->kind == THROTTLE_PAUSE)
+        memo_pause_until(&order, record->until_ms, t->late_version);
+    else
+        memo_resume(&order, t->now_ms, t->late_version);
+    memo_merge(&g->memo, &order, t->now_ms);
+}
+
+struct throttle_gate *admission_pause(struct throttles *t, const struct throttle_record *record)
+{
+    struct throttle_gate *g = names_open(t, record->name);
+
+    if (!g)
+        return NULL;
+    if (t->late_version)
+        merge_late_order(t, g, record);
+    else
+        apply_order(t, g, record);
     decider_spread(t, g);
     admission_review(t, g);
     return g;

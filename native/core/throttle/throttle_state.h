@@ -108,6 +108,7 @@ struct throttles {
     struct effects *effects;    /* the same */
     uint64_t wall_offset_ms;
     uint64_t version;           /* the hybrid logical clock of memos */
+    uint64_t late_version;      /* that of the present event's page, if it comes late; else 0 */
     uint64_t serial;            /* the last id of a ticket, session or term */
     enum throttle_role role;
     bool is_used;               /* it has ever had a gate; until then it begins no exchange */

@@ -73,6 +73,7 @@ void throttles_end_event(struct throttles *t)
         throttles_due_by(t, t->now_ms + t->config.timeout_ms);
     *t->config.due_ms = min_u64(*t->config.due_ms, throttles_due_ms(t));
     t->effects = NULL;
+    t->late_version = 0;
 }
 
 static void send_and_end_event(struct throttles *t)
@@ -266,6 +267,14 @@ struct blob *throttles_encode(struct throttles *t, struct throttle_page *page)
     return throttle_page_encode(page);
 }
 
+/* Return the `clock` of a message. Protocol 1 has none. */
+static uint64_t message_clock(const struct throttles *t)
+{
+    if (!t->config.clock_ahead_ms || !t->members || t->members->legacy)
+        return 0;
+    return (*t->config.clock_ahead_ms + (uint64_t)t->now_ms) << VERSION_TIME_SHIFT;
+}
+
 void throttles_call(struct throttles *t, struct effect *call)
 {
     if (!call->value)       /* as if it were lost */
@@ -274,9 +283,21 @@ void throttles_call(struct throttles *t, struct effect *call)
     call->call_id |= CALL_THROTTLE | (call->node_id & CALL_NODE_MASK);
     call->timeout_ms = t->config.timeout_ms;
     call->message.budget_ms = t->config.timeout_ms;
+    call->message.clock = message_clock(t);
     effects_add(t->effects, call);
     blob_unref(call->value);
     t->stats.calls++;
+}
+
+/* Take the clocks of a page that has arrived in this message. */
+static void receive_page(struct throttles *t, const struct message *m, struct throttle_page *page)
+{
+    hear_version(t, page->version);
+    if (!throttles_keep(t, THROTTLE_RULE_TRANSIT))
+        return;
+    page->sent_ms += m->age_ms;
+    if (m->age_ms > THROTTLE_LATE_MS)
+        t->late_version = page->version;
 }
 
 bool throttles_frame(struct throttles *t, uint64_t conn_id, const struct message *m, struct blob *value, uint64_t now_ms,
@@ -284,19 +305,19 @@ bool throttles_frame(struct throttles *t, uint64_t conn_id, const struct message
 {
     struct throttle_page page;
     struct blob *answered = NULL;
-    bool is_ours = m->kind == MESSAGE_TICKETS || m->kind == MESSAGE_VERDICTS || m->kind == MESSAGE_MEMOS;
 
-    if (!is_ours || !throttle_page_decode(blob_span(value), &page))
+    if (!throttles_have_kind(m->kind) || !throttle_page_decode(blob_span(value), &page))
         return false;
     struct message answer = {.kind = MESSAGE_DONE, .request_id = m->request_id};
     throttles_begin_event(t, now_ms, fx);
-    hear_version(t, page.version);
+    receive_page(t, m, &page);
     if (m->kind == MESSAGE_TICKETS)
         answer.kind = decider_answer(t, m->sender_id, &page, &answered) ? MESSAGE_VERDICTS : MESSAGE_NOT_ME;
     else if (m->kind == MESSAGE_VERDICTS)
         answer.kind = reporter_answer(t, m->sender_id, &page, &answered) ? MESSAGE_TICKETS : MESSAGE_NOT_ME;
     else
         notes_take(t, &page);
+    answer.clock = message_clock(t);
     effects_answer(fx, conn_id, &answer, answered);
     blob_unref(answered);
     send_and_end_event(t);
@@ -313,7 +334,7 @@ void throttles_reply(struct throttles *t, uint64_t call_id, const struct message
 
     throttles_begin_event(t, now_ms, fx);
     if (has_page)
-        hear_version(t, page.version);
+        receive_page(t, m, &page);
     if (call_id & CALL_TO_DECIDER)
         reporter_reply(t, call_id, kind, has_page ? &page : NULL);
     else if (call_id & CALL_TO_REPORTER)

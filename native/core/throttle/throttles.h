@@ -37,7 +37,8 @@
  * a former decider hands them over. All members get a copy of a pause or an open breaker, and a grant carries a copy of
  * the rate. So a crash loses only the decider's own last entries, and failures that have not opened the breaker.
  *
- * Nodes need no common clock. A message has its sender's time, and its time on the way counts as zero.
+ * Nodes need no common clock. A message has its sender's time. Its `age_ms` says how long it has been on its way at least,
+ * as in the socket of a stalled process (replication/transit.c). Further time on the way counts as zero.
  *
  * Call these functions under the node's lock.
  */
@@ -118,6 +119,7 @@ enum throttle_rule {
     THROTTLE_RULE_CLAIMS = 32,          /* an unclaimed grant goes back */
     THROTTLE_RULE_GUESTS = 64,          /* guests count for the shares */
     THROTTLE_RULE_POLLS = 256,          /* a node with waiters asks again */
+    THROTTLE_RULE_TRANSIT = 512,        /* the time that a message has lain counts */
 };
 
 struct throttle_config {
@@ -126,6 +128,7 @@ struct throttle_config {
     uint64_t wall_ms;
     uint32_t timeout_ms;
     uint64_t *due_ms;           /* is lowered to when throttles_tick is needed */
+    const uint64_t *clock_ahead_ms;     /* replication's, by which a receiver learns a message's age; may be NULL */
     unsigned broken_rules;
 };
 
@@ -161,6 +164,7 @@ void throttles_set_members(struct throttles *, const struct member_list *, uint6
 bool throttles_frame(struct throttles *, uint64_t conn_id, const struct message *, struct blob *value, uint64_t now_ms,
                      struct effects *);
 static inline bool throttles_made_call(uint64_t call_id) { return call_id >> 60 == CALL_THROTTLE >> 60; }
+static inline bool throttles_have_kind(uint8_t kind) { return kind == MESSAGE_TICKETS || kind == MESSAGE_VERDICTS || kind == MESSAGE_MEMOS; }
 void throttles_reply(struct throttles *, uint64_t call_id, const struct message *, struct blob *value, uint64_t now_ms,
                      struct effects *);
 void throttles_tick(struct throttles *, uint64_t now_ms, struct effects *);

@@ -111,9 +111,10 @@ static struct stage_caller *crowd_queue(unsigned node, struct stage_caller *hold
 {
     for (unsigned i = 0; i < 2; i++)
         holders[i] = stage_await(2, two_slots);
-    for (unsigned i = 0; i < 40; i++)
+    for (unsigned i = 0; i < 40; i++) {
         crowd[i] = stage_enter(node, two_slots);
-    stage_pass(10);
+        stage_pass(1);
+    }
     return stage_enter(2, two_slots);
 }
 
@@ -268,6 +269,65 @@ static void a_pause_returns_to_a_node_that_takes_no_calls(void **state)
     assert_true(list_empty(&call->link));
 }
 
+/* Messages that lie in a stalled process. */
+
+static const struct throttle_request unlimited = {0};
+
+static void an_ended_pause_does_not_begin_again(void **state)
+{
+    (void)state;
+    stage_open(2, 1);
+    stage[2].is_stalled = true;
+    stage_pause(1, 6000);
+    stage_pass(9000);
+    heal(2);
+    stage_elect(1);
+    assert_int_equal(stage_run(1, unlimited, THROTTLE_SUCCEEDED), THROTTLE_ENTERED);
+}
+
+static void a_pause_ends_in_time_although_the_decider_has_read_it_late(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    stage[0].is_stalled = true;
+    stage_pause(1, 5000);
+    stage_pass(3000);
+    heal(0);
+    assert_in_range(stage_await(2, unlimited)->verdict.retry_after_ms, 990, 1000);
+}
+
+static void an_order_that_is_read_late_does_not_undo_a_later_one(void **state)
+{
+    (void)state;
+    for (int ends_paused = 0; ends_paused < 2; ends_paused++) {
+        stage_open(3, 0);
+        stage[0].is_stalled = true;
+        stage_pause(1, ends_paused ? -1 : HOUR_MS);
+        stage_pass(1000);
+        stage_pause(2, ends_paused ? HOUR_MS : -1);
+        stage_pass(1000);
+        heal(0);
+        assert_int_equal(stage_run(0, unlimited, THROTTLE_SUCCEEDED), ends_paused ? THROTTLE_PAUSED : THROTTLE_ENTERED);
+        stage_close(NULL);
+    }
+}
+
+static void failures_that_are_read_late_do_not_outdate_a_later_success(void **state)
+{
+    struct stage_caller *blocks[3];
+
+    (void)state;
+    stage_open(3, 0);
+    for (unsigned i = 0; i < 3; i++)
+        blocks[i] = stage_await(1, breaker);
+    stage[0].is_stalled = true;
+    for (unsigned i = 0; i < 3; i++)
+        stage_exit(blocks[i], THROTTLE_FAILED);
+    run_blocks(2, breaker, THROTTLE_SUCCEEDED, 1);
+    heal(0);
+    run_blocks(0, breaker, THROTTLE_SUCCEEDED, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -285,6 +345,10 @@ int main(void)
         STORY(each_process_has_one_slot_at_least),
         STORY(a_node_that_takes_no_calls_fetches_its_grant),
         STORY(a_pause_returns_to_a_node_that_takes_no_calls),
+        STORY(an_ended_pause_does_not_begin_again),
+        STORY(a_pause_ends_in_time_although_the_decider_has_read_it_late),
+        cmocka_unit_test(an_order_that_is_read_late_does_not_undo_a_later_one),
+        STORY(failures_that_are_read_late_do_not_outdate_a_later_success),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
