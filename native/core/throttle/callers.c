@@ -70,6 +70,16 @@ struct throttle_verdict throttles_claim(struct throttles *t, struct throttle_tic
     return (struct throttle_verdict){.answer = ticket->state == TICKET_RUNNING ? THROTTLE_ENTERED : THROTTLE_PENDING};
 }
 
+/* A reporter also closes its own copy of the breaker, because a trial's EXIT is lost if the decider changes meanwhile. */
+static void end_block(struct throttles *t, const struct throttle_ticket *ticket, enum throttle_outcome outcome)
+{
+    bool closes_breaker = ticket->is_trial && outcome == THROTTLE_SUCCEEDED && throttles_keep(t, THROTTLE_RULE_TRIALS);
+
+    if (t->role != ROLE_REPORTS || closes_breaker)
+        admission_count_outcome(t, ticket, outcome);
+    reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .outcome = outcome});
+}
+
 bool throttles_exit(struct throttles *t, struct throttle_ticket *ticket, enum throttle_outcome outcome, uint64_t now_ms,
                     struct effects *fx)
 {
@@ -79,10 +89,8 @@ bool throttles_exit(struct throttles *t, struct throttle_ticket *ticket, enum th
     throttles_begin_event(t, now_ms, fx);
     if (ticket->state != TICKET_RUNNING)
         admission_withdraw(t, ticket);
-    else if (t->role != ROLE_REPORTS)
-        admission_count_outcome(t, ticket, outcome);
     else
-        reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .outcome = outcome});
+        end_block(t, ticket, outcome);
     ticket_free(t, ticket);
     if (!is_awaited)
         reporter_send(t, NULL);

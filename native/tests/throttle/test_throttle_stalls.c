@@ -328,6 +328,19 @@ static void failures_that_are_read_late_do_not_outdate_a_later_success(void **st
     run_blocks(0, breaker, THROTTLE_SUCCEEDED, 1);
 }
 
+static void a_trial_closes_the_breaker_although_its_exit_is_lost(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    run_blocks(0, breaker, THROTTLE_FAILED, 3);
+    stage_pass(20000);
+    struct stage_caller *trial = stage_await(2, breaker);
+    stage[0].is_stalled = true;
+    stage_exit(trial, THROTTLE_SUCCEEDED);
+    stage_crash(0, 1);
+    run_blocks(1, breaker, THROTTLE_SUCCEEDED, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -349,6 +362,7 @@ int main(void)
         STORY(a_pause_ends_in_time_although_the_decider_has_read_it_late),
         cmocka_unit_test(an_order_that_is_read_late_does_not_undo_a_later_one),
         STORY(failures_that_are_read_late_do_not_outdate_a_later_success),
+        STORY(a_trial_closes_the_breaker_although_its_exit_is_lost),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
