@@ -4,6 +4,11 @@
 /* A turn counts from when it was due, if the timer was at most so late. Otherwise each late timer would lower the rate. */
 #define TIMER_SLACK_MS 5
 
+static const struct throttle_rate *rate_of(const struct throttles *t, const struct throttle_gate *g)
+{
+    return t->role == ROLE_SHARES ? &g->share.rate : &g->memo.rate;
+}
+
 static bool may_grant(const struct throttles *t) { return t->role == ROLE_SHARES || decider_may_grant(t); }
 
 static bool has_free_slot(const struct throttles *t, const struct throttle_gate *g, const struct throttle_limits *limits)
@@ -22,7 +27,7 @@ static int64_t turn_us(const struct throttles *t, const struct throttle_ticket *
     struct throttle_limits limits = shares_limits(t, &ticket->limits);
 
     if (has_free_slot(t, ticket->gate, &limits))
-        return memo_next_turn(memo, &limits, 0, later_of(ticket->since_ms, t->now_ms - TIMER_SLACK_MS)).at_us;
+        return memo_next_turn(memo, rate_of(t, ticket->gate), &limits, 0, later_of(ticket->since_ms, t->now_ms - TIMER_SLACK_MS)).at_us;
     return memo_lingering_slots(memo, t->now_ms) ? memo->lingering.until_ms * 1000 : ALARM_NEVER;
 }
 
@@ -48,18 +53,29 @@ static struct throttle_ticket *next_in_turn(const struct throttles *t, const str
     return oldest;
 }
 
+static void grant_turn(struct throttles *t, struct throttle_ticket *ticket)
+{
+    struct throttle_gate *g = ticket->gate;
+    int64_t at_us = turn_us(t, ticket);
+
+    memo_count_entry(&g->memo, &ticket->limits, at_us);
+    shares_count_entry(t, g, &ticket->limits, at_us);
+    if (breaker_is_open_for(&g->memo.breaker, &ticket->limits))
+        decider_spread(t, g);
+    if (ticket->limits.interval_us)
+        copies_refresh(t, g, ticket->limits.burst);
+    ticket_grant(t, ticket, t->now_ms);
+}
+
 int64_t admission_serve(struct throttles *t, struct throttle_gate *g)
 {
     int64_t due_ms = ALARM_NEVER;
     struct throttle_ticket *ticket;
 
-    while (may_grant(t) && (ticket = next_in_turn(t, g, &due_ms))) {
-        struct throttle_limits limits = shares_limits(t, &ticket->limits);
-        memo_count_entry(&g->memo, &limits, turn_us(t, ticket));
-        if (breaker_is_open_for(&g->memo.breaker, &limits))
-            decider_spread(t, g);
-        ticket_grant(t, ticket, t->now_ms);
-    }
+    if (!list_empty(&g->lanes))
+        shares_take(t, g);
+    while (may_grant(t) && (ticket = next_in_turn(t, g, &due_ms)))
+        grant_turn(t, ticket);
     return due_ms;
 }
 
@@ -67,7 +83,7 @@ int64_t admission_serve(struct throttles *t, struct throttle_gate *g)
 static bool refuse_if_hopeless(struct throttles *t, struct throttle_ticket *ticket, uint32_t ahead)
 {
     struct throttle_limits limits = shares_limits(t, &ticket->limits);
-    struct memo_turn turn = memo_next_turn(&ticket->gate->memo, &limits, ahead, t->now_ms);
+    struct memo_turn turn = memo_next_turn(&ticket->gate->memo, rate_of(t, ticket->gate), &limits, ahead, t->now_ms);
 
     if (turn.at_us / 1000 > later_of(ticket->until_ms, t->now_ms))
         ticket_refuse(t, ticket, turn.obstacle, (turn.at_us + 999) / 1000);
@@ -124,11 +140,23 @@ void admission_withdraw(struct throttles *t, const struct throttle_ticket *ticke
         if (ticket->state >= TICKET_WAITING)
             reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .is_withdrawn = true});
     } else if (ticket->state == TICKET_GRANTED) {
-        struct throttle_limits limits = shares_limits(t, &ticket->limits);
-        rate_return_turn(&g->memo.rate, &limits, (ticket->granted_ms - TIMER_SLACK_MS) * 1000, t->now_ms * 1000);
-        if (ticket->is_trial && breaker_cancel_trial(&g->memo.breaker, &limits, ticket->granted_ms, TIMER_SLACK_MS))
+        int64_t granted_us = (ticket->granted_ms - TIMER_SLACK_MS) * 1000;
+        shares_return_turn(t, g, &ticket->limits, granted_us);
+        rate_return_turn(&g->memo.rate, &ticket->limits, granted_us, t->now_ms * 1000);
+        if (ticket->is_trial && breaker_cancel_trial(&g->memo.breaker, &ticket->limits, ticket->granted_ms, TIMER_SLACK_MS))
             decider_spread(t, g);
     }
+}
+
+struct throttle_gate *admission_charge(struct throttles *t, const struct throttle_record *record)
+{
+    struct throttle_gate *g = names_open(t, record->name);
+
+    if (!g)
+        return NULL;
+    memo_count_turns(&g->memo, &record->limits, record->charge.turns, t->now_ms * 1000);
+    copies_refresh(t, g, 0);
+    return g;
 }
 
 void admission_expire(struct throttles *t, struct throttle_ticket *ticket)

@@ -142,7 +142,7 @@ static void tell_memos(struct throttles *t, struct throttle_partner *p)
 {
     LIST_FOREACH(&t->gates.all, l) {
         const struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
-        if (memo_matters(&g->memo, t->now_ms) && (t->is_closing || memo_concerns_all(&g->memo))) {
+        if (memo_matters(&g->memo, t->now_ms) && (t->is_closing || copies_are_needed(t, g))) {
             struct throttle_record memo = gate_memo_record(g);
             decider_tell(t, p, &memo);
         }
@@ -281,12 +281,22 @@ void decider_send(struct throttles *t)
 
 /* Receiving. */
 
-static void adopt_session(struct throttles *t, struct throttle_partner *p, uint64_t session)
+/* Give back what the grants of the old session have taken, if the partner has never read them. */
+static void take_back_unread(struct throttles *t, struct throttle_partner *p, struct throttle_page page)
+{
+    struct throttle_record first;
+
+    if (throttle_page_next(&page, t->now_ms, &first) && first.kind == THROTTLE_SESSION && p->session && first.former.session == p->session)
+        recalls_take_back(t, p, first.former.received);
+}
+
+static void adopt_session(struct throttles *t, struct throttle_partner *p, const struct throttle_page *page)
 {
     await_partner(t, p);
+    take_back_unread(t, p, *page);
     free_tickets(t, p);
     feed_reset(&p->feed, t->config.timeout_ms);
-    p->session = session;
+    p->session = page->session;
     p->recall = (struct partner_recall){0};
     p->is_complete = false;
     p->newest_ticket_id = 0;
@@ -328,6 +338,15 @@ static void end_ticket(struct throttles *t, struct throttle_ticket *ticket, cons
     ticket_free(t, ticket);
 }
 
+/* A new session repeats the charges whose acknowledgement it has missed. */
+static void take_charge(struct throttles *t, struct throttle_partner *p, const struct throttle_record *charge)
+{
+    if (charge->ticket_id <= p->last_charge_id)
+        return;
+    p->last_charge_id = charge->ticket_id;
+    admission_charge(t, charge);
+}
+
 static void take_report(struct throttles *t, struct throttle_partner *p, const struct throttle_record *record)
 {
     struct throttle_ticket *ticket = ticket_find(&p->tickets, record->ticket_id);
@@ -348,6 +367,9 @@ static void take_report(struct throttles *t, struct throttle_partner *p, const s
     case THROTTLE_EXIT:
         if (ticket)
             end_ticket(t, ticket, record);
+        break;
+    case THROTTLE_CHARGE:
+        take_charge(t, p, record);
         break;
     case THROTTLE_SESSION:
         p->revision = record->revision;
@@ -392,7 +414,7 @@ static void take_reports(struct throttles *t, struct throttle_partner *p, struct
         return;
     mark_busy(t, p);
     if (page->session > p->session)
-        adopt_session(t, p, page->session);
+        adopt_session(t, p, page);
     feed_accept(&p->feed, page, t->now_ms);
     recalls_hear(t, p);
     while (throttle_page_next(page, t->now_ms, &record))

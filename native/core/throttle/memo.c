@@ -4,7 +4,7 @@
 #define FAILURES_KEPT_MS 600000     /* after the rest, if nobody calls */
 #define RESUME_KEPT_MS 60000        /* for a pause that this node has yet to hear of */
 
-static void keep_until(struct throttle_memo *m, int64_t until_ms)
+void memo_keep_until(struct throttle_memo *m, int64_t until_ms)
 {
     m->keep_until_ms = later_of(m->keep_until_ms, until_ms);
 }
@@ -15,8 +15,8 @@ static void postpone(struct memo_turn *turn, int64_t until_us, enum throttle_ans
         *turn = (struct memo_turn){until_us, obstacle};
 }
 
-struct memo_turn memo_next_turn(const struct throttle_memo *m, const struct throttle_limits *limits, uint32_t ahead,
-                                int64_t from_ms)
+struct memo_turn memo_next_turn(const struct throttle_memo *m, const struct throttle_rate *rate, const struct throttle_limits *limits,
+                                uint32_t ahead, int64_t from_ms)
 {
     struct memo_turn turn = {from_ms * 1000, THROTTLE_PENDING};
 
@@ -24,46 +24,51 @@ struct memo_turn memo_next_turn(const struct throttle_memo *m, const struct thro
         postpone(&turn, m->pause.until_ms * 1000, THROTTLE_PAUSED);
     if (breaker_is_open_for(&m->breaker, limits))
         postpone(&turn, (m->breaker.rests_from_ms + limits->rest_ms) * 1000, THROTTLE_BREAKER_OPEN);
-    int64_t rate_us = rate_turn_us(&m->rate, limits, ahead, turn.at_us);
+    int64_t rate_us = rate_turn_us(rate, limits, ahead, turn.at_us);
     postpone(&turn, rate_us, turn.obstacle ? turn.obstacle : THROTTLE_OVER_RATE);
     return turn;
 }
 
+void memo_count_turns(struct throttle_memo *m, const struct throttle_limits *limits, uint32_t turns, int64_t at_us)
+{
+    if (!limits->interval_us || !turns)
+        return;
+    rate_count_entries(&m->rate, limits, turns, at_us);
+    memo_keep_until(m, rate_full_ms(&m->rate) + 1);
+}
+
 void memo_count_entry(struct throttle_memo *m, const struct throttle_limits *limits, int64_t at_us)
 {
-    if (limits->interval_us) {
-        rate_count_entry(&m->rate, limits, at_us);
-        keep_until(m, rate_full_ms(&m->rate) + 1);
-    }
+    memo_count_turns(m, limits, 1, at_us);
     if (breaker_is_open_for(&m->breaker, limits)) {
         breaker_begin_trial(&m->breaker, at_us / 1000);
-        keep_until(m, at_us / 1000 + limits->rest_ms + FAILURES_KEPT_MS);
+        memo_keep_until(m, at_us / 1000 + limits->rest_ms + FAILURES_KEPT_MS);
     }
 }
 
 void memo_count_failure(struct throttle_memo *m, const struct throttle_limits *limits, int64_t now_ms, uint64_t version)
 {
     breaker_count_failure(&m->breaker, limits, now_ms, version);
-    keep_until(m, now_ms + limits->rest_ms + FAILURES_KEPT_MS);
+    memo_keep_until(m, now_ms + limits->rest_ms + FAILURES_KEPT_MS);
 }
 
 void memo_pause_until(struct throttle_memo *m, int64_t until_ms, uint64_t version)
 {
     pause_extend(&m->pause, until_ms, version);
-    keep_until(m, until_ms);
+    memo_keep_until(m, until_ms);
 }
 
 void memo_resume(struct throttle_memo *m, int64_t now_ms, uint64_t version)
 {
     pause_resume(&m->pause, version);
-    keep_until(m, now_ms + RESUME_KEPT_MS);
+    memo_keep_until(m, now_ms + RESUME_KEPT_MS);
 }
 
 void memo_linger(struct throttle_memo *m, int64_t now_ms)
 {
     m->lingering.slots = memo_lingering_slots(m, now_ms) + 1;
     m->lingering.until_ms = now_ms + THROTTLE_LINGER_MS;
-    keep_until(m, m->lingering.until_ms);
+    memo_keep_until(m, m->lingering.until_ms);
 }
 
 bool memo_merge(struct throttle_memo *m, const struct throttle_memo *copy, int64_t now_ms)
@@ -78,7 +83,7 @@ bool memo_merge(struct throttle_memo *m, const struct throttle_memo *copy, int64
         m->lingering.slots = (uint32_t)max_u64(slots, copy->lingering.slots);
         m->lingering.until_ms = later_of(m->lingering.until_ms, copy->lingering.until_ms);
     }
-    keep_until(m, copy->keep_until_ms);
+    memo_keep_until(m, copy->keep_until_ms);
     return is_news;
 }
 

@@ -99,6 +99,8 @@ struct throttle_gate *names_merge(struct throttles *t, const struct throttle_rec
         decider_spread(t, g);
         admission_review(t, g);
     }
+    if (g)
+        copies_refresh(t, g, 0);
     return g;
 }
 
@@ -144,10 +146,12 @@ static void settle_gate(struct throttles *t, struct throttle_gate *g)
     bool is_idle = !g->tickets && t->now_ms >= g->memo.keep_until_ms;
 
     free_empty_lanes(g);
-    if (is_idle)
+    if (is_idle) {
         memo_expire(&g->memo);
-    else if (!g->tickets)       /* at a full second, so that a busy rate does not wake the node after each block */
+        g->share = (struct gate_share){0};
+    } else if (!g->tickets) {   /* at a full second, so that a busy rate does not wake the node after each block */
         due_ms = (g->memo.keep_until_ms / 1000 + 1) * 1000;
+    }
     announce_changes(t, g);
     if (g->is_paused)
         due_ms = earlier_of(due_ms, g->memo.pause.until_ms);

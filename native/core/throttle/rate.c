@@ -25,11 +25,18 @@ int64_t rate_turn_us(const struct throttle_rate *rate, const struct throttle_lim
     return wait_us > 0 ? from_us + within_horizon_us(wait_us) : from_us;
 }
 
-void rate_count_entry(struct throttle_rate *rate, const struct throttle_limits *limits, int64_t at_us)
+void rate_count_entries(struct throttle_rate *rate, const struct throttle_limits *limits, uint32_t count, int64_t at_us)
 {
-    int64_t debt_us = debt_at(rate, limits->interval_us, at_us) + limits->interval_us;
+    int64_t debt_us = debt_at(rate, limits->interval_us, at_us) + within_horizon_us((double)count * (double)limits->interval_us);
 
     *rate = (struct throttle_rate){at_us, debt_us, limits->interval_us};
+}
+
+uint64_t rate_used_turns(const struct throttle_rate *rate, int64_t at_us)
+{
+    if (!rate->interval_us)
+        return 0;
+    return (uint64_t)((debt_at(rate, rate->interval_us, at_us) + rate->interval_us / 2) / rate->interval_us);
 }
 
 void rate_return_turn(struct throttle_rate *rate, const struct throttle_limits *limits, int64_t granted_us, int64_t now_us)

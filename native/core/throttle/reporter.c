@@ -18,10 +18,26 @@ static void add_ticket_record(struct throttles *t, const struct throttle_ticket 
     feed_add(&t->reporter.feed, &record);
 }
 
+/* Add the CHARGE records of one feed to another. */
+static void copy_charges(const struct throttles *t, const struct throttle_feed *from, struct throttle_feed *to)
+{
+    struct throttle_page pending = feed_pending_page(from, t->now_ms);
+
+    for (struct throttle_record record; throttle_page_next(&pending, t->now_ms, &record);) {
+        if (record.kind == THROTTLE_CHARGE)
+            feed_add(to, &record);
+    }
+}
+
 static void end_session(struct throttles *t)
 {
-    t->reporter.session = 0;
-    feed_reset(&t->reporter.feed, t->config.timeout_ms);
+    struct throttle_reporter *r = &t->reporter;
+
+    if (r->session)
+        r->former = (struct throttle_former){r->session, r->feed.received};
+    r->session = 0;
+    copy_charges(t, &r->feed, &r->charges);
+    feed_reset(&r->feed, t->config.timeout_ms);
 }
 
 /* Take the next PAUSE or RESUME off a page. */
@@ -34,18 +50,37 @@ static bool next_order(const struct throttles *t, struct throttle_page *page, st
     return false;
 }
 
-/* Begin a new feed with the pauses and resumes that no decider has confirmed. */
+/* Begin a new feed with the pauses, resumes and charges that no decider has confirmed. */
 static void renew_feed(struct throttles *t)
 {
-    struct throttle_page untold = feed_pending_page(&t->reporter.feed, t->now_ms);
+    struct throttle_reporter *r = &t->reporter;
+    struct throttle_page untold = feed_pending_page(&r->feed, t->now_ms);
+    struct throttle_record first = {.kind = THROTTLE_SESSION, .former = r->former};
     struct throttle_feed fresh = {0};
 
+    if (r->session)
+        first.former = (struct throttle_former){r->session, r->feed.received};
     feed_reset(&fresh, t->config.timeout_ms);
-    feed_add(&fresh, &(struct throttle_record){.kind = THROTTLE_SESSION});
+    feed_add(&fresh, &first);
     for (struct throttle_record order; next_order(t, &untold, &order);)
         feed_add(&fresh, &order);
     end_session(t);
-    t->reporter.feed = fresh;
+    copy_charges(t, &r->charges, &fresh);
+    feed_reset(&r->charges, 0);
+    r->feed = fresh;
+}
+
+static void tell_gate(struct throttles *t, struct throttle_gate *g)
+{
+    struct throttle_record record;
+
+    if (shares_end(t, g, &record)) {
+        record.ticket_id = ++t->serial;
+        feed_add(&t->reporter.feed, &record);
+    }
+    record = gate_memo_record(g);
+    if (memo_matters(&g->memo, t->now_ms))
+        feed_add(&t->reporter.feed, &record);
 }
 
 static void begin_session(struct throttles *t)
@@ -57,11 +92,8 @@ static void begin_session(struct throttles *t)
     r->is_dismissed = false;
     r->session = ++t->serial;
     r->heard_ms = t->now_ms;
-    LIST_FOREACH(&t->gates.all, l) {
-        struct throttle_record memo = gate_memo_record(MAP_ELEMENT(l, struct throttle_gate, of_name));
-        if (memo_matters(&memo.memo, t->now_ms))
-            feed_add(&r->feed, &memo);
-    }
+    LIST_FOREACH(&t->gates.all, l)
+        tell_gate(t, MAP_ELEMENT(l, struct throttle_gate, of_name));
     LIST_FOREACH(&t->tickets.all, l) {
         const struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
         if (ticket->state >= TICKET_WAITING)
@@ -88,6 +120,8 @@ void reporter_turn_to(struct throttles *t, const struct listed_member *decider)
         begin_session(t);
     else
         end_session(t);
+    if (!decider)
+        feed_reset(&r->charges, 0);
 }
 
 static void begin_sharing(struct throttles *t)

@@ -1,4 +1,11 @@
-/* The limits of a node that can't reach the decider. The shares of all processes add up to the fleet's limits. */
+/* The limits of a node that can't reach the decider. The shares of all processes add up to the fleet's limits.
+ *
+ * A share of a burst is a smaller bucket that fills as much more slowly. It begins as full as the node's copy of the
+ * fleet's bucket is. The node also counts its entries in that copy, which it may save, or give to an older release.
+ *
+ * Copies merge by their maximum, so they can't add up what several nodes have used. Therefore the node's next session
+ * begins with a CHARGE, ahead of the copy. It has the entries that the share's own refill has not made up for.
+ */
 #include "core/throttle/throttle_state.h"
 
 /* The first processes get the remainder, and none gets nothing. */
@@ -19,4 +26,50 @@ struct throttle_limits shares_limits(const struct throttles *t, const struct thr
         limits.interval_us = earlier_of(limits.interval_us * t->processes, THROTTLE_HORIZON_MS * 1000);
     }
     return limits;
+}
+
+void shares_take(struct throttles *t, struct throttle_gate *g)
+{
+    if (t->role != ROLE_SHARES || g->share.is_taken)
+        return;
+    g->share = (struct gate_share){.is_taken = true, .rate = g->memo.rate};
+    g->share.rate.interval_us = earlier_of(g->memo.rate.interval_us * t->processes, THROTTLE_HORIZON_MS * 1000);
+}
+
+void shares_count_entry(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *whole, int64_t at_us)
+{
+    if (t->role != ROLE_SHARES || !whole->interval_us)
+        return;
+    struct throttle_limits limits = shares_limits(t, whole);
+    rate_count_entries(&g->share.rate, &limits, 1, at_us);
+    memo_keep_until(&g->memo, rate_full_ms(&g->share.rate) + 1);
+    g->share.untold.turns += g->share.untold.turns < UINT32_MAX;
+    g->share.limits.interval_us = whole->interval_us;
+}
+
+void shares_return_turn(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *whole, int64_t granted_us)
+{
+    if (t->role != ROLE_SHARES || !whole->interval_us)
+        return;
+    struct throttle_limits limits = shares_limits(t, whole);
+    shares_take(t, g);
+    rate_return_turn(&g->share.rate, &limits, granted_us, t->now_ms * 1000);
+    g->share.untold.turns -= g->share.untold.turns > 0;
+}
+
+bool shares_end(struct throttles *t, struct throttle_gate *g, struct throttle_record *charge)
+{
+    if (!g->share.is_taken)
+        return false;
+    *charge = (struct throttle_record){.kind = THROTTLE_CHARGE, .name = gate_name(g), .limits = g->share.limits};
+    charge->limits.burst = 1;
+    charge->charge.turns = (uint32_t)min_u64(g->share.untold.turns, rate_used_turns(&g->share.rate, t->now_ms * 1000));
+    g->share = (struct gate_share){0};
+    return charge->charge.turns && throttles_keep(t, THROTTLE_RULE_CHARGES);
+}
+
+void shares_drop(struct throttles *t)
+{
+    LIST_FOREACH(&t->gates.all, l)
+        MAP_ELEMENT(l, struct throttle_gate, of_name)->share = (struct gate_share){0};
 }

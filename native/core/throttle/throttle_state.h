@@ -24,6 +24,15 @@ struct throttle_gate {
         bool resumes;
         int64_t pause_until_ms;
     } orders;
+    struct gate_copies {        /* what all members have heard of the buckets (copies.c) */
+        int64_t rate_full_ms;
+    } copied;
+    struct gate_share {         /* what this node has used without the decider (shares.c) */
+        bool is_taken;
+        struct throttle_rate rate;
+        struct throttle_charge untold;
+        struct throttle_limits limits;      /* the whole ones of its last caller */
+    } share;
     uint32_t tickets;           /* that point to it */
     uint32_t slots;             /* the tickets among them that are GRANTED or RUNNING */
     bool is_paused, is_open;    /* as the log and the statistics have it */
@@ -83,6 +92,7 @@ struct throttle_partner {
     struct map tickets;
     int64_t awaited_until_ms;   /* nothing is granted before it has reported, or this time; 0: it is not awaited */
     uint64_t newest_ticket_id;
+    uint64_t last_charge_id;
     int64_t newest_since_ms;
     struct partner_recall {     /* positions in the feed, and the watch over them (recalls.c) */
         uint64_t granted_bytes;         /* the end of the last grant */
@@ -154,6 +164,8 @@ struct throttles {
         uint64_t term, session;
         struct throttle_feed feed;
         int64_t heard_ms;       /* the decider's last page, or the beginning of the session */
+        struct throttle_former former;
+        struct throttle_feed charges;       /* those that no session has delivered, for the next one */
         struct list waiters;    /* struct waiter; each waits until `request_id` bytes are acknowledged */
     } reporter;
 };
@@ -212,6 +224,8 @@ void admission_request(struct throttles *, struct throttle_ticket *);
 void admission_expire(struct throttles *, struct throttle_ticket *);
 /* Give up a ticket whose block has not begun: tell the decider, or return what its grant has taken. */
 void admission_withdraw(struct throttles *, const struct throttle_ticket *);
+/* Apply a CHARGE record. Returns its gate, or NULL if there is no room. */
+struct throttle_gate *admission_charge(struct throttles *, const struct throttle_record *);
 void admission_count_outcome(struct throttles *, const struct throttle_ticket *, enum throttle_outcome);
 /* Apply a PAUSE or RESUME record. Returns its gate, or NULL if there is no room. */
 struct throttle_gate *admission_pause(struct throttles *, const struct throttle_record *);
@@ -226,6 +240,20 @@ void admission_review_all(struct throttles *);
 /* shares.c */
 /* Return the limits that this node applies: its share of them, if it shares. */
 struct throttle_limits shares_limits(const struct throttles *, const struct throttle_limits *);
+/* Take this node's share of what is left of a gate's buckets, if it shares and has not done so. */
+void shares_take(struct throttles *, struct throttle_gate *);
+void shares_count_entry(struct throttles *, struct throttle_gate *, const struct throttle_limits *, int64_t at_us);
+void shares_return_turn(struct throttles *, struct throttle_gate *, const struct throttle_limits *, int64_t granted_us);
+/* End a gate's share. Returns whether there is a CHARGE for the decider. */
+bool shares_end(struct throttles *, struct throttle_gate *, struct throttle_record *charge);
+/* End all shares, in a node that decides now. Its memos have their entries. */
+void shares_drop(struct throttles *);
+
+/* copies.c */
+/* Send a gate's memo to all members, if their copies are too old. `burst` is 0 if it is unknown. */
+void copies_refresh(struct throttles *, struct throttle_gate *, uint32_t burst);
+/* Return whether a new member needs a copy. */
+bool copies_are_needed(const struct throttles *, const struct throttle_gate *);
 
 /* claims.c */
 /* Watch a new grant to a caller of this node. */

@@ -150,6 +150,8 @@ void throttles_set_role(struct throttles *t, enum throttle_role role)
     if (t->is_used && t->members && (role == ROLE_SHARES || t->role == ROLE_SHARES))
         throttles_log(t, role == ROLE_SHARES ? THROTTLE_SHARING_BEGAN : THROTTLE_SHARING_ENDED, NULL);
     t->role = role;
+    if (role == ROLE_DECIDES)
+        shares_drop(t);
     admission_review_all(t);
 }
 

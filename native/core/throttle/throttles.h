@@ -35,7 +35,8 @@
  *
  * The rate, the pause and the breaker of a name are its *memo* (memo.h). A session also begins with the node's memos, so
  * a former decider hands them over. All members get a copy of a pause or an open breaker, and a grant carries a copy of
- * the rate. So a crash loses only the decider's own last entries, and failures that have not opened the breaker.
+ * the rate. All get one after each tenth of a large burst (copies.c). So a crash loses only the decider's own last
+ * entries, and failures that have not opened the breaker.
  *
  * Nodes need no common clock. A message has its sender's time. Its `age_ms` says how long it has been on its way at least,
  * as in the socket of a stalled process (replication/transit.c). Further time on the way counts as zero.
@@ -118,8 +119,10 @@ enum throttle_rule {
     THROTTLE_RULE_TRIALS = 16,          /* a trial stays one under the next decider */
     THROTTLE_RULE_CLAIMS = 32,          /* an unclaimed grant goes back */
     THROTTLE_RULE_GUESTS = 64,          /* guests count for the shares */
+    THROTTLE_RULE_CHARGES = 128,        /* a sharing node's entries count once it reports again */
     THROTTLE_RULE_POLLS = 256,          /* a node with waiters asks again */
     THROTTLE_RULE_TRANSIT = 512,        /* the time that a message has lain counts */
+    THROTTLE_RULE_COPIES = 1024,        /* all members hear of each tenth of a bucket */
 };
 
 struct throttle_config {

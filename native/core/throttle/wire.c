@@ -17,6 +17,7 @@ static const uint8_t fields_of[] = {
     [THROTTLE_REFUSE] = TICKET | UNTIL | REFUSAL,
     [THROTTLE_MEMO] = NAME | MEMO,
     [THROTTLE_SESSION] = 0,
+    [THROTTLE_CHARGE] = TICKET | NAME | LIMITS,
 };
 
 bool throttle_limits_are_valid(const struct throttle_limits *limits)
@@ -55,19 +56,25 @@ static void put_memo(struct writer *w, const struct throttle_memo *m)
     put_time(w, m->lingering.until_ms);
 }
 
+static bool needs_annex(const struct throttle_record *r)
+{
+    return r->kind >= THROTTLE_SESSION || r->is_trial || r->is_withdrawn || r->memo.breaker.failures;
+}
+
 static void put_annex(struct writer *w, const struct throttle_record *r, unsigned fields)
 {
-    if (fields & LIMITS && r->is_trial) {
-        put_u8(w, THROTTLE_REVISION);
-        put_u8(w, r->is_trial);
-    } else if (fields & MEMO && r->memo.breaker.failures) {
-        put_u8(w, THROTTLE_REVISION);
-        put_u64(w, r->memo.breaker.success_version);
-    } else if (fields & OUTCOME && r->is_withdrawn) {
-        put_u8(w, THROTTLE_REVISION);
+    put_u8(w, THROTTLE_REVISION);
+    if (fields & OUTCOME)
         put_u8(w, r->is_withdrawn);
-    } else if (r->kind == THROTTLE_SESSION) {
-        put_u8(w, THROTTLE_REVISION);
+    if (fields & LIMITS)
+        put_u8(w, r->is_trial);
+    if (fields & MEMO)
+        put_u64(w, r->memo.breaker.success_version);
+    if (r->kind == THROTTLE_CHARGE)
+        put_u32(w, r->charge.turns);
+    if (r->kind == THROTTLE_SESSION) {
+        put_u64(w, r->former.session);
+        put_u64(w, r->former.received);
     }
 }
 
@@ -96,7 +103,8 @@ void throttle_record_put(struct writer *w, const struct throttle_record *r)
         put_u8(w, (uint8_t)r->refusal);
     if (fields & MEMO)
         put_memo(w, &r->memo);
-    put_annex(w, r, fields);
+    if (needs_annex(r))
+        put_annex(w, r, fields);
     put_u16(&length, (uint16_t)(w->at - length.end));
 }
 
@@ -186,6 +194,12 @@ static void take_annex(struct reader *r, unsigned fields, struct throttle_record
         out->is_trial = take_u8(r) != 0;
     if (fields & MEMO)
         out->memo.breaker.success_version = take_u64(r);
+    if (out->kind == THROTTLE_CHARGE)
+        out->charge.turns = take_u32(r);
+    if (out->kind == THROTTLE_SESSION) {
+        out->former.session = take_u64(r);
+        out->former.received = take_u64(r);
+    }
 }
 
 /* A later release may add kinds, and fields at the end of a record. Both are skipped. */

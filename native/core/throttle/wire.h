@@ -33,6 +33,16 @@ enum throttle_record_kind {
     THROTTLE_IN_FORCE,          /* the roll call has ended, so what is acknowledged binds all members */
     /* Since revision 2. */
     THROTTLE_SESSION,           /* from both: the first record of a session, for its annex */
+    THROTTLE_CHARGE,            /* from a reporter: what it has used beyond the decider's grants; its ticket id is its own */
+};
+
+struct throttle_charge {
+    uint32_t turns;             /* of the rate */
+};
+
+/* A reporter's last session, and how many bytes of the decider's feed it has read in that. */
+struct throttle_former {
+    uint64_t session, received;
 };
 
 /* A kind uses only some of these fields. */
@@ -46,6 +56,8 @@ struct throttle_record {
     enum throttle_outcome outcome;
     enum throttle_answer refusal;
     struct throttle_memo memo;
+    struct throttle_charge charge;
+    struct throttle_former former;
     bool is_trial;
     bool is_withdrawn;          /* the ticket has left before its block began */
     uint8_t revision;           /* of the annex that was read; 0: there was none */

@@ -341,6 +341,53 @@ static void a_trial_closes_the_breaker_although_its_exit_is_lost(void **state)
     run_blocks(1, breaker, THROTTLE_SUCCEEDED, 2);
 }
 
+/* Large bursts. */
+
+static const struct throttle_request hourly = {.limits = {.interval_us = 3600000, .burst = 1000}};
+
+static void a_share_is_one_of_what_is_left_and_counts_afterwards(void **state)
+{
+    (void)state;
+    for (unsigned next_decider = 0; next_decider < 2; next_decider++) {
+        stage_open(4, 0);
+        run_blocks(0, hourly, THROTTLE_SUCCEEDED, 404);
+        stage[0].is_stalled = true;
+        unsigned used = 404;
+        for (unsigned node = 1; node < 4; node++) {
+            unsigned share = stage_use_up(node, hourly);
+            assert_in_range(share, 148, 150);
+            used += share;
+        }
+        if (next_decider)
+            stage_crash(0, next_decider);
+        heal(0);
+        assert_in_range(used + stage_use_up(2, hourly), 999, 1001);
+        stage_close(NULL);
+    }
+}
+
+static void entries_that_a_share_has_paid_for_do_not_count_again(void **state)
+{
+    const struct throttle_request quick = {.limits = {.interval_us = 100000, .burst = 9}, .wait_ms = -1};
+
+    (void)state;
+    stage_open(3, 0);
+    stage[2].is_cut_off = true;
+    run_blocks(2, quick, THROTTLE_SUCCEEDED, 100);
+    heal(2);
+    assert_in_range(stage_use_up(1, (struct throttle_request){.limits = quick.limits}), 6, 9);
+}
+
+static void a_small_burst_costs_no_message_to_other_members(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    stage_pass(1000);
+    uint64_t calls = throttles_stats(stage[0].core).calls;
+    run_blocks(0, (struct throttle_request){.limits = {.interval_us = 60000000, .burst = 3}}, THROTTLE_SUCCEEDED, 3);
+    assert_int_equal(throttles_stats(stage[0].core).calls, calls);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -363,6 +410,9 @@ int main(void)
         cmocka_unit_test(an_order_that_is_read_late_does_not_undo_a_later_one),
         STORY(failures_that_are_read_late_do_not_outdate_a_later_success),
         STORY(a_trial_closes_the_breaker_although_its_exit_is_lost),
+        cmocka_unit_test(a_share_is_one_of_what_is_left_and_counts_afterwards),
+        STORY(entries_that_a_share_has_paid_for_do_not_count_again),
+        STORY(a_small_burst_costs_no_message_to_other_members),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,42 @@
+/* Keeps the members' copies of a large burst close to the decider's.
+ *
+ * A node takes its share from its copy, and the next decider goes on from the copies. A grant brings its own node up to
+ * date. All others get a copy whenever the time at which the bucket is full has moved by a tenth of the bucket.
+ */
+#include "core/throttle/throttle_state.h"
+
+#define PARTS 10
+#define STEP_MS_MIN 1000
+
+/* Return whether a bucket has moved by more than a step since the last copy. */
+static bool has_moved(const struct throttles *t, int64_t full_ms, int64_t copied_full_ms, int64_t step_ms)
+{
+    int64_t moved_ms = later_of(full_ms, t->now_ms) - later_of(copied_full_ms, t->now_ms);
+
+    return later_of(moved_ms, -moved_ms) > later_of(step_ms, STEP_MS_MIN);
+}
+
+/* A step has a turn for each process at least, so that the copies cost less than one message for each entry. */
+static int64_t rate_step_ms(const struct throttles *t, const struct throttle_rate *rate, uint32_t burst)
+{
+    double step_ms = (double)max_u64(burst / PARTS, t->processes) * (double)rate->interval_us / 1000;
+
+    return step_ms < (double)THROTTLE_HORIZON_MS ? (int64_t)step_ms : THROTTLE_HORIZON_MS;
+}
+
+void copies_refresh(struct throttles *t, struct throttle_gate *g, uint32_t burst)
+{
+    const struct throttle_memo *m = &g->memo;
+
+    if (!t->decider.partners.count || !throttles_keep(t, THROTTLE_RULE_COPIES))
+        return;
+    if (!has_moved(t, rate_full_ms(&m->rate), g->copied.rate_full_ms, rate_step_ms(t, &m->rate, burst)))
+        return;
+    g->copied.rate_full_ms = rate_full_ms(&m->rate);
+    decider_spread(t, g);
+}
+
+bool copies_are_needed(const struct throttles *t, const struct throttle_gate *g)
+{
+    return memo_concerns_all(&g->memo) || t->now_ms < g->copied.rate_full_ms;
+}
