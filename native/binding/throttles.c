@@ -18,6 +18,7 @@ struct ticket_object {
     struct native_node *node;
     struct throttle_ticket *native;     /* NULL: it was given back */
     const void *frame;                  /* of its with statement; only compared, since it holds no reference */
+    uint32_t real_cost;
     bool is_slot;
     bool has_entered;
     struct list of_running;             /* in `running_tickets`, while its block runs */
@@ -50,7 +51,7 @@ static bool is_usable(const struct ticket_object *ticket)
 
 static bool give_back(struct ticket_object *ticket, enum throttle_outcome outcome)
 {
-    bool is_awaited = is_usable(ticket) && throttling_exit(ticket->node->p, ticket->native, outcome);
+    bool is_awaited = is_usable(ticket) && throttling_exit(ticket->node->p, ticket->native, outcome, ticket->real_cost);
 
     ticket->native = NULL;
     list_remove(&ticket->of_running);
@@ -83,15 +84,16 @@ static struct ticket_object *as_ticket(PyObject *given)
 
 /* Blocks. */
 
-/* Blocks(node, name, concurrency, interval_us, burst, failures, rest_ms, wait_ms) */
+/* Blocks(node, name, concurrency, interval_us, burst, failures, rest_ms, wait_ms, quota=0, refill_ms=0, cost=1) */
 static int init_blocks(struct blocks_object *self, PyObject *args, PyObject *kwargs)
 {
-    struct throttle_request r;
+    struct throttle_request r = {.cost = 1};
     struct throttle_limits *limits = &r.limits;
     PyObject *node, *name;
 
-    if (!PyArg_ParseTuple(args, "O!SILIILL", state.node, &node, &name, &limits->concurrency, &limits->interval_us,
-                          &limits->burst, &limits->failures, &limits->rest_ms, &r.wait_ms))
+    if (!PyArg_ParseTuple(args, "O!SILIILL|ILI", state.node, &node, &name, &limits->concurrency, &limits->interval_us,
+                          &limits->burst, &limits->failures, &limits->rest_ms, &r.wait_ms, &limits->quota,
+                          &limits->refill_ms, &r.cost))
         return -1;
     r.name = (struct span){(const uint8_t *)PyBytes_AS_STRING(name), (size_t)PyBytes_GET_SIZE(name)};
     if (kwargs || self->running || !r.name.bytes || r.name.bytes > THROTTLE_NAME_BYTES_MAX ||
@@ -118,6 +120,7 @@ static struct ticket_object *join_queue(struct blocks_object *self)
         return NULL;
     list_init(&ticket->of_running);
     ticket->origin.name = Py_NewRef(self->name);
+    ticket->real_cost = self->request.cost;
     ticket->node = node_enter(self->node);
     if (ticket->node)
         ticket->native = throttling_enter(ticket->node->p, &self->request);
@@ -266,6 +269,19 @@ static PyObject *give_back_later(struct blocks_object *self, PyObject *args)
     return PyBool_FromLong(give_back(ticket, (enum throttle_outcome)min_u64(outcome, THROTTLE_FAILED)));
 }
 
+/* _correct(cost) -> whether a block runs; it sets the real cost of this object's newest one */
+static PyObject *correct_cost(struct blocks_object *self, PyObject *args)
+{
+    Py_ssize_t count = self->running ? PyList_GET_SIZE(self->running) : 0;
+    unsigned cost;
+
+    if (!PyArg_ParseTuple(args, "I", &cost))
+        return NULL;
+    if (count)
+        ((struct ticket_object *)PyList_GET_ITEM(self->running, count - 1))->real_cost = cost;
+    return PyBool_FromLong(count > 0);
+}
+
 /* _abandon(ticket): its block will not run */
 static PyObject *abandon(struct blocks_object *self, PyObject *given)
 {
@@ -273,6 +289,7 @@ static PyObject *abandon(struct blocks_object *self, PyObject *given)
 
     if (!ticket)
         return NULL;
+    ticket->real_cost = 0;
     if (!ticket->has_entered || ticket->is_slot)
         give_back(ticket, THROTTLE_ABANDONED);
     else if (end_block(self, ticket->frame, THROTTLE_ABANDONED) < 0)
@@ -453,9 +470,10 @@ static PyObject *describe_row(const struct throttle_row *row)
 {
     PyObject *name = PyUnicode_DecodeUTF8((const char *)row->name, row->name_bytes, "replace");
 
-    return Py_BuildValue("{sNsIsIsKsKsdsO}", "name", name, "running", row->counts.running, "waiting", row->counts.waiting,
+    return Py_BuildValue("{sNsIsIsKsKsdsOsIsLsO}", "name", name, "running", row->counts.running, "waiting", row->counts.waiting,
                          "entered", (unsigned long long)row->counts.entered, "refused", (unsigned long long)row->counts.refused,
-                         "paused_seconds", (double)row->paused_ms / 1000, "breaker_open", row->is_open ? Py_True : Py_False);
+                         "paused_seconds", (double)row->paused_ms / 1000, "breaker_open", row->is_open ? Py_True : Py_False,
+                         "quota", row->quota, "quota_left", (long long)row->quota_left, "decides", row->decides ? Py_True : Py_False);
 }
 
 /* throttle_rows(node) -> [dict] */
@@ -554,6 +572,7 @@ static PyMethodDef blocks_methods[] = {
     {"_enqueue_slot", METHOD_CAST(enqueue_slot), METH_NOARGS, NULL},
     {"_claim", METHOD_CAST(claim), METH_O, NULL},
     {"_abandon", METHOD_CAST(abandon), METH_O, NULL},
+    {"_correct", METHOD_CAST(correct_cost), METH_VARARGS, NULL},
     {"_give_back", METHOD_CAST(give_back_later), METH_VARARGS, NULL},
     {"_pause", METHOD_CAST(pause_blocks), METH_O, NULL},
     {"__exit__", METHOD_CAST(exit_block), METH_VARARGS, NULL},

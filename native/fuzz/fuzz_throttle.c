@@ -35,7 +35,7 @@ static void set_decider(struct fuzzed_node *n, uint64_t decider_id)
 
 static void enter_or_exit(struct fuzzed_node *n, struct throttle_ticket **ticket)
 {
-    struct throttle_request request = {span_text("a"), {2, 2, 1, 1000, 50}, 100};
+    struct throttle_request request = {span_text("a"), {2, 2, 1, 1000, 50, 10, 1000}, 100, 3};
 
     if (!*ticket) {
         *ticket = throttles_enter(n->core, &request, n->now_ms, &n->effects);

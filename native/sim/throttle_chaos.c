@@ -159,7 +159,7 @@ static void begin_call(struct throttle_run *r)
 
     if (c->ticket || c->ends_ms || !(c->node = some_node(r)))
         return;
-    struct throttle_request request = {span_text(names[c->subject]), r->limits[c->subject], waits_ms[below(r, 4)]};
+    struct throttle_request request = {span_text(names[c->subject]), r->limits[c->subject], waits_ms[below(r, 4)], 0};
     c->asked_ms = r->net.now_ms;
     c->ticket = throttles_enter(c->node->core, &request, throttle_net_clock(&r->net, c->node), &r->net.effects);
     throttle_net_carry(&r->net, c->node);

@@ -9,6 +9,20 @@ static const struct throttle_rate *rate_of(const struct throttles *t, const stru
     return t->role == ROLE_SHARES ? &g->share.rate : &g->memo.rate;
 }
 
+/* Return when the quota has room for a ticket, if `refunds` units came back now. */
+static int64_t room_ms(const struct throttles *t, const struct throttle_ticket *ticket, uint64_t refunds)
+{
+    const struct throttle_gate *g = ticket->gate;
+    struct throttle_limits limits = shares_limits(t, &ticket->limits);
+
+    return quota_turn_ms(t->role == ROLE_SHARES ? &g->share.quota : &g->memo.quota, &limits, ticket->cost, refunds, t->now_ms);
+}
+
+static struct throttle_ticket *first_of(const struct throttle_lane *lane)
+{
+    return CONTAINER_OF(lane->tickets.next, struct throttle_ticket, of_lane);
+}
+
 static bool may_grant(const struct throttles *t) { return t->role == ROLE_SHARES || decider_may_grant(t); }
 
 static bool has_free_slot(const struct throttles *t, const struct throttle_gate *g, const struct throttle_limits *limits)
@@ -20,7 +34,7 @@ static bool has_free_slot(const struct throttles *t, const struct throttle_gate 
     return !limits->concurrency || taken < limits->concurrency;
 }
 
-/* Return when the first ticket of a lane may enter, or ALARM_NEVER if that needs an exit. */
+/* Return when all limits but the quota let the first ticket of a lane enter, or ALARM_NEVER if that needs an exit. */
 static int64_t turn_us(const struct throttles *t, const struct throttle_ticket *ticket)
 {
     const struct throttle_memo *memo = &ticket->gate->memo;
@@ -41,16 +55,32 @@ static struct throttle_ticket *next_in_turn(const struct throttles *t, const str
         const struct throttle_lane *lane = CONTAINER_OF(l, struct throttle_lane, of_gate);
         if (!lane->count)
             continue;
-        struct throttle_ticket *first = CONTAINER_OF(lane->tickets.next, struct throttle_ticket, of_lane);
+        struct throttle_ticket *first = first_of(lane);
         int64_t at_us = turn_us(t, first);
         if (at_us == ALARM_NEVER)
             continue;
-        if (at_us / 1000 > t->now_ms)
-            *due_ms = earlier_of(*due_ms, at_us / 1000);
+        int64_t at_ms = first->limits.quota ? later_of(at_us / 1000, room_ms(t, first, 0)) : at_us / 1000;
+        if (at_ms > t->now_ms)
+            *due_ms = earlier_of(*due_ms, at_ms);
         else if (!oldest || first->since_ms < oldest->since_ms)
             oldest = first;
     }
     return oldest;
+}
+
+/* Take units from a gate's quota, or put them back if they are negative. */
+static void charge_quota(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *limits, int64_t units)
+{
+    struct throttle_quota *quota = &g->memo.quota;
+
+    if (!limits->quota)
+        return;
+    shares_charge(t, g, limits, units);
+    quota_charge(quota, limits, units, t->now_ms);
+    quota->author = t->node_id;
+    quota->version = throttles_next_version(t);
+    memo_keep_until(&g->memo, quota_full_ms(quota) + 1);
+    names_show(t, g);
 }
 
 static void grant_turn(struct throttles *t, struct throttle_ticket *ticket)
@@ -60,9 +90,10 @@ static void grant_turn(struct throttles *t, struct throttle_ticket *ticket)
 
     memo_count_entry(&g->memo, &ticket->limits, at_us);
     shares_count_entry(t, g, &ticket->limits, at_us);
+    charge_quota(t, g, &ticket->limits, ticket->cost);
     if (breaker_is_open_for(&g->memo.breaker, &ticket->limits))
         decider_spread(t, g);
-    if (ticket->limits.interval_us)
+    if (ticket->limits.interval_us || ticket->limits.quota)
         copies_refresh(t, g, ticket->limits.burst);
     ticket_grant(t, ticket, t->now_ms);
 }
@@ -79,14 +110,34 @@ int64_t admission_serve(struct throttles *t, struct throttle_gate *g)
     return due_ms;
 }
 
+/* Return whether the quota keeps a waiter out until its wait is over, whatever the running blocks refund. */
+static bool lacks_quota(const struct throttles *t, const struct throttle_ticket *ticket)
+{
+    if (!ticket->limits.quota || !may_grant(t))
+        return false;
+    if (t->now_ms < ticket->until_ms)
+        return room_ms(t, ticket, ticket->gate->refundable) > ticket->until_ms;
+    return room_ms(t, ticket, 0) > t->now_ms || room_ms(t, first_of(ticket->lane), 0) > t->now_ms;
+}
+
+/* Return when to try again after a refusal by the rate or the quota. */
+static int64_t retry_ms_of(const struct throttles *t, const struct throttle_ticket *ticket, int64_t turn_ms)
+{
+    return later_of(turn_ms, later_of(room_ms(t, ticket, 0), room_ms(t, first_of(ticket->lane), 0)));
+}
+
 /* Refuse a waiter that can't enter in time, and return whether it was refused. A roll call alone refuses nobody. */
 static bool refuse_if_hopeless(struct throttles *t, struct throttle_ticket *ticket, uint32_t ahead)
 {
     struct throttle_limits limits = shares_limits(t, &ticket->limits);
     struct memo_turn turn = memo_next_turn(&ticket->gate->memo, rate_of(t, ticket->gate), &limits, ahead, t->now_ms);
+    bool is_too_late = turn.at_us / 1000 > later_of(ticket->until_ms, t->now_ms);
+    int64_t turn_ms = (turn.at_us + 999) / 1000;
 
-    if (turn.at_us / 1000 > later_of(ticket->until_ms, t->now_ms))
-        ticket_refuse(t, ticket, turn.obstacle, (turn.at_us + 999) / 1000);
+    if (is_too_late && turn.obstacle != THROTTLE_OVER_RATE)
+        ticket_refuse(t, ticket, turn.obstacle, turn_ms);
+    else if (is_too_late || lacks_quota(t, ticket))
+        ticket_refuse(t, ticket, THROTTLE_OVER_RATE, retry_ms_of(t, ticket, turn_ms));
     else if (t->now_ms >= ticket->until_ms && (may_grant(t) || !has_free_slot(t, ticket->gate, &limits)))
         ticket_refuse(t, ticket, THROTTLE_NO_SLOT, t->now_ms);
     else
@@ -143,6 +194,8 @@ void admission_withdraw(struct throttles *t, const struct throttle_ticket *ticke
         int64_t granted_us = (ticket->granted_ms - TIMER_SLACK_MS) * 1000;
         shares_return_turn(t, g, &ticket->limits, granted_us);
         rate_return_turn(&g->memo.rate, &ticket->limits, granted_us, t->now_ms * 1000);
+        charge_quota(t, g, &ticket->limits, -(int64_t)ticket->cost);
+        copies_refresh(t, g, ticket->limits.burst);
         if (ticket->is_trial && breaker_cancel_trial(&g->memo.breaker, &ticket->limits, ticket->granted_ms, TIMER_SLACK_MS))
             decider_spread(t, g);
     }
@@ -155,8 +208,21 @@ struct throttle_gate *admission_charge(struct throttles *t, const struct throttl
     if (!g)
         return NULL;
     memo_count_turns(&g->memo, &record->limits, record->charge.turns, t->now_ms * 1000);
+    charge_quota(t, g, &record->limits, record->charge.units);
     copies_refresh(t, g, 0);
     return g;
+}
+
+void admission_settle(struct throttles *t, const struct throttle_ticket *ticket)
+{
+    if (ticket->real_cost == ticket->cost)
+        return;
+    struct throttle_record charge = {.kind = THROTTLE_CHARGE, .name = gate_name(ticket->gate), .limits = ticket->limits,
+                                     .charge.units = (int64_t)ticket->real_cost - ticket->cost};
+    if (t->role == ROLE_REPORTS)
+        reporter_charge(t, &charge);
+    else
+        admission_charge(t, &charge);
 }
 
 void admission_expire(struct throttles *t, struct throttle_ticket *ticket)
@@ -176,6 +242,8 @@ void admission_review(struct throttles *t, struct throttle_gate *g)
     admission_serve(t, g);
     LIST_FOREACH(&g->lanes, of_gate) {
         struct throttle_lane *lane = CONTAINER_OF(of_gate, struct throttle_lane, of_gate);
+        while (lane->limits.quota && lane->count && refuse_if_hopeless(t, first_of(lane), 0))
+            admission_serve(t, g);      /* the next one may be cheaper */
         uint32_t ahead = 0;
         LIST_FOREACH_SAFE(&lane->tickets, l) {
             if (!refuse_if_hopeless(t, CONTAINER_OF(l, struct throttle_ticket, of_lane), ahead))

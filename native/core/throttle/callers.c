@@ -26,6 +26,7 @@ struct throttle_ticket *throttles_enter(struct throttles *t, const struct thrott
         .ticket_id = ++t->serial,
         .name = request->name,
         .limits = request->limits,
+        .cost = request->cost,
         .since_ms = t->now_ms,
         .until_ms = request->wait_ms < 0 ? ALARM_NEVER : t->now_ms + request->wait_ms,
     };
@@ -70,11 +71,18 @@ struct throttle_verdict throttles_claim(struct throttles *t, struct throttle_tic
     return (struct throttle_verdict){.answer = ticket->state == TICKET_RUNNING ? THROTTLE_ENTERED : THROTTLE_PENDING};
 }
 
+void throttles_correct_cost(struct throttle_ticket *ticket, uint32_t cost)
+{
+    if (ticket->limits.quota)
+        ticket->real_cost = cost;
+}
+
 /* A reporter also closes its own copy of the breaker, because a trial's EXIT is lost if the decider changes meanwhile. */
 static void end_block(struct throttles *t, const struct throttle_ticket *ticket, enum throttle_outcome outcome)
 {
     bool closes_breaker = ticket->is_trial && outcome == THROTTLE_SUCCEEDED && throttles_keep(t, THROTTLE_RULE_TRIALS);
 
+    admission_settle(t, ticket);
     if (t->role != ROLE_REPORTS || closes_breaker)
         admission_count_outcome(t, ticket, outcome);
     reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .outcome = outcome});
@@ -83,7 +91,7 @@ static void end_block(struct throttles *t, const struct throttle_ticket *ticket,
 bool throttles_exit(struct throttles *t, struct throttle_ticket *ticket, enum throttle_outcome outcome, uint64_t now_ms,
                     struct effects *fx)
 {
-    bool affects_others = ticket->limits.concurrency || ticket->limits.failures;
+    bool affects_others = ticket->limits.concurrency || ticket->limits.failures || ticket->real_cost != ticket->cost;
     bool is_awaited = t->role == ROLE_REPORTS && outcome != THROTTLE_ABANDONED && affects_others;
 
     throttles_begin_event(t, now_ms, fx);

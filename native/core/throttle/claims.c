@@ -11,15 +11,24 @@
 
 #define PROBE_MS (THROTTLE_CLAIM_MS / 2)
 
-static bool may_go_back(const struct throttle_ticket *ticket)
+/* A decider of release 0.11.0 does not give back a turn of the rate, so there a scarce one stays with its caller. */
+bool claims_are_timed(const struct throttles *t, const struct throttle_ticket *ticket)
 {
-    return ticket->state == TICKET_WAITING || (ticket->state == TICKET_GRANTED && ticket->late_claims < THROTTLE_LATE_CLAIMS_MAX);
+    bool would_waste_turn = ticket->limits.interval_us && t->role == ROLE_REPORTS && t->reporter.revision < THROTTLE_REVISION;
+
+    return !would_waste_turn && throttles_keep(t, THROTTLE_RULE_CLAIMS);
+}
+
+static bool may_go_back(const struct throttles *t, const struct throttle_ticket *ticket)
+{
+    if (ticket->state != TICKET_GRANTED)
+        return ticket->state == TICKET_WAITING;
+    return ticket->late_claims < THROTTLE_LATE_CLAIMS_MAX && claims_are_timed(t, ticket);
 }
 
 void claims_expect(struct throttles *t, const struct throttle_ticket *ticket)
 {
-    if (throttles_keep(t, THROTTLE_RULE_CLAIMS))
-        t->claims.due_ms = earlier_of(t->claims.due_ms, later_of(ticket->granted_ms + PROBE_MS, t->now_ms));
+    t->claims.due_ms = earlier_of(t->claims.due_ms, later_of(ticket->granted_ms + PROBE_MS, t->now_ms));
 }
 
 /* Return the time of the oldest grant that may go back, or ALARM_NEVER. */
@@ -29,7 +38,7 @@ static int64_t oldest_grant_ms(const struct throttles *t)
 
     LIST_FOREACH(&t->claims.unclaimed, l) {
         const struct throttle_ticket *ticket = CONTAINER_OF(l, struct throttle_ticket, of_lane);
-        if (may_go_back(ticket))
+        if (may_go_back(t, ticket))
             oldest_ms = earlier_of(oldest_ms, ticket->granted_ms);
     }
     return oldest_ms;
@@ -50,7 +59,7 @@ static void dismiss_stuck_callers(struct throttles *t)
 {
     LIST_FOREACH(&t->tickets.all, l) {
         struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
-        if (!ticket->is_probed || !may_go_back(ticket))
+        if (!ticket->is_probed || !may_go_back(t, ticket))
             continue;
         ticket->late_claims += ticket->state == TICKET_GRANTED;
         admission_withdraw(t, ticket);

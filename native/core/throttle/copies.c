@@ -1,4 +1,4 @@
-/* Keeps the members' copies of a large burst close to the decider's.
+/* Keeps the members' copies of a large burst or a quota close to the decider's.
  *
  * A node takes its share from its copy, and the next decider goes on from the copies. A grant brings its own node up to
  * date. All others get a copy whenever the time at which the bucket is full has moved by a tenth of the bucket.
@@ -30,13 +30,14 @@ void copies_refresh(struct throttles *t, struct throttle_gate *g, uint32_t burst
 
     if (!t->decider.partners.count || !throttles_keep(t, THROTTLE_RULE_COPIES))
         return;
-    if (!has_moved(t, rate_full_ms(&m->rate), g->copied.rate_full_ms, rate_step_ms(t, &m->rate, burst)))
+    bool has_rate_moved = has_moved(t, rate_full_ms(&m->rate), g->copied.rate_full_ms, rate_step_ms(t, &m->rate, burst));
+    if (!has_rate_moved && !has_moved(t, quota_full_ms(&m->quota), g->copied.quota_full_ms, m->quota.refill_ms / PARTS))
         return;
-    g->copied.rate_full_ms = rate_full_ms(&m->rate);
+    g->copied = (struct gate_copies){rate_full_ms(&m->rate), quota_full_ms(&m->quota)};
     decider_spread(t, g);
 }
 
 bool copies_are_needed(const struct throttles *t, const struct throttle_gate *g)
 {
-    return memo_concerns_all(&g->memo) || t->now_ms < g->copied.rate_full_ms;
+    return memo_concerns_all(&g->memo) || t->now_ms < later_of(g->copied.rate_full_ms, g->copied.quota_full_ms);
 }

@@ -302,6 +302,7 @@ static void adopt_session(struct throttles *t, struct throttle_partner *p, const
     p->newest_ticket_id = 0;
     p->newest_since_ms = INT64_MIN;
     p->is_in_force = false;
+    decider_tell(t, p, &(struct throttle_record){.kind = THROTTLE_SESSION});
     tell_memos(t, p);
 }
 
@@ -344,7 +345,11 @@ static void take_charge(struct throttles *t, struct throttle_partner *p, const s
     if (charge->ticket_id <= p->last_charge_id)
         return;
     p->last_charge_id = charge->ticket_id;
-    admission_charge(t, charge);
+    const struct throttle_gate *g = admission_charge(t, charge);
+    if (g) {
+        struct throttle_record memo = gate_memo_record(g);
+        decider_tell(t, p, &memo);
+    }
 }
 
 static void take_report(struct throttles *t, struct throttle_partner *p, const struct throttle_record *record)

@@ -1,4 +1,4 @@
-/* Combines the rate, the pause and the breaker of a name, and says how long they are kept (see memo.h). */
+/* Combines the rate, the quota, the pause and the breaker of a name, and says how long they are kept (see memo.h). */
 #include "core/throttle/memo.h"
 
 #define FAILURES_KEPT_MS 600000     /* after the rest, if nobody calls */
@@ -76,6 +76,7 @@ bool memo_merge(struct throttle_memo *m, const struct throttle_memo *copy, int64
     bool is_news = pause_merge(&m->pause, &copy->pause);
 
     rate_merge(&m->rate, &copy->rate);
+    quota_merge(&m->quota, &copy->quota, now_ms);
     is_news |= breaker_merge(&m->breaker, &copy->breaker);
     if (memo_lingering_slots(copy, now_ms)) {
         uint32_t slots = memo_lingering_slots(m, now_ms);
@@ -89,7 +90,7 @@ bool memo_merge(struct throttle_memo *m, const struct throttle_memo *copy, int64
 
 void memo_expire(struct throttle_memo *m)
 {
-    struct throttle_memo rest = {0};
+    struct throttle_memo rest = {.quota = {.size = m->quota.size, .refill_ms = m->quota.refill_ms}};
 
     if (breaker_has_succeeded(&m->breaker))
         rest.breaker = m->breaker;

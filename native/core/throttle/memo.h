@@ -8,12 +8,14 @@
 
 #include "core/throttle/breaker.h"
 #include "core/throttle/pause.h"
+#include "core/throttle/quota.h"
 #include "core/throttle/rate.h"
 
 /* All zero is an empty memo. */
 struct throttle_memo {
     int64_t keep_until_ms;      /* it never falls, so a memo outlasts the copies that it overrules */
     struct throttle_rate rate;
+    struct throttle_quota quota;
     struct throttle_pause pause;
     struct throttle_breaker breaker;
     struct memo_lingering {     /* blocks of nodes that have closed */
@@ -42,7 +44,8 @@ void memo_resume(struct throttle_memo *, int64_t now_ms, uint64_t version);
 void memo_linger(struct throttle_memo *, int64_t now_ms);
 /* Merge a copy into a memo. Returns whether that brought news which all members must get. */
 bool memo_merge(struct throttle_memo *, const struct throttle_memo *copy, int64_t now_ms);
-/* Forget all but the last success, which stays to outdate the failures that a returning node may bring. */
+/* Forget all but the last success, which stays to outdate the failures that a returning node may bring, and
+ * the size of the quota, for the monitors. */
 void memo_expire(struct throttle_memo *);
 
 /* Return whether a memo has anything to tell. */
@@ -56,7 +59,7 @@ static inline uint32_t memo_lingering_slots(const struct throttle_memo *m, int64
     return now_ms < m->lingering.until_ms ? m->lingering.slots : 0;
 }
 
-/* Return whether the memo has more than a rate, so that a new member needs a copy. */
+/* Return whether the memo has more than its buckets, so that a new member needs a copy. */
 static inline bool memo_concerns_all(const struct throttle_memo *m)
 {
     return m->pause.version || m->pause.resume_version || m->breaker.failures || m->lingering.slots;

@@ -71,6 +71,19 @@ void names_mark_changed(struct throttles *t, struct throttle_gate *g)
         list_add_tail(&t->changed, &g->of_changed);
 }
 
+/* Return the least recently used gate that lets callers in. Blocked ones keep at most half of the places for that reason. */
+static struct throttle_gate *first_to_hide(const struct throttles *t)
+{
+    const struct list *l = t->shown.next;
+
+    for (unsigned skipped = 0; skipped <= THROTTLE_SHOWN_MAX / 2; skipped++, l = l->next) {
+        struct throttle_gate *g = CONTAINER_OF(l, struct throttle_gate, of_shown);
+        if (!g->is_paused && !g->is_open)
+            return g;
+    }
+    return CONTAINER_OF(t->shown.next, struct throttle_gate, of_shown);
+}
+
 void names_show(struct throttles *t, struct throttle_gate *g)
 {
     if (list_empty(&g->of_shown))
@@ -79,7 +92,7 @@ void names_show(struct throttles *t, struct throttle_gate *g)
     list_add_tail(&t->shown, &g->of_shown);
     if (t->shown_count <= THROTTLE_SHOWN_MAX)
         return;
-    struct throttle_gate *oldest = CONTAINER_OF(t->shown.next, struct throttle_gate, of_shown);
+    struct throttle_gate *oldest = first_to_hide(t);
     list_remove(&oldest->of_shown);
     t->shown_count--;
     names_mark_changed(t, oldest);
@@ -181,6 +194,9 @@ unsigned throttles_rows(const struct throttles *t, uint64_t now_ms, struct throt
         row->counts = g->counts;
         row->paused_ms = later_of(g->memo.pause.until_ms - (int64_t)now_ms, 0);
         row->is_open = g->is_open;
+        row->quota = g->memo.quota.size;
+        row->quota_left = row->quota - (int64_t)(quota_used(&g->memo.quota, (int64_t)now_ms) + 0.5);
+        row->decides = t->role == ROLE_DECIDES;
         row->name_bytes = g->name_bytes;
         memcpy(row->name, g->name, g->name_bytes);
     }

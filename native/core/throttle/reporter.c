@@ -10,6 +10,7 @@ static void add_ticket_record(struct throttles *t, const struct throttle_ticket 
         .ticket_id = ticket->of_id.hash,
         .name = gate_name(ticket->gate),
         .limits = ticket->limits,
+        .cost = ticket->cost,
         .since_ms = ticket->since_ms,
         .until_ms = ticket->until_ms,
         .is_trial = ticket->is_trial && throttles_keep(t, THROTTLE_RULE_TRIALS),
@@ -18,14 +19,29 @@ static void add_ticket_record(struct throttles *t, const struct throttle_ticket 
     feed_add(&t->reporter.feed, &record);
 }
 
-/* Add the CHARGE records of one feed to another. */
+/* Add the CHARGE records of one feed to another. Only the decider for which they were made can tell a repeated one. So
+ * another one gets no refund, and at worst counts a cost twice. */
 static void copy_charges(const struct throttles *t, const struct throttle_feed *from, struct throttle_feed *to)
 {
     struct throttle_page pending = feed_pending_page(from, t->now_ms);
 
     for (struct throttle_record record; throttle_page_next(&pending, t->now_ms, &record);) {
+        if (t->reporter.charged_id != t->reporter.node_id)
+            record.charge.units = later_of(record.charge.units, 0);
         if (record.kind == THROTTLE_CHARGE)
             feed_add(to, &record);
+    }
+}
+
+/* Count the costs that the former decider has not confirmed in this node's own memos, which the next one merges. */
+static void keep_costs(struct throttles *t, const struct throttle_feed *from)
+{
+    struct throttle_page pending = feed_pending_page(from, t->now_ms);
+
+    for (struct throttle_record record; throttle_page_next(&pending, t->now_ms, &record);) {
+        record.charge.turns = 0;        /* they come from a share, so the memo has them already */
+        if (record.kind == THROTTLE_CHARGE && record.charge.units > 0)
+            admission_charge(t, &record);
     }
 }
 
@@ -67,6 +83,7 @@ static void renew_feed(struct throttles *t)
     end_session(t);
     copy_charges(t, &r->charges, &fresh);
     feed_reset(&r->charges, 0);
+    r->charged_id = r->node_id;
     r->feed = fresh;
 }
 
@@ -74,10 +91,8 @@ static void tell_gate(struct throttles *t, struct throttle_gate *g)
 {
     struct throttle_record record;
 
-    if (shares_end(t, g, &record)) {
-        record.ticket_id = ++t->serial;
-        feed_add(&t->reporter.feed, &record);
-    }
+    if (shares_end(t, g, &record))
+        reporter_charge(t, &record);
     record = gate_memo_record(g);
     if (memo_matters(&g->memo, t->now_ms))
         feed_add(&t->reporter.feed, &record);
@@ -111,7 +126,11 @@ void reporter_turn_to(struct throttles *t, const struct listed_member *decider)
 {
     struct throttle_reporter *r = &t->reporter;
 
+    keep_costs(t, &r->charges);
+    keep_costs(t, &r->feed);
     r->term = 0;
+    r->revision = 0;
+    r->has_logged_revision = false;
     r->is_older = false;
     r->node_id = decider ? decider->node_id : 0;
     if (decider)
@@ -147,6 +166,14 @@ void reporter_tell(struct throttles *t, const struct throttle_record *record)
     if (!t->reporter.session)
         begin_session(t);
     feed_add(&t->reporter.feed, record);
+}
+
+void reporter_charge(struct throttles *t, struct throttle_record *charge)
+{
+    if (!t->reporter.session)
+        begin_session(t);
+    charge->ticket_id = ++t->serial;
+    feed_add(&t->reporter.feed, charge);
 }
 
 void reporter_tell_ticket(struct throttles *t, const struct throttle_ticket *ticket)
@@ -219,12 +246,32 @@ void reporter_send(struct throttles *t, void *client)
 
 /* Receiving. */
 
+/* Once the decider has all that this node knows, its quota replaces this node's copy, which may lack refunds. */
+static void take_memo(struct throttles *t, const struct throttle_record *record)
+{
+    struct throttle_gate *g = names_merge(t, record);
+
+    if (g && t->reporter.is_in_force && record->memo.quota.size)
+        g->memo.quota = record->memo.quota;
+}
+
+static void log_if_quota_ignored(struct throttles *t, const struct throttle_ticket *ticket)
+{
+    struct throttle_reporter *r = &t->reporter;
+
+    if (!ticket->limits.quota || r->revision >= THROTTLE_REVISION || r->has_logged_revision)
+        return;
+    r->has_logged_revision = true;
+    throttles_log(t, THROTTLE_QUOTA_IGNORED, ticket->gate);
+}
+
 static void take_verdict(struct throttles *t, const struct throttle_record *record)
 {
     struct throttle_ticket *ticket = ticket_find(&t->tickets, record->ticket_id);
 
     if (!ticket || ticket->state != TICKET_WAITING)
         return;
+    log_if_quota_ignored(t, ticket);
     if (record->kind == THROTTLE_GRANT)
         ticket_grant(t, ticket, record->since_ms);
     else if (record->kind == THROTTLE_REFUSE)
@@ -249,7 +296,9 @@ static void take_verdicts(struct throttles *t, struct throttle_page *page)
     feed_accept(&r->feed, page, t->now_ms);
     while (throttle_page_next(page, t->now_ms, &record)) {
         if (record.kind == THROTTLE_MEMO)
-            names_merge(t, &record);
+            take_memo(t, &record);
+        else if (record.kind == THROTTLE_SESSION)
+            r->revision = record.revision;
         else if (record.kind == THROTTLE_IN_FORCE)
             r->is_in_force = true;
         else if (record.kind == THROTTLE_DISMISS)

@@ -1,6 +1,6 @@
 /* The limits of a node that can't reach the decider. The shares of all processes add up to the fleet's limits.
  *
- * A share of a burst is a smaller bucket that fills as much more slowly. It begins as full as the node's copy of the
+ * A share of a burst or a quota is a smaller bucket that fills as much more slowly. It begins as full as the node's copy of the
  * fleet's bucket is. The node also counts its entries in that copy, which it may save, or give to an older release.
  *
  * Copies merge by their maximum, so they can't add up what several nodes have used. Therefore the node's next session
@@ -23,6 +23,7 @@ struct throttle_limits shares_limits(const struct throttles *t, const struct thr
     if (t->role == ROLE_SHARES) {
         limits.concurrency = share_of(t, limits.concurrency);
         limits.burst = share_of(t, limits.burst);
+        limits.quota = share_of(t, limits.quota);
         limits.interval_us = earlier_of(limits.interval_us * t->processes, THROTTLE_HORIZON_MS * 1000);
     }
     return limits;
@@ -32,8 +33,11 @@ void shares_take(struct throttles *t, struct throttle_gate *g)
 {
     if (t->role != ROLE_SHARES || g->share.is_taken)
         return;
-    g->share = (struct gate_share){.is_taken = true, .rate = g->memo.rate};
+    g->share = (struct gate_share){.is_taken = true, .rate = g->memo.rate, .quota = g->memo.quota};
     g->share.rate.interval_us = earlier_of(g->memo.rate.interval_us * t->processes, THROTTLE_HORIZON_MS * 1000);
+    g->share.quota.size = share_of(t, g->memo.quota.size);
+    if (g->memo.quota.size)
+        g->share.quota.used *= (double)g->share.quota.size / g->memo.quota.size;
 }
 
 void shares_count_entry(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *whole, int64_t at_us)
@@ -57,6 +61,19 @@ void shares_return_turn(struct throttles *t, struct throttle_gate *g, const stru
     g->share.untold.turns -= g->share.untold.turns > 0;
 }
 
+void shares_charge(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *whole, int64_t units)
+{
+    if (t->role != ROLE_SHARES)
+        return;
+    struct throttle_limits limits = shares_limits(t, whole);
+    shares_take(t, g);
+    quota_charge(&g->share.quota, &limits, units, t->now_ms);
+    memo_keep_until(&g->memo, quota_full_ms(&g->share.quota) + 1);
+    g->share.untold.units += units;
+    g->share.limits.quota = whole->quota;
+    g->share.limits.refill_ms = whole->refill_ms;
+}
+
 bool shares_end(struct throttles *t, struct throttle_gate *g, struct throttle_record *charge)
 {
     if (!g->share.is_taken)
@@ -64,8 +81,9 @@ bool shares_end(struct throttles *t, struct throttle_gate *g, struct throttle_re
     *charge = (struct throttle_record){.kind = THROTTLE_CHARGE, .name = gate_name(g), .limits = g->share.limits};
     charge->limits.burst = 1;
     charge->charge.turns = (uint32_t)min_u64(g->share.untold.turns, rate_used_turns(&g->share.rate, t->now_ms * 1000));
+    charge->charge.units = earlier_of(g->share.untold.units, (int64_t)(quota_used(&g->share.quota, t->now_ms) + 0.5));
     g->share = (struct gate_share){0};
-    return charge->charge.turns && throttles_keep(t, THROTTLE_RULE_CHARGES);
+    return (charge->charge.turns || charge->charge.units) && throttles_keep(t, THROTTLE_RULE_CHARGES);
 }
 
 void shares_drop(struct throttles *t)

@@ -26,15 +26,18 @@ struct throttle_gate {
     } orders;
     struct gate_copies {        /* what all members have heard of the buckets (copies.c) */
         int64_t rate_full_ms;
+        int64_t quota_full_ms;
     } copied;
     struct gate_share {         /* what this node has used without the decider (shares.c) */
         bool is_taken;
         struct throttle_rate rate;
+        struct throttle_quota quota;
         struct throttle_charge untold;
         struct throttle_limits limits;      /* the whole ones of its last caller */
     } share;
     uint32_t tickets;           /* that point to it */
     uint32_t slots;             /* the tickets among them that are GRANTED or RUNNING */
+    uint64_t refundable;        /* the sum of their costs */
     bool is_paused, is_open;    /* as the log and the statistics have it */
     bool was_used_at_close;     /* then its callers go on, and must not add a share to what the other workers use */
     uint8_t name_bytes;
@@ -65,6 +68,7 @@ struct throttle_ticket {
     struct throttle_lane *lane;             /* while it is WAITING */
     enum ticket_state state;
     struct throttle_limits limits;
+    uint32_t cost, real_cost;
     struct throttle_verdict refusal;
     struct alarm alarm;         /* only the caller's own node watches the end of a wait */
     int64_t since_ms, until_ms, granted_ms;
@@ -126,6 +130,7 @@ struct throttles {
 
     const struct member_list *members;
     uint64_t members_digest;
+    uint64_t node_id;           /* 0: it has had no list yet */
     uint32_t processes;         /* workers and guests, in the last list that had this node; at least 1 */
     uint32_t rank;              /* of this node among them, from 0 */
     bool has_other_workers;     /* in that list */
@@ -161,11 +166,14 @@ struct throttles {
         uint64_t node_id;       /* the same; 0: this node decides, or has left */
         bool is_older;          /* the decider's release has no throttles */
         bool is_in_force, is_dismissed;     /* this session has had that record */
+        uint8_t revision;       /* of the decider's records; 0: it has not said so */
+        bool has_logged_revision;
         uint64_t term, session;
         struct throttle_feed feed;
         int64_t heard_ms;       /* the decider's last page, or the beginning of the session */
         struct throttle_former former;
         struct throttle_feed charges;       /* those that no session has delivered, for the next one */
+        uint64_t charged_id;    /* the decider for which they were made */
         struct list waiters;    /* struct waiter; each waits until `request_id` bytes are acknowledged */
     } reporter;
 };
@@ -224,6 +232,8 @@ void admission_request(struct throttles *, struct throttle_ticket *);
 void admission_expire(struct throttles *, struct throttle_ticket *);
 /* Give up a ticket whose block has not begun: tell the decider, or return what its grant has taken. */
 void admission_withdraw(struct throttles *, const struct throttle_ticket *);
+/* Replace a block's cost by its real one, or tell the decider to. */
+void admission_settle(struct throttles *, const struct throttle_ticket *);
 /* Apply a CHARGE record. Returns its gate, or NULL if there is no room. */
 struct throttle_gate *admission_charge(struct throttles *, const struct throttle_record *);
 void admission_count_outcome(struct throttles *, const struct throttle_ticket *, enum throttle_outcome);
@@ -244,6 +254,7 @@ struct throttle_limits shares_limits(const struct throttles *, const struct thro
 void shares_take(struct throttles *, struct throttle_gate *);
 void shares_count_entry(struct throttles *, struct throttle_gate *, const struct throttle_limits *, int64_t at_us);
 void shares_return_turn(struct throttles *, struct throttle_gate *, const struct throttle_limits *, int64_t granted_us);
+void shares_charge(struct throttles *, struct throttle_gate *, const struct throttle_limits *, int64_t units);
 /* End a gate's share. Returns whether there is a CHARGE for the decider. */
 bool shares_end(struct throttles *, struct throttle_gate *, struct throttle_record *charge);
 /* End all shares, in a node that decides now. Its memos have their entries. */
@@ -256,6 +267,8 @@ void copies_refresh(struct throttles *, struct throttle_gate *, uint32_t burst);
 bool copies_are_needed(const struct throttles *, const struct throttle_gate *);
 
 /* claims.c */
+/* Return whether a grant goes back after THROTTLE_CLAIM_MS. */
+bool claims_are_timed(const struct throttles *, const struct throttle_ticket *);
 /* Watch a new grant to a caller of this node. */
 void claims_expect(struct throttles *, const struct throttle_ticket *);
 void claims_tick(struct throttles *);
@@ -289,6 +302,8 @@ void decider_send(struct throttles *);
 void reporter_turn_to(struct throttles *, const struct listed_member *);
 /* Add a record to the session, if this node reports. */
 void reporter_tell(struct throttles *, const struct throttle_record *);
+/* Give a CHARGE record its id, and add it. */
+void reporter_charge(struct throttles *, struct throttle_record *);
 void reporter_tell_ticket(struct throttles *, const struct throttle_ticket *);
 void reporter_await(struct throttles *, struct waiter *);
 void reporter_complete_waiters(struct throttles *);

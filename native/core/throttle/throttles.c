@@ -37,7 +37,8 @@ void throttles_free(struct throttles *t)
         return;
     assert(!t->tickets.count);
     decider_resign(t);
-    reporter_turn_to(t, NULL);
+    feed_reset(&t->reporter.feed, 0);
+    feed_reset(&t->reporter.charges, 0);
     LIST_FOREACH_SAFE(&t->gates.all, l) {
         struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
         LIST_FOREACH_SAFE(&g->lanes, lane)
@@ -186,8 +187,10 @@ static void count_members(struct throttles *t)
             t->members_digest += m->node_id * (1u + 2u * m->joining + 4u * m->draining + 8u * m->guest);
         bool is_worker = !m->observer && (!m->guest || m->candidate);
         t->has_other_workers |= is_worker && !m->self;
-        if (m->self)
+        if (m->self) {
+            t->node_id = m->node_id;
             t->rank = processes;
+        }
         if (is_worker || ((m->self || !m->observer) && throttles_keep(t, THROTTLE_RULE_GUESTS)))
             processes++;
     }

@@ -33,9 +33,9 @@
  * The roll call leaves out a member that is silent for the timeout, or disagrees for THROTTLE_DISPUTE_MS. That, and
  * sharing, is why a throttle is no lock.
  *
- * The rate, the pause and the breaker of a name are its *memo* (memo.h). A session also begins with the node's memos, so
+ * The rate, the quota, the pause and the breaker of a name are its *memo* (memo.h). A session also begins with the node's memos, so
  * a former decider hands them over. All members get a copy of a pause or an open breaker, and a grant carries a copy of
- * the rate. All get one after each tenth of a large burst (copies.c). So a crash loses only the decider's own last
+ * the rate and the quota. All get one after each tenth of a large bucket (copies.c). So a crash loses only the decider's own last
  * entries, and failures that have not opened the breaker.
  *
  * Nodes need no common clock. A message has its sender's time. Its `age_ms` says how long it has been on its way at least,
@@ -73,12 +73,15 @@ struct throttle_limits {
     uint32_t failures;
     int64_t interval_us;        /* the inverse of the rate */
     int64_t rest_ms;
+    uint32_t quota;             /* the size of a bucket for the blocks' costs */
+    int64_t refill_ms;          /* so long that bucket needs to fill from empty */
 };
 
 struct throttle_request {
     struct span name;
     struct throttle_limits limits;
     int64_t wait_ms;            /* negative: unlimited */
+    uint32_t cost;              /* what the block takes from the quota; it counts only with one */
 };
 
 /* These numbers travel, and so do those of the outcomes. */
@@ -108,6 +111,7 @@ enum throttle_news {
     THROTTLE_BREAKER_CLOSED,
     THROTTLE_SHARING_BEGAN,
     THROTTLE_SHARING_ENDED,
+    THROTTLE_QUOTA_IGNORED,     /* the decider runs release 0.11.0 */
 };
 
 /* The simulator breaks these, to show that its checks notice. */
@@ -150,6 +154,8 @@ struct throttle_ticket *throttles_enter(struct throttles *, const struct throttl
 /* Return the ticket's verdict. After THROTTLE_ENTERED the block must begin at once. A grant that a pause has overtaken,
  * or that is too old, goes back into the queue. */
 struct throttle_verdict throttles_claim(struct throttles *, struct throttle_ticket *, uint64_t now_ms, struct effects *);
+/* Say what a running block has really cost. Its exit settles the difference. A block that never begins costs nothing. */
+void throttles_correct_cost(struct throttle_ticket *, uint32_t cost);
 /* Give back the slot or the place in the queue, and free the ticket. Returns whether other callers may depend on that
  * news, so that the caller should await its arrival. Otherwise it is sent at once. */
 bool throttles_exit(struct throttles *, struct throttle_ticket *, enum throttle_outcome, uint64_t now_ms, struct effects *);
@@ -204,13 +210,16 @@ struct throttle_stats {
 struct throttle_row {
     struct throttle_counts counts;
     int64_t paused_ms;          /* the rest of the pause */
+    uint32_t quota;             /* that of the last caller; 0: none */
+    int64_t quota_left;         /* negative: a debt */
     bool is_open;
+    bool decides;               /* this node does, so its quota is no copy */
     uint8_t name_bytes;
     uint8_t name[THROTTLE_NAME_BYTES_MAX];
 };
 
 struct throttle_stats throttles_stats(const struct throttles *);
-/* Describe the most recently used names, and return how many there are. */
+/* Describe the most recently used names, and return how many there are. Paused ones and open breakers stay longer. */
 unsigned throttles_rows(const struct throttles *, uint64_t now_ms, struct throttle_row out[THROTTLE_SHOWN_MAX]);
 
 #endif

@@ -18,6 +18,8 @@ struct throttle_ticket *ticket_new(struct throttles *t, struct throttle_partner 
     *ticket = (struct throttle_ticket){.partner = partner, .gate = names_open(t, record->name), .limits = record->limits,
                                        .since_ms = record->since_ms, .until_ms = record->until_ms, .is_trial = record->is_trial,
                                        .granted_ms = t->now_ms - THROTTLE_HORIZON_MS};
+    ticket->cost = record->limits.quota ? record->cost : 0;
+    ticket->real_cost = ticket->cost;
     list_init(&ticket->of_lane);
     list_init(&ticket->waiters);
     map_add(map_of(t, ticket), &ticket->of_id, record->ticket_id);
@@ -56,6 +58,10 @@ static void set_state(struct throttles *t, struct throttle_ticket *ticket, enum 
     struct throttle_gate *g = ticket->gate;
 
     g->slots = g->slots - has_slot(ticket->state) + has_slot(state);
+    if (has_slot(ticket->state))
+        g->refundable -= ticket->cost;
+    if (has_slot(state))
+        g->refundable += ticket->cost;
     if (!ticket->partner) {
         g->was_used_at_close |= t->members && t->members->phase == PHASE_DRAINING;
         count_move(&g->counts, ticket->state, state);
@@ -69,7 +75,7 @@ static void set_state(struct throttles *t, struct throttle_ticket *ticket, enum 
 static bool are_equal(const struct throttle_limits *a, const struct throttle_limits *b)
 {
     return a->concurrency == b->concurrency && a->interval_us == b->interval_us && a->burst == b->burst &&
-           a->failures == b->failures && a->rest_ms == b->rest_ms;
+           a->failures == b->failures && a->rest_ms == b->rest_ms && a->quota == b->quota && a->refill_ms == b->refill_ms;
 }
 
 /* Find or make the lane for these limits. NULL: out of memory. */
@@ -149,7 +155,7 @@ void ticket_grant(struct throttles *t, struct throttle_ticket *ticket, int64_t g
         claims_expect(t, ticket);
         return;
     }
-    if (ticket->limits.interval_us) {
+    if (ticket->limits.interval_us || ticket->limits.quota) {
         struct throttle_record memo = gate_memo_record(ticket->gate);
         decider_tell(t, ticket->partner, &memo);
     }
@@ -182,7 +188,7 @@ bool ticket_is_late(const struct throttles *t, const struct throttle_ticket *tic
     const struct throttle_limits *limits = &ticket->limits;
     int64_t age_ms = t->now_ms - ticket->granted_ms;
 
-    if (age_ms >= THROTTLE_CLAIM_MS && throttles_keep(t, THROTTLE_RULE_CLAIMS))
+    if (age_ms >= THROTTLE_CLAIM_MS && claims_are_timed(t, ticket))
         return true;
     return limits->interval_us && age_ms > THROTTLE_LATE_MS && age_ms * 1000 / limits->burst > limits->interval_us;
 }

@@ -3,6 +3,7 @@
 
 #define FORMAT 1u
 #define HEAD_BYTES 57u
+#define UNIT_PARTS 65536        /* the used units of a quota travel in fixed point */
 
 enum field { TICKET = 1, NAME = 2, LIMITS = 4, SINCE = 8, UNTIL = 16, OUTCOME = 32, REFUSAL = 64, MEMO = 128 };
 
@@ -23,7 +24,8 @@ static const uint8_t fields_of[] = {
 bool throttle_limits_are_valid(const struct throttle_limits *limits)
 {
     return limits->burst && (uint64_t)limits->interval_us <= THROTTLE_TIME_MS_MAX * 1000 &&
-           (uint64_t)limits->rest_ms <= THROTTLE_TIME_MS_MAX;
+           (uint64_t)limits->rest_ms <= THROTTLE_TIME_MS_MAX && (uint64_t)limits->refill_ms <= THROTTLE_TIME_MS_MAX &&
+           (!limits->quota || limits->refill_ms);
 }
 
 /* Writing. */
@@ -56,9 +58,22 @@ static void put_memo(struct writer *w, const struct throttle_memo *m)
     put_time(w, m->lingering.until_ms);
 }
 
+static void put_quota(struct writer *w, const struct throttle_quota *q)
+{
+    put_u32(w, q->size);
+    if (!q->size)
+        return;
+    put_time(w, q->refill_ms);
+    put_u64(w, (uint64_t)(q->used * UNIT_PARTS));
+    put_time(w, q->at_ms);
+    put_u64(w, q->author);
+    put_u64(w, q->version);
+}
+
 static bool needs_annex(const struct throttle_record *r)
 {
-    return r->kind >= THROTTLE_SESSION || r->is_trial || r->is_withdrawn || r->memo.breaker.failures;
+    return r->kind >= THROTTLE_SESSION || r->is_trial || r->is_withdrawn || r->limits.quota || r->memo.breaker.failures ||
+           r->memo.quota.size;
 }
 
 static void put_annex(struct writer *w, const struct throttle_record *r, unsigned fields)
@@ -66,12 +81,20 @@ static void put_annex(struct writer *w, const struct throttle_record *r, unsigne
     put_u8(w, THROTTLE_REVISION);
     if (fields & OUTCOME)
         put_u8(w, r->is_withdrawn);
-    if (fields & LIMITS)
+    if (fields & LIMITS) {
         put_u8(w, r->is_trial);
-    if (fields & MEMO)
+        put_u32(w, r->limits.quota);
+        put_time(w, r->limits.refill_ms);
+        put_u32(w, r->cost);
+    }
+    if (fields & MEMO) {
         put_u64(w, r->memo.breaker.success_version);
-    if (r->kind == THROTTLE_CHARGE)
+        put_quota(w, &r->memo.quota);
+    }
+    if (r->kind == THROTTLE_CHARGE) {
         put_u32(w, r->charge.turns);
+        put_u64(w, (uint64_t)r->charge.units);
+    }
     if (r->kind == THROTTLE_SESSION) {
         put_u64(w, r->former.session);
         put_u64(w, r->former.received);
@@ -183,19 +206,41 @@ static void take_memo(struct reader *r, struct clock_pair clocks, struct throttl
     out->lingering.until_ms = take_ms(r, clocks);
 }
 
-static void take_annex(struct reader *r, unsigned fields, struct throttle_record *out)
+static void take_quota(struct reader *r, struct clock_pair clocks, struct throttle_quota *out)
+{
+    out->size = take_u32(r);
+    if (!out->size)
+        return;
+    out->refill_ms = (int64_t)take_u64(r);
+    out->used = (double)min_u64(take_u64(r), (uint64_t)(QUOTA_USED_MAX * UNIT_PARTS)) / UNIT_PARTS;
+    out->at_ms = earlier_of(take_ms(r, clocks), clocks.now_ms);
+    out->author = take_u64(r);
+    out->version = take_u64(r);
+    r->failed |= out->refill_ms < 1 || out->refill_ms > THROTTLE_TIME_MS_MAX;
+}
+
+static void take_annex(struct reader *r, struct clock_pair clocks, unsigned fields, struct throttle_record *out)
 {
     out->revision = reader_left(r) ? take_u8(r) : 0;
     if (out->revision < THROTTLE_REVISION)
         return;
     if (fields & OUTCOME)
         out->is_withdrawn = take_u8(r) != 0;
-    if (fields & LIMITS)
+    if (fields & LIMITS) {
         out->is_trial = take_u8(r) != 0;
-    if (fields & MEMO)
+        out->limits.quota = take_u32(r);
+        out->limits.refill_ms = (int64_t)take_u64(r);
+        out->cost = take_u32(r);
+        r->failed |= !throttle_limits_are_valid(&out->limits);
+    }
+    if (fields & MEMO) {
         out->memo.breaker.success_version = take_u64(r);
-    if (out->kind == THROTTLE_CHARGE)
+        take_quota(r, clocks, &out->memo.quota);
+    }
+    if (out->kind == THROTTLE_CHARGE) {
         out->charge.turns = take_u32(r);
+        out->charge.units = later_of(-(int64_t)QUOTA_USED_MAX, earlier_of((int64_t)take_u64(r), (int64_t)QUOTA_USED_MAX));
+    }
     if (out->kind == THROTTLE_SESSION) {
         out->former.session = take_u64(r);
         out->former.received = take_u64(r);
@@ -230,7 +275,7 @@ bool throttle_page_next(struct throttle_page *page, int64_t now_ms, struct throt
         out->refusal = take_between(&r, THROTTLE_NO_SLOT, THROTTLE_FULL);
     if (fields & MEMO)
         take_memo(&r, clocks, &out->memo);
-    take_annex(&r, fields, out);
+    take_annex(&r, clocks, fields, out);
     if (r.failed)
         return false;
     page->records = span_of(all.at, reader_left(&all));

@@ -38,6 +38,7 @@ enum throttle_record_kind {
 
 struct throttle_charge {
     uint32_t turns;             /* of the rate */
+    int64_t units;              /* of the quota; negative: a refund */
 };
 
 /* A reporter's last session, and how many bytes of the decider's feed it has read in that. */
@@ -51,6 +52,7 @@ struct throttle_record {
     uint64_t ticket_id;
     struct span name;
     struct throttle_limits limits;
+    uint32_t cost;
     int64_t since_ms;           /* when the ticket began to wait, or was granted */
     int64_t until_ms;           /* the end of a wait, a pause or a refusal's cause */
     enum throttle_outcome outcome;

@@ -44,7 +44,7 @@ static int64_t restricts_until_ms(const struct throttle_memo *m)
 {
     if (breaker_is_open(&m->breaker))
         return m->keep_until_ms;
-    return later_of(m->pause.until_ms, rate_full_ms(&m->rate));
+    return later_of(m->pause.until_ms, later_of(rate_full_ms(&m->rate), quota_full_ms(&m->quota)));
 }
 
 /* Write the memos that do or don't concern all, as far as there is room. Returns until when they hold callers back. */

@@ -26,11 +26,12 @@ struct throttle_verdict throttling_claim(peerage *p, struct throttle_ticket *tic
     return verdict;
 }
 
-bool throttling_exit(peerage *p, struct throttle_ticket *ticket, enum throttle_outcome outcome)
+bool throttling_exit(peerage *p, struct throttle_ticket *ticket, enum throttle_outcome outcome, uint32_t real_cost)
 {
     struct locked t;
 
     locked_begin(p, &t);
+    throttles_correct_cost(ticket, real_cost);
     bool is_awaited = throttles_exit(node_throttles(p->node), ticket, outcome, t.now_ms, &t.effects);
     locked_end(p, &t);
     return is_awaited;

@@ -30,5 +30,9 @@ void throttle_log(struct notices *n, const struct effect *e)
     case THROTTLE_SHARING_ENDED:
         notice_log(n, LOG_INFO, "Throttles count for all workers together again");
         break;
+    case THROTTLE_QUOTA_IGNORED:
+        notice_log(n, LOG_WARNING, "Throttle '%s' has a quota, but quotas are not enforced while a worker of peerage 0.11.0 "
+                   "decides for throttles. All other limits hold", name);
+        break;
     }
 }

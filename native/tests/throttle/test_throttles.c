@@ -30,7 +30,7 @@ static struct throttle_node *start(bool is_guest)
 
 static struct throttle_ticket *enter(struct throttle_node *node, struct throttle_limits limits, int64_t wait_ms)
 {
-    struct throttle_request request = {span_text("origin"), limits, wait_ms};
+    struct throttle_request request = {.name = span_text("origin"), .limits = limits, .wait_ms = wait_ms};
     struct throttle_ticket *ticket = throttles_enter(node->core, &request, throttle_net_clock(&net, node), &net.effects);
 
     throttles_tick(node->core, throttle_net_clock(&net, node), &net.effects);

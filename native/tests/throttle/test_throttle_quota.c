@@ -1,0 +1,234 @@
+/* A quota with costs: its arithmetic, its queue, and its bucket in stalls and crashes. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "tests/support/throttle_stage.h"
+
+#define STORY(name) cmocka_unit_test_teardown(name, stage_close)
+#define UNIT_MS 864000
+
+/* A turn of a quota of 1,000 units in ten days. */
+static struct throttle_request turn(uint32_t cost, int64_t wait_ms)
+{
+    return (struct throttle_request){.limits = {.quota = 1000, .refill_ms = 1000 * UNIT_MS}, .wait_ms = wait_ms, .cost = cost};
+}
+
+static void settle_at(struct stage_caller *block, uint32_t real_cost)
+{
+    assert_int_equal(block->verdict.answer, THROTTLE_ENTERED);
+    throttles_correct_cost(block->ticket, real_cost);
+    stage_exit(block, THROTTLE_SUCCEEDED);
+}
+
+static void spend(unsigned node, uint32_t cost, uint32_t real_cost) { settle_at(stage_await(node, turn(cost, 0)), real_cost); }
+
+/* Return the units in the bucket, by the time until it is full. */
+static int64_t left_for(unsigned node)
+{
+    struct stage_caller *c = stage_await(node, turn(1000, 0));
+
+    throttles_correct_cost(c->ticket, 0);
+    stage_exit(c, THROTTLE_ABANDONED);
+    return 1000 - (c->verdict.retry_after_ms + UNIT_MS / 2) / UNIT_MS;
+}
+
+static void the_exit_settles_the_real_cost(void **state)
+{
+    (void)state;
+    stage_open(2, 0);
+    spend(0, 900, 100);
+    spend(1, 900, 100);
+    spend(1, 0, 300);
+    assert_int_equal(left_for(0), 500);
+    spend(1, 500, 2500);
+    assert_int_equal(left_for(0), -2000);
+}
+
+static void a_refund_never_overfills(void **state)
+{
+    struct throttle_request quick = {.limits = {.quota = 1000, .refill_ms = 2000}, .cost = 500};
+
+    (void)state;
+    stage_open(2, 0);
+    struct stage_caller *block = stage_await(1, quick);
+    stage_pass(1100);
+    settle_at(block, 0);
+    assert_int_equal(stage_use_up(1, quick), 2);
+}
+
+static void a_cost_above_the_quota_waits_for_a_full_bucket(void **state)
+{
+    (void)state;
+    stage_open(2, 0);
+    struct stage_caller *small = stage_await(1, turn(1, 0));
+    struct stage_caller *huge = stage_enter(1, turn(5000, -1));
+    stage_pass(100);
+    assert_int_equal(huge->verdict.answer, THROTTLE_PENDING);
+    settle_at(small, 0);
+    settle_at(huge, 5000);
+    assert_int_equal(left_for(0), -4000);
+}
+
+static void units_of_less_than_a_microsecond_are_exact(void **state)
+{
+    struct throttle_request tokens = {.limits = {.quota = 150000000, .refill_ms = 60000}, .cost = 150000000};
+
+    (void)state;
+    stage_open(2, 0);
+    stage_run(1, tokens, THROTTLE_SUCCEEDED);
+    tokens.cost = 75000000;
+    assert_int_equal(stage_await(1, tokens)->verdict.retry_after_ms, 30000);
+}
+
+static void a_waiter_hopes_for_refunds_and_a_cheaper_one_stays_behind_it(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    spend(0, 100, 100);
+    struct stage_caller *running = stage_await(1, turn(800, 0));
+    assert_int_equal(stage_enter(2, turn(901, 5000))->verdict.answer, THROTTLE_OVER_RATE);
+    struct stage_caller *dear = stage_enter(2, turn(900, 5000));
+    stage_pass(5);
+    struct stage_caller *cheap = stage_enter(0, turn(1, 5000));
+    assert_int_equal(stage_run(1, turn(1, 100), THROTTLE_SUCCEEDED), THROTTLE_OVER_RATE);
+    settle_at(running, 1);
+    assert_int_equal(cheap->verdict.answer, THROTTLE_PENDING);
+    stage_pass(4900);
+    assert_int_equal(dear->verdict.answer, THROTTLE_OVER_RATE);
+    assert_int_equal(cheap->verdict.answer, THROTTLE_ENTERED);
+}
+
+static void a_block_that_never_begins_costs_nothing(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    for (unsigned node = 0; node < 2; node++) {
+        struct stage_caller *running = stage_await(2, turn(1000, 0));
+        struct stage_caller *cancelled = stage_enter(node, turn(300, -1));
+        struct stage_caller *stuck = stage_enter(node, turn(300, -1));
+        cancelled->is_stuck = true;
+        stuck->is_stuck = true;
+        settle_at(running, 0);
+        assert_int_equal(left_for(2), 400);
+        stage_exit(cancelled, THROTTLE_ABANDONED);
+        stage_pass(THROTTLE_CLAIM_MS);
+        assert_int_equal(left_for(2), 1000);
+        stage_exit(stuck, THROTTLE_ABANDONED);
+    }
+}
+
+static void an_entry_and_a_settlement_cost_one_call_each(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    stage_pass(1000);
+    uint64_t calls = throttles_stats(stage[0].core).calls + throttles_stats(stage[1].core).calls;
+    for (unsigned i = 0; i < 10; i++)
+        spend(1, 9, 5);
+    assert_int_equal(throttles_stats(stage[0].core).calls + throttles_stats(stage[1].core).calls - calls, 20);
+}
+
+static void a_crash_of_the_decider_forgets_a_tenth_at_most(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    for (unsigned i = 0; i < 23; i++)
+        spend(0, 30, 30);
+    struct stage_caller *running = stage_await(2, turn(200, 0));
+    spend(0, 90, 90);
+    stage_crash(0, 1);
+    settle_at(running, 0);
+    assert_in_range(left_for(1), 220, 320);
+}
+
+static void a_change_of_the_decider_keeps_small_refunds(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    struct stage_caller *first = stage_await(0, turn(50, 0));
+    spend(2, 40, 10);
+    settle_at(first, 20);
+    stage_elect(1);
+    assert_int_equal(left_for(2), 970);
+}
+
+static void a_settlement_beside_a_stalled_decider_counts_once(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    struct stage_caller *dearer = stage_await(1, turn(100, 0));
+    struct stage_caller *cheaper = stage_await(2, turn(500, 0));
+    struct stage_caller *later = stage_await(2, turn(200, 0));
+    stage[0].is_stalled = true;
+    settle_at(dearer, 600);
+    settle_at(cheaper, 50);
+    stage_pass(2000);
+    settle_at(later, 0);
+    stage[0].is_stalled = false;
+    stage_pass(1000);
+    assert_int_equal(left_for(0), 350);
+}
+
+static void a_surplus_outlasts_the_decider_that_never_read_it(void **state)
+{
+    (void)state;
+    for (unsigned successor = 1; successor < 3; successor++) {
+        stage_open(3, 0);
+        struct stage_caller *block = stage_await(1, turn(100, 0));
+        stage[0].is_stalled = true;
+        settle_at(block, 600);
+        stage_crash(0, successor);
+        assert_int_equal(left_for(1), 400);
+        stage_close(NULL);
+    }
+}
+
+static void shares_divide_what_is_left_and_count_afterwards(void **state)
+{
+    (void)state;
+    stage_open(2, 2);
+    spend(0, 400, 400);
+    stage[0].is_stalled = true;
+    for (unsigned node = 1; node < 4; node++)
+        assert_int_equal(stage_use_up(node, turn(10, 0)), 15);
+    stage[0].is_stalled = false;
+    stage_pass(1000);
+    assert_int_equal(left_for(1), 150);
+}
+
+static void the_decider_shows_what_is_left(void **state)
+{
+    static struct throttle_row rows[THROTTLE_SHOWN_MAX];
+
+    (void)state;
+    stage_open(2, 0);
+    spend(1, 10, 1200);
+    const struct throttle_row *row = &rows[throttles_rows(stage[0].core, stage_clock(0), rows) - 1];
+    assert_true(row->decides);
+    assert_int_equal(row->quota, 1000);
+    assert_int_equal(row->quota_left, -200);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        STORY(the_exit_settles_the_real_cost),
+        STORY(a_refund_never_overfills),
+        STORY(a_cost_above_the_quota_waits_for_a_full_bucket),
+        STORY(units_of_less_than_a_microsecond_are_exact),
+        STORY(a_waiter_hopes_for_refunds_and_a_cheaper_one_stays_behind_it),
+        STORY(a_block_that_never_begins_costs_nothing),
+        STORY(an_entry_and_a_settlement_cost_one_call_each),
+        STORY(a_crash_of_the_decider_forgets_a_tenth_at_most),
+        STORY(a_change_of_the_decider_keeps_small_refunds),
+        STORY(a_settlement_beside_a_stalled_decider_counts_once),
+        cmocka_unit_test(a_surplus_outlasts_the_decider_that_never_read_it),
+        STORY(shares_divide_what_is_left_and_count_afterwards),
+        STORY(the_decider_shows_what_is_left),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
