@@ -466,6 +466,42 @@ static PyObject *restore_memos(PyObject *module, PyObject *args)
     Py_RETURN_NONE;
 }
 
+/* save_pause(node, name) -> (left_ms, kept_ms, version, resume_version) */
+static PyObject *save_pause(PyObject *module, PyObject *args)
+{
+    struct node_object *node;
+    struct span name;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!y#", state.node, &node, &name.at, &name.bytes))
+        return NULL;
+    struct native_node *native = node_native(node);
+    if (!native)
+        return NULL;
+    struct throttle_saved_pause saved = throttling_save_pause(native->p, name);
+    return Py_BuildValue("LLKK", (long long)saved.left_ms, (long long)saved.kept_ms, (unsigned long long)saved.version,
+                         (unsigned long long)saved.resume_version);
+}
+
+/* restore_pause(node, name, left_ms, kept_ms, version, resume_version) */
+static PyObject *restore_pause(PyObject *module, PyObject *args)
+{
+    struct node_object *node;
+    struct span name;
+    struct throttle_saved_pause saved;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!y#LLKK", state.node, &node, &name.at, &name.bytes, &saved.left_ms, &saved.kept_ms,
+                          &saved.version, &saved.resume_version))
+        return NULL;
+    struct native_node *native = node_native(node);
+    if (!native)
+        return NULL;
+    if (name.bytes && name.bytes <= THROTTLE_NAME_BYTES_MAX)
+        throttling_restore_pause(native->p, name, &saved);
+    Py_RETURN_NONE;
+}
+
 static PyObject *describe_row(const struct throttle_row *row)
 {
     PyObject *name = PyUnicode_DecodeUTF8((const char *)row->name, row->name_bytes, "replace");
@@ -563,6 +599,8 @@ static PyMethodDef functions[] = {
     {"throttle_wait", block_thread, METH_VARARGS, NULL},
     {"save_throttles", save_memos, METH_VARARGS, NULL},
     {"restore_throttles", restore_memos, METH_VARARGS, NULL},
+    {"save_pause", save_pause, METH_VARARGS, NULL},
+    {"restore_pause", restore_pause, METH_VARARGS, NULL},
     {"throttle_rows", describe_rows, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -44,6 +44,7 @@ void decider_begin_term(struct throttles *t, struct throttle_partner *p)
     p->session = 0;
     p->state = PARTNER_UNHEARD;
     p->recall = (struct partner_recall){0};
+    p->confirming_bytes = 0;
     feed_reset(&p->feed, t->config.timeout_ms);
     mark_busy(t, p);
 }
@@ -298,6 +299,7 @@ static void adopt_session(struct throttles *t, struct throttle_partner *p, const
     feed_reset(&p->feed, t->config.timeout_ms);
     p->session = page->session;
     p->recall = (struct partner_recall){0};
+    p->confirming_bytes = 0;
     p->is_complete = false;
     p->newest_ticket_id = 0;
     p->newest_since_ms = INT64_MIN;
@@ -450,6 +452,8 @@ void decider_reply(struct throttles *t, uint64_t call_id, uint8_t kind, struct t
 
     if (!p)
         return;
+    if (!page)
+        p->confirming_bytes = 0;
     if (page) {
         feed_end_call(&p->feed);
         take_reports(t, p, page);

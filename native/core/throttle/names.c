@@ -29,18 +29,31 @@ static void retire(struct throttles *t, struct throttle_gate *g)
         free_gate(t, CONTAINER_OF(t->retired.next, struct throttle_gate, of_retired));
 }
 
-static struct throttle_gate *find_or_add(struct throttles *t, struct span name)
+static struct throttle_gate *find_hashed(const struct throttles *t, struct span name, uint64_t hash)
 {
-    uint64_t hash = siphash_span(&t->hash_key, name);
-
     MAP_FOREACH(&t->gates, hash, l) {
         struct throttle_gate *g = CONTAINER_OF(l, struct throttle_gate, of_name);
         if (span_equal(gate_name(g), name))
             return g;
     }
+    return NULL;
+}
+
+const struct throttle_gate *names_find(const struct throttles *t, struct span name)
+{
+    return find_hashed(t, name, siphash_span(&t->hash_key, name));
+}
+
+static struct throttle_gate *find_or_add(struct throttles *t, struct span name)
+{
+    uint64_t hash = siphash_span(&t->hash_key, name);
+    struct throttle_gate *g = find_hashed(t, name, hash);
+
+    if (g)
+        return g;
     if (t->gates.count - t->retired_count >= THROTTLE_NAMES_MAX || !alarms_reserve(&t->gate_alarms, t->gates.count + 1))
         return NULL;
-    struct throttle_gate *g = mem_zalloc(sizeof *g + name.bytes);
+    g = mem_zalloc(sizeof *g + name.bytes);
     if (!g)
         return NULL;
     list_init(&g->of_changed);

@@ -196,6 +196,10 @@ void reporter_complete_waiters(struct throttles *t)
 
     if (calls_roll || (t->reporter.session && !t->reporter.is_in_force))
         return;
+    if (t->role == ROLE_DECIDES) {
+        confirming_complete_waiters(t);
+        return;
+    }
     LIST_FOREACH_SAFE(&t->reporter.waiters, l) {
         struct waiter *w = CONTAINER_OF(l, struct waiter, link);
         if (t->reporter.session && w->request_id > t->reporter.feed.acknowledged)

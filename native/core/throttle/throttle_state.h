@@ -97,6 +97,7 @@ struct throttle_partner {
     int64_t awaited_until_ms;   /* nothing is granted before it has reported, or this time; 0: it is not awaited */
     uint64_t newest_ticket_id;
     uint64_t last_charge_id;
+    uint64_t confirming_bytes;  /* so much of the feed has the decider's own pauses; 0: it is not asked (confirming.c) */
     int64_t newest_since_ms;
     struct partner_recall {     /* positions in the feed, and the watch over them (recalls.c) */
         uint64_t granted_bytes;         /* the end of the last grant */
@@ -201,6 +202,7 @@ struct blob *throttles_encode(struct throttles *, struct throttle_page *);
 void throttles_call(struct throttles *, struct effect *);
 
 /* names.c */
+const struct throttle_gate *names_find(const struct throttles *, struct span name);
 /* Find or make the gate of a name, and mark it as changed. Returns NULL if there is no room. */
 struct throttle_gate *names_open(struct throttles *, struct span name);
 void names_mark_changed(struct throttles *, struct throttle_gate *);
@@ -272,6 +274,10 @@ bool claims_are_timed(const struct throttles *, const struct throttle_ticket *);
 /* Watch a new grant to a caller of this node. */
 void claims_expect(struct throttles *, const struct throttle_ticket *);
 void claims_tick(struct throttles *);
+
+/* confirming.c */
+/* Complete the waiters of the decider's own pauses and resumes, as far as another member has those. */
+void confirming_complete_waiters(struct throttles *);
 
 /* recalls.c */
 void recalls_check(struct throttles *);

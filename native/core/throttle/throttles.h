@@ -127,6 +127,7 @@ enum throttle_rule {
     THROTTLE_RULE_POLLS = 256,          /* a node with waiters asks again */
     THROTTLE_RULE_TRANSIT = 512,        /* the time that a message has lain counts */
     THROTTLE_RULE_COPIES = 1024,        /* all members hear of each tenth of a bucket */
+    THROTTLE_RULE_CONFIRM = 2048,       /* the decider's own pause returns only once another member has it */
 };
 
 struct throttle_config {
@@ -162,7 +163,8 @@ bool throttles_exit(struct throttles *, struct throttle_ticket *, enum throttle_
 /* Pause a name, or resume it if `pause_ms` is negative. Returns false if there is no room for the name. */
 bool throttles_pause(struct throttles *, struct span name, int64_t pause_ms, uint64_t now_ms, struct effects *);
 /* Complete the waiter once the ticket has a verdict, or without a ticket, once the decider has all earlier records
- * and has ended its roll call. The waiter may leave by unlinking itself. It may also be woken without a verdict. */
+ * and has ended its roll call. In the decider, another member must have them too, so that they outlast its crash.
+ * The waiter may leave by unlinking itself. It may also be woken without a verdict. */
 void throttles_await(struct throttles *, struct throttle_ticket *, struct waiter *, uint64_t now_ms, struct effects *);
 
 /* The node. */
@@ -192,6 +194,17 @@ bool throttles_are_flushed(const struct throttles *);
 struct blob *throttles_save(struct throttles *, uint64_t now_ms, uint64_t *ttl_ms);
 /* Merge memos that were saved `age_ms` ago. Malformed ones are ignored. */
 void throttles_restore(struct throttles *, struct span saved, uint64_t age_ms, uint64_t now_ms, struct effects *);
+
+/* A name's pause or resume, with times that count from now. */
+struct throttle_saved_pause {
+    int64_t left_ms;
+    int64_t kept_ms;            /* for how long it matters; 0: there is nothing to save */
+    uint64_t version, resume_version;
+};
+
+struct throttle_saved_pause throttles_save_pause(const struct throttles *, struct span name, uint64_t now_ms);
+void throttles_restore_pause(struct throttles *, struct span name, const struct throttle_saved_pause *, uint64_t now_ms,
+                             struct effects *);
 
 /* Statistics. */
 

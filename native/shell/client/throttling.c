@@ -118,6 +118,25 @@ void throttling_restore(peerage *p, struct span saved, uint64_t age_ms)
     locked_end(p, &t);
 }
 
+struct throttle_saved_pause throttling_save_pause(peerage *p, struct span name)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    struct throttle_saved_pause saved = throttles_save_pause(node_throttles(p->node), name, t.now_ms);
+    locked_end(p, &t);
+    return saved;
+}
+
+void throttling_restore_pause(peerage *p, struct span name, const struct throttle_saved_pause *saved)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    throttles_restore_pause(node_throttles(p->node), name, saved, t.now_ms, &t.effects);
+    locked_end(p, &t);
+}
+
 unsigned throttling_rows(peerage *p, struct throttle_row out[THROTTLE_SHOWN_MAX])
 {
     struct locked t;

@@ -388,6 +388,64 @@ static void a_small_burst_costs_no_message_to_other_members(void **state)
     assert_int_equal(throttles_stats(stage[0].core).calls, calls);
 }
 
+/* Pauses that outlast their decider. */
+
+static void the_deciders_own_pause_returns_once_another_member_has_it(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    stage[1].is_stalled = true;
+    stage[2].is_stalled = true;
+    const struct waiter *call = stage_pause(0, HOUR_MS);
+    stage_pass(100);
+    assert_false(list_empty(&call->link));
+    stage[2].is_stalled = false;
+    stage_pass(1);
+    assert_true(list_empty(&call->link));
+    stage[2].is_stalled = true;
+    call = stage_pause(0, -1);
+    stage_pass(STAGE_TIMEOUT_MS);
+    assert_true(list_empty(&call->link));
+}
+
+static void a_saved_resume_ends_a_saved_pause_in_either_order(void **state)
+{
+    struct throttle_saved_pause saved[2];
+    struct effects effects;
+
+    (void)state;
+    stage_open(2, 0);
+    for (unsigned resumes = 0; resumes < 2; resumes++) {
+        stage_pause(1, resumes ? -1 : HOUR_MS);
+        saved[resumes] = throttles_save_pause(stage[1].core, span_text("origin"), stage_clock(1));
+        assert_int_equal(saved[resumes].kept_ms, HOUR_MS);
+    }
+    effects_init(&effects);
+    for (unsigned first = 0; first < 2; first++) {
+        stage_close(NULL);
+        stage_open(1, 0);
+        throttles_restore_pause(stage[0].core, span_text("origin"), &saved[first], stage_clock(0), &effects);
+        assert_int_equal(stage_run(0, unlimited, THROTTLE_SUCCEEDED), first ? THROTTLE_ENTERED : THROTTLE_PAUSED);
+        throttles_restore_pause(stage[0].core, span_text("origin"), &saved[!first], stage_clock(0), &effects);
+        assert_int_equal(stage_run(0, unlimited, THROTTLE_SUCCEEDED), THROTTLE_ENTERED);
+    }
+    effects_deinit(&effects);
+}
+
+static void a_pause_stays_in_the_monitors_while_other_names_come_and_go(void **state)
+{
+    static struct throttle_row rows[THROTTLE_SHOWN_MAX];
+    char name[16];
+
+    (void)state;
+    stage_open(1, 0);
+    stage_pause(0, HOUR_MS);
+    for (unsigned i = 0; i < 2 * THROTTLE_SHOWN_MAX; i++)
+        stage_run(0, (struct throttle_request){.name = span_of(name, (size_t)snprintf(name, sizeof name, "host %u", i))}, THROTTLE_SUCCEEDED);
+    assert_int_equal(throttles_rows(stage[0].core, stage_clock(0), rows), THROTTLE_SHOWN_MAX);
+    assert_int_equal(rows[0].paused_ms, HOUR_MS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -413,6 +471,9 @@ int main(void)
         cmocka_unit_test(a_share_is_one_of_what_is_left_and_counts_afterwards),
         STORY(entries_that_a_share_has_paid_for_do_not_count_again),
         STORY(a_small_burst_costs_no_message_to_other_members),
+        STORY(the_deciders_own_pause_returns_once_another_member_has_it),
+        STORY(a_saved_resume_ends_a_saved_pause_in_either_order),
+        STORY(a_pause_stays_in_the_monitors_while_other_names_come_and_go),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
