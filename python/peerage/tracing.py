@@ -16,7 +16,7 @@ import sys
 import traceback
 import weakref
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any, Protocol, TypeVar
 
 from . import _native
@@ -120,7 +120,7 @@ class _Span:
 
 
 @contextlib.contextmanager
-def trace_question(usage: Named, expected: tuple[type[Exception], ...] = ()) -> Iterator[Answered]:
+def trace_question(usage: Named, expects: Callable[[Exception], bool] | None = None) -> Iterator[Answered]:
     """The span of a question that the own store could not answer. Only with a tracer."""
     name, kind = f"get {usage.function or usage.cache}", _api().SpanKind.CLIENT
     with contextlib.ExitStack() as stack:
@@ -132,8 +132,9 @@ def trace_question(usage: Named, expected: tuple[type[Exception], ...] = ()) -> 
 
         try:
             yield answered
-        except expected:
-            stack.close()       # without the status of an error
+        except Exception as error:
+            if expects is not None and expects(error):
+                stack.close()       # without the status of an error
             raise
 
 

@@ -131,7 +131,9 @@ def test_a_loader_replaces_the_classes_of_its_cache(peers, slug):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize("wrong", ["Http404", 404, None, KeyError(), [KeyError, int], asyncio.CancelledError])
-def test_only_exception_classes_are_accepted(cache, wrong):
+@pytest.mark.parametrize(
+    "wrong", ["Http404", 404, None, KeyError(), [KeyError, int], [KeyError, bool], [len], asyncio.CancelledError]
+)
+def test_only_exception_classes_or_a_predicate_are_accepted(cache, wrong):
     with pytest.raises(TypeError, match="expected: a subclass of Exception"):
         cache.cached(expected=wrong)

@@ -7,7 +7,6 @@ to send the plain request. Any answer but a whole result is handed to that modul
 from __future__ import annotations
 
 from asyncio import _get_running_loop
-from collections.abc import Coroutine
 from itertools import starmap
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Protocol
@@ -16,6 +15,7 @@ from .. import tracing
 from .._isolation import databases
 from .._loading import single
 from .._loading.callers import Caller
+from .._loading.outcomes import Judge
 from .._native import LOADS, PASS, CachedFunction, ClosedError, Hit, Load, Manifest, collecting
 from ..asking import ask_from_loop
 from ..call_keys import Call, Signature
@@ -81,6 +81,7 @@ class DirectCalls:
         """Return the result of a direct call in a thread or greenlet."""
         claims: list[Any] = []  # as in `Caller.ask`
         hit = None
+        work = None
         timed = self._terms.usage.costs.time_call()
         try:
             inputs = self._definition.check_arguments(call)
@@ -95,9 +96,10 @@ class DirectCalls:
                 if hit.tier == "load":
                     self._terms.usage.waited += 1
             else:
-                hit = run_to_end(self._load(call, inputs, claims, began))
+                work = self._work_of(call, inputs)
+                hit = run_to_end(single.load(self._caller, work, LOADS, claims, began))
         except BaseException as error:
-            self._fail(claims, error)
+            self._fail(claims, error, work)
             raise
         finally:
             if timed is not None:
@@ -108,6 +110,7 @@ class DirectCalls:
         """Return the result of a direct call in a task."""
         claims: list[Any] = []
         hit = None
+        work = None
         timed = self._terms.usage.costs.time_call()
         try:
             inputs = self._definition.check_arguments(call)
@@ -119,23 +122,25 @@ class DirectCalls:
                 if hit.tier == "load":
                     self._terms.usage.waited += 1
             else:
-                hit = await self._load(call, inputs, claims, began)
+                work = self._work_of(call, inputs)
+                hit = await single.load(self._caller, work, LOADS, claims, began)
         except BaseException as error:
-            self._fail(claims, error)
+            self._fail(claims, error, work)
             raise
         finally:
             if timed is not None:
                 timed.end(is_hit=hit is not None and hit.tier in FETCHED)
         return self._definition.count(call, hit)
 
-    def _load(self, call: Call, inputs: Inputs | None, claims: list[Any], began: float) -> Coroutine[Any, Any, Hit]:
+    def _work_of(self, call: Call, inputs: Inputs | None) -> Work:
         work = self._definition.work_of(call)
         work.inputs = inputs
-        return single.load(self._caller, work, LOADS, claims, began)
+        return work
 
-    def _fail(self, claims: list[Any], error: BaseException) -> None:
+    def _fail(self, claims: list[Any], error: BaseException, work: Work | None) -> None:
         """Count a call that raises, and pass its load on if nobody has taken that."""
         if claims and type(claims[0]) is Load:
             self._node.native.lose(claims[0].load_id)
         if isinstance(error, Exception):
-            self._terms.usage.count_raised(error, self._terms.expected)
+            judge = work or Judge(self._terms)
+            self._terms.usage.count_raised(is_expected=judge.expects(error))

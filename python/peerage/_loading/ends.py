@@ -12,6 +12,7 @@ from .._dependent.headers import Header, HeldHeader
 from .._isolation.calls import ERROR
 from .._native import HAS_RESULT, LOADS, PASS_TYPE, WHOLE_BYTES_MAX, Error, Load, Node
 from ..terms import Item, Request, Terms
+from . import outcomes
 
 LATE_WAIT_MS = 1000  # at a commit, for a load of another process that Redis has leased
 SMALL_BYTES_MAX = 256 << 10  # a value up to this size is taken to fit into any store
@@ -103,7 +104,7 @@ def share_late(
     if first is None or first.ttl_ms < 0:
         node.lose(load.load_id)
     elif first.value_type == ERROR:
-        if isinstance(errors.rebuild(first.content), terms.expected):
+        if outcomes.is_marked(first.content) or isinstance(errors.rebuild(first.content), terms.expected.classes):
             withdraw(node, [place] if node.has_older(load.load_id) else [])
             node.expect_error(load.load_id)
         if header:

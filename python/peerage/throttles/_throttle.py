@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
 from typing import Any
 
-from .. import _native, checks, options
+from .. import _native, checks
+from .._expected import Expected, ExpectedOption
 from ..checks import Seconds
 from ..node import Node
 from . import _arguments, _hints, _reports, _retry_after, _waits
@@ -39,14 +39,13 @@ class Throttle(Block):
         wait: Seconds | None,
         failures: int | None,
         rest: Seconds,
-        expected: type[Exception] | Iterable[type[Exception]],
+        expected: ExpectedOption,
     ) -> None:
         self.name = name
         self._node = node
         self._rest_ms = _arguments.rest_ms(rest)
         self._wait_ms = _arguments.wait_ms(wait)
-        classes = options.exception_classes(expected)
-        self._is_expected = lambda error: isinstance(error, classes)
+        self._is_expected = Expected.of(expected).judge
         super().__init__(
             node.native,
             _arguments.name_bytes(name),

@@ -74,6 +74,14 @@ def users(ids: list[int], shop: int) -> dict[int, str]:
     return dict.fromkeys(ids, str(shop))
 
 
+def is_missing(error: OSError) -> bool:
+    return error.errno == 2
+
+
+assert_type(cache.get_or_load("motd", str, expected=is_missing), str)
+peerage.cache("files", expected=lambda error: error.errno == 2)
+
+
 class Stock:
     @cache.cached_many
     async def counts(self, ids: list[str]) -> dict[str, int]:

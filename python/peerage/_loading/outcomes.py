@@ -1,0 +1,76 @@
+"""Judges the exception of a run once, and carries that verdict to all callers who get the exception.
+
+A predicate in `expected` is called where the exception was raised, because a copy may lack what it reads. Its verdict
+travels as a heading of the exception's traceback, since earlier releases refuse an exception with a further field.
+"""
+
+from __future__ import annotations
+
+from .. import errors
+from .._interruptions import is_interruption
+from .._native import decode, encode
+from ..terms import Terms
+from ..usage import Outcome
+
+HEADING = "The predicate in expected= has taken this exception for an answer.\n"
+TRACEBACK_AT = 3  # among the fields of an encoded exception
+
+_HEADING_BYTES = HEADING.encode()
+
+
+class Judge:
+    """Knows the outcome of the last exception of one call."""
+
+    __slots__ = ("_last", "terms")
+
+    def __init__(self, terms: Terms) -> None:
+        self.terms = terms
+        # It has the exception's id. The exception itself would form a cycle with the frames of the call.
+        self._last: tuple[int, Outcome] | None = None
+
+    def judge(self, error: BaseException) -> Outcome:
+        """Return the outcome of a run that has just raised this exception."""
+        if isinstance(error, Exception):
+            outcome = Outcome.ANSWER if self.terms.expected.judge(error) else Outcome.FAILURE
+        elif isinstance(error, SystemExit) and not is_interruption(error):
+            outcome = Outcome.FAILURE  # or one bad key would end one process after the other
+        else:
+            outcome = Outcome.CANCELLED
+        self.note(error, outcome)
+        return outcome
+
+    def note(self, error: BaseException, outcome: Outcome) -> None:
+        """Accept the outcome that somebody else has found for this exception."""
+        self._last = id(error), outcome
+
+    def outcome_of(self, error: BaseException) -> Outcome:
+        """Return the outcome of a run's exception, and judge that unless it is known."""
+        if self._last is not None and self._last[0] == id(error):
+            return self._last[1]
+        return self.judge(error)
+
+    def expects(self, error: BaseException) -> bool:
+        """Return whether any exception of the call is an answer. This calls no predicate."""
+        return self._last == (id(error), Outcome.ANSWER) or isinstance(error, self.terms.expected.classes)
+
+    def may_hide(self, error: BaseException) -> bool:
+        """Return whether a stale result may take the place of this exception."""
+        return isinstance(error, Exception) and not self.expects(error)
+
+
+def mark_as_answer(encoded: bytes) -> bytes:
+    """Return an encoded exception with the verdict that it is an answer."""
+    fields = decode(errors.PLAIN, encoded, False)
+    fields[TRACEBACK_AT] = HEADING + fields[TRACEBACK_AT]
+    return encode(fields, False)[1]
+
+
+def is_marked(encoded: bytes) -> bool:
+    """Return whether a predicate has taken an encoded exception for an answer."""
+    return _HEADING_BYTES in encoded and is_marked_copy(errors.describe(encoded))
+
+
+def is_marked_copy(copy: BaseException) -> bool:
+    """Return the same for an exception that was rebuilt."""
+    trace = copy.__cause__
+    return isinstance(trace, errors.RemoteTraceback) and str(trace).startswith("\n" + HEADING)
