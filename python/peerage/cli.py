@@ -10,6 +10,8 @@
     peerage keys CACHE [PATTERN]            list the keys that match
     peerage delete-pattern CACHE PATTERN    delete them on all workers
     peerage invalidate-tables [TABLE...]    invalidate the results that have read these tables, or any table
+    peerage throttle [NAME]      list the throttles, or report on one
+    peerage throttle NAME pause DURATION    let no caller enter it; `resume` ends a pause
     peerage owner CHANNEL        print the owner and the backup of a channel
     peerage doctor               find out why nodes do not find each other, and how to fix it
     peerage migrate              convert the values that earlier releases stored in Redis
@@ -40,7 +42,7 @@ from . import _native, explain as explaining, metrics
 from ._monitoring import replica_health
 from ._commands import redis_values
 from ._config import env_file, environment
-from ._commands import clearing, explaining as explain_command, patterns, tables as tables_command
+from ._commands import clearing, explaining as explain_command, patterns, tables as tables_command, throttling
 from ._commands.output import escape_what_the_locale_lacks, print_json, print_table, say
 from ._log_lines import printable
 from ._native import Error, SettingError
@@ -371,6 +373,22 @@ def invalidate_tables(options: argparse.Namespace, env: Mapping[str, str]) -> in
         peers.close(0)
 
 
+def throttle(options: argparse.Namespace, env: Mapping[str, str]) -> int:
+    try:
+        order = throttling.read_order(options)
+    except ValueError as error:
+        raise Wrong(str(error)) from None
+    peers = join_or_stand_in(env)
+    try:
+        if not others(peers) and not peers._node.works_on_snapshots:
+            return nobody(options.json)
+        return WELL if throttling.carry_out(peers, order) else NOT_WELL
+    except Unknown as error:
+        raise Wrong(str(error)) from None
+    finally:
+        peers.close(0)
+
+
 def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     try:
         from .top import Top
@@ -417,7 +435,7 @@ def keygen(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 def tell(found: Finding) -> None:
     print(printable(f"{found.level:5}  {found.about}: {found.said}"), flush=True)
     if found.fix:
-        print(f"       -> {found.fix}", flush=True)
+        print(printable(f"       -> {found.fix}"), flush=True)
 
 
 def doctor(options: argparse.Namespace, env: Mapping[str, str]) -> int:
@@ -470,6 +488,7 @@ def parser() -> argparse.ArgumentParser:
         ("keys", by_pattern, asking, "list the keys of a cache that match a pattern"),
         ("delete-pattern", by_pattern, asking, "delete the keys of a cache that match a pattern, on all workers"),
         ("invalidate-tables", invalidate_tables, asking, "invalidate the results that have read these tables"),
+        ("throttle", throttle, asking, "list the throttles, report on one, pause it or resume it"),
         ("owner", owner, asking, "print the owner and the backup of a channel"),
         ("hold", hold.run, hold.options(), "keep the workers' connections to other servers while they restart"),
         ("doctor", doctor, asking, "find out why nodes do not find each other, and how to fix it"),
@@ -483,6 +502,8 @@ def parser() -> argparse.ArgumentParser:
             clearing.add_arguments(command)
         if run is invalidate_tables:
             tables_command.add_arguments(command)
+        if run is throttle:
+            throttling.add_arguments(command)
         if name == "migrate":
             command.add_argument("--trust-unsealed", action="store_true",
                                  help="also values stored without PEER_ENCRYPTION, whose writer can't be verified")
@@ -495,6 +516,17 @@ def parser() -> argparse.ArgumentParser:
             command.add_argument("arguments", metavar="ARGUMENT", nargs="*", help="of the function: 7, or number=7")
             command.add_argument("--channel", help="the channel, if the cache's methods were given one")
     return made
+
+
+def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
+    """Read the command line. Options may stand between the words of `throttle`, which argparse does not allow."""
+    made = parser()
+    options, rest = made.parse_known_args(arguments)
+    if options.run is throttle and not any(word.startswith("-") for word in rest):
+        options.arguments += rest
+    elif rest:
+        made.error(printable(f"unrecognized arguments: {' '.join(rest)}"))
+    return options
 
 
 def run(options: argparse.Namespace) -> int:
@@ -521,7 +553,7 @@ def run(options: argparse.Namespace) -> int:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     escape_what_the_locale_lacks()
-    options = parser().parse_args(arguments)
+    options = parse(arguments)
     try:
         return run(options)
     except (Wrong, SettingError) as error:

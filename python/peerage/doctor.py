@@ -32,7 +32,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
 from . import _native, metrics, settings
-from ._monitoring import replica_health, usage_text
+from ._monitoring import failure_advice, replica_health, throttle_rows, throttle_text, usage_text
 from ._config import environment
 from ._diagnosis import verdicts
 from ._native import Error, SettingError
@@ -51,13 +51,14 @@ SKEW_NEAR_S = 10        # a clock that is so far off is reported, although 30 s 
 REFUSAL_S = 0.5         # in this time a host answers that a UDP port is closed
 UNEVEN = 3              # times as many workers on one host as on all others
 THREADS = 32
+THROTTLES_SHOWN = 10
 OWN_PORTS = "give each a PEER_PORT of its own, so that their ranges do not overlap"
 log = logging.getLogger("peerage")
 
 
 class Finding(NamedTuple):
     level: str      # ok, note, fault
-    about: str      # settings, ports, patches, polls, functions, or the address of a peer
+    about: str      # settings, ports, patches, polls, throttles, functions, or the address of a peer
     kind: str       # one word for programs: secret, clock, udp-out...
     said: str
     fix: str = ""
@@ -197,6 +198,7 @@ class Doctor:
         self.patches: dict[str, bytes | None] = {}      # each worker's list of its patches, by its address
         self.polls: dict[str, bytes | None] = {}        # what each knows of the polling of databases
         self.usage: dict[str, bytes | None] = {}        # the rows of its functions, views and caches
+        self.throttles: dict[str, bytes | None] = {}    # its report on each throttle
         self.unreachable: dict[str, bytes | None] = {}  # the live members that it does not reach
         self.roles: dict[str, bytes | None] = {}        # whether it should be a worker
         self.given: dict[str, Any] = {}
@@ -214,11 +216,13 @@ class Doctor:
     @property
     def concerns(self) -> int:
         """The number of notes that need attention, although the nodes reach each other."""
-        return sum(found.kind in ("function-fails", "role") for found in self.findings)
+        return sum(found.kind in ("function-fails", "role") or found.about == "throttles" for found in self.findings)
 
     def examine(self) -> None:
         if self.settings():
             self._fleet()
+        throttles = throttle_rows.merge(throttle_rows.decode(self.throttles.values()))
+        self._report_throttles(throttles)
         if "holder" in self.given:
             from .owned._upstream.checkup import finding
 
@@ -233,12 +237,20 @@ class Doctor:
                 self.find(level, "polls", kind, said, fix)
         for row in verdicts.merge(map(json.loads, filter(None, self.usage.values()))):
             for line in usage_text.failure_lines([row]):
-                self.find("note", "functions", "function-fails", line,
-                          f"Check its upstream. {usage_text.failure_advice(row)}")
+                self.find("note", "functions", "function-fails", line, failure_advice.of_function(row, throttles))
             if row["loss"]:
                 name = row["name"] or row["cache"]
                 self.find("note", "functions", "loses-time", f"{name}: {row['loss'].removesuffix('.')}",
                           f"For details, run: peerage explain {shlex.quote(name)}")
+
+    def _report_throttles(self, rows: list[throttle_rows.Row]) -> None:
+        """Report the throttles that refuse callers, the blocked ones first."""
+        troubles = list(filter(None, map(throttle_text.trouble, rows)))
+        for found in troubles[:THROTTLES_SHOWN]:
+            self.find("note", "throttles", *found)
+        if more := troubles[THROTTLES_SHOWN:]:
+            self.find("note", "throttles", more[0].kind, f"Further throttles that refuse callers: {len(more):,}",
+                      "To list them, run: peerage throttle")
 
     def _fleet(self) -> None:
         self._own_ports()
@@ -532,13 +544,14 @@ class Doctor:
             self.find("fault", address, "journal", fault, 'Search its log for "The journal"')
 
     def _ask_workers(self, observer: Peers, address: str) -> None:
-        """Ask the workers for their patches, polls and usage, unless this one was among those that were asked before."""
+        """Ask the workers for their patches, polls, usage and throttles, unless this one was among those that were asked before."""
         if address not in self.patches:
             workers = {member.address for member in observer.members() if not (member.guest or member.observer)}
             answers = observer._node.native.inquire(reports.QUESTION, b"", True)
             self.patches |= {other: said for other, said in answers if other in workers}
             self.polls |= dict(observer._node.native.inquire("polls", b"", True))
             self.usage |= dict(observer._node.native.inquire("usage", b"", True))
+            self.throttles |= dict(observer._node.native.inquire(throttle_rows.QUESTION, b"", True))
 
     def _ask_for_findings(self, observer: Peers, address: str) -> None:
         """Ask all members for what `_report_members` needs, unless this one has answered before."""

@@ -16,7 +16,8 @@ An application that uses OpenTelemetry's metrics needs none of this: it gets the
 
 Each name of `stats()` becomes `peerage_<name>`, and counters become `peerage_<name>_total`.
 docs/STATISTICS.md explains them. `peerage_up` is 0 for a worker that did not answer within `PEER_TIMEOUT`.
-The metrics `peerage_function_*` have the labels `cache` and `function`, for at most 200 names in each worker.
+The metrics `peerage_function_*` have the labels `cache` and `function`, and `peerage_throttle_*` have `throttle`. Each
+worker names at most 200 of either, and adds up the later ones as `(other)`.
 Both functions may block for a few times `PEER_TIMEOUT`: in an event loop, call them with `asyncio.to_thread`.
 """
 
@@ -33,10 +34,10 @@ from ._compat import module_names
 from ._compat.renamed import STATISTICS
 from ._diagnosis import series
 from ._diagnosis.told_stats import read as read
+from ._monitoring import throttle_rows, throttle_series
 from .help_texts import GAUGES, TEXTS
 from .leases import _schedule_status
 from .processes import _unreachable
-from .throttles import _status as throttle_status
 
 if TYPE_CHECKING:
     from .peers import Peers
@@ -105,12 +106,18 @@ def _throttle_families(peers: Peers, found: dict[str, Family]) -> Iterator[Famil
     """Yield the metrics of each throttle, if a worker of this host has any."""
     if not any(count for _, count in found["throttles_names"].samples):
         return
-    (own, _), *others = greenlets.run_blocking(peers._node.native.inquire, "throttles", b"", False)
+    node = peers._node
+    (own, _), *others = greenlets.run_blocking(node.native.inquire, throttle_series.QUESTION, b"", False)
+    answers = {own: node.answer(throttle_series.QUESTION), **dict(others)}
+    answering = {labels.get("port") for labels, _ in found["throttles_names"].samples}
+    if any(not said and address.rpartition(":")[2] in answering for address, said in others):     # a worker of 0.11.0
+        _, *others = greenlets.run_blocking(node.native.inquire, throttle_rows.QUESTION, b"", False)
+        answers |= {address: said for address, said in others if not answers.get(address)}
     reports = []
-    for address, said in [(own, peers._node.answer("throttles")), *others]:
+    for address, said in answers.items():
         port = {"port": address.rpartition(":")[2]} if address else {}
         reports += [({**port, "throttle": row["name"]}, row) for row in json.loads(said or b"[]")]
-    for name, (kind, meaning) in throttle_status.METRICS.items():
+    for name, (kind, meaning) in throttle_series.METRICS.items():
         yield Family(f"peerage_throttle_{name}", kind, meaning, [(labels, float(row[name])) for labels, row in reports])
 
 

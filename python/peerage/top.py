@@ -14,7 +14,7 @@ from textual.binding import BindingType
 from textual.containers import Container
 from textual.widgets import DataTable, Footer, Sparkline, Static
 
-from ._monitoring import usage_text
+from ._monitoring import throttle_rows, throttle_text, usage_text
 from ._log_lines import printable
 from ._monitoring.usage_text import duration, mib, part
 
@@ -115,6 +115,7 @@ class Table(DataTable[Text]):
 
 class Top(App[None]):
     TITLE = "peerage"
+    AUTO_FOCUS = "#workers"
     ENABLE_COMMAND_PALETTE = False
     VERTICAL_BREAKPOINTS = [(0, "short"), (TALL_LINES, "tall")]  # noqa: RUF012
     BINDINGS: ClassVar[list[BindingType]] = [
@@ -131,7 +132,7 @@ class Top(App[None]):
     #pair.wide { layout: horizontal; }
     #pair.wide DataTable { width: 1fr; max-height: 30vh; }
     #pair.wide #functions { width: 1.3fr; }
-    #throttles { display: none; max-height: 20%; margin-top: 1; }
+    #throttles { display: none; max-height: 20%; margin-bottom: 1; }
     #usage { max-height: 25%; margin-top: 1; }
     #selected { dock: bottom; height: auto; max-height: 30%; margin-bottom: 1; padding: 0 1; background: $surface; }
     .short Sparkline, .short #chosen { display: none; }
@@ -143,6 +144,7 @@ class Top(App[None]):
         super().__init__()
         self._fleet = fleet
         self._held = False
+        self._blocked: set[str] = set()         # the names of the throttles that let nobody in
         self._chosen: dict[str, str] = {}       # whose history is shown: arguments of Fleet.history
 
     def compose(self) -> ComposeResult:
@@ -151,6 +153,8 @@ class Top(App[None]):
         yield Static(id="total")
         yield Static("Requests/s of all workers, in the last five minutes", id="chosen")
         yield Sparkline([0.0])
+        yield Table("throttles", lambda row: str(row["name"]), throttle_text.COLUMNS,       # type: ignore[arg-type]
+                    optional=("Cause", "Entered"))
         yield Table("workers", lambda row: str(row["address"]), {
             "Worker": lambda row: str(row["address"]) or "this worker", "Process": lambda row: str(row.get("pid", "-")),
             "State": lambda row: str(row["says"]),
@@ -159,11 +163,6 @@ class Top(App[None]):
             "From cache": _from_cache,
             "Runs/s": lambda row: rate(row.get("runs")), "Memory": lambda row: mib(row.get("cache_bytes")),
         }, optional=("Up for", "Process", "Memory"))  # fmt: skip
-        yield Table("throttles", lambda row: str(row["name"]), {
-            "Throttle": lambda row: str(row["name"]), "State": lambda row: str(row["says"]),
-            "Running": lambda row: f"{row['running']:,}", "Waiting": lambda row: f"{row['waiting']:,}",
-            "Entered": lambda row: f"{row['entered']:,}", "Refused": lambda row: f"{row['refused']:,}",
-        }, optional=("Entered",))
         with Container(id="pair"):
             yield Table("functions", lambda row: f"{row['cache']}\0{row['name']}", {
                 "Function": lambda row: str(row["name"]), "Takes": lambda row: duration(max(row["mean"], row["oldest"])),
@@ -222,7 +221,10 @@ class Top(App[None]):
         lines = usage_text.failure_lines(rows)[: usage_text.ADVICE_SHOWN] + usage_text.advice(rows, usage_text.ADVICE_SHOWN)
         if isinstance(table, Table) and table.id != "workers" and table.is_valid_row_index(table.cursor_row):
             row = table.shown[str(table.ordered_rows[table.cursor_row].key.value)]
-            lines = usage_text.summary(row) if table is usage else [row["name"], *lines]
+            if table.id == "throttles":
+                lines = [row["name"], *throttle_text.advice(row)]       # type: ignore[arg-type]
+            else:
+                lines = usage_text.summary(row) if table is usage else [row["name"], *lines]
         self.query_one("#selected", Static).update(Text("\n".join(map(printable, lines))))
 
     @work(thread=True, exclusive=True)
@@ -232,6 +234,16 @@ class Top(App[None]):
             return
         found, history = self._fleet.snapshot(), self._fleet.history(**self._chosen)    # type: ignore[arg-type]
         self.call_from_thread(self.show, found, history)
+
+    def show_throttles(self, rows: list[Any]) -> None:
+        """Show the blocked throttles at the top of their table. Rows move only when those change."""
+        table = self.query_one("#throttles", Table)
+        blocked = {row["name"] for row in rows if throttle_rows.is_blocked(row)}
+        if blocked != self._blocked:
+            self._blocked = blocked
+            table.clear()
+        table.show(rows)
+        table.display = bool(rows)
 
     def show(self, found: Row, history: Row) -> None:
         if self._held:      # these figures were on their way
@@ -246,9 +258,7 @@ class Top(App[None]):
         self.query_one(Sparkline).data = [
             step["requests"] / history["step_s"] if step else 0.0 for _, step in history["steps"]]
         self.query_one("#workers", Table).show(found["members"])
-        throttles = self.query_one("#throttles", Table)
-        throttles.show(found.get("throttles", ()))
-        throttles.display = bool(throttles.shown)
+        self.show_throttles(found.get("throttles", []))
         self.query_one("#functions", Table).show(found["functions"])
         self.query_one("#caches", Table).show(found["caches"])
         self.query_one("#usage", Table).show(found["usage"])

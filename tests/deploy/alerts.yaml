@@ -150,3 +150,67 @@ tests:
         exp_samples:
           - {labels: '{alertname="PeerageMemberUnreachable", member="10.0.0.2:7946", cause="mtu"}', value: 1}
           - {labels: '{alertname="PeerageServingStale", function="rates"}', value: 1}
+
+  - name: a breaker alerts once for all workers, also if trials close it for moments, but not if it was open briefly
+    interval: 30s
+    input_series:
+      - {series: 'peerage_throttle_breaker_open{job="web", instance="a", port="7946", throttle="down"}', values: 0 1x20}
+      - {series: 'peerage_throttle_breaker_open{job="web", instance="b", port="7946", throttle="down"}', values: 0 1x20}
+      - {series: 'peerage_throttle_breaker_open{job="web", instance="a", port="7946", throttle="flaps"}', values: 1 0 1 0 1 0 1 0 1 0}
+      - {series: 'peerage_throttle_breaker_open{job="web", instance="a", port="7946", throttle="brief"}', values: 0x3 1 0x16}
+    promql_expr_test:
+      - expr: count by (alertname, throttle) (max_over_time(ALERTS{alertstate="firing"}[4m]))
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="PeerageBreakerOpen", throttle="down"}', value: 1}
+          - {labels: '{alertname="PeerageBreakerOpen", throttle="flaps"}', value: 1}
+
+  - name: a pause alerts once it has lasted for ten minutes
+    interval: 30s
+    input_series:
+      - {series: 'peerage_throttle_paused_seconds{job="web", instance="a", port="7946", throttle="long"}', values: 3600-30x30}
+      - {series: 'peerage_throttle_paused_seconds{job="web", instance="a", port="7947", throttle="long"}', values: 3600-30x30}
+      - {series: 'peerage_throttle_paused_seconds{job="web", instance="a", port="7946", throttle="short"}', values: 300-30x10 0x20}
+    alert_rule_test:
+      - {alertname: PeerageThrottlePaused, eval_time: 9m}
+      - alertname: PeerageThrottlePaused
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: web, throttle: long}
+            exp_annotations:
+              summary: The throttle long has been paused for ten minutes, and 49m 0s are left
+              action: peerage throttle says who paused it, and peerage throttle NAME resume ends the pause
+
+  - name: a high share of refusals alerts, unless an open breaker explains it
+    interval: 30s
+    input_series:
+      - {series: 'peerage_throttle_refused_total{job="web", instance="a", port="7946", throttle="tight"}', values: 0+50x30}
+      - {series: 'peerage_throttle_entered_total{job="web", instance="a", port="7946", throttle="tight"}', values: 0+50x30}
+      - {series: 'peerage_throttle_refused_total{job="web", instance="a", port="7947", throttle="tight"}', values: 0x30}
+      - {series: 'peerage_throttle_entered_total{job="web", instance="a", port="7947", throttle="tight"}', values: 0+100x30}
+      - {series: 'peerage_throttle_refused_total{job="web", instance="a", port="7946", throttle="roomy"}', values: 0+5x30}
+      - {series: 'peerage_throttle_entered_total{job="web", instance="a", port="7946", throttle="roomy"}', values: 0+95x30}
+      - {series: 'peerage_throttle_refused_total{job="web", instance="a", port="7946", throttle="idle"}', values: 7x30}
+      - {series: 'peerage_throttle_entered_total{job="web", instance="a", port="7946", throttle="idle"}', values: 0x30}
+      - {series: 'peerage_throttle_refused_total{job="web", instance="a", port="7946", throttle="down"}', values: 0+99x30}
+      - {series: 'peerage_throttle_entered_total{job="web", instance="a", port="7946", throttle="down"}', values: 0+1x30}
+      - {series: 'peerage_throttle_breaker_open{job="web", instance="a", port="7946", throttle="down"}', values: 1x30}
+    alert_rule_test:
+      - alertname: PeerageThrottleRefuses
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: web, throttle: tight}
+            exp_annotations:
+              summary: The throttle tight refuses 25% of its callers
+              action: "peerage throttle says why: a limit, repeated pauses, or a block that keeps its slot"
+
+  - name: workers that count alone alert once for their host, but not while the decider changes
+    interval: 30s
+    input_series:
+      - {series: 'peerage_throttles_sharing{job="web", instance="a", port="7946"}', values: 0x4 1 0x15}
+      - {series: 'peerage_throttles_sharing{job="web", instance="b", port="7946"}', values: 0 1x20}
+      - {series: 'peerage_throttles_sharing{job="web", instance="b", port="7947"}', values: 0 1x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (max_over_time(ALERTS{alertstate="firing"}[5m]))
+        eval_time: 5m
+        exp_samples: [{labels: '{alertname="PeerageThrottlesCountAlone", instance="b"}', value: 1}]

@@ -18,6 +18,7 @@ import peerage
 from peerage import metrics
 from peerage._databases.polling import status
 from peerage._diagnosis import series
+from peerage._monitoring import throttle_series
 from peerage.processes import _unreachable
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -233,6 +234,7 @@ def test_alerts_and_dashboard_use_metrics_that_exist():
     exist = set(re.findall(r"^(peerage_\w+)", text, re.MULTILINE))
     exist |= {f"peerage_{name}" for name in status.METRICS}      # only a polled database has them
     exist |= {_unreachable.METRIC, *(f"peerage_function_{name}" for name in series.METRICS)}     # some exist only during a fault
+    exist |= {f"peerage_throttle_{name}{'_total' * (kind == 'counter')}" for name, (kind, _) in throttle_series.METRICS.items()}
     for name in ("prometheus-rules.yaml", "grafana-dashboard.json"):
         asked = set(re.findall(r"\bpeerage_\w+", (DEPLOY / name).read_text()))
         assert len(asked) > 10

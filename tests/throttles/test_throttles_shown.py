@@ -69,13 +69,13 @@ def test_top_has_each_throttle(viewer):
     async def main():
         async with top.run_test(size=(80, 24)) as pilot:
             table = top.query_one("#throttles")
-            await auntil(lambda: table.row_count == 3 and len(table.columns) == 6)
+            await auntil(lambda: table.row_count == 3 and len(table.columns) >= 6)
             await pilot.pause()
             top.action_hold()
             advice = top.query_one("#selected")
             advice.update("a long line about a failure\n" * 9)
             await pilot.pause()
             assert top.query_one("#functions").region.y + 6 <= advice.region.y
-            assert [cell.plain for cell in table.get_row(NAME)] == [NAME, "active", "2", "1", "2", "1"]
+            assert [cell.plain for cell in table.get_row(NAME)][:6] == [NAME, "active", "2", "1", "2", "1"]
 
     asyncio.run(main())

@@ -5,6 +5,7 @@ No single worker sees enough. A key's owner decides on each of its loads, so it 
 and whoever wants a verdict adds these descriptions up:
 
     rows.py         the records that travel, and the names in them
+    internal.py     the caches that peerage keeps for itself
     samples.py      hashes of the arguments of recent runs, which never leave the process
     timings.py      how long the keys and copies of a few calls took
     observer.py     samples a function's arguments, its cached callers, and the cost of its calls
@@ -13,6 +14,7 @@ and whoever wants a verdict adds these descriptions up:
     gain.py         whether caching pays, and if not, why
     sentences.py    the verdict in words
     cures.py        what it can advise
+    refusals.py     recognizes the failures that are a throttle's refusals
     queries.py      the queries that cause the misses
     table_advice.py the cures for those
     inquiry.py      asks the other workers for their rows

@@ -33,9 +33,10 @@ IGNORE_LOCKS = "If the result decides no write, as when it is only shown, pass `
 NO_AUTOFLUSH = "If the function need not see those changes, call it inside `with session.no_autoflush`."
 CACHE_DATA = "Cache its data instead."
 PLAIN_VALUES = "return plain values or declare their class, and pass arguments that have a key."
-REMEMBER_ERROR = (
-    "Fix its cause, or remember it for a while by setting or raising `negative_ttl=`. If it is an answer, such as a "
-    "404, also name its class in `expected=`."
+REMEMBER_ERROR = "Fix its cause, or remember it for a while by setting or raising `negative_ttl=`."
+# Never a class: an HTTP client has one for all statuses, and an expected 500 would delete the stale result.
+EXPECT_ANSWERS = (
+    "If some of its exceptions are answers, such as a 404, give `expected=` a predicate that is true only for those."
 )
 STORE_LESS = "Store less, or remember such exceptions with `negative_ttl=`."
 

@@ -108,13 +108,6 @@ def failure(row: Row) -> str:
     return text
 
 
-def failure_advice(row: Row) -> str:
-    """Return what to do about the last failure. For a throttle's refusal, `expected` would delete stale results."""
-    if (last := row.get("failure")) and last["exception"].rpartition(".")[2] == "ThrottledError":
-        return "A throttle refuses its runs; if the upstream is well, raise that throttle's limits or its wait="
-    return "If the exception is an answer, such as a 404, name its class in expected="
-
-
 def failure_lines(rows: Sequence[Row]) -> list[str]:
     """Return a line for each row with a recent failure."""
     return [f"{short_name(row)} last failed with {failure(row)}" for row in rows if row.get("failure")]

@@ -12,18 +12,22 @@ for (const sign of ["pointermove", "scroll", "keydown"]) {
 /* Returns whether somebody has moved the pointer, scrolled or typed in the last seconds. */
 export const isRead = () => performance.now() - moved < READS_MS;
 
+/* Returns text with escapes in place of the controls for its direction, with which a name could turn a line around. */
+const visible = (text) => String(text).replace(/\p{Bidi_Control}/gu, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
 export function make(name, attributes = {}, ...children) {
   const made = document.createElement(name);
   for (const [key, value] of Object.entries(attributes)) {
     if (key.startsWith("on")) made.addEventListener(key.slice(2), value);
     else made.setAttribute(key, value);
   }
-  made.append(...children);       // strings become text, never HTML
+  made.append(...children.map((child) => (typeof child === "string" ? visible(child) : child)));       // strings become text, never HTML
   return made;
 }
 
 export function write(element, text) {
-  if (element.textContent !== text) element.textContent = text;
+  const shown = visible(text);
+  if (element.textContent !== shown) element.textContent = shown;
 }
 
 /* Writes text that wraps. The element may grow but never shrinks, so the page below it does not jump up and down. */

@@ -1,13 +1,22 @@
 /* The table of throttles. It is hidden if the fleet has used none. */
 
-import { count } from "./say.js";
+import { count, duration, text } from "./say.js";
 import { Table, make, write, writeLines } from "./table.js";
 
 const section = document.querySelector("#throttles");
 const COUNTS = ["running", "waiting", "entered", "refused"];
 
 const isBlocked = (row) => row.breaker_open || row.paused_seconds > 0;
-const facts = (row) => [row.name, row.says, ...COUNTS.map((field) => `${count(row[field])} ${field}`)].join(" · ");
+const ago = ({ ago_seconds: seconds }) => `${text(duration(Math.max(seconds, 1)))} ago`;
+
+/* A worker of 0.11.0 sends only the counts and the state. */
+const facts = (row) => [
+  row.says, ...COUNTS.map((field) => `${count(row[field])} ${field}`),
+  ...Object.entries(row.limits ?? {}).map(([option, value]) => `${option}=${value}`),
+  row.oldest && `oldest block at ${row.oldest.place}, for ${text(duration(row.oldest.seconds))}`,
+  row.failure && `last failed with ${row.failure.exception}, ${ago(row.failure)}`,
+  row.refusal && `last refusal: ${row.refusal.reason}, ${ago(row.refusal)}`,
+].filter(Boolean).join(" · ");
 
 function countColumn(title, field, kind = "") {
   return { title, kind, cell: (row, cell) => write(cell, count(row[field])), order: (row) => -row[field] };
@@ -20,7 +29,8 @@ function writeState(row, cell) {
 
 const table = new Table(section, {
   id: (row) => row.name,
-  first: isBlocked,
+  first: (row) => isBlocked(row) || Boolean(row.cause),
+  note: (row) => (row.cause ? `Cause: ${row.cause}` : ""),
   empty: "",
   columns: [
     { title: "Throttle", cell: (row, cell) => write(cell, row.name), order: (row) => row.name },

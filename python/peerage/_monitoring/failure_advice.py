@@ -1,0 +1,15 @@
+"""Says what to do about a function that fails, for the top line and the doctor."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from .._diagnosis import cures, refusals
+from . import throttle_rows, throttle_text, usage_text
+
+
+def of_function(row: usage_text.Row, throttles: Sequence[throttle_rows.Row]) -> str:
+    """Return the advice on the last failure of a row. `throttles` are those of the fleet."""
+    if refusals.is_refusal(row["failure"]):
+        return throttle_text.refusal_advice(throttles, row["failure"]["ago_seconds"])
+    return f"Check its upstream. {cures.EXPECT_ANSWERS.replace('`', '').removesuffix('.')}"

@@ -1,0 +1,170 @@
+"""Sums up the workers' reports of their throttles, for the dashboard, `top`, the doctor and `peerage throttle`.
+
+A worker of 0.11.0 reports only its counts, the pause and the breaker. So every other field of a report is optional.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Iterable, Mapping
+from typing import Any, TypedDict
+
+QUESTION = "throttles"
+RECENT_S = 60.0  # a throttle counts as refusing for this long after a refusal
+LONG_BLOCK_S = 10.0  # a block that runs longer while callers are refused may have leaked its slot
+SAME_PAUSE_S = 2.0  # workers answer at different moments, so their views of one pause differ by up to this
+LIMIT_REASONS = ("rate", "concurrency")  # the refusals that a higher limit would prevent
+
+Report = Mapping[str, Any]
+
+
+class Failure(TypedDict):
+    """The last block that has failed."""
+
+    exception: str  # the name of its class
+    ago_seconds: float
+
+
+class Refusal(TypedDict):
+    """The last caller that was refused."""
+
+    reason: str
+    ago_seconds: float
+
+
+class Block(TypedDict):
+    """A block that is running."""
+
+    place: str  # the file and line of its `with`
+    seconds: float
+
+
+class Row(TypedDict):
+    """One throttle in all workers."""
+
+    name: str
+    running: int
+    waiting: int
+    entered: int
+    refused: int
+    paused_seconds: float
+    paused_by: str | None  # the file and line of the call, if a running process has made it
+    breaker_open: bool
+    says: str  # the state in words
+    failure: Failure | None
+    refusal: Refusal | None
+    oldest: Block | None
+    limits: dict[str, Any]
+
+
+def decode(answers: Iterable[bytes | None]) -> list[Report]:
+    """Return the reports in the workers' answers to `QUESTION`."""
+    return [report for said in answers if said for report in json.loads(said)]
+
+
+def merge(reports: Iterable[Report]) -> list[Row]:
+    """Return one row for each throttle: open breakers first, then pauses, then all others by name."""
+    by_name: dict[str, list[Report]] = {}
+    for report in reports:
+        by_name.setdefault(report["name"], []).append(report)
+    return sorted((sum_up(name, found) for name, found in by_name.items()), key=_urgency)
+
+
+def sum_up(name: str, reports: list[Report]) -> Row:
+    """Return the row of one throttle. Without reports, it is that of an idle throttle."""
+    paused_s = max((report["paused_seconds"] for report in reports), default=0.0)
+    is_open = any(report["breaker_open"] for report in reports)
+    return Row(
+        name=name,
+        running=sum(report["running"] for report in reports),
+        waiting=sum(report["waiting"] for report in reports),
+        entered=sum(report["entered"] for report in reports),
+        refused=sum(report["refused"] for report in reports),
+        paused_seconds=paused_s,
+        paused_by=_place_of_pause(reports, paused_s),
+        breaker_open=is_open,
+        says=_state(paused_s, is_open=is_open),
+        failure=_last_failure(reports),
+        refusal=_last_refusal(reports),
+        oldest=_oldest_block(reports),
+        limits=_limits(reports),
+    )
+
+
+def is_blocked(row: Row) -> bool:
+    """Return whether a pause or an open breaker keeps callers out."""
+    return row["breaker_open"] or row["paused_seconds"] > 0
+
+
+def refusing_limit(row: Row) -> str | None:
+    """Return "rate" or "concurrency" if that limit is what has refused callers lately."""
+    refusal = row["refusal"]
+    if is_blocked(row) or refusal is None or refusal["ago_seconds"] > RECENT_S:
+        return None
+    return refusal["reason"] if refusal["reason"] in LIMIT_REASONS else None
+
+
+def slot_keeper(row: Row) -> Block | None:
+    """Return a block that has kept its slot for long, while callers are refused for lack of one."""
+    oldest = row["oldest"]
+    if refusing_limit(row) == "concurrency" and oldest and oldest["seconds"] > LONG_BLOCK_S:
+        return oldest
+    return None
+
+
+def _urgency(row: Row) -> tuple[bool, bool, int, str]:
+    refused = row["refused"] if is_blocked(row) else 0
+    return not row["breaker_open"], not row["paused_seconds"], -refused, row["name"]
+
+
+def _state(paused_s: float, *, is_open: bool) -> str:
+    states = []
+    if paused_s:
+        states.append(f"paused for {math.ceil(paused_s):,} s")
+    if is_open:
+        states.append("breaker open")
+    return ", ".join(states) or "active"
+
+
+def _place_of_pause(reports: list[Report], paused_s: float) -> str | None:
+    """Return the place of the call whose pause ends with the present one. Other calls made earlier or shorter ones."""
+    for report in reports:
+        left_s = report.get("pause_left_seconds")
+        if paused_s and left_s and abs(left_s - paused_s) <= SAME_PAUSE_S:
+            return report.get("pause_place")
+    return None
+
+
+def _latest(reports: list[Report], field: str) -> Report | None:
+    """Return the report in which this field is the most recent."""
+    having = [report for report in reports if report.get(field)]
+    return min(having, key=lambda report: report[f"{field}_ago_seconds"], default=None)
+
+
+def _last_failure(reports: list[Report]) -> Failure | None:
+    if latest := _latest(reports, "failure"):
+        return Failure(exception=latest["failure"], ago_seconds=latest["failure_ago_seconds"])
+    return None
+
+
+def _last_refusal(reports: list[Report]) -> Refusal | None:
+    if latest := _latest(reports, "refusal"):
+        return Refusal(reason=latest["refusal"], ago_seconds=latest["refusal_ago_seconds"])
+    return None
+
+
+def _oldest_block(reports: list[Report]) -> Block | None:
+    blocks = [
+        Block(place=report["oldest_place"], seconds=report["oldest_seconds"])
+        for report in reports
+        if report.get("oldest_place")
+    ]
+    return max(blocks, key=lambda block: block["seconds"], default=None)
+
+
+def _limits(reports: list[Report]) -> dict[str, Any]:
+    """Return the limits of the worker with the most callers. Others may differ, as during a deploy."""
+    having = [report for report in reports if report.get("limits")]
+    busiest = max(having, key=lambda report: report["entered"] + report["refused"], default=None)
+    return dict(busiest["limits"]) if busiest else {}

@@ -1,0 +1,144 @@
+"""Puts the rows of throttles into words: what keeps callers out, and what to do about it.
+
+The text is plain: whoever prints it escapes control characters. Only a name within a sentence is escaped here, because
+a control for the direction of text would turn the rest of that sentence around.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from .._log_lines import printable
+from .throttle_rows import Row, is_blocked, refusing_limit, slot_keeper
+from .usage_text import duration
+
+NAME_CHARS_MAX = 80  # within a sentence, so that the state after the name fits on a phone
+
+
+class Trouble(NamedTuple):
+    """Why a throttle refuses callers."""
+
+    kind: str  # that of the doctor's finding
+    said: str
+    fix: str
+
+
+def trouble(row: Row) -> Trouble | None:
+    """Return why the throttle refuses callers, or None if it does not."""
+    name = _quoted(row["name"])
+    if row["breaker_open"]:
+        said = f"The circuit breaker of the throttle {name} is open"
+        if row["failure"]:
+            said += f", after failures with {row['failure']['exception']}"
+        if row["paused_seconds"]:
+            said += f". It is also paused for {_time(row['paused_seconds'])}"
+        return Trouble("breaker-open", said, "Check its upstream. The breaker closes by itself once a trial succeeds")
+    if row["paused_seconds"]:
+        said = f"The throttle {name} is paused for {_time(row['paused_seconds'])} more"
+        if row["paused_by"]:
+            said += f", by {row['paused_by']}"
+        fix = f"If the upstream has not asked for this pause, end it with: {command(row['name'], 'resume')}"
+        return Trouble("paused", said, fix)
+    if block := slot_keeper(row):
+        age = _time(block["seconds"])
+        said = f"The throttle {name} has no free slot, and the block at {block['place']} has run for {age}"
+        fix = "Give that block a timeout. If it is in a generator, a dropped stream may have left it unclosed"
+        return Trouble("slot-kept", said, fix)
+    if limit := refusing_limit(row):
+        said = f"The throttle {name} refuses callers at its {limit} limit"
+        return Trouble("throttle-limit", said, f"If the upstream is well and allows more, raise {limit}= or wait=")
+    return None
+
+
+def blocked_line(rows: Sequence[Row]) -> str:
+    """Return a line about the first throttle that lets nobody in, or an empty one."""
+    blocked = [found for row in rows if is_blocked(row) and (found := trouble(row))]
+    if len(blocked) > 2:
+        return f"{blocked[0].said}. {len(blocked) - 1:,} more throttles are blocked"
+    return ". ".join(found.said for found in blocked)
+
+
+def kept_slot_line(rows: Sequence[Row]) -> str:
+    """Return a line about a block that keeps its slot while callers are refused, or an empty one."""
+    return next((found.said for row in rows if slot_keeper(row) and (found := trouble(row))), "")
+
+
+def refusal_advice(rows: Sequence[Row], ago_s: float) -> str:
+    """Return the advice for a function that last failed with a `ThrottledError`, `ago_s` seconds ago.
+
+    The throttle that has refused it is taken to be the one whose last refusal is the nearest in time."""
+    distances = {at: abs(row["refusal"]["ago_seconds"] - ago_s) for at, row in enumerate(rows) if row["refusal"]}
+    if distances and (found := trouble(rows[min(distances, key=distances.__getitem__)])):
+        return f"{found.said}. {found.fix}"
+    return "A throttle has refused its runs. To see why, run: peerage throttle"
+
+
+def cause(row: Row) -> str:
+    """Return a few words on what keeps callers out, to stand beside the throttle's name and state."""
+    if row["breaker_open"]:
+        return row["failure"]["exception"] if row["failure"] else ""
+    if row["paused_seconds"]:
+        return f"pause() at {row['paused_by']}" if row["paused_by"] else ""
+    if block := slot_keeper(row):
+        return f"slot kept for {_time(block['seconds'])} at {block['place']}"
+    if limit := refusing_limit(row):
+        return f"{limit} limit reached"
+    return ""
+
+
+def command(name: str, *words: str) -> str:
+    """Return a call of `peerage throttle` that can be pasted into a shell."""
+    end_of_options = ["--"] if name.startswith("-") else []
+    return shlex.join(["peerage", "throttle", *end_of_options, printable(name), *words])
+
+
+# The columns of a table of throttles: each heading, and the function that makes the text of a cell.
+COLUMNS: dict[str, Callable[[Row], str]] = {
+    "Throttle": lambda row: row["name"],
+    "State": lambda row: row["says"],
+    "Running": lambda row: f"{row['running']:,}",
+    "Waiting": lambda row: f"{row['waiting']:,}",
+    "Entered": lambda row: f"{row['entered']:,}",
+    "Refused": lambda row: f"{row['refused']:,}",
+    "Cause": lambda row: cause(row) or "-",
+}
+
+
+def report(row: Row) -> list[str]:
+    """Return the lines of the full report on one throttle."""
+    facts = {"state": row["says"]}
+    if row["paused_seconds"]:
+        facts["paused by"] = row["paused_by"] or "the command `peerage throttle`, or a process that has ended"
+    if row["limits"]:
+        facts["limits"] = ", ".join(f"{option}={value}" for option, value in row["limits"].items())
+    facts |= {field: f"{row[field]:,}" for field in ("running", "waiting", "entered", "refused")}
+    if oldest := row["oldest"]:
+        facts["oldest block"] = f"{oldest['place']}, for {_time(oldest['seconds'])}"
+    if failure := row["failure"]:
+        facts["last failure"] = f"{failure['exception']}, {_time(failure['ago_seconds'])} ago"
+    if refusal := row["refusal"]:
+        facts["last refusal"] = f"{refusal['reason']}, {_time(refusal['ago_seconds'])} ago"
+    lines = [row["name"], *(f"  {label:<16}{fact}" for label, fact in facts.items())]
+    if sentences := advice(row):
+        lines += ["", *sentences]
+    return lines
+
+
+def advice(row: Row) -> list[str]:
+    """Return a line on why the throttle refuses callers and one with the fix, or none."""
+    if found := trouble(row):
+        return [f"{found.said}.", found.fix]
+    return []
+
+
+def _time(seconds: float) -> str:
+    return duration(max(seconds, 1))
+
+
+def _quoted(name: str) -> str:
+    text = printable(name)
+    if len(text) > NAME_CHARS_MAX:
+        text = f"{text[: NAME_CHARS_MAX // 2]}...{text[-NAME_CHARS_MAX // 2 :]}"
+    return f'"{text}"'
