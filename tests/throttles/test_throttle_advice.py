@@ -1,4 +1,4 @@
-"""The top line and the doctor name what keeps callers out, and advise only what would help."""
+"""The top line names what keeps callers out, and advises only what would help."""
 
 import contextlib
 import urllib.error
@@ -7,6 +7,7 @@ import pytest
 
 import peerage
 from peerage._diagnosis import cures
+from peerage._monitoring import throttle_rows, throttle_text
 from peerage.fleet import MANY, Fleet
 
 pytestmark = pytest.mark.quick
@@ -22,6 +23,111 @@ def snapshot(peers):
     figures._step -= 1
     figures.tick()
     return Fleet(peers).snapshot()
+
+
+def call_through(peers, throttle, failure=None):
+    """Call a cached function that enters the throttle, often enough for a verdict."""
+
+    @peers.cache(ttl="1h").cached(name="feed")
+    def feed(number):
+        with throttle:
+            if failure:
+                raise failure
+
+    for number in range(3 * MANY):
+        with contextlib.suppress(urllib.error.HTTPError, peerage.ThrottledError):
+            feed(number % 3 if failure else number)
+
+
+def test_an_open_breaker_comes_first_with_the_class_of_its_failure(peers):
+    peers.throttle("another").pause("1h")
+    call_through(peers, peers.throttle("origin", failures=3, rest="1h"), http_error(500))
+    found = snapshot(peers)
+    level, line = found["verdict"]
+    assert level == "bad"
+    assert line.startswith(
+        'The circuit breaker of the throttle "origin" is open, after failures with urllib.error.HTTPError. '
+    )
+    assert 'The throttle "another" is paused' in line
+    assert [row["name"] for row in found["throttles"]] == ["origin", "another"]
+    assert "refused by a throttle" in found["usage"][0]["says"]
+    assert not any(word in str(found["verdict"]) + found["usage"][0]["says"] for word in ("raise", "expected"))
+    assert "secret" not in str(found["throttles"])
+
+
+def test_a_pause_gets_no_advice_to_raise_limits_even_after_its_end(peers):
+    origin = peers.throttle("origin", rate="1000/s")
+    origin.pause("1h")
+    call_through(peers, origin)
+    line = snapshot(peers)["verdict"][1]
+    assert line.startswith(f'The throttle "origin" is paused for 60 min more, by {__file__}:')
+    assert "raise" not in line
+    origin.resume()
+    assert snapshot(peers)["verdict"][1].endswith("A throttle has refused its runs. To see why, run: peerage throttle")
+
+
+@pytest.mark.parametrize("limit", [{"rate": "1/h"}, {"concurrency": 1}])
+def test_a_limit_that_refuses_is_named_in_the_advice(peers, limit):
+    origin = peers.throttle("origin", wait=0, **limit)
+    with origin:
+        call_through(peers, origin)
+        line = snapshot(peers)["verdict"][1]
+    (option,) = limit
+    assert "feed fails in 100 % of its runs" in line
+    assert f'"origin" refuses callers at its {option} limit' in line
+    assert line.endswith(f"raise {option}= or wait=")
+
+
+@pytest.mark.parametrize("is_cached", [False, True])
+def test_a_kept_slot_is_named_in_place_of_a_higher_limit(peers, monkeypatch, is_cached):
+    monkeypatch.setattr(throttle_rows, "LONG_BLOCK_S", -1)
+    origin = peers.throttle("origin", concurrency=1, wait=0)
+
+    def stream():
+        with origin:
+            yield
+
+    next(dropped := stream())
+    if is_cached:
+        call_through(peers, origin)
+    with pytest.raises(peerage.ThrottledError), origin:
+        pass
+    line = snapshot(peers)["verdict"][1]
+    assert '"origin" has no free slot' in line
+    assert f"{__file__}:{stream.__code__.co_firstlineno + 1}" in line
+    assert "raise" not in line
+    dropped.close()
+
+
+def test_a_blocked_throttle_hides_no_function_that_fails_for_another_reason(peers):
+    peers.throttle("origin").pause("1h")
+    call_through(peers, contextlib.nullcontext(), http_error(500))
+    level, line = snapshot(peers)["verdict"]
+    assert level == "bad"
+    assert line.startswith('The throttle "origin" is paused')
+    assert "feed fails in 100 % of its runs" in line
+
+
+def test_many_blocked_throttles_make_one_short_line(peers):
+    for number in range(50):
+        peers.throttle(f"host-{number}").pause("1h")
+    level, line = snapshot(peers)["verdict"]
+    assert level == "care"
+    assert line.count('"host-') == 1
+    assert line.endswith(". 49 more throttles are blocked")
+
+
+def test_a_pause_is_blamed_only_on_the_call_that_ends_with_it():
+    report = {"name": "a", "running": 0, "waiting": 0, "entered": 0, "refused": 0, "breaker_open": False}
+    short = report | {"paused_seconds": 600, "pause_place": "short.py:1", "pause_left_seconds": 30}
+    long = report | {"paused_seconds": 599.5, "pause_place": "long.py:1", "pause_left_seconds": 599.4}
+    assert throttle_rows.merge([short, long])[0]["paused_by"] == "long.py:1"
+    assert throttle_rows.merge([short])[0]["paused_by"] is None
+
+
+@pytest.mark.parametrize(("name", "typed"), [("a b; rm", "'a b; rm'"), ("-x", "-- -x"), ("a\u202e\n", r"'a\u202e\n'")])
+def test_an_advised_command_can_be_pasted(name, typed):
+    assert throttle_text.command(name, "resume") == f"peerage throttle {typed} resume"
 
 
 def test_a_function_that_fails_gets_no_advice_to_expect_a_class(peers):

@@ -80,4 +80,6 @@ def test_a_worker_of_the_last_release_keeps_its_series(worker, peer_env):
     old, new = joined(started([worker(python(V0_11, PROGRAM)), worker(python(PRESENT, PROGRAM))]))
     assert old("hold", "old") == new("hold", "new") == "entered"
     with peerage.Peers.from_env(peer_env()) as peers:
-        until(lambda: {("running", "old"), ("running", "new")} <= {key for key, value in scrape(peers).items() if value})
+        until(
+            lambda: {("running", "old"), ("running", "new")} <= {key for key, value in scrape(peers).items() if value}
+        )

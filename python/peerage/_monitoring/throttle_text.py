@@ -43,7 +43,7 @@ def trouble(row: Row) -> Trouble | None:
         return Trouble("paused", said, fix)
     if block := slot_keeper(row):
         age = _time(block["seconds"])
-        said = f"The throttle {name} has no free slot, and the block at {block['place']} has run for {age}"
+        said = f"The throttle {name} has no free slot, and a block has run for {age}: {block['place']}"
         fix = "Give that block a timeout. If it is in a generator, a dropped stream may have left it unclosed"
         return Trouble("slot-kept", said, fix)
     if limit := refusing_limit(row):
@@ -82,7 +82,7 @@ def cause(row: Row) -> str:
     if row["paused_seconds"]:
         return f"pause() at {row['paused_by']}" if row["paused_by"] else ""
     if block := slot_keeper(row):
-        return f"slot kept for {_time(block['seconds'])} at {block['place']}"
+        return f"slot kept for {_time(block['seconds'])}: {block['place']}"
     if limit := refusing_limit(row):
         return f"{limit} limit reached"
     return ""

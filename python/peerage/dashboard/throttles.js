@@ -13,7 +13,7 @@ const ago = ({ ago_seconds: seconds }) => `${text(duration(Math.max(seconds, 1))
 const facts = (row) => [
   row.says, ...COUNTS.map((field) => `${count(row[field])} ${field}`),
   ...Object.entries(row.limits ?? {}).map(([option, value]) => `${option}=${value}`),
-  row.oldest && `oldest block at ${row.oldest.place}, for ${text(duration(row.oldest.seconds))}`,
+  row.oldest && `oldest block: ${row.oldest.place}, for ${text(duration(row.oldest.seconds))}`,
   row.failure && `last failed with ${row.failure.exception}, ${ago(row.failure)}`,
   row.refusal && `last refusal: ${row.refusal.reason}, ${ago(row.refusal)}`,
 ].filter(Boolean).join(" · ");
