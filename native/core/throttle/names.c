@@ -39,7 +39,7 @@ static struct throttle_gate *find_hashed(const struct throttles *t, struct span 
     return NULL;
 }
 
-const struct throttle_gate *names_find(const struct throttles *t, struct span name)
+const struct throttle_gate *names_lookup(const struct throttles *t, struct span name)
 {
     return find_hashed(t, name, siphash_span(&t->hash_key, name));
 }

@@ -82,7 +82,7 @@ void throttles_restore(struct throttles *t, struct span saved, uint64_t age_ms, 
 
 struct throttle_saved_pause throttles_save_pause(const struct throttles *t, struct span name, uint64_t now_ms)
 {
-    const struct throttle_gate *g = names_find(t, name);
+    const struct throttle_gate *g = names_lookup(t, name);
 
     if (!g)
         return (struct throttle_saved_pause){0};
@@ -97,7 +97,7 @@ static int64_t within_horizon_ms(int64_t ms) { return later_of(0, earlier_of(ms,
 void throttles_restore_pause(struct throttles *t, struct span name, const struct throttle_saved_pause *saved, uint64_t now_ms,
                              struct effects *fx)
 {
-    const struct throttle_gate *known = names_find(t, name);
+    const struct throttle_gate *known = names_lookup(t, name);
     struct throttle_record record = {.kind = THROTTLE_MEMO, .name = name};
 
     if (known && known->memo.pause.version == saved->version && known->memo.pause.resume_version == saved->resume_version)

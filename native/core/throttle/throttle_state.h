@@ -202,7 +202,7 @@ struct blob *throttles_encode(struct throttles *, struct throttle_page *);
 void throttles_call(struct throttles *, struct effect *);
 
 /* names.c */
-const struct throttle_gate *names_find(const struct throttles *, struct span name);
+const struct throttle_gate *names_lookup(const struct throttles *, struct span name);
 /* Find or make the gate of a name, and mark it as changed. Returns NULL if there is no room. */
 struct throttle_gate *names_open(struct throttles *, struct span name);
 void names_mark_changed(struct throttles *, struct throttle_gate *);
