@@ -47,7 +47,8 @@ peers = peerage.get_peers()
 ```"""
 # These come first, because applications work with them. The rest is in alphabetical order.
 FIRST = (
-    peerage.Cache, peerage.Options, peerage.Peers, peerage.Throttle, peerage.Counter, peerage.Bus, peerage.Presence, peerage.Holder,
+    peerage.Cache, peerage.Options, peerage.Peers, peerage.Throttle, peerage.Turn, peerage.Counter,
+    peerage.Bus, peerage.Presence, peerage.Holder,
     peerage.Here, peerage.Lease, peerage.Held, peerage.Once, peerage.Owned)  # fmt: skip
 METHODS = {**dict.fromkeys((*FIRST, peerage.Upstream), ()), peerage.Subscription: ("close",)}      # (): all
 # These functions of the module call the method of `Peers` that has their name. Its docstring stands at the function.

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import atexit
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
@@ -14,6 +14,7 @@ from . import _native, checks, settings
 from ._compat import OldAttribute, module_names, warn
 from ._compat.renamed import STATISTICS
 from ._config import environment
+from ._expected import ExpectedOption
 from ._suggestions import suggests_keywords
 from .cache import Cache, is_property
 from .checks import Seconds
@@ -229,24 +230,26 @@ class Peers:
     @suggests_keywords
     def throttle(
         self, name: str, *, concurrency: int | None = None, rate: str | float | None = None, burst: int = 1,
-        wait: Seconds | None = 1.0, failures: int | None = None, rest: Seconds = 5.0,
-        expected: type[Exception] | Iterable[type[Exception]] = (),
+        quota: str | None = None, wait: Seconds | None = 1.0, failures: int | None = None, rest: Seconds = 5.0,
+        expected: ExpectedOption = (),
     ) -> Throttle:
         """Return a context manager that limits a block of code for all workers together. Each limit is optional.
 
-        Throttles of one name share their slots, rate, pause and failures. If their limits differ, each caller's own apply.
+        Throttles of one name share their slots, rate, quota, pause and failures. If their limits differ, each caller's own apply.
 
         - `concurrency`: the most blocks that run at once.
         - `rate`: how many blocks may begin, as in `"30/s"` or `"100/5m"`. A number counts per second.
         - `burst`: how many blocks may begin together after a quiet time. By default, they are evenly spaced.
+        - `quota`: a bucket for the costs of blocks, as in `"90000/m"`. It starts full, and refills evenly in that period.
+          `Throttle.turn` gives a block its cost.
         - `wait`: how long a caller waits for its turn before it gets a `ThrottledError`. None is unlimited.
         - `failures`: so many exceptions in a row open the circuit breaker.
         - `rest`: an open breaker lets one caller in for each such period, until one succeeds.
-        - `expected`: exception classes that are answers, such as `Http404`. They count as a success."""
+        - `expected`: the exceptions that are answers, and count as a success. Pass classes, or a predicate."""
         from .throttles._throttle import Throttle
 
         return Throttle(self._node, name, concurrency=concurrency, rate=rate, burst=burst, wait=wait, failures=failures,
-                        rest=rest, expected=expected)
+                        quota=quota, rest=rest, expected=expected)
 
     # -- what must happen once -------------------------------------------------------------------
 

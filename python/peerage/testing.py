@@ -31,8 +31,9 @@ MEET_S = 20.0
 
 def clean() -> None:
     """Call it before each test. Every `Peers` of this process gets the default settings, whatever the environment
-    says: it is alone, with empty caches, counters and throttles. Decorated functions stay. It forgets each `done`, and tests
-    that run in parallel share no leases. It cancels a background refresh, or waits up to five seconds for one on a thread.
+    says: it is alone, with empty caches and counters, and with reset throttles whose quotas are full. Decorated functions
+    stay. It forgets each `done`, and tests that run in parallel share no leases.
+    It cancels a background refresh, or waits up to five seconds for one on a thread.
     For `tables=True`, peerage then treats every caller in the process as a part of each open transaction of SQLAlchemy,
     because a fixture may share one."""
     if not _made:

@@ -14,6 +14,7 @@ held = contextlib.ExitStack()
 stopping = threading.Event()
 threads = []
 blocks = []
+turns = []
 
 
 def hold(name, wait=0, **limits):
@@ -23,6 +24,26 @@ def hold(name, wait=0, **limits):
     except peerage.ThrottledError as error:
         return error.reason
     return "entered"
+
+
+def spend(name, cost, real=None, **limits):
+    """Enter a turn. Leave it with the real cost, or without one, stay inside. Return what `hold` returns."""
+    try:
+        with contextlib.ExitStack() as block:
+            turn = block.enter_context(peers.throttle(name, **{"wait": 0, **limits}).turn(cost))
+            if real is None:
+                held.enter_context(block.pop_all())
+                turns.append(turn)
+            else:
+                turn.cost = real
+    except peerage.ThrottledError as error:
+        return error.reason
+    return "entered"
+
+
+def settle(real):
+    turns.pop().cost = real
+    held.close()
 
 
 def fail(name, **limits):
@@ -64,7 +85,7 @@ def disperse():
 
 
 def main():
-    commands = {command.__name__: command for command in (hold, fail, leave_in_child, crowd, disperse)}
+    commands = {command.__name__: command for command in (hold, spend, settle, fail, leave_in_child, crowd, disperse)}
     commands["release"] = held.close
     commands["blocks"] = blocks.copy
     commands["shut_down"] = peers.close

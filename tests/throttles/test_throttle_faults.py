@@ -8,7 +8,7 @@ import urllib.request
 import pytest
 from rig import DEADLINE_S, await_port, hosts, joined, output_of, started, until
 from rig.cluster import stalled
-from rig.releases import PRESENT, V0_10, python
+from rig.releases import PRESENT, V0_10, V0_11, python
 from rig.throttle_fleet import DECIDER_CHANNEL, PROGRAM, decider_first, most_at_once
 
 COMMAND = python(PRESENT, PROGRAM)
@@ -66,6 +66,51 @@ def test_a_block_keeps_its_slot_while_its_worker_closes(three, leaver, drain):
     until(lambda: three[leaver]("stats")["state"] == "closed")
     assert three[leaver]("hold", "slots", concurrency=9) == "closed"
     assert [three[leaver]("hold", "idle", concurrency=3) for _ in range(2)] == ["entered", "concurrency"]
+
+
+QUOTA = {"quota": "1000/100d"}
+
+
+def assert_quota_left(worker, name, least, most):
+    assert worker("spend", name, most + 1, 0, **QUOTA) == "rate"
+    assert worker("spend", name, least, 0, **QUOTA) == "entered"
+
+
+def test_a_worker_that_crashes_has_paid_its_estimate(three):
+    decider, victim, other = three
+    assert victim("spend", "tokens", 600, **QUOTA) == "entered"
+    victim.process.kill()
+    joined([decider, other])
+    assert_quota_left(other, "tokens", 400, 400)
+
+
+@pytest.mark.parametrize("crashes", [True, False])
+def test_a_quota_outlasts_its_decider_and_a_block_settles_with_the_next(three, crashes):
+    decider, holder, other = three
+    assert holder("spend", "open", 800, **QUOTA) == "entered"
+    for _ in range(30):
+        assert decider("spend", "own", 10, 30, **QUOTA) == "entered"
+    until(lambda: other("spend", "own", 0, 0, **QUOTA) == "entered")
+    decider.process.kill() if crashes else decider("shut_down")
+    joined([holder, other])
+    assert_quota_left(other, "own", 100, 200 if crashes else 100)
+    holder("settle", 100)
+    holder("throttle", "open", "resume")  # it returns once the decider has this worker's report
+    assert_quota_left(other, "open", 900, 900)
+
+
+@pytest.mark.timeout(600)  # the first run builds the release
+@pytest.mark.parametrize("old_decides", [True, False])
+def test_a_quota_holds_unless_0_11_decides_and_the_log_says_so(three, worker, old_decides):
+    three.pop(0 if old_decides else 1)("shut_down")
+    old = worker(python(V0_11, PROGRAM))  # it takes the free address
+    joined(three + started([old]))
+    assert (old("owner", DECIDER_CHANNEL) == old.address) == old_decides
+    new = three[-1]
+    found = [new("spend", "tokens", 400, 400, rate="4/d", burst=4, **QUOTA) for _ in range(6)]
+    assert found.count("entered") == (4 if old_decides else 2)
+    if old_decides:
+        new.process.await_log("not enforced")
 
 
 HUNG_RUN = """

@@ -7,8 +7,10 @@ import time
 import urllib.error
 
 import pytest
+from rig import PATIENT_S, until
 
 import peerage
+from peerage import testing
 from peerage.throttles import _hints, _reports
 
 pytestmark = pytest.mark.quick
@@ -119,6 +121,17 @@ def test_the_log_names_no_short_block(alone, caplog):
     with origin:
         refuse(origin)
     assert not lines(caplog, "lack of slots")
+
+
+def test_the_log_names_the_long_block_of_another_worker(caplog, impatient):
+    with testing.fleet(2, timeout=PATIENT_S) as (first, second):
+        dropped = stream(first.throttle("origin", concurrency=1))
+        place = next(dropped)
+        next(dropped)
+        time.sleep(0.15)
+        refuse(second.throttle("origin", concurrency=1, wait=0))
+        until(lambda: lines(caplog, f"in the worker {first.address}: {place}."))
+        dropped.close()
 
 
 @pytest.mark.parametrize("is_async", [False, True])

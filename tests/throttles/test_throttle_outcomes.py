@@ -35,7 +35,7 @@ def row_of(peers, name):
     return next(row for row in _reports.rows(peers._node.native) if row["name"] == name)
 
 
-@pytest.mark.parametrize("expected", [peerage.ThrottledError, Exception])
+@pytest.mark.parametrize("expected", [peerage.ThrottledError, Exception, lambda error: True])
 def test_an_expected_refusal_of_an_inner_throttle_is_neither_success_nor_failure(alone, expected):
     outer = alone.throttle("outer", failures=2, rest="1h", expected=expected)
     strict = alone.throttle("outer", failures=2, rest="1h")
@@ -48,6 +48,23 @@ def test_an_expected_refusal_of_an_inner_throttle_is_neither_success_nor_failure
     assert not is_open(outer)
     end_with(strict, OSError())
     assert is_open(outer)
+
+
+def test_a_predicate_tells_answers_from_failures(alone, caplog):
+    asked = []
+
+    def is_missing(error):
+        asked.append(error)
+        return error.args[0] == 404
+
+    origin = alone.throttle("origin", failures=3, rest="1h", expected=is_missing)
+    for error in OSError(500), OSError(500), OSError(404), OSError(), KeyboardInterrupt(), OSError():
+        end_with(origin, error)
+    assert not is_open(origin)
+    end_with(origin, OSError(500))
+    assert is_open(origin)
+    assert len(asked) == 6
+    assert caplog.text.count("has raised IndexError") == 1
 
 
 def test_a_refusal_that_is_not_expected_is_a_failure(alone):

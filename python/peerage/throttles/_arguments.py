@@ -65,17 +65,45 @@ def interval_us(rate: object) -> int:
     return min(math.ceil(1e6 / per_second), TIME_S_MAX * 10**6)
 
 
-@functools.lru_cache  # a program may make a throttle for each call
+def quota(text: object) -> tuple[int, int]:
+    """Return the size of a quota such as "90000/m" and the milliseconds in which it refills, or zeros for none."""
+    if text is None:
+        return 0, 0
+    if not isinstance(text, str):
+        raise TypeError(f"quota: a count and a period as a text, such as '90000/m', not {checks.kind(text)}")
+    count, seconds = _read_count_and_period(text)
+    if not count.isdigit():
+        raise ValueError(f"quota: a whole count and a period, such as '90000/m' or '5000/1h', not {checks.shown(text)}")
+    if not 1 <= int(count) <= COUNT_MAX:
+        raise ValueError(f"quota: a count from 1 to {COUNT_MAX}, not {checks.shown(text)}")
+    if seconds > TIME_S_MAX:
+        raise ValueError(f"quota: a period of at most 366 days, not {checks.shown(text)}")
+    return int(count), math.ceil(seconds * 1000)
+
+
+def cost(value: object) -> int:
+    return checks.whole("cost", value, COUNT_MAX)
+
+
 def _read_rate(text: str) -> float:
+    count, seconds = _read_count_and_period(text)
+    if not count:
+        raise ValueError(f"rate: a count and a period, such as '30/s' or '100/5m', not {checks.shown(text)}")
+    if _THOUSANDS.fullmatch(count):
+        warn_once(
+            f"The rate {checks.shown(text)} counts {float(count):g} in that period, because its point is a decimal "
+            f"point. If you mean {count.replace('.', '')}, leave the point out"
+        )
+    return float(count) / seconds
+
+
+@functools.lru_cache  # a program may make a throttle for each call
+def _read_count_and_period(text: str) -> tuple[str, float]:
+    """Split "100/5m" into the count as it is written and the period's seconds. The count is empty for another form."""
     if len(text) <= checks.DURATION_CHARS_MAX and (found := _RATE.fullmatch(text)):
         count, period = found.groups()
         if period[0].isalpha():
             period = "1" + period
-        if checks.reads_as_duration(period) and (seconds := checks.seconds("rate", period)):
-            if _THOUSANDS.fullmatch(count):
-                warn_once(
-                    f"The rate {checks.shown(text)} counts {float(count):g} in that period, because its point is a "
-                    f"decimal point. If you mean {count.replace('.', '')}, leave the point out"
-                )
-            return float(count) / seconds
-    raise ValueError(f"rate: a count and a period, such as '30/s' or '100/5m', not {checks.shown(text)}")
+        if checks.reads_as_duration(period) and (seconds := checks.seconds("period", period)):
+            return count, seconds
+    return "", 0.0

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from .. import _native
@@ -14,6 +13,7 @@ from . import _hints, _reports, _waits
 from ._refusals import refusal
 
 if TYPE_CHECKING:
+    from .._expected import Expected
     from ..node import Node
 
 # An exit waits until the decider knows of it, so that the next caller in any worker finds the slot free and the failure
@@ -31,9 +31,13 @@ class Block(_native.Blocks):
     name: str
     _node: Node
     _limits: dict[str, Any]  # those that are set, for the monitors
-    _is_expected: Callable[[Exception], bool]
+    _expected: Expected
+    _is_single_use = False
+    _is_spent = False
 
     def __enter__(self: B) -> B:
+        if self._is_single_use:
+            self._spend()
         if not _waits.is_prepared(self._node):
             _waits.prepare(self._node)
         ticket = None
@@ -48,6 +52,8 @@ class Block(_native.Blocks):
             raise
 
     async def __aenter__(self: B) -> B:
+        if self._is_single_use:
+            self._spend()
         if not _waits.is_prepared(self._node):
             await _waits.aprepare(self._node)
         ticket = None
@@ -60,6 +66,11 @@ class Block(_native.Blocks):
             if ticket is not None:
                 self._abandon(ticket)
             raise
+
+    def _spend(self) -> None:
+        if self._is_spent:
+            raise RuntimeError("a turn serves only one block; call turn() again for the next one")
+        self._is_spent = True
 
     def _wait_for_turn(self, ticket: _native.Ticket) -> None:
         """Return once the ticket's block has begun, or raise ThrottledError."""
@@ -93,7 +104,7 @@ class Block(_native.Blocks):
         if not isinstance(error, Exception):
             if not is_own_cancellation(error):
                 return NEITHER
-        elif self._is_expected(error):
+        elif self._expected.judge(error):
             # After the refusal of an inner throttle, nobody has heard from the upstream.
             return NEITHER if isinstance(error, ThrottledError) else SUCCEEDED
         self._note_failure(_reports.label_of(error))

@@ -12,8 +12,10 @@ from ..node import Node
 from . import _arguments, _hints, _reports, _retry_after, _waits
 from ._block import Block
 from ._refusals import NO_ROOM
+from ._turn import Turn
 
 RESUME = -1
+PLAIN_COST = 1
 UNUSED = {"running": 0, "waiting": 0, "entered": 0, "refused": 0, "paused_seconds": 0.0, "breaker_open": False}
 
 
@@ -40,14 +42,14 @@ class Throttle(Block):
         failures: int | None,
         rest: Seconds,
         expected: ExpectedOption,
+        quota: str | None = None,
     ) -> None:
         self.name = name
         self._node = node
         self._rest_ms = _arguments.rest_ms(rest)
         self._wait_ms = _arguments.wait_ms(wait)
-        self._is_expected = Expected.of(expected).judge
-        super().__init__(
-            node.native,
+        self._expected = Expected.of(expected)
+        self._engine_limits: tuple[bytes, int, int, int, int, int, int, int, int] = (
             _arguments.name_bytes(name),
             _arguments.optional_count("concurrency", concurrency),
             _arguments.interval_us(rate),
@@ -55,13 +57,30 @@ class Throttle(Block):
             _arguments.optional_count("failures", failures),
             self._rest_ms,
             self._wait_ms,
+            *_arguments.quota(quota),
         )
-        limits = {"concurrency": concurrency, "rate": rate, "burst": burst > 1 and burst, "failures": failures}
+        super().__init__(node.native, *self._engine_limits, PLAIN_COST)
+        limits = {
+            "concurrency": concurrency,
+            "rate": rate,
+            "burst": burst if burst > 1 else None,
+            "quota": quota,
+            "failures": failures,
+        }
         self._limits = {limit: value for limit, value in limits.items() if value}
         _reports.note_limits(name, self._limits)
 
     def __repr__(self) -> str:
         return f"<peerage.Throttle {self.name!r}>"
+
+    def turn(self, cost: int = PLAIN_COST) -> Turn:
+        """Return a context manager for one block that takes `cost` from the quota. A plain `with` takes 1.
+
+        `cost` is a whole number from 0 to 10**9. If it is only an estimate, set `turn.cost` inside the block to the
+        real cost. A throttle without a quota raises `ValueError`."""
+        if "quota" not in self._limits:
+            raise ValueError(f"turn() needs a quota, and the throttle {checks.shown(self.name)} has none; pass quota=")
+        return Turn(self, cost)
 
     def pause(self, duration: Seconds | bytes | None) -> None:
         """Let nobody enter for this time, in any worker. Blocks that run go on, and a longer pause stays.
@@ -84,9 +103,15 @@ class Throttle(Block):
 
     def stats(self) -> dict[str, Any]:
         """Return this worker's `running`, `waiting`, `entered` and `refused` callers, and the `paused_seconds` and
-        `breaker_open` of the fleet. All are 0 unless the name is among the 200 that this worker has used last."""
+        `breaker_open` of the fleet. All are 0 unless the name is among the 200 that this worker has used last.
+
+        A throttle with a quota also has `quota_left`, as this worker knows it. It is negative after a debt, and None
+        before the worker has used the quota."""
         row = _reports.engine_row(self._node.native, self.name)
-        return {field: row.get(field, default) for field, default in UNUSED.items()}
+        stats: dict[str, Any] = {field: row.get(field, default) for field, default in UNUSED.items()}
+        if "quota" in self._limits:
+            stats["quota_left"] = row["quota_left"] if row.get("quota") else None
+        return stats
 
     def _change_pause(self, pause_ms: int) -> None:
         if not _waits.is_prepared(self._node):

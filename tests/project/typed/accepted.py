@@ -111,3 +111,13 @@ async def in_django() -> None:
     assert_type(related.invalidate(pk=7), Report)
     assert_type(await Article().views(7), int)
     assert_type(django.cached(len, ttl=5, name="len", localized=False)("a"), int)
+
+
+async def with_a_quota() -> None:
+    model = peerage.throttle("model", quota="90000/m", expected=lambda error: error.status_code < 500)
+    with model as entered, model.turn(cost=500) as turn:
+        assert_type(entered, peerage.Throttle)
+        assert_type(turn, peerage.Turn)
+    async with model.turn(500) as turn:
+        turn.cost = 120
+        assert_type(turn.cost, int)

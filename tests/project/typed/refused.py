@@ -60,3 +60,8 @@ def related(pk: int) -> list[int]:
 related("7")                                    # wrong
 related.invalidate()                            # wrong
 django.cached(tll="1h")                         # wrong
+
+model = peerage.throttle("model", quota=90000)  # wrong
+model.turn(cost=1.5)                            # wrong
+with model.turn(5) as turn:
+    turn.cost = None                            # wrong

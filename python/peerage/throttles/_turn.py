@@ -1,0 +1,41 @@
+"""One block with a cost, for a throttle with a quota."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from . import _arguments
+from ._block import Block
+
+if TYPE_CHECKING:
+    from ._throttle import Throttle
+
+
+class Turn(Block):
+    """The context manager for one block with a cost. `Throttle.turn` makes it, and it can be entered only once."""
+
+    _is_single_use = True
+
+    def __init__(self, throttle: Throttle, cost: int) -> None:
+        self.name = throttle.name
+        self._node = throttle._node
+        self._limits = throttle._limits
+        self._expected = throttle._expected
+        self._cost = _arguments.cost(cost)
+        super().__init__(self._node.native, *throttle._engine_limits, self._cost)
+
+    def __repr__(self) -> str:
+        return f"<peerage.Turn of {self.name!r}, cost {self._cost}>"
+
+    @property
+    def cost(self) -> int:
+        """What the block costs. Set it inside the block once you know the real cost.
+
+        The exit settles the last value, also after an exception. Setting it outside the block raises `RuntimeError`."""
+        return self._cost
+
+    @cost.setter
+    def cost(self, real: int) -> None:
+        if not self._correct(_arguments.cost(real)):
+            raise RuntimeError("the cost of a turn was set outside its block; set it inside the with statement")
+        self._cost = real
