@@ -34,6 +34,8 @@ from benching import (
     patterns, pieces, redis_load, relays, repair, restarts, row_arguments, sessions, shop, tables, transactions,
     throttle_entry, verbs, watched_tables,
 )  # fmt: skip
+from benching.http_clients.cpu import http_clients_cpu
+from benching.http_clients.traffic import http_clients_traffic
 from benching.measure import Row, Size
 from benching.rivals import Missing
 from benching.shielding.rows import SHOWN, shielding
@@ -67,6 +69,8 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     **{f"verbs_{workers}": partial(verbs.verbs, workers=workers) for workers in verbs.WORKERS},
     **{f"neighbour_reads_{workers}": partial(verbs.neighbour_reads, workers=workers) for workers in (4, 40)},
     **{f"shielding_{name}": partial(shielding, scenario=name) for name in SHOWN},
+    "http_clients_cpu": http_clients_cpu,
+    "http_clients_traffic": http_clients_traffic,
     "django_application": django_application.django_application,
     "throttle_entry": throttle_entry.throttle_entry,
     "write_soak": verbs.write_soak,

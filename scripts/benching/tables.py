@@ -12,6 +12,8 @@ from typing import Any, NamedTuple
 
 from . import joins, large_tenant, large_writes, other_writes
 from .figures import FILE, Figures, read
+from .http_clients import cpu as http_cpu
+from .http_clients import traffic as http_traffic
 from .shielding import rows as shielding
 from .shop import ORMS, VISITS
 from .verbs import LIMITS
@@ -83,8 +85,21 @@ FASTAPI = {
     "cashews, with early refresh": "cashews",
     "a dict per worker": "dict",
 }
+HTTP_CACHES = {
+    "peerage, httpx": "ours",
+    "peerage, requests": "ours requests",
+    "hishel, Redis": "hishel Redis",
+    "hishel, SQLite": "hishel SQLite",
+    "requests-cache, Redis": "requests-cache Redis",
+    "requests-cache, SQLite": "requests-cache SQLite",
+    "requests-cache, memory": "requests-cache memory",
+}
 
 TABLES = {
+    "http_clients_traffic": Table("http_clients_traffic", HTTP_CACHES, http_traffic.LINES),
+    "http_clients_cpu": Table(
+        "http_clients_cpu", HTTP_CACHES | {"bare httpx": "httpx", "bare requests": "requests"}, http_cpu.LINES
+    ),
     "shielding": Table("shielding", beside("nginx", "Varnish"), shielding.lines()),
     "shielding_headline": Table(
         "",

@@ -52,6 +52,16 @@ def test_the_benchmark_shields_an_upstream_beside_both_proxies():
         assert {"ours": row["ours"], **row["others"]} == dict.fromkeys(["ours", "nginx", "Varnish"], count)
 
 
+def test_the_benchmark_compares_shielded_clients_with_other_http_caches():
+    rows = rows_of("--only", "http_clients")
+    for name in "hit", "miss", "unstored", "post":
+        check_row(rows[f"http_clients_cpu_{name}"])
+    for name, count in ("cold", 1), ("crossed", 0), ("changing_header", 20), ("hang_failures", 0):
+        row = rows[f"http_clients_traffic_{name}"]
+        assert row["ours"] == row["others"]["ours requests"] == count, row
+    assert rows["http_clients_traffic_hang_at_once"]["ours"] <= 8
+
+
 def test_the_benchmark_prints_the_rows_of_one_process():
     for needed in ("cachebox", "cachetools", "theine"):
         pytest.importorskip(needed)

@@ -1,0 +1,80 @@
+"""The clients that are compared. Each cache obeys the upstream's headers, and otherwise has its defaults."""
+
+from __future__ import annotations
+
+import io
+from pathlib import Path
+from typing import Any
+
+import peerage.http
+
+from .upstream import BODY, HEADERS
+
+CACHES = (
+    "ours",
+    "ours requests",
+    "hishel Redis",
+    "hishel SQLite",
+    "requests-cache Redis",
+    "requests-cache SQLite",
+    "requests-cache memory",
+)
+UNCACHED = "httpx", "requests"
+CANNED = "canned httpx", "canned requests"  # their transports answer at once, without a socket
+
+
+def make_clients(peers: peerage.Peers, redis_port: int, folder: Path) -> dict[str, Any]:
+    import hishel
+    import hishel.httpx
+    import httpx
+    import redis
+    import requests
+    import requests_cache
+
+    def shielded(client: Any, name: str) -> Any:
+        throttle = peers.throttle(name, concurrency=8, failures=10)
+        return peerage.http.shield(client, peers.cache(name), throttle=throttle, background=True)
+
+    def with_hishel(storage: Any) -> Any:
+        return hishel.httpx.CacheClient(storage=storage, rfc=True)
+
+    def with_requests_cache(backend: Any) -> Any:
+        return requests_cache.CachedSession(backend=backend, cache_control=True, stale_if_error=True)
+
+    connection = redis.Redis("127.0.0.1", redis_port)
+    return {
+        "ours": shielded(httpx.Client(), "httpx"),
+        "ours requests": shielded(requests.Session(), "requests"),
+        "hishel Redis": with_hishel(hishel.RedisStorage(connection)),
+        "hishel SQLite": with_hishel(hishel.SqliteStorage(database_path=folder / "hishel.db")),
+        "requests-cache Redis": with_requests_cache(requests_cache.RedisCache(connection=connection)),
+        "requests-cache SQLite": with_requests_cache(requests_cache.SQLiteCache(folder / "requests.db", wal=True)),
+        "requests-cache memory": with_requests_cache("memory"),
+        "httpx": httpx.Client(),
+        "requests": requests.Session(),
+        "canned httpx": _canned_httpx(),
+        "canned requests": _canned_requests(),
+    }
+
+
+def _canned_httpx() -> Any:
+    import httpx
+
+    def answer(_request: httpx.Request) -> httpx.Response:
+        return httpx.Response(200, headers=HEADERS, stream=httpx.ByteStream(BODY))
+
+    return httpx.Client(transport=httpx.MockTransport(answer))
+
+
+def _canned_requests() -> Any:
+    import requests
+    import urllib3
+
+    class Canned(requests.adapters.HTTPAdapter):
+        def send(self, request: Any, *_args: Any, **_options: Any) -> requests.Response:
+            raw = urllib3.HTTPResponse(io.BytesIO(BODY), HEADERS, 200, preload_content=False)
+            return self.build_response(request, raw)
+
+    session = requests.Session()
+    session.mount("http://", Canned())
+    return session
