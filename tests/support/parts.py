@@ -16,7 +16,7 @@ FULL = {
     "caches": "cache dependent functions keys results",
     "databases": "locks neighbours rows slices tables transactions",
     "crossing": "crossing",
-    "web": "apps demo integrations pages patches responses tenants",
+    "web": "apps demo http_clients integrations pages patches responses tenants",
     "fleet": "attacks fleet processes",
     "coordination": "leases messages owned throttles",
     "releases": "releases",
