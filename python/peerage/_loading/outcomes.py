@@ -6,8 +6,12 @@ travels as a heading of the exception's traceback, since earlier releases refuse
 
 from __future__ import annotations
 
+import asyncio
+import sys
+from collections.abc import Callable
+
 from .. import errors
-from .._interruptions import is_interruption
+from .._interruptions import is_interruption, is_own_cancellation
 from .._native import decode, encode
 from ..terms import Terms
 from ..usage import Outcome
@@ -21,10 +25,11 @@ _HEADING_BYTES = HEADING.encode()
 class Judge:
     """Knows the outcome of the last exception of one call."""
 
-    __slots__ = ("_last", "terms")
+    __slots__ = ("_last", "is_own_abort", "terms")
 
     def __init__(self, terms: Terms) -> None:
         self.terms = terms
+        self.is_own_abort: Callable[[BaseException], bool] = is_own_cancellation
         # It has the exception's id. The exception itself would form a cycle with the frames of the call.
         self._last: tuple[int, Outcome] | None = None
 
@@ -34,6 +39,8 @@ class Judge:
             outcome = Outcome.ANSWER if self.terms.expected.judge(error) else Outcome.FAILURE
         elif isinstance(error, SystemExit) and not is_interruption(error):
             outcome = Outcome.FAILURE  # or one bad key would end one process after the other
+        elif self.is_own_abort(error):
+            outcome = Outcome.ABORT
         else:
             outcome = Outcome.CANCELLED
         self.note(error, outcome)
@@ -55,7 +62,20 @@ class Judge:
 
     def may_hide(self, error: BaseException) -> bool:
         """Return whether a stale result may take the place of this exception."""
-        return isinstance(error, Exception) and not self.expects(error)
+        if isinstance(error, Exception):
+            return not self.expects(error)
+        return self._last == (id(error), Outcome.ABORT)
+
+
+def would_cancel(error: BaseException) -> bool:
+    """Return whether this exception would silently end a task or greenlet in which it is raised."""
+    greenlet_exit = getattr(sys.modules.get("greenlet"), "GreenletExit", asyncio.CancelledError)
+    return isinstance(error, (asyncio.CancelledError, greenlet_exit))
+
+
+def stand_in_for(abort: BaseException) -> errors.RemoteLoadError:
+    """Return the exception that other callers get for an abort."""
+    return errors.describe(errors.encode(abort))
 
 
 def mark_as_answer(encoded: bytes) -> bytes:
