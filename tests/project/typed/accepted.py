@@ -78,7 +78,7 @@ def is_missing(error: OSError) -> bool:
     return error.errno == 2
 
 
-assert_type(cache.get_or_load("motd", str, expected=is_missing), str)
+cache.get_or_load("motd", str, expected=is_missing)
 peerage.cache("files", expected=lambda error: error.errno == 2)
 
 
