@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from asyncio import _get_running_loop
 from itertools import starmap
-from time import monotonic
 from typing import TYPE_CHECKING, Any, Protocol
 
 from .. import tracing
@@ -21,7 +20,7 @@ from ..asking import ask_from_loop
 from ..call_keys import Call, Signature
 from ..greenlets import run_to_end
 from ..processes._connections import is_in_test_case
-from ..terms import Request, Terms
+from ..terms import Request, Terms, wait_clock
 from ..usage import FETCHED
 
 if TYPE_CHECKING:
@@ -85,7 +84,7 @@ class DirectCalls:
         timed = self._terms.usage.costs.time_call()
         try:
             inputs = self._definition.check_arguments(call)
-            began = monotonic()
+            began = wait_clock()
             if not inputs:
                 try:
                     claims.extend(starmap(self._node.ready().ask, (request,)))
@@ -114,7 +113,7 @@ class DirectCalls:
         timed = self._terms.usage.costs.time_call()
         try:
             inputs = self._definition.check_arguments(call)
-            began = monotonic()
+            began = wait_clock()
             if not inputs:
                 claims.append(await ask_from_loop(self._node, request))
             if claims and type(claims[0]) is Hit and type(claims[0][0]) is not Manifest:

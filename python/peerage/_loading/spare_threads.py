@@ -20,7 +20,7 @@ from collections.abc import Callable
 from .. import greenlets
 from .._native import Hit, LoadTimeout
 from ..node import Node
-from ..terms import Terms
+from ..terms import Terms, wait_clock
 
 TOO_LATE = "the function has not ended within timeout=; it goes on, so try again later"
 NO_THREAD = "no thread was free for the function within timeout=; find out what is slow, or raise PEER_LOAD_THREADS"
@@ -38,7 +38,7 @@ class SpareRun:
         self._terms = terms
         self._job = job
         self._thread_id = 0
-        self._deadline = time.monotonic() + timeout_s
+        self._deadline = wait_clock() + timeout_s
         self._is_greenlet = greenlets.are_used() and greenlets.in_main_hub()
         # A greenlet could only poll a Wakeup.
         self._ended = sys.modules["gevent.event"].Event() if self._is_greenlet else greenlets.Wakeup()
@@ -55,7 +55,7 @@ class SpareRun:
                 self._release()
                 if any(run._thread_id == threading.get_native_id() for run in list(_runs)):
                     return False
-                if time.monotonic() >= self._deadline:
+                if wait_clock() >= self._deadline:
                     raise LoadTimeout(NO_THREAD)
                 time.sleep(POLL_S)
         except BaseException as error:
@@ -67,7 +67,7 @@ class SpareRun:
 
     def result(self) -> Hit:
         """Wait for the run's result or exception. Raises LoadTimeout if the time is over first."""
-        if not self._ended.wait(max(self._deadline - time.monotonic(), 0)):
+        if not self._ended.wait(max(self._deadline - wait_clock(), 0)):
             raise LoadTimeout(TOO_LATE)
         outcome = self._outcomes.pop()
         if isinstance(outcome, BaseException):
