@@ -88,7 +88,7 @@ EXAMPLES = {
 
 
 def reference() -> str:
-    public = {name: getattr(peerage, name) for name in peerage.__all__ if not name.startswith("_")}
+    public = {name: getattr(peerage, name) for name in (*peerage.__all__, "Turn") if not name.startswith("_")}
     errors = [thing for thing in public.values() if inspect.isclass(thing) and issubclass(thing, Exception)]
     classes = [thing for thing in public.values() if inspect.isclass(thing) and thing not in errors]
     parts = [OPENING, "## The module"]
