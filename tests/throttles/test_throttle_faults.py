@@ -183,12 +183,37 @@ def test_only_entries_and_exits_cost_messages(three):
 
     assert calls() == 0
     three[1]("hold", "slots", concurrency=1)
-    three[2].ask("hold", "slots", concurrency=1, wait=None)
     until(is_quiet)
     before = calls()
     for number in range(50):
         three[1]("fail", f"new-{number}", concurrency=8000, rate="1/s")
     assert 100 <= calls() - before <= 105
+
+
+INTERRUPTED = """
+import random, signal, peerage
+class TimeLimit(Exception): pass
+def ring(*_): raise TimeLimit
+def enter():
+    with origin: pass
+signal.signal(signal.SIGALRM, ring)
+origin, cache, draw = peerage.throttle("origin", concurrency=3, wait=None), peerage.cache(ttl="1h", copies=False), random.Random(1)
+for call in enter, lambda: cache.set("key", 1), lambda: cache.get("key"):
+    call()
+    for _ in range(4000):
+        try:
+            signal.setitimer(signal.ITIMER_REAL, draw.uniform(1e-5, 2e-4))
+            while True:
+                call()
+        except TimeLimit:
+            pass
+print(origin.stats()["running"])
+"""
+
+
+def test_a_signal_that_raises_while_an_answer_arrives_reaches_the_caller(fleet, peer_env):
+    fleet(1, command=COMMAND)
+    assert output_of("-c", INTERRUPTED, env=peer_env(PEER_ROLE="guest")).split() == ["0"]
 
 
 GREENLETS = """

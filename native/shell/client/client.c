@@ -281,7 +281,8 @@ int client_wait(struct client *c, struct peerage_event *event)
             return ERR_INTERRUPTED;
         }
         goes_on = wait_until_ready(c, NEVER_MS);
-        client_run(c);
+        if (goes_on)        /* an answer must not hide that a signal's handler has ended the wait */
+            client_run(c);
         goes_on = goes_on && (!list_empty(&c->ready) || !is_interrupted(c));
     }
     return event->error;
