@@ -15,6 +15,8 @@ def application(environ, start_response):
         origin.pause("1h")
     if environ["PATH_INFO"] == "/resume":
         origin.resume()
+    if environ["PATH_INFO"] == "/set":
+        peerage.cache(ttl="1h").set("note", 1)
     try:
         with origin:
             pass

@@ -9,7 +9,7 @@ from .. import _native, checks
 from .._expected import Expected, ExpectedOption
 from ..checks import Seconds
 from ..node import Node
-from . import _arguments, _hints, _reports, _retry_after, _waits
+from . import _arguments, _hints, _reports, _retry_after, _saved_pauses, _waits
 from ._block import Block
 from ._refusals import NO_ROOM
 from ._turn import Turn
@@ -118,12 +118,14 @@ class Throttle(Block):
             _waits.prepare(self._node)
         self._record_pause(pause_ms)
         _waits.wait(self._node, None)
+        _saved_pauses.save(self._node, self.name)
 
     async def _achange_pause(self, pause_ms: int) -> None:
         if not _waits.is_prepared(self._node):
             await _waits.aprepare(self._node)
         self._record_pause(pause_ms)
         await _waits.await_engine(self._node, None)
+        await _saved_pauses.asave(self._node, self.name)
 
     def _record_pause(self, pause_ms: int) -> None:
         if not self._pause(pause_ms):

@@ -12,9 +12,8 @@ import time
 from .. import _native, greenlets
 from .._interruptions import expected
 from .._warnings import warn_once
-from ..asking import ask_from_loop
 from ..node import Node
-from ..processes._state import saved_throttles
+from . import _saved_pauses
 
 RETRY_S = 0.01
 
@@ -27,9 +26,9 @@ def prepare(node: Node) -> None:
     """Start the node, and give it the pauses that earlier workers have saved."""
     greenlets.refuse()
     try:
-        engine = node.ready()
+        node.ready()
         if node.enabled:
-            saved_throttles.restore(node.native, engine.ask(*saved_throttles.REQUEST))
+            _saved_pauses.restore(node)
     except expected(_native.Error, OSError) as error:
         _log_failure(node, error)
     _note_prepared(node)
@@ -41,7 +40,7 @@ async def aprepare(node: Node) -> None:
     try:
         await node.aready()
         if node.enabled:
-            saved_throttles.restore(node.native, await ask_from_loop(node, saved_throttles.REQUEST))
+            await _saved_pauses.arestore(node)
     except expected(_native.Error, OSError) as error:
         _log_failure(node, error)
     _note_prepared(node)

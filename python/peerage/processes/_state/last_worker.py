@@ -6,6 +6,7 @@ import logging
 
 from ... import _native
 from .._servers import SERVERS
+from . import saved_throttles
 from .custody import Custody
 from .snapshot_files import SnapshotFiles
 
@@ -24,6 +25,9 @@ def warn_if_last(native: _native.Node, files: SnapshotFiles, *, owners_stay: boo
         staying = [member for member in staying if not member.owns]
     has_successor = any(not (member.guest and files.master) for member in staying)
     if not sets or has_successor:
+        return
+    sets -= saved_throttles.count_held(native)
+    if sets <= 0:
         return
     if not files.master:
         log.warning(LOST, sets, "")

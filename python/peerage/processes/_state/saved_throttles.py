@@ -1,7 +1,8 @@
-"""Keeps the pauses, open breakers and rates of throttles through a reload in which no old worker meets a new one.
+"""Keeps the pauses, breakers, rates and quotas of throttles through a reload in which no old worker meets a new one.
 
 The deciding worker stores them as one set value before it leaves, so the snapshot or the journal carries them over.
 Each process reads that value before it first uses a throttle. An outdated copy is harmless, since the engine merges it.
+Pauses must outlast a crash too, so they have further keys (throttles/_saved_pauses.py).
 """
 
 from __future__ import annotations
@@ -11,14 +12,14 @@ import struct
 from ... import _native, greenlets
 from ..._changes import DELETE, SET, Item
 from ..._interruptions import ignoring
-from ...terms import Request
 from .._role import Role
 
-KEY = b"(peerage.throttles)=1"  # the parentheses turn copies off, and the number is the format's
+# The parentheses turn copies off, and the number is the format's.
+KEY = b"(peerage.throttles)=1"
+PAUSE_INDEX_KEY = b"(peerage.throttles)=pauses.1"
+PAUSE_KEYS = tuple(b"%s.%02x" % (PAUSE_INDEX_KEY, shard) for shard in range(256))
+
 SAVED_AT = struct.Struct(">Q")  # the wall clock in ms, before the engine's bytes
-REQUEST = Request(
-    KEY, b"", b"", ttl_ms=0, stale_ms=0, load_timeout_ms=0, timeout_ms=1000, flags=_native.NO_WAIT, reading=0, trace=b""
-)
 
 
 def save(native: _native.Node, role: Role) -> None:
@@ -35,8 +36,13 @@ def save(native: _native.Node, role: Role) -> None:
         greenlets.run_blocking(native.change, KEY, b"", verb, 0, item, True, True)
 
 
-def restore(native: _native.Node, answer: object) -> None:
-    """Give the engine the answer to `REQUEST`."""
-    if isinstance(answer, _native.Hit) and isinstance(answer.value, bytes) and len(answer.value) > SAVED_AT.size:
-        age_ms = max(_native.wall_ms() - SAVED_AT.unpack_from(answer.value)[0], 0)
-        _native.restore_throttles(native, answer.value[SAVED_AT.size :], age_ms)
+def restore(native: _native.Node, value: object) -> None:
+    """Give the engine the value of `KEY`."""
+    if isinstance(value, bytes) and len(value) > SAVED_AT.size:
+        age_ms = max(_native.wall_ms() - SAVED_AT.unpack_from(value)[0], 0)
+        _native.restore_throttles(native, value[SAVED_AT.size :], age_ms)
+
+
+def count_held(native: _native.Node) -> int:
+    """Return how many of this node's set values belong to throttles, and not to the application."""
+    return sum(native.peek(key, 0) is not _native.MISS for key in (KEY, PAUSE_INDEX_KEY, *PAUSE_KEYS))
