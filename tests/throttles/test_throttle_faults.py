@@ -197,7 +197,9 @@ def ring(*_): raise TimeLimit
 def enter():
     with origin: pass
 signal.signal(signal.SIGALRM, ring)
-origin, cache, draw = peerage.throttle("origin", concurrency=3, wait=None), peerage.cache(ttl="1h", copies=False), random.Random(1)
+origin = peerage.throttle("origin", concurrency=3, wait=None)
+cache = peerage.cache(ttl="1h", copies=False)
+draw = random.Random(1)
 for call in enter, lambda: cache.set("key", 1), lambda: cache.get("key"):
     call()
     for _ in range(4000):

@@ -68,33 +68,16 @@ static struct throttle_ticket *next_in_turn(const struct throttles *t, const str
     return oldest;
 }
 
-/* Take units from a gate's quota, or put them back if they are negative. */
-static void charge_quota(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *limits, int64_t units)
-{
-    struct throttle_quota *quota = &g->memo.quota;
-
-    if (!limits->quota)
-        return;
-    shares_charge(t, g, limits, units);
-    quota_charge(quota, limits, units, t->now_ms);
-    quota->author = t->node_id;
-    quota->version = throttles_next_version(t);
-    memo_keep_until(&g->memo, quota_full_ms(quota) + 1);
-    names_show(t, g);
-}
-
 static void grant_turn(struct throttles *t, struct throttle_ticket *ticket)
 {
     struct throttle_gate *g = ticket->gate;
     int64_t at_us = turn_us(t, ticket);
 
-    memo_count_entry(&g->memo, &ticket->limits, at_us);
-    shares_count_entry(t, g, &ticket->limits, at_us);
-    charge_quota(t, g, &ticket->limits, ticket->cost);
-    if (breaker_is_open_for(&g->memo.breaker, &ticket->limits))
+    charges_count_entry(t, ticket, at_us);
+    if (breaker_is_open_for(&g->memo.breaker, &ticket->limits)) {
+        memo_begin_trial(&g->memo, &ticket->limits, at_us / 1000);
         decider_spread(t, g);
-    if (ticket->limits.interval_us || ticket->limits.quota)
-        copies_refresh(t, g, ticket->limits.burst);
+    }
     ticket_grant(t, ticket, t->now_ms);
 }
 
@@ -191,38 +174,10 @@ void admission_withdraw(struct throttles *t, const struct throttle_ticket *ticke
         if (ticket->state >= TICKET_WAITING)
             reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .is_withdrawn = true});
     } else if (ticket->state == TICKET_GRANTED) {
-        int64_t granted_us = (ticket->granted_ms - TIMER_SLACK_MS) * 1000;
-        shares_return_turn(t, g, &ticket->limits, granted_us);
-        rate_return_turn(&g->memo.rate, &ticket->limits, granted_us, t->now_ms * 1000);
-        charge_quota(t, g, &ticket->limits, -(int64_t)ticket->cost);
-        copies_refresh(t, g, ticket->limits.burst);
+        charges_return_grant(t, ticket, (ticket->granted_ms - TIMER_SLACK_MS) * 1000);
         if (ticket->is_trial && breaker_cancel_trial(&g->memo.breaker, &ticket->limits, ticket->granted_ms, TIMER_SLACK_MS))
             decider_spread(t, g);
     }
-}
-
-struct throttle_gate *admission_charge(struct throttles *t, const struct throttle_record *record)
-{
-    struct throttle_gate *g = names_open(t, record->name);
-
-    if (!g)
-        return NULL;
-    memo_count_turns(&g->memo, &record->limits, record->charge.turns, t->now_ms * 1000);
-    charge_quota(t, g, &record->limits, record->charge.units);
-    copies_refresh(t, g, 0);
-    return g;
-}
-
-void admission_settle(struct throttles *t, const struct throttle_ticket *ticket)
-{
-    if (ticket->real_cost == ticket->cost)
-        return;
-    struct throttle_record charge = {.kind = THROTTLE_CHARGE, .name = gate_name(ticket->gate), .limits = ticket->limits,
-                                     .charge.units = (int64_t)ticket->real_cost - ticket->cost};
-    if (t->role == ROLE_REPORTS)
-        reporter_charge(t, &charge);
-    else
-        admission_charge(t, &charge);
 }
 
 void admission_expire(struct throttles *t, struct throttle_ticket *ticket)

@@ -82,7 +82,7 @@ static void end_block(struct throttles *t, const struct throttle_ticket *ticket,
 {
     bool closes_breaker = ticket->is_trial && outcome == THROTTLE_SUCCEEDED && throttles_keep(t, THROTTLE_RULE_TRIALS);
 
-    admission_settle(t, ticket);
+    charges_count(t, ticket->gate, &ticket->limits, (struct throttle_charge){.units = (int64_t)ticket->real_cost - ticket->cost});
     if (t->role != ROLE_REPORTS || closes_breaker)
         admission_count_outcome(t, ticket, outcome);
     reporter_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .outcome = outcome});

@@ -55,15 +55,27 @@ static void probe_callers(struct throttles *t)
     }
 }
 
+static void dismiss_caller(struct throttles *t, struct throttle_ticket *ticket)
+{
+    if (!may_go_back(t, ticket))
+        return;
+    ticket->late_claims += ticket->state == TICKET_GRANTED;
+    admission_withdraw(t, ticket);
+    ticket_move(t, ticket, TICKET_ABSENT);
+}
+
+void claims_reject_if_old(struct throttles *t, struct throttle_ticket *ticket)
+{
+    if (t->now_ms >= ticket->granted_ms + THROTTLE_CLAIM_MS)
+        dismiss_caller(t, ticket);
+}
+
 static void dismiss_stuck_callers(struct throttles *t)
 {
     LIST_FOREACH(&t->tickets.all, l) {
         struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
-        if (!ticket->is_probed || !may_go_back(t, ticket))
-            continue;
-        ticket->late_claims += ticket->state == TICKET_GRANTED;
-        admission_withdraw(t, ticket);
-        ticket_move(t, ticket, TICKET_ABSENT);
+        if (ticket->is_probed)
+            dismiss_caller(t, ticket);
     }
 }
 

@@ -24,14 +24,18 @@ static int64_t rate_step_ms(const struct throttles *t, const struct throttle_rat
     return step_ms < (double)THROTTLE_HORIZON_MS ? (int64_t)step_ms : THROTTLE_HORIZON_MS;
 }
 
+static bool has_bucket_moved(const struct throttles *t, const struct throttle_memo *m, struct gate_copies copied, uint32_t burst)
+{
+    if (m->rate.interval_us && has_moved(t, rate_full_ms(&m->rate), copied.rate_full_ms, rate_step_ms(t, &m->rate, burst)))
+        return true;
+    return m->quota.size && has_moved(t, quota_full_ms(&m->quota), copied.quota_full_ms, m->quota.refill_ms / PARTS);
+}
+
 void copies_refresh(struct throttles *t, struct throttle_gate *g, uint32_t burst)
 {
     const struct throttle_memo *m = &g->memo;
 
-    if (!t->decider.partners.count || !throttles_keep(t, THROTTLE_RULE_COPIES))
-        return;
-    bool has_rate_moved = has_moved(t, rate_full_ms(&m->rate), g->copied.rate_full_ms, rate_step_ms(t, &m->rate, burst));
-    if (!has_rate_moved && !has_moved(t, quota_full_ms(&m->quota), g->copied.quota_full_ms, m->quota.refill_ms / PARTS))
+    if (!t->decider.partners.count || !throttles_keep(t, THROTTLE_RULE_COPIES) || !has_bucket_moved(t, m, g->copied, burst))
         return;
     g->copied = (struct gate_copies){rate_full_ms(&m->rate), quota_full_ms(&m->quota)};
     decider_spread(t, g);
@@ -39,5 +43,7 @@ void copies_refresh(struct throttles *t, struct throttle_gate *g, uint32_t burst
 
 bool copies_are_needed(const struct throttles *t, const struct throttle_gate *g)
 {
-    return memo_concerns_all(&g->memo) || t->now_ms < later_of(g->copied.rate_full_ms, g->copied.quota_full_ms);
+    bool was_copied = t->now_ms < later_of(g->copied.rate_full_ms, g->copied.quota_full_ms);
+
+    return was_copied || memo_concerns_all(&g->memo) || has_bucket_moved(t, &g->memo, (struct gate_copies){0}, 0);
 }

@@ -228,8 +228,11 @@ void decider_advance(struct throttles *t)
     }
     if (d->awaited)
         return;
-    if (d->roll_call == ROLL_CALL_RUNS)
+    if (d->roll_call == ROLL_CALL_RUNS) {
         admission_repeat_orders(t);
+        charges_write_all(t);
+        shares_end(t);
+    }
     d->roll_call = ROLL_CALL_ENDED;
     d->needs_review = false;
     confirm_sessions(t);
@@ -347,11 +350,12 @@ static void take_charge(struct throttles *t, struct throttle_partner *p, const s
     if (charge->ticket_id <= p->last_charge_id)
         return;
     p->last_charge_id = charge->ticket_id;
-    const struct throttle_gate *g = admission_charge(t, charge);
-    if (g) {
-        struct throttle_record memo = gate_memo_record(g);
-        decider_tell(t, p, &memo);
-    }
+    struct throttle_gate *g = names_open(t, charge->name);
+    if (!g)
+        return;
+    charges_count(t, g, &charge->limits, charge->charge);
+    struct throttle_record memo = gate_memo_record(g);
+    decider_tell(t, p, &memo);
 }
 
 static void take_report(struct throttles *t, struct throttle_partner *p, const struct throttle_record *record)
@@ -386,7 +390,8 @@ static void take_report(struct throttles *t, struct throttle_partner *p, const s
         admission_pause(t, record);
         break;
     case THROTTLE_MEMO:
-        names_merge(t, record);
+        if (!record->is_share)
+            names_merge(t, record);
         break;
     case THROTTLE_COMPLETE:
         p->is_complete = true;

@@ -37,13 +37,10 @@ void memo_count_turns(struct throttle_memo *m, const struct throttle_limits *lim
     memo_keep_until(m, rate_full_ms(&m->rate) + 1);
 }
 
-void memo_count_entry(struct throttle_memo *m, const struct throttle_limits *limits, int64_t at_us)
+void memo_begin_trial(struct throttle_memo *m, const struct throttle_limits *limits, int64_t at_ms)
 {
-    memo_count_turns(m, limits, 1, at_us);
-    if (breaker_is_open_for(&m->breaker, limits)) {
-        breaker_begin_trial(&m->breaker, at_us / 1000);
-        memo_keep_until(m, at_us / 1000 + limits->rest_ms + FAILURES_KEPT_MS);
-    }
+    breaker_begin_trial(&m->breaker, at_ms);
+    memo_keep_until(m, at_ms + limits->rest_ms + FAILURES_KEPT_MS);
 }
 
 void memo_count_failure(struct throttle_memo *m, const struct throttle_limits *limits, int64_t now_ms, uint64_t version)

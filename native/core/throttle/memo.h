@@ -36,7 +36,7 @@ struct memo_turn memo_next_turn(const struct throttle_memo *, const struct throt
                                 uint32_t ahead, int64_t from_ms);
 void memo_keep_until(struct throttle_memo *, int64_t until_ms);
 void memo_count_turns(struct throttle_memo *, const struct throttle_limits *, uint32_t turns, int64_t at_us);
-void memo_count_entry(struct throttle_memo *, const struct throttle_limits *, int64_t at_us);
+void memo_begin_trial(struct throttle_memo *, const struct throttle_limits *, int64_t at_ms);
 void memo_count_failure(struct throttle_memo *, const struct throttle_limits *, int64_t now_ms, uint64_t version);
 void memo_pause_until(struct throttle_memo *, int64_t until_ms, uint64_t version);
 void memo_resume(struct throttle_memo *, int64_t now_ms, uint64_t version);

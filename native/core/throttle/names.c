@@ -175,6 +175,7 @@ static void settle_gate(struct throttles *t, struct throttle_gate *g)
     if (is_idle) {
         memo_expire(&g->memo);
         g->share = (struct gate_share){0};
+        g->aside = (struct gate_charges){0};
     } else if (!g->tickets) {   /* at a full second, so that a busy rate does not wake the node after each block */
         due_ms = (g->memo.keep_until_ms / 1000 + 1) * 1000;
     }
@@ -207,7 +208,7 @@ unsigned throttles_rows(const struct throttles *t, uint64_t now_ms, struct throt
         row->counts = g->counts;
         row->paused_ms = later_of(g->memo.pause.until_ms - (int64_t)now_ms, 0);
         row->is_open = g->is_open;
-        row->quota = g->memo.quota.size;
+        row->quota = g->share.untold.limits.quota ? g->share.untold.limits.quota : g->memo.quota.size;
         row->quota_left = row->quota - (int64_t)(quota_used(&g->memo.quota, (int64_t)now_ms) + 0.5);
         row->decides = t->role == ROLE_DECIDES;
         row->name_bytes = g->name_bytes;

@@ -4,7 +4,7 @@
  * at each caller's own speed. A cost above the quota waits for a full bucket, and leaves a debt.
  *
  * A refund lowers the count, so the greater of two copies is not always the later one. Of two copies that the same
- * node has written, the later one wins. Otherwise the greater count does, which may lose a refund but never a cost.
+ * node has written, the later one wins. Otherwise the greater count does, which may lose a refund.
  */
 #ifndef PEERAGE_THROTTLE_QUOTA_H
 #define PEERAGE_THROTTLE_QUOTA_H

@@ -36,7 +36,7 @@ uint64_t rate_used_turns(const struct throttle_rate *rate, int64_t at_us)
 {
     if (!rate->interval_us)
         return 0;
-    return (uint64_t)((debt_at(rate, rate->interval_us, at_us) + rate->interval_us / 2) / rate->interval_us);
+    return (uint64_t)((debt_at(rate, rate->interval_us, at_us) + rate->interval_us - 1) / rate->interval_us);
 }
 
 void rate_return_turn(struct throttle_rate *rate, const struct throttle_limits *limits, int64_t granted_us, int64_t now_us)

@@ -17,7 +17,7 @@ struct throttle_rate {
 /* Return the first turn from `from_us` on, for a caller with so many others `ahead` of it. */
 int64_t rate_turn_us(const struct throttle_rate *, const struct throttle_limits *, uint32_t ahead, int64_t from_us);
 void rate_count_entries(struct throttle_rate *, const struct throttle_limits *, uint32_t count, int64_t at_us);
-/* Return how many turns are missing from the burst, to the nearest whole one. */
+/* Return how many turns are missing from the burst, rounded up. */
 uint64_t rate_used_turns(const struct throttle_rate *, int64_t at_us);
 /* Give back the turn of a block that never began, as far as the time since its grant has not made up for it. */
 void rate_return_turn(struct throttle_rate *, const struct throttle_limits *, int64_t granted_us, int64_t now_us);

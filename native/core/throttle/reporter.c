@@ -33,18 +33,6 @@ static void copy_charges(const struct throttles *t, const struct throttle_feed *
     }
 }
 
-/* Count the costs that the former decider has not confirmed in this node's own memos, which the next one merges. */
-static void keep_costs(struct throttles *t, const struct throttle_feed *from)
-{
-    struct throttle_page pending = feed_pending_page(from, t->now_ms);
-
-    for (struct throttle_record record; throttle_page_next(&pending, t->now_ms, &record);) {
-        record.charge.turns = 0;        /* they come from a share, so the memo has them already */
-        if (record.kind == THROTTLE_CHARGE && record.charge.units > 0)
-            admission_charge(t, &record);
-    }
-}
-
 static void end_session(struct throttles *t)
 {
     struct throttle_reporter *r = &t->reporter;
@@ -87,15 +75,20 @@ static void renew_feed(struct throttles *t)
     r->feed = fresh;
 }
 
+/* A decider of release 0.11.0 skips charges, so it gets the share's rate as a memo. */
 static void tell_gate(struct throttles *t, struct throttle_gate *g)
 {
-    struct throttle_record record;
+    struct throttle_record memo = gate_memo_record(g);
+    struct gate_charges untold = charges_collect(t, g);
 
-    if (shares_end(t, g, &record))
-        reporter_charge(t, &record);
-    record = gate_memo_record(g);
     if (memo_matters(&g->memo, t->now_ms))
-        feed_add(&t->reporter.feed, &record);
+        feed_add(&t->reporter.feed, &memo);
+    charges_count(t, g, &untold.limits, untold.charge);
+    if (!g->share.rate.interval_us)
+        return;
+    memo.memo = (struct throttle_memo){.keep_until_ms = g->memo.keep_until_ms, .rate = g->share.rate};
+    memo.is_share = true;
+    feed_add(&t->reporter.feed, &memo);
 }
 
 static void begin_session(struct throttles *t)
@@ -126,8 +119,6 @@ void reporter_turn_to(struct throttles *t, const struct listed_member *decider)
 {
     struct throttle_reporter *r = &t->reporter;
 
-    keep_costs(t, &r->charges);
-    keep_costs(t, &r->feed);
     r->term = 0;
     r->revision = 0;
     r->has_logged_revision = false;
@@ -139,8 +130,6 @@ void reporter_turn_to(struct throttles *t, const struct listed_member *decider)
         begin_session(t);
     else
         end_session(t);
-    if (!decider)
-        feed_reset(&r->charges, 0);
 }
 
 static void begin_sharing(struct throttles *t)
@@ -182,6 +171,19 @@ void reporter_tell_ticket(struct throttles *t, const struct throttle_ticket *tic
         add_ticket_record(t, ticket);
     else
         begin_session(t);
+}
+
+void reporter_keep_charges(struct throttles *t)
+{
+    struct throttle_page pending = feed_pending_page(&t->reporter.charges, t->now_ms);
+
+    for (struct throttle_record record; throttle_page_next(&pending, t->now_ms, &record);) {
+        struct throttle_gate *g = names_open(t, record.name);
+        record.charge.units = later_of(record.charge.units, 0);
+        if (g)
+            charges_count(t, g, &record.limits, record.charge);
+    }
+    feed_reset(&t->reporter.charges, 0);
 }
 
 void reporter_await(struct throttles *t, struct waiter *w)
@@ -276,10 +278,18 @@ static void take_verdict(struct throttles *t, const struct throttle_record *reco
     if (!ticket || ticket->state != TICKET_WAITING)
         return;
     log_if_quota_ignored(t, ticket);
-    if (record->kind == THROTTLE_GRANT)
+    if (record->kind == THROTTLE_GRANT) {
         ticket_grant(t, ticket, record->since_ms);
-    else if (record->kind == THROTTLE_REFUSE)
+        claims_reject_if_old(t, ticket);
+    } else if (record->kind == THROTTLE_REFUSE) {
         ticket_refuse(t, ticket, record->refusal, record->until_ms);
+    }
+}
+
+static void confirm_session(struct throttles *t)
+{
+    t->reporter.is_in_force = true;
+    shares_end(t);
 }
 
 static void take_verdicts(struct throttles *t, struct throttle_page *page)
@@ -304,7 +314,7 @@ static void take_verdicts(struct throttles *t, struct throttle_page *page)
         else if (record.kind == THROTTLE_SESSION)
             r->revision = record.revision;
         else if (record.kind == THROTTLE_IN_FORCE)
-            r->is_in_force = true;
+            confirm_session(t);
         else if (record.kind == THROTTLE_DISMISS)
             r->is_dismissed = true;
         else

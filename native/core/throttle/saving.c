@@ -57,6 +57,7 @@ struct blob *throttles_save(struct throttles *t, uint64_t now_ms, uint64_t *ttl_
         return NULL;
     struct writer w = writer_of(room, SAVED_BYTES_MAX);
     t->now_ms = later_of(t->now_ms, (int64_t)now_ms);
+    charges_write_all(t);
     int64_t until_ms = t->now_ms;
     for (enum saving_rank rank = RANK_BLOCKED; rank < RANKS; rank++)
         until_ms = later_of(until_ms, put_memos(t, &w, rank));

@@ -1,10 +1,8 @@
 /* The limits of a node that can't reach the decider. The shares of all processes add up to the fleet's limits.
  *
  * A share of a burst or a quota is a smaller bucket that fills as much more slowly. It begins as full as the node's copy of the
- * fleet's bucket is. The node also counts its entries in that copy, which it may save, or give to an older release.
- *
- * Copies merge by their maximum, so they can't add up what several nodes have used. Therefore the node's next session
- * begins with a CHARGE, ahead of the copy. It has the entries that the share's own refill has not made up for.
+ * fleet's bucket is. The node's next session tells the entries that the share's own refill has not made up for.
+ * The share lasts until a decider confirms that session, so a second unreachable decider brings no second share.
  */
 #include "core/throttle/throttle_state.h"
 
@@ -40,53 +38,43 @@ void shares_take(struct throttles *t, struct throttle_gate *g)
         g->share.quota.used *= (double)g->share.quota.size / g->memo.quota.size;
 }
 
-void shares_count_entry(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *whole, int64_t at_us)
+void shares_count(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *whole, struct throttle_charge charge,
+                  int64_t at_us)
 {
-    if (t->role != ROLE_SHARES || !whole->interval_us)
-        return;
     struct throttle_limits limits = shares_limits(t, whole);
-    rate_count_entries(&g->share.rate, &limits, 1, at_us);
-    memo_keep_until(&g->memo, rate_full_ms(&g->share.rate) + 1);
-    g->share.untold.turns += g->share.untold.turns < UINT32_MAX;
-    g->share.limits.interval_us = whole->interval_us;
+
+    shares_take(t, g);
+    if (limits.interval_us && charge.turns)
+        rate_count_entries(&g->share.rate, &limits, charge.turns, at_us);
+    if (limits.quota)
+        quota_charge(&g->share.quota, &limits, charge.units, t->now_ms);
+    memo_keep_until(&g->memo, later_of(rate_full_ms(&g->share.rate), quota_full_ms(&g->share.quota)) + 1);
+    charges_add_up(&g->share.untold, whole, charge);
 }
 
 void shares_return_turn(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *whole, int64_t granted_us)
 {
-    if (t->role != ROLE_SHARES || !whole->interval_us)
-        return;
     struct throttle_limits limits = shares_limits(t, whole);
+
     shares_take(t, g);
     rate_return_turn(&g->share.rate, &limits, granted_us, t->now_ms * 1000);
-    g->share.untold.turns -= g->share.untold.turns > 0;
+    if (limits.interval_us && g->share.untold.charge.turns)
+        g->share.untold.charge.turns--;
 }
 
-void shares_charge(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *whole, int64_t units)
+struct gate_charges shares_collect(struct throttles *t, struct throttle_gate *g)
 {
-    if (t->role != ROLE_SHARES)
-        return;
-    struct throttle_limits limits = shares_limits(t, whole);
-    shares_take(t, g);
-    quota_charge(&g->share.quota, &limits, units, t->now_ms);
-    memo_keep_until(&g->memo, quota_full_ms(&g->share.quota) + 1);
-    g->share.untold.units += units;
-    g->share.limits.quota = whole->quota;
-    g->share.limits.refill_ms = whole->refill_ms;
+    struct gate_charges sum = g->share.untold;
+
+    g->share.untold = (struct gate_charges){0};
+    if (!throttles_keep(t, THROTTLE_RULE_CHARGES))
+        return g->share.untold;
+    sum.charge.turns = (uint32_t)min_u64(sum.charge.turns, rate_used_turns(&g->share.rate, t->now_ms * 1000));
+    sum.charge.units = earlier_of(sum.charge.units, (int64_t)quota_used(&g->share.quota, t->now_ms) + 1);
+    return sum;
 }
 
-bool shares_end(struct throttles *t, struct throttle_gate *g, struct throttle_record *charge)
-{
-    if (!g->share.is_taken)
-        return false;
-    *charge = (struct throttle_record){.kind = THROTTLE_CHARGE, .name = gate_name(g), .limits = g->share.limits};
-    charge->limits.burst = 1;
-    charge->charge.turns = (uint32_t)min_u64(g->share.untold.turns, rate_used_turns(&g->share.rate, t->now_ms * 1000));
-    charge->charge.units = earlier_of(g->share.untold.units, (int64_t)(quota_used(&g->share.quota, t->now_ms) + 0.5));
-    g->share = (struct gate_share){0};
-    return (charge->charge.turns || charge->charge.units) && throttles_keep(t, THROTTLE_RULE_CHARGES);
-}
-
-void shares_drop(struct throttles *t)
+void shares_end(struct throttles *t)
 {
     LIST_FOREACH(&t->gates.all, l)
         MAP_ELEMENT(l, struct throttle_gate, of_name)->share = (struct gate_share){0};

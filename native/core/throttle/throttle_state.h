@@ -11,6 +11,12 @@
 #define CALL_TO_REPORTER (UINT64_C(1) << 58)
 #define CALL_NODE_MASK (CALL_TO_REPORTER - 1)
 
+/* A sum of turns and units, with the rate and the quota of their last callers. */
+struct gate_charges {
+    struct throttle_charge charge;
+    struct throttle_limits limits;
+};
+
 /* What this node knows of one name. */
 struct throttle_gate {
     struct map_link of_name;
@@ -32,9 +38,9 @@ struct throttle_gate {
         bool is_taken;
         struct throttle_rate rate;
         struct throttle_quota quota;
-        struct throttle_charge untold;
-        struct throttle_limits limits;      /* the whole ones of its last caller */
+        struct gate_charges untold;
     } share;
+    struct gate_charges aside;  /* until the end of the roll call (charges.c) */
     uint32_t tickets;           /* that point to it */
     uint32_t slots;             /* the tickets among them that are GRANTED or RUNNING */
     uint64_t refundable;        /* the sum of their costs */
@@ -234,10 +240,6 @@ void admission_request(struct throttles *, struct throttle_ticket *);
 void admission_expire(struct throttles *, struct throttle_ticket *);
 /* Give up a ticket whose block has not begun: tell the decider, or return what its grant has taken. */
 void admission_withdraw(struct throttles *, const struct throttle_ticket *);
-/* Replace a block's cost by its real one, or tell the decider to. */
-void admission_settle(struct throttles *, const struct throttle_ticket *);
-/* Apply a CHARGE record. Returns its gate, or NULL if there is no room. */
-struct throttle_gate *admission_charge(struct throttles *, const struct throttle_record *);
 void admission_count_outcome(struct throttles *, const struct throttle_ticket *, enum throttle_outcome);
 /* Apply a PAUSE or RESUME record. Returns its gate, or NULL if there is no room. */
 struct throttle_gate *admission_pause(struct throttles *, const struct throttle_record *);
@@ -254,13 +256,24 @@ void admission_review_all(struct throttles *);
 struct throttle_limits shares_limits(const struct throttles *, const struct throttle_limits *);
 /* Take this node's share of what is left of a gate's buckets, if it shares and has not done so. */
 void shares_take(struct throttles *, struct throttle_gate *);
-void shares_count_entry(struct throttles *, struct throttle_gate *, const struct throttle_limits *, int64_t at_us);
+void shares_count(struct throttles *, struct throttle_gate *, const struct throttle_limits *, struct throttle_charge, int64_t at_us);
 void shares_return_turn(struct throttles *, struct throttle_gate *, const struct throttle_limits *, int64_t granted_us);
-void shares_charge(struct throttles *, struct throttle_gate *, const struct throttle_limits *, int64_t units);
-/* End a gate's share. Returns whether there is a CHARGE for the decider. */
-bool shares_end(struct throttles *, struct throttle_gate *, struct throttle_record *charge);
-/* End all shares, in a node that decides now. Its memos have their entries. */
-void shares_drop(struct throttles *);
+/* Take what the decider must hear of a share. */
+struct gate_charges shares_collect(struct throttles *, struct throttle_gate *);
+/* End all shares, since a decider has counted them. */
+void shares_end(struct throttles *);
+
+/* charges.c */
+void charges_add_up(struct gate_charges *, const struct throttle_limits *, struct throttle_charge);
+void charges_count_entry(struct throttles *, const struct throttle_ticket *, int64_t at_us);
+/* Give back the turn and the cost of a grant whose block never began. */
+void charges_return_grant(struct throttles *, const struct throttle_ticket *, int64_t granted_us);
+/* Count what no grant has counted, in any role. */
+void charges_count(struct throttles *, struct throttle_gate *, const struct throttle_limits *, struct throttle_charge);
+/* Take what this node has put aside, or used from its share. */
+struct gate_charges charges_collect(struct throttles *, struct throttle_gate *);
+/* Collect the charges of all gates, and count them in the memos. */
+void charges_write_all(struct throttles *);
 
 /* copies.c */
 /* Send a gate's memo to all members, if their copies are too old. `burst` is 0 if it is unknown. */
@@ -273,6 +286,8 @@ bool copies_are_needed(const struct throttles *, const struct throttle_gate *);
 bool claims_are_timed(const struct throttles *, const struct throttle_ticket *);
 /* Watch a new grant to a caller of this node. */
 void claims_expect(struct throttles *, const struct throttle_ticket *);
+/* Give back a grant that has come so late that the decider may have refunded it. No later session must hear of that one. */
+void claims_reject_if_old(struct throttles *, struct throttle_ticket *);
 void claims_tick(struct throttles *);
 
 /* confirming.c */
@@ -311,6 +326,8 @@ void reporter_tell(struct throttles *, const struct throttle_record *);
 /* Give a CHARGE record its id, and add it. */
 void reporter_charge(struct throttles *, struct throttle_record *);
 void reporter_tell_ticket(struct throttles *, const struct throttle_ticket *);
+/* Count the charges that no decider has confirmed, in a node that decides now. */
+void reporter_keep_charges(struct throttles *);
 void reporter_await(struct throttles *, struct waiter *);
 void reporter_complete_waiters(struct throttles *);
 bool reporter_answer(struct throttles *, uint64_t node_id, struct throttle_page *, struct blob **answer);

@@ -151,8 +151,6 @@ void throttles_set_role(struct throttles *t, enum throttle_role role)
     if (t->is_used && t->members && (role == ROLE_SHARES || t->role == ROLE_SHARES))
         throttles_log(t, role == ROLE_SHARES ? THROTTLE_SHARING_BEGAN : THROTTLE_SHARING_ENDED, NULL);
     t->role = role;
-    if (role == ROLE_DECIDES)
-        shares_drop(t);
     admission_review_all(t);
 }
 
@@ -204,6 +202,7 @@ static void take_role(struct throttles *t)
     if (!decider || decider->self) {
         reporter_turn_to(t, NULL);
         throttles_set_role(t, ROLE_DECIDES);
+        reporter_keep_charges(t);
         decider_update_partners(t);
     } else if (decider->node_id != t->reporter.node_id) {
         throttles_set_role(t, ROLE_REPORTS);

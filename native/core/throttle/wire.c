@@ -72,8 +72,8 @@ static void put_quota(struct writer *w, const struct throttle_quota *q)
 
 static bool needs_annex(const struct throttle_record *r)
 {
-    return r->kind >= THROTTLE_SESSION || r->is_trial || r->is_withdrawn || r->limits.quota || r->memo.breaker.failures ||
-           r->memo.quota.size;
+    return r->kind >= THROTTLE_SESSION || r->is_trial || r->is_withdrawn || r->is_share || r->limits.quota ||
+           r->memo.breaker.failures || r->memo.quota.size;
 }
 
 static void put_annex(struct writer *w, const struct throttle_record *r, unsigned fields)
@@ -88,6 +88,7 @@ static void put_annex(struct writer *w, const struct throttle_record *r, unsigne
         put_u32(w, r->cost);
     }
     if (fields & MEMO) {
+        put_u8(w, r->is_share);
         put_u64(w, r->memo.breaker.success_version);
         put_quota(w, &r->memo.quota);
     }
@@ -234,6 +235,7 @@ static void take_annex(struct reader *r, struct clock_pair clocks, unsigned fiel
         r->failed |= !throttle_limits_are_valid(&out->limits);
     }
     if (fields & MEMO) {
+        out->is_share = take_u8(r) != 0;
         out->memo.breaker.success_version = take_u64(r);
         take_quota(r, clocks, &out->memo.quota);
     }

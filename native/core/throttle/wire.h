@@ -61,6 +61,7 @@ struct throttle_record {
     struct throttle_charge charge;
     struct throttle_former former;
     bool is_trial;
+    bool is_share;              /* the memo has a share's rate, and is only for release 0.11.0 */
     bool is_withdrawn;          /* the ticket has left before its block began */
     uint8_t revision;           /* of the annex that was read; 0: there was none */
 };

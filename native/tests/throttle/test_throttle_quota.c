@@ -212,6 +212,50 @@ static void the_decider_shows_what_is_left(void **state)
     assert_int_equal(row->quota_left, -200);
 }
 
+static void a_recalled_grant_is_refunded_once(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    spend(0, 500, 500);
+    struct stage_caller *running = stage_await(2, turn(500, 0));
+    struct stage_caller *stalled = stage_enter(1, turn(300, -1));
+    stage[1].is_stalled = true;
+    settle_at(running, 0);
+    stage_pass(2000);
+    assert_int_equal(left_for(2), 500);
+    stalled->is_stuck = true;
+    stage[1].is_stalled = false;
+    stage_pass(2000);
+    assert_int_equal(left_for(2), 500);
+}
+
+static void a_charge_in_a_roll_call_is_added_to_the_latest_copy(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    struct stage_caller *block = stage_await(2, turn(10, 0));
+    spend(0, 80, 80);
+    stage[0].is_stalled = true;
+    stage_elect(1);
+    settle_at(block, 60);
+    stage[0].is_stalled = false;
+    stage_pass(100);
+    assert_int_equal(left_for(2), 860);
+}
+
+static void a_second_unreachable_decider_brings_no_second_share(void **state)
+{
+    (void)state;
+    stage_open(4, 0);
+    stage[3].is_cut_off = true;
+    assert_int_equal(stage_use_up(3, turn(10, 0)), 25);
+    stage_elect(1);
+    assert_int_equal(stage_use_up(3, turn(10, 0)), 0);
+    stage[3].is_cut_off = false;
+    stage_pass(1000);
+    assert_int_equal(left_for(2), 750);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -228,6 +272,9 @@ int main(void)
         cmocka_unit_test(a_surplus_outlasts_the_decider_that_never_read_it),
         STORY(shares_divide_what_is_left_and_count_afterwards),
         STORY(the_decider_shows_what_is_left),
+        STORY(a_recalled_grant_is_refunded_once),
+        STORY(a_charge_in_a_roll_call_is_added_to_the_latest_copy),
+        STORY(a_second_unreachable_decider_brings_no_second_share),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -158,7 +158,7 @@ static void a_stalled_process_delays_others_once_and_uses_no_old_grant(void **st
     stage_exit(other, THROTTLE_SUCCEEDED);
     heal(1);
     assert_int_equal(throttles_stats(stage[1].core).counts.running, 1);
-    assert_int_equal(crowd[0]->verdict.answer, THROTTLE_ENTERED);
+    assert_int_equal(throttles_stats(stage[1].core).counts.waiting, 39);
 }
 
 static void a_block_keeps_its_slot_while_its_process_stalls(void **state)
