@@ -157,6 +157,8 @@ class Feed:
         except peerage.Error as refusal:
             run.outcome = "error"
             run.is_refused = True
+            if isinstance(refusal, peerage.ThrottledError) and refusal.reason != "concurrency":
+                run.retry_after = refusal.retry_after
             vars(refusal)["run"] = run.name
             raise
         except BaseException:

@@ -59,6 +59,7 @@ class Run(Event):
 
     call: str = ""  # the call in whose context it has run
     is_refused: bool = False  # its error is that of its throttle
+    retry_after: float = math.inf  # of that refusal, if the throttle has known its end
     inner_expiry: float = math.inf  # the result that it has used expires no earlier
 
 

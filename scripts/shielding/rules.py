@@ -43,7 +43,7 @@ def age(key: Timeline) -> Cases:
     for call, run in answers(key):
         limit = key.settled(run)
         if run.outcome in ("error", "expected") and function.negative_ttl:
-            limit += function.negative_ttl + ROUNDING
+            limit += min(function.negative_ttl, run.retry_after) + ROUNDING
         if run.outcome == "result":
             limit = key.latest_expiry(run) + function.stale
         if call.began > limit:
@@ -158,7 +158,7 @@ def run_during_negative_ttl(key: Timeline) -> Cases:
         return
     for failure in key.failures:
         yield None
-        expiry = min(failure.ended + key.function.negative_ttl, failure.inner_expiry)
+        expiry = min(failure.ended + min(key.function.negative_ttl, failure.retry_after), failure.inner_expiry)
         for run in key.runs:
             if key.decided(run) <= key.settled(failure) or key.history.after(run.began) >= expiry:
                 continue

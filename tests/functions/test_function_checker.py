@@ -46,6 +46,7 @@ def reports_of(events, is_alone=True, **options):
 
 STALE = {"stale": 3600}
 FAILED = [run(20, outcome="error"), call(20, "r20", outcome="error")]
+REFUSED = [run(20, outcome="error", is_refused=True, retry_after=2), call(20, "r20", outcome="error")]
 HIDDEN = [run(20, outcome="error", call="c20"), call(20, "r0")]
 INVALIDATED = call(1, verb="invalidate", outcome="done")
 HUNG = run(20, math.inf, "open")
@@ -83,6 +84,13 @@ STORIES = {
     "two runs": ("One run", {}, [HUNG, run(20.5)], [HUNG, run(21)]),
     "beside a result": ("One run", {}, [run(5)], [INVALIDATED, run(5)]),
     "negative_ttl": ("One run", {"negative_ttl": 5}, [*FAILED, run(24)], [*FAILED, run(26)]),
+    "kept refusal": (
+        "Age",
+        {"negative_ttl": 5},
+        [*REFUSED, call(23, "r20", outcome="error")],
+        [*REFUSED, call(21, "r20", outcome="error")],
+    ),
+    "run after a refusal": ("One run", {"negative_ttl": 5}, [*REFUSED, run(21)], [*REFUSED, run(23)]),
     "stall": ("Shielding", {}, [call(1, "r0", 2)], [call(1, "r0", 2), Period(1.01, 2.99)]),
     "own run": ("Shielding", STALE, [run(20, 2), call(20, "r20", 2)], [run(20, 2, call="c20"), call(20, "r20", 2)]),
     "failure": ("Shielding", STALE, FAILED, [INVALIDATED, *FAILED]),

@@ -97,6 +97,22 @@ def test_a_cancellation_is_a_failure_only_if_nobody_has_cancelled_the_task(alone
     assert row_of(alone, "origin")["failure"].endswith("CancelledError")
 
 
+GEVENT = """
+from gevent import monkey; monkey.patch_all()
+import contextlib, gevent, peerage
+origin = peerage.throttle("origin", failures=1, rest="1h")
+for error in None, TimeoutError:
+    with contextlib.suppress(gevent.Timeout, TimeoutError), origin, gevent.Timeout(0.01, error):
+        gevent.sleep(3600)
+    print(origin.stats()["breaker_open"])
+"""
+
+
+def test_a_timeout_of_gevent_is_a_failure_only_with_a_class():
+    pytest.importorskip("gevent")
+    assert output_of("-c", GEVENT).split() == ["False", "True"]
+
+
 def test_an_exit_with_only_the_class_of_an_exception_counts(alone):
     origin = alone.throttle("origin", failures=1, rest="1h", expected=KeyError)
     origin.__enter__().__exit__(KeyError, None, None)
