@@ -84,6 +84,18 @@ asyncio.run(enter())
     assert job(enter) == ["paused"]
 
 
+def test_a_job_leaves_the_rest_of_its_quota_to_the_next_one(start, job):
+    stop(start(1))
+    spend = """
+try:
+    with peerage.throttle("origin", quota="1000/10d", wait=0).turn(400):
+        print("entered")
+except peerage.ThrottledError as error:
+    print(error.reason)
+"""
+    assert [job(spend) for _ in range(3)] == [["entered"], ["entered"], ["rate"]]
+
+
 def test_pauses_that_share_their_values_are_all_kept(start, job):
     workers = start(2)
     job("""

@@ -1,7 +1,7 @@
 """Saves each pause and resume in a set value before its call returns, and restores them in a new process.
 
 The names are spread over 256 values, the *shards*. So a pause rewrites only a few others, and a new process reads all
-with one request to each owner. A small *index* says which shards are in use, so that it mostly reads none. Each write
+with one request. A small *index* says which shards are in use, so that it mostly reads none. Each write
 is a compare-and-swap. docs/dev/PROTOCOL.md has the bytes.
 
 The steps are generators, which yield what to read or write. So one text serves threads and event loops.
@@ -17,7 +17,7 @@ from collections.abc import Generator
 from typing import Any, NamedTuple
 
 from .. import _native, asking
-from .._changes import Change, HastyChange, Item, Verb
+from .._changes import Change, HastyChange, Item, Place, Verb
 from .._interruptions import expected, ignoring
 from .._warnings import warn_once
 from ..node import Node
@@ -94,6 +94,11 @@ def _warn_unless(is_saved: bool) -> None:
 
 
 # The format.
+
+
+def _place(key: bytes) -> Place:
+    """The index and the shards share a channel, and so an owner."""
+    return key, b"" if key == saved_throttles.KEY else PAUSE_INDEX_KEY
 
 
 def _read_entries(shard: bytes, now_ms: int) -> dict[bytes, bytes]:
@@ -177,7 +182,7 @@ def _swapping(stored: Stored, content: bytes, now_ms: int, kept_ms: int) -> Step
         return True
     ttl_ms = stored.expires_ms - now_ms if is_lasting else max(kept_ms, SPARE_MS) + SPARE_MS
     item = Item(b"", *_native.encode(EXPIRY.pack(now_ms + ttl_ms) + content, False), ttl_ms)
-    places = [(stored.key, b"")]
+    places = [_place(stored.key)]
     if stored.value is None:
         return bool((yield HastyChange(Verb.ADD, places, [item])))
     if not is_lasting:  # a conditional replace keeps the old expiry
@@ -199,7 +204,7 @@ def _run(node: Node, steps: Steps) -> bool:
         if isinstance(step, Change):
             answer = asking.change(node, step, quiet=True).applied
         else:
-            answer = node.ready().ask_many(step, [(key, b"") for key in step], REQUEST)
+            answer = node.ready().ask_many(step, list(map(_place, step)), REQUEST)
 
 
 async def _arun(node: Node, steps: Steps) -> bool:
@@ -220,9 +225,9 @@ async def _aread(node: Node, keys: list[bytes]) -> dict[bytes, Any]:
     client = await node.loop_client()
     future = asyncio.get_running_loop().create_future()
     try:
-        found, unsure = client.ask_many((keys, [(key, b"") for key in keys], REQUEST), future) or await future
+        found, unsure = client.ask_many((keys, list(map(_place, keys)), REQUEST), future) or await future
     finally:
         client.leave(future)
     again = [keys[at] for at in unsure]
-    answers = await asyncio.gather(*(asking.ask_from_loop(node, REQUEST.at(key, b"")) for key in again))
+    answers = await asyncio.gather(*(asking.ask_from_loop(node, REQUEST.at(*_place(key))) for key in again))
     return found | {key: hit.value for key, hit in zip(again, answers, strict=True) if isinstance(hit, _native.Hit)}

@@ -24,7 +24,9 @@ SAVED_AT = struct.Struct(">Q")  # the wall clock in ms, before the engine's byte
 
 def save(native: _native.Node, role: Role) -> None:
     """Store what the throttles must remember, if this worker decides for them."""
-    if role.is_guest or (saved := _native.save_throttles(native)) is None:
+    if role.is_guest and not _decides_quota(native):
+        return
+    if (saved := _native.save_throttles(native)) is None:
         return
     memos, ttl_ms = saved
     verb = DELETE
@@ -34,6 +36,11 @@ def save(native: _native.Node, role: Role) -> None:
         item = Item(b"", *_native.encode(SAVED_AT.pack(_native.wall_ms()) + memos, False), ttl_ms)
     with ignoring(_native.Error):
         greenlets.run_blocking(native.change, KEY, b"", verb, 0, item, True, True)
+
+
+def _decides_quota(native: _native.Node) -> bool:
+    """A guest decides only while no worker runs. Its write may delay its end, which only a quota is worth."""
+    return any(row["decides"] and row["quota"] for row in _native.throttle_rows(native))
 
 
 def restore(native: _native.Node, value: object) -> None:
