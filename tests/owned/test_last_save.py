@@ -2,13 +2,17 @@
 
 import asyncio
 import contextlib
+import itertools
 import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from rig import DEADLINE_S
 from rig.owned_calls import until
 
 import peerage
+from peerage.leases import _schedules
 from peerage.processes import _closing
 
 pytestmark = pytest.mark.quick
@@ -88,10 +92,54 @@ def test_a_job_waits_for_a_taken_lease_only_as_long_as_it_is_served(peers, monke
     peers.start()
     has_begun.wait()
     closer = threading.Thread(target=peers.close, args=[600])
+    monkeypatch.setattr(_schedules, "UNSTATED_S", 1)
     with contextlib.suppress(peerage.LeaseLost), peers.lease("index").hold():
         closer.start()
         assert was_refused.wait(DEADLINE_S)
     closer.join()
+
+
+def close_during(peers, work):
+    """Close the node during a job, which calls `work` as soon as the close waits for it."""
+    has_begun = threading.Event()
+
+    @peers.every(1)
+    def job():
+        has_begun.set()
+        while not peers._node.closing._new_leases_until > 0:
+            time.sleep(0.01)
+        work()
+
+    peers.start()
+    has_begun.wait()
+    peers.close(600)
+
+
+def takes(peers, name):
+    with contextlib.suppress(peerage.ClosedError), peers.lease(name).hold():
+        return True
+    return False
+
+
+@pytest.mark.parametrize("in_pool", [False, True])
+def test_after_the_first_seconds_a_job_gets_each_lease_once(in_pool, peers, monkeypatch):
+    monkeypatch.setattr(_closing, "JOB_GRACE_S", 0)
+    outcomes = []
+
+    def work():
+        with ThreadPoolExecutor(1) as pool:
+            outcomes.extend((pool.map if in_pool else map)(takes, [peers] * 4, ["a", "b", "a", "c"]))
+
+    close_during(peers, work)
+    assert outcomes == [True, True, False, True]
+
+
+def test_a_job_that_takes_ever_new_leases_is_refused_in_the_end(peers, monkeypatch):
+    monkeypatch.setattr(_closing, "JOB_GRACE_S", 0)
+    monkeypatch.setattr(_schedules, "UNSTATED_S", 0.3)
+    refused = []
+    close_during(peers, lambda: refused.append(next(n for n in itertools.count() if not takes(peers, f"row {n}"))))
+    assert refused
 
 
 def test_a_task_of_a_job_serves_the_last_save_after_the_time_for_jobs(peers, monkeypatch):

@@ -14,7 +14,6 @@ from .. import checks
 from .._keys.signatures import signature_of
 from ..greenlets import Wakeup
 from ..node import Node
-from ..processes import _closing
 from ..processes._connections import async_job_connections, job_connections
 from ..processes._shutdown import shutdown
 from .lease import Held
@@ -47,16 +46,19 @@ def check(function: Any) -> None:
 
 
 def run(function: Callable[[], Any], held: Held, node: Node) -> None:
-    _closing.work.set("job")  # the thread runs nothing else
+    with node.closing.running_job():
+        _call(function, held, node)
+
+
+def _call(function: Callable[[], Any], held: Held, node: Node) -> None:
     with job_connections(keeps=False):
         result = function()
     if inspect.isawaitable(result):
         loop = node.loops.lasting()
-        with node.closing.awaiting_async_job():
-            if loop is None or not loop.is_running():
-                asyncio.run(_await_while_held(result, held))
-            else:
-                _run_on(loop, result, held, node)
+        if loop is None or not loop.is_running():
+            asyncio.run(_await_while_held(result, held))
+        else:
+            _run_on(loop, result, held, node)
     elif inspect.isgenerator(result) or inspect.isasyncgen(result):
         raise TypeError(GENERATOR)
 

@@ -24,6 +24,7 @@ from ..checks import Seconds
 from ..greenlets import Wakeup, call_in_main, start_apart
 from ..loops import in_loop
 from ..node import DRAIN_S
+from ..processes._servers.base import UNSTATED_S
 from ..processes._shutdown import shutdown
 from . import _job_names, _jobs
 from ._timetables import Timetable
@@ -124,13 +125,16 @@ class Schedules:
             schedule.stop()
         loop = self._node.loops.first()
         if drain == DRAIN_S and self._node.role.is_served and not in_loop():
+            self._node.closing.wait_for_jobs(shutdown.seconds_left())
             while _are_awaited(schedules):
                 _pause(loop)
             if any(schedule.is_running for schedule in schedules):
                 atexit.unregister(self.close)
                 return BRIEF_S
         is_loop_stuck = in_loop() or (loop is not None and not loop.is_running() and not loop.is_closed())
-        until = time.monotonic() + (math.inf if drain and self._node.is_guest and not is_loop_stuck else drain)
+        wait_s = math.inf if drain and self._node.is_guest and not is_loop_stuck else drain
+        self._node.closing.wait_for_jobs(min(wait_s, UNSTATED_S))  # a job may take new leases until it is refused
+        until = time.monotonic() + wait_s
         for schedule in schedules:
             if schedule.thread is not threading.current_thread():
                 schedule.has_ended.wait(until - time.monotonic())

@@ -136,11 +136,14 @@ class Lease:
             checks.readable("done", done)
         if fence not in (None, "exit"):
             raise ValueError(f"pass another value for fence: None or 'exit', not {checks.shown(fence)}")
-        return Hold(self._keeper(), self.name, limit, lambda note: note == done, done=done, exits=fence is not None,
-                    closes_in=self._leases.node.closing.seconds_left())
+        closing = self._leases.node.closing
+        hold = Hold(self._keeper(), self.name, limit, lambda note: note == done, done=done, exits=fence is not None,
+                    closes_in=closing.seconds_left(self.name))
+        closing.note_lease(self.name)
+        return hold
 
     def _keeper(self) -> Keeper:
-        return self._leases.keeper(self._best_effort)
+        return self._leases.keeper(self._best_effort, lease=self.name)
 
 
 class Hold:

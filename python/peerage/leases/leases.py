@@ -34,9 +34,9 @@ class Leases:
         self._keepers: dict[tuple[int, bool], Keeper] = {}
         node.at_close(self.close)
 
-    def keeper(self, best_effort: bool, purpose: str = FOR_LEASE) -> Keeper:
+    def keeper(self, best_effort: bool, purpose: str = FOR_LEASE, lease: str = "") -> Keeper:
         if purpose == FOR_LEASE:
-            self.node.check_serving()
+            self.node.check_serving(lease)
         else:       # no schedule or set of owned names begins during a shutdown
             self.node.check_open()
         key = os.getpid(), best_effort
