@@ -15,11 +15,14 @@ static _Atomic pid_t prepared_pid;      /* it has `arrival` */
 static _Atomic pid_t signalled_pid;     /* the handler has run */
 static _Atomic pid_t dying_pid;         /* the watchdog runs */
 static _Atomic pid_t killed_pid;        /* the default action is back for good */
+static _Atomic pid_t released_pid;      /* nothing needs the postponement any more */
 static _Atomic int fatal_number;        /* the signal for which the handler has run */
 static struct wakeup arrival;
 static int limit_ms;
 
 static bool is_pending(void) { return atomic_load(&signalled_pid) == getpid(); }
+static bool is_prepared(void) { return atomic_load(&prepared_pid) == getpid(); }
+static bool is_released(void) { return atomic_load(&released_pid) == getpid(); }
 
 static void take_default_action(void)
 {
@@ -45,12 +48,12 @@ static void on_sigterm(int number)
         return;
     if (!is_pending())
         atomic_store(&fatal_number, number);
-    if (atomic_load(&prepared_pid) == getpid()) {
-        atomic_store(&signalled_pid, getpid());
+    /* A concurrent release stores its state before it reads this one. So one of the two ends the process. */
+    atomic_store(&signalled_pid, getpid());
+    if (is_prepared() && !is_released())
         wakeup_set(&arrival);
-    } else {
+    else
         take_default_action();
-    }
     errno = saved_errno;
 }
 
@@ -81,11 +84,10 @@ static bool swap_handler(int number, void (*expected)(int), void (*handler)(int)
 
 static bool prepare(void)
 {
-    if (atomic_load(&prepared_pid) == getpid())
-        return true;
-    if (!fork_init() || !wakeup_init(&arrival))
+    if (!is_prepared() && !(fork_init() && wakeup_init(&arrival)))
         return false;
     atomic_store(&prepared_pid, getpid());
+    atomic_store(&released_pid, 0);
     return true;
 }
 
@@ -117,10 +119,28 @@ static void *run_watchdog(void *unused)
     return NULL;
 }
 
+/* Block until the handler has run, and then start the watchdog. Returns false after a release. */
+static bool await_signal(void)
+{
+    while (!is_pending()) {
+        struct pollfd wanted = {.events = POLLIN};
+
+        if (is_released())
+            return false;
+        wanted.fd = arrival.fd;
+        poll(&wanted, 1, -1);
+        wakeup_clear(&arrival);
+    }
+    if (thread_start(NULL, run_watchdog, NULL) != 0)
+        take_default_action();
+    atomic_store(&dying_pid, getpid());
+    return true;
+}
+
 PyObject *fatal_sigterm_await(PyObject *type, PyObject *args)
 {
-    struct pollfd wanted = {.fd = arrival.fd, .events = POLLIN};
     sigset_t all;
+    bool has_arrived;
 
     (void)type;
     if (!PyArg_ParseTuple(args, "i", &limit_ms))
@@ -128,13 +148,13 @@ PyObject *fatal_sigterm_await(PyObject *type, PyObject *args)
     sigfillset(&all);
     pthread_sigmask(SIG_BLOCK, &all, NULL);     /* or this thread would take a signal that the application has blocked */
     Py_BEGIN_ALLOW_THREADS
-    while (!is_pending())
-        poll(&wanted, 1, -1);
-    if (thread_start(NULL, run_watchdog, NULL) != 0)
-        take_default_action();
-    atomic_store(&dying_pid, getpid());
+    has_arrived = await_signal();
     Py_END_ALLOW_THREADS
-    Py_RETURN_NONE;
+    if (!has_arrived && is_released() && is_prepared()) {
+        atomic_store(&prepared_pid, 0);
+        wakeup_deinit(&arrival);
+    }
+    return PyBool_FromLong(has_arrived);
 }
 
 PyObject *fatal_sigterm_is_pending(PyObject *type, PyObject *unused)
@@ -150,8 +170,11 @@ PyObject *fatal_sigterm_release(PyObject *type, PyObject *unused)
     (void)unused;
     swap_handler(SIGTERM, on_sigterm, SIG_DFL);
     swap_handler(SIGQUIT, on_sigterm, SIG_DFL);
+    atomic_store(&released_pid, getpid());
     if (is_pending() && getpid() != 1)      /* the default action spares the first process of a container */
         take_default_action();
+    if (is_prepared())
+        wakeup_set(&arrival);
     Py_RETURN_NONE;
 }
 

@@ -18,7 +18,8 @@
 PyObject *fatal_sigterm_postpone(PyObject *type, PyObject *unused);
 /* postpone_sigquit() treats the default action of SIGQUIT in the same way, for as long as SIGTERM is postponed. */
 PyObject *fatal_sigterm_postpone_sigquit(PyObject *type, PyObject *unused);
-/* await_sigterm(limit_ms) blocks until the handler has run. The process then dies after at most `limit_ms`. */
+/* await_sigterm(limit_ms) blocks until the handler has run. The process then dies after at most `limit_ms`.
+ * It returns False if release_sigterm comes first. Only one thread may wait. */
 PyObject *fatal_sigterm_await(PyObject *type, PyObject *args);
 /* is_sigterm_pending() -> whether the handler has run */
 PyObject *fatal_sigterm_is_pending(PyObject *type, PyObject *unused);

@@ -5,6 +5,7 @@
     _autostart.py       the start of a worker without hooks, once `_serving.py` says that it serves
     _exits.py           the end of a worker; `_shutdown.py` says how long it waits
     _stops.py           notices a stop beside open requests; `_fatal_sigterm.py` handles one without a handler
+    _forked_child.py    the end of a worker that `multiprocessing` has forked
     _reloader.py        the end of a development server's worker
     _state/             the state directory: the journal and the snapshots, at a node's start and end
 

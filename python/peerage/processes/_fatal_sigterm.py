@@ -1,13 +1,14 @@
-"""Lets a server's worker hand its entries off before the default action of SIGTERM kills it.
+"""Lets a worker hand its entries off before the default action of SIGTERM kills it.
 
-Some workers have no handler while they boot or exit, and those of hypercorn and waitress never have one. Only the
-handoff is added: the worker waits for no request or job, and runs no exit hook. native/binding/fatal_sigterm.h has the
-handler.
+Some workers have no handler while they boot or exit, and those of hypercorn, waitress and Tornado never have one.
+Only the handoff is added: the worker waits for no request or job, and runs no exit hook.
+native/binding/fatal_sigterm.h has the handler.
 """
 
 from __future__ import annotations
 
 import os
+import threading
 from collections.abc import Callable
 
 import peerage._release  # noqa: F401
@@ -17,11 +18,20 @@ from ._servers import embedding_server
 
 LIMIT_MS = 8000  # the process dies this long after the signal, whatever it does. Docker kills after 10 s
 DRAIN_MS = LIMIT_MS // 2  # the other half is for a snapshot
+JOIN_S = 1.0
 
 Close = Callable[[int], None]  # closes a node, with so many milliseconds for its handoff
 
 _closes: set[Close] = set()  # of the nodes that must close before the process dies
-_waiting_pid = 0  # the process in which a thread waits for the signal
+
+
+class _Waiter:
+    """Stands for the one thread of a process that waits for the signal."""
+
+    thread: threading.Thread | greenlets.RealThread | None = None  # once it has started
+
+
+_waiters: dict[int, _Waiter] = {}  # by process
 
 
 def postpone_for(close: Close) -> None:
@@ -34,15 +44,15 @@ def postpone_for(close: Close) -> None:
 
 def postpone() -> bool:
     """Postpone the signal if it has its default action and a node is still open. Return whether it is postponed."""
-    global _waiting_pid
     if not (_closes and _native.Node.postpone_sigterm()):
         return False
     is_immune = os.getpid() == 1  # the first process of a container goes on, so the signal only announces its stop
-    if _waiting_pid != os.getpid() and not is_immune:
+    waiter = _Waiter()
+    if not is_immune and _waiters.setdefault(os.getpid(), waiter) is waiter:
         try:
-            greenlets.start_thread("sigterm", _close_and_die)
-            _waiting_pid = os.getpid()
+            waiter.thread = greenlets.start_thread("sigterm", _close_and_die)
         except RuntimeError:  # no more threads
+            del _waiters[os.getpid()]
             _native.Node.release_sigterm()
             return False
     return True
@@ -55,15 +65,23 @@ def postpone_during(close: Close) -> None:
 
 
 def release_for(close: Close) -> None:
-    """Note that a node has closed. After the last node, a postponed SIGTERM kills the process."""
-    if close in _closes:
-        _closes.discard(close)
-        if not _closes:
-            _native.Node.release_sigterm()
+    """Note that a node has closed. After the last node, a postponed SIGTERM kills the process, or the thread ends."""
+    if close not in _closes:
+        return
+    _closes.discard(close)
+    if _closes:
+        return
+    waiter = _waiters.get(os.getpid())
+    _native.Node.release_sigterm()
+    if waiter and waiter.thread and waiter.thread is not threading.current_thread():
+        waiter.thread.join(JOIN_S)
 
 
 def _close_and_die() -> None:
-    _native.Node.await_sigterm(LIMIT_MS)
+    if not _native.Node.await_sigterm(LIMIT_MS):
+        del _waiters[os.getpid()]
+        postpone()  # a node may have started meanwhile
+        return
     try:
         for close in list(_closes):
             close(DRAIN_MS)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 
+from ... import _native
 from .._role import Role
 from .._servers import SERVERS
 from .._shutdown import PHASE_GAP_S, shutdown
@@ -46,6 +47,7 @@ class StopClock:
         if self._role.is_guest or process.in_development:
             return False
         if process.kind != "worker":
-            return any(server.is_pool_stopping() for server in SERVERS)
+            # The first process of a container outlives SIGTERM, and is killed soon afterwards.
+            return _native.Node.is_sigterm_pending() or any(server.is_pool_stopping() for server in SERVERS)
         self._is_final = self._is_final or stops.is_final()
         return self._is_final or stops.is_winding_down()

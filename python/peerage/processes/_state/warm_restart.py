@@ -394,7 +394,7 @@ class WarmRestart:
     # -- SIGTERM without a handler ---------------------------------------------------------------
 
     def _postpone_sigterm(self) -> None:
-        if self._is_used and self._role.is_served and not self._role.process.in_development:
+        if self._is_used and not self._role.is_guest and not self._role.process.in_development:
             _fatal_sigterm.postpone_for(self._close_after_start)
 
     def _close_after_start(self, drain_ms: int) -> None:
