@@ -74,7 +74,7 @@ def test_a_row_has_the_call_whose_pause_ends_last(alone):
 
 def test_the_histories_of_names_are_bounded(alone):
     for number in range(_reports.NAMES_MAX + 10):
-        alone.throttle(f"host-{number}")
+        alone.throttle(f"host-{number}", concurrency=1)
     assert len(_reports._histories) == _reports.NAMES_MAX
 
 
@@ -134,9 +134,23 @@ def test_the_log_names_the_long_block_of_another_worker(caplog, impatient):
         dropped.close()
 
 
-@pytest.mark.parametrize("is_async", [False, True])
-@pytest.mark.parametrize(("load_timeout", "count"), [("400ms", 1), ("1h", 0)])
-def test_the_log_names_a_function_that_waits_beyond_its_load_timeout(alone, caplog, is_async, load_timeout, count):
+CALLS = {
+    "plain": lambda cache, page, apage, options: cache.cached(**options)(page),
+    "list": lambda cache, page, apage, options: (
+        lambda number: cache.cached_many(name="pages", **options)(
+            lambda numbers: {each: page(each) for each in numbers}
+        )([number])[number]
+    ),
+    "async": lambda cache, page, apage, options: lambda number: asyncio.run(cache.cached(**options)(apage)(number)),
+    "loader": lambda cache, page, apage, options: (
+        lambda number: cache.get_or_load(str(number), lambda: page(number), **options)
+    ),
+}
+
+
+@pytest.mark.parametrize(("kind", "load_timeout"), [*((kind, "400ms") for kind in CALLS), ("plain", "1h")])
+def test_the_log_names_a_function_that_waits_beyond_its_load_timeout(alone, caplog, monkeypatch, kind, load_timeout):
+    monkeypatch.setattr(_hints, "_logged_functions", set())
     origin = alone.throttle("origin", wait=None)
 
     def page(number):
@@ -149,9 +163,8 @@ def test_the_log_names_a_function_that_waits_beyond_its_load_timeout(alone, capl
         async with origin:
             return number
 
-    cached = alone.cache().cached(load_timeout=load_timeout)(apage if is_async else page)
-    for number in range(1 + count):
-        assert (asyncio.run(cached(number)) if is_async else cached(number)) == number
-    found = lines(caplog, "beyond its load_timeout of 0.4 s")
-    assert len(found) == len(lines(caplog, "load_timeout")) == count
-    assert all("page" in line and "'origin'" in line for line in found)
+    cached = CALLS[kind](alone.cache("pages"), page, apage, {"load_timeout": load_timeout})
+    assert [cached(1), cached(2)] == [1, 2]
+    found = lines(caplog, "in the queue of the throttle 'origin' beyond its load_timeout")
+    assert len(found) == (load_timeout == "400ms")
+    assert all("of 0.4 s" in line and ("page" in line or kind == "list") for line in found)

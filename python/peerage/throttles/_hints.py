@@ -39,7 +39,7 @@ class _Search:
 
 
 _searches: weakref.WeakKeyDictionary[Node, _Search] = weakref.WeakKeyDictionary()
-_logged_functions: weakref.WeakSet[usage.Usage] = weakref.WeakSet()
+_logged_functions: set[str] = set()
 
 
 def after_refusal(node: Node, name: str, reason: str) -> None:
@@ -58,18 +58,24 @@ def log_lack_of_room() -> None:
 
 def after_long_wait(node: Node, name: str, began: float, ended: float) -> None:
     """Log each cached function whose run has reached its `load_timeout` during the caller's wait."""
-    for function, since in usage.current_runs():
-        timeout_s = function.load_timeout_ms / 1000 or node.settings.get("load_timeout", LOAD_TIMEOUT_S)
-        if began <= since + timeout_s < ended and function not in _logged_functions:
-            _logged_functions.add(function)
+    for terms, since in usage.current_runs():
+        timeout_s = terms.load_timeout_ms / 1000 or node.settings.get("load_timeout", LOAD_TIMEOUT_S)
+        if began <= since + timeout_s < ended and _is_first_for(terms.function_name):
             log.warning(
                 "A run of %s has waited in the queue of the throttle %s beyond its load_timeout of %g s, so another "
                 "caller may repeat it. Set load_timeout= above the throttle's wait= plus the longest run, or shorten "
                 "that wait",
-                function.label,
+                terms.function_name,
                 checks.shown(name),
                 timeout_s,
             )
+
+
+def _is_first_for(function: str) -> bool:
+    if function in _logged_functions or len(_logged_functions) >= usage.NAMES_MAX:
+        return False
+    _logged_functions.add(function)
+    return True
 
 
 def _find_long_block(node: Node, name: str) -> None:

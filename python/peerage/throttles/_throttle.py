@@ -68,7 +68,8 @@ class Throttle(Block):
             "failures": failures,
         }
         self._limits = {limit: value for limit, value in limits.items() if value}
-        _reports.note_limits(name, self._limits)
+        if self._limits:  # shielded clients make one without limits for each user
+            _reports.note_limits(name, self._limits)
 
     def __repr__(self) -> str:
         return f"<peerage.Throttle {self.name!r}>"
