@@ -3,7 +3,7 @@
     peerage keygen               print a new secret
     peerage status               list the members, those that see other members than the rest, and the schedules
     peerage top                  watch the workers, functions and caches
-    peerage explain NAME         report on a function, view or cache: its hits, its memory, and why it misses
+    peerage explain NAME         report on a function, view, origin or cache: its hits, its memory, and why it misses
     peerage explain KEY          say where a key is, and which worker would answer
     peerage delete KEY           delete a key on all workers
     peerage clear NAME           delete all results of a function; with --all, everything in a cache

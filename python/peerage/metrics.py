@@ -118,7 +118,8 @@ def _throttle_families(peers: Peers, found: dict[str, Family]) -> Iterator[Famil
         port = {"port": address.rpartition(":")[2]} if address else {}
         reports += [({**port, "throttle": row["name"]}, row) for row in json.loads(said or b"[]")]
     for name, (kind, meaning) in throttle_series.METRICS.items():
-        yield Family(f"peerage_throttle_{name}", kind, meaning, [(labels, float(row[name])) for labels, row in reports])
+        if samples := [(labels, float(row[name])) for labels, row in reports if name in row]:
+            yield Family(f"peerage_throttle_{name}", kind, meaning, samples)
 
 
 def _poll_families(peers: Peers) -> Iterator[Family]:

@@ -59,6 +59,7 @@ class Table(DataTable[Text]):
         super().__init__(id=id, cursor_type="row", zebra_stripes=False)
         self._names, self._columns, self._name_width = names, columns, name_width
         self.shown: dict[str, Row] = {}
+        self.left_out: set[str] = set()         # the columns that have nothing to show, and are not optional
         self._optional = optional
         self._widest = {title: cell_len(title) for title in columns}
         self._widths: dict[str, int] = {}       # of the columns that are shown
@@ -72,6 +73,7 @@ class Table(DataTable[Text]):
             self._widest = {title: max(width, cell_len(row[title])) for title, width in self._widest.items()}
         name = next(iter(self._columns))
         widths = self._widest | {name: min(self._widest[name], self._name_width)}
+        widths = {title: width for title, width in widths.items() if title not in self.left_out}
 
         def spare() -> int:
             room = self.size.width - self.styles.scrollbar_size_vertical
@@ -154,7 +156,7 @@ class Top(App[None]):
         yield Static("Requests/s of all workers, in the last five minutes", id="chosen")
         yield Sparkline([0.0])
         yield Table("throttles", lambda row: str(row["name"]), throttle_text.COLUMNS,       # type: ignore[arg-type]
-                    optional=("Cause", "Entered"))
+                    optional=("Cause", "Entered", "Waiting"))
         yield Table("workers", lambda row: str(row["address"]), {
             "Worker": lambda row: str(row["address"]) or "this worker", "Process": lambda row: str(row.get("pid", "-")),
             "State": lambda row: str(row["says"]),
@@ -216,6 +218,8 @@ class Top(App[None]):
 
     def show_selected(self) -> None:
         """Show the selected row's full name, which its column may cut off. Also show its advice, or that of the fleet."""
+        if not self.is_running:     # a table's message has arrived while the screen closes
+            return
         table, usage = self.focused, self.query_one("#usage", Table)
         rows = list(usage.shown.values())
         lines = usage_text.failure_lines(rows)[: usage_text.ADVICE_SHOWN] + usage_text.advice(rows, usage_text.ADVICE_SHOWN)
@@ -242,11 +246,12 @@ class Top(App[None]):
         if blocked != self._blocked:
             self._blocked = blocked
             table.clear()
+        table.left_out = throttle_text.empty_columns(rows)
         table.show(rows)
         table.display = bool(rows)
 
     def show(self, found: Row, history: Row) -> None:
-        if self._held:      # these figures were on their way
+        if self._held or not self.is_running:       # these figures were on their way
             return
         level, words = found["verdict"]
         self.query_one("#state", Static).update(Text(printable(words), style=COLOURS[level]))

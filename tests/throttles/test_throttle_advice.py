@@ -66,7 +66,7 @@ def test_a_pause_gets_no_advice_to_raise_limits_even_after_its_end(peers):
     assert snapshot(peers)["verdict"][1].endswith("A throttle has refused its runs. To see why, run: peerage throttle")
 
 
-@pytest.mark.parametrize("limit", [{"rate": "1/h"}, {"concurrency": 1}])
+@pytest.mark.parametrize("limit", [{"rate": "1/h"}, {"concurrency": 1}, {"quota": "1/h"}])
 def test_a_limit_that_refuses_is_named_in_the_advice(peers, limit):
     origin = peers.throttle("origin", wait=0, **limit)
     with origin:
@@ -141,6 +141,17 @@ def test_a_function_that_fails_gets_no_advice_to_expect_a_class(peers):
     found = snapshot(peers)
     assert "give expected= a predicate" in found["verdict"][1]
     assert cures.EXPECT_ANSWERS in found["usage"][0]["says"]
+
+
+def test_the_advised_predicate_takes_only_the_answers_for_no_failures(peers):
+    @peers.cache(ttl="1h").cached(expected=lambda error: error.code == 404)
+    def page(status):
+        raise http_error(status)
+
+    for status in 404, 404, 500:
+        with pytest.raises(urllib.error.HTTPError):
+            page(status)
+    assert snapshot(peers)["usage"][0]["failed"] == 1
 
 
 def test_the_caches_of_peerage_itself_have_no_row(peers):

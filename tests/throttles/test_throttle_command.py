@@ -63,6 +63,9 @@ def test_the_report_names_the_cause(fleet, command):
     report = " ".join(command("throttle", "slots").split())
     assert "limits concurrency=1 running 1 waiting 0 entered 1 refused 1 oldest block " in report
     assert "last refusal concurrency" in report
+    assert first("hold", "model", quota="1000/300d") == "entered"
+    assert "quota left 999 of 1,000" in " ".join(command("throttle", "model").split())
+    assert "999 of 1,000" in command("throttle")
 
 
 def test_an_unknown_name_needs_force(fleet, command):

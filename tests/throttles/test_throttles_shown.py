@@ -94,7 +94,7 @@ def test_an_outage_is_visible_without_scrolling(open_page, tmp_path, name):
                 assert box["y"] + box["height"] <= height
                 assert page.evaluate("document.documentElement.scrollWidth") <= width
                 assert line.inner_text().startswith(f'The circuit breaker of the throttle "{printable(name)[:40]}')
-                assert line.inner_text().endswith('" is open, after failures with urllib.error.HTTPError')
+                assert '" is open, after failures with urllib.error.HTTPError' in line.inner_text()
                 assert page.locator("#throttles tr.row bdi").first.inner_text() == printable(name)
                 assert page.locator("#throttles tr.note").inner_text().strip() == "Cause: urllib.error.HTTPError"
                 page.locator("#throttles tr.row").first.click()
@@ -122,6 +122,32 @@ def test_top_puts_a_throttle_first_once_it_is_blocked(peers):
             assert "\u202e" not in table.get_row(TURNED)[0].plain
 
     asyncio.run(main())
+
+
+def test_the_monitors_show_what_is_left_of_a_quota(open_page):
+    with testing.fleet(2, timeout=PATIENT_S) as nodes:
+        for node, cost in zip(nodes, (10_000, 30_000), strict=True):
+            with node.throttle("model", quota="90000/300d").turn(cost=cost), node.throttle("plain"):
+                pass
+        for node in nodes:
+            until(lambda: [row["quota_left"] for row in Fleet(node).snapshot()["throttles"]] == [50_000, None])
+        families = {family.metric: family.samples for family in metrics.families(nodes[0])}
+        assert {(labels["throttle"], value) for labels, value in families["peerage_throttle_quota"]} == {
+            ("model", 90_000)
+        }
+        assert min(value for _, value in families["peerage_throttle_quota_left"]) == 50_000
+        with open_page() as page:
+            visit(page, nodes[0])
+            assert page.locator("#throttles tr.note").inner_text().strip() == "Quota left: 50,000 of 90,000"
+        top = pytest.importorskip("peerage.top").Top(Fleet(nodes[0]))
+
+        async def main():
+            async with top.run_test(size=(80, 24)):
+                table = top.query_one("#throttles")
+                await auntil(lambda: table.row_count == 2)
+                assert table.get_cell("model", "Quota left").plain == "50,000 of 90,000"
+
+        asyncio.run(main())
 
 
 def test_the_dashboard_has_each_throttle(viewer, open_page):

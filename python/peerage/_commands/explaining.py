@@ -1,4 +1,4 @@
-"""`peerage explain`: says where a key is, or reports on a function, view or cache."""
+"""`peerage explain`: says where a key is, or reports on a function, view, origin or cache."""
 
 from __future__ import annotations
 
@@ -8,8 +8,10 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from .._diagnosis import inquiry
+from .._diagnosis.rows import OTHER_ORIGINS, is_origin
 from .._listing import known
 from ..explain import Place, Worker
+from ..http._keys import target_of
 from ..node import Node
 from ..peers import Peers
 from ..typed_keys import NEAR, Unknown
@@ -63,6 +65,8 @@ def ask(peers: Peers, options: argparse.Namespace) -> Explanation:
     """Ask the workers about the typed words. Raise Unknown if they name neither a key nor a function, view or cache."""
     node = peers._node
     name = options.key
+    if is_origin(name) and not options.arguments:
+        return Explanation(None, _ask_about_origin(node, name))
     try:
         place = patterns.find(peers, options)[0]
     except Unknown as error:
@@ -74,6 +78,19 @@ def ask(peers: Peers, options: argparse.Namespace) -> Explanation:
         raise Unknown(f"{error}{_similar_views(node, name)}") from None
     is_whole_key = bool(place.key) and any(sign in name for sign in ":=")
     return Explanation(place, None if options.arguments or is_whole_key else usage_report.ask(node, name))
+
+
+def _ask_about_origin(node: Node, url: str) -> usage_report.UsageReport:
+    """Return the report on the origin of a URL, or raise Unknown."""
+    name = url if url == OTHER_ORIGINS else target_of(url).origin
+    report = usage_report.ask(node, name)
+    if report.rows or report.silent:
+        return report
+    known_names = {row["name"] for row in inquiry.ask_fleet(node) if row["kind"] == "origin"}
+    text = f"no shielded client with a cache has read from {name}"
+    if near := difflib.get_close_matches(name, known_names, NEAR):
+        text += f"; among the origins there is {', '.join(near)}"
+    raise Unknown(text)
 
 
 def _is_declared(node: Node, name: str) -> bool:

@@ -7,7 +7,7 @@ import difflib
 import sys
 from collections.abc import Sequence
 from datetime import timedelta
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from .. import checks
 from .._log_lines import printable
@@ -38,6 +38,14 @@ class Survey(NamedTuple):
     def row(self, name: str) -> Row:
         """Return the row of a name, which is empty if no worker knows the name."""
         return next((row for row in self.rows if row["name"] == name), throttle_rows.sum_up(name, []))
+
+    def paused_credentials(self, name: str) -> list[Row]:
+        """Return the pauses that concern only one set of credentials of the clients with this throttle."""
+        return [row for row in self.rows if row["parent"] == name]
+
+    def describe(self, name: str) -> dict[str, Any]:
+        """Return what `--json` prints for one name."""
+        return {**self.row(name), "paused_credentials": self.paused_credentials(name), "silent": self.silent}
 
 
 def add_arguments(command: argparse.ArgumentParser) -> None:
@@ -97,13 +105,13 @@ def _ask(peers: Peers) -> Survey:
     # This process only adds the names of saved pauses. Its own call of `pause` is no place in the application.
     known = {report["name"] for report in reports}
     own = throttle_rows.decode([node.answer(throttle_rows.QUESTION)])
-    reports += [{**report, "pause_place": None} for report in own if report["name"] not in known]
+    reports += [{**report, "pause_left_seconds": None} for report in own if report["name"] not in known]
     return Survey(throttle_rows.merge(reports), sorted(address for address in workers if not answers.get(address)))
 
 
 def _find_name(typed: str, survey: Survey, *, is_forced: bool) -> str:
     """Return the name that was meant. One with control characters may be typed with the escapes that the list shows."""
-    names = [row["name"] for row in survey.rows]
+    names = sorted({name for row in survey.rows for name in (row["name"], row["parent"]) if name})
     by_spelling = {printable(name): name for name in names} | {name: name for name in names}
     if typed in by_spelling:
         return by_spelling[typed]
@@ -130,10 +138,11 @@ def _show_all(survey: Survey, *, as_json: bool) -> None:
 
 def _show_one(survey: Survey, name: str, *, as_json: bool) -> None:
     if as_json:
-        print_json({**survey.row(name), "silent": survey.silent})
+        print_json(survey.describe(name))
         return
     for line in throttle_text.report(survey.row(name)):
         say(line)
+    _show_paused_credentials(survey, name)
     _note_silent(survey)
 
 
@@ -146,9 +155,10 @@ def _steer(peers: Peers, order: Order, before: Row) -> bool:
     survey = _ask(peers)
     after = survey.row(name)
     if order.as_json:
-        print_json({**after, "silent": survey.silent})
+        print_json(survey.describe(name))
     else:
         say(f"{name}: {_describe_change(order, before, after)}")
+        _show_paused_credentials(survey, name)
         _note_silent(survey)
     return not survey.silent
 
@@ -164,8 +174,16 @@ def _describe_change(order: Order, before: Row, after: Row) -> str:
     return text
 
 
+def _show_paused_credentials(survey: Survey, name: str) -> None:
+    if rows := survey.paused_credentials(name):
+        print()
+        say("The upstream has paused these sets of credentials. Each is resumed by its own name:")
+        _print_rows(rows)
+
+
 def _print_rows(rows: Sequence[Row]) -> None:
-    columns = throttle_text.COLUMNS
+    empty = throttle_text.empty_columns(rows)
+    columns = {heading: cell for heading, cell in throttle_text.COLUMNS.items() if heading not in empty}
     print_table([heading.upper() for heading in columns], [[cell(row) for cell in columns.values()] for row in rows])
 
 

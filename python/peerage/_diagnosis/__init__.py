@@ -15,6 +15,7 @@ and whoever wants a verdict adds these descriptions up:
     sentences.py    the verdict in words
     cures.py        what it can advise
     refusals.py     recognizes the failures that are a throttle's refusals
+    origins.py      the verdict on an origin of a shielded HTTP client, in words
     queries.py      the queries that cause the misses
     table_advice.py the cures for those
     inquiry.py      asks the other workers for their rows

@@ -1,10 +1,11 @@
-"""Says what to do about a function that fails, for the top line and the doctor."""
+"""Says what to do about a function or an origin that fails, for the top line and the doctor."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from .._diagnosis import cures, refusals
+from .._diagnosis import cures, origins, refusals
+from .._diagnosis.rows import is_origin
 from . import throttle_rows, throttle_text, usage_text
 
 
@@ -12,4 +13,6 @@ def of_function(row: usage_text.Row, throttles: Sequence[throttle_rows.Row]) -> 
     """Return the advice on the last failure of a row. `throttles` are those of the fleet."""
     if refusals.is_refusal(row["failure"]):
         return throttle_text.refusal_advice(throttles, row["failure"]["ago_seconds"])
+    if is_origin(row["name"]):
+        return origins.failure_advice(row["failure"])
     return f"Check its upstream. {cures.EXPECT_ANSWERS.replace('`', '').removesuffix('.')}"

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import math
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any, TypedDict
 
@@ -15,6 +16,10 @@ RECENT_S = 60.0  # a throttle counts as refusing for this long after a refusal
 LONG_BLOCK_S = 10.0  # a block that runs longer while callers are refused may have leaked its slot
 SAME_PAUSE_S = 2.0  # workers answer at different moments, so their views of one pause differ by up to this
 LIMIT_REASONS = ("rate", "concurrency")  # the refusals that a higher limit would prevent
+RETRY_AFTER = "Retry-After"  # stands for the place of a pause that a shielded client has made
+
+_OF_CREDENTIALS = re.compile(r"(.+)#[0-9a-f]{12}", re.DOTALL)  # see http/_limits.py
+_IN_SHIELD = re.compile(r"peerage/http/\w+\.py:\d+$")
 
 Report = Mapping[str, Any]
 
@@ -44,18 +49,21 @@ class Row(TypedDict):
     """One throttle in all workers."""
 
     name: str
+    parent: str | None  # if it only pauses one set of a shielded client's credentials, that client's throttle
     running: int
     waiting: int
     entered: int
     refused: int
     paused_seconds: float
-    paused_by: str | None  # the file and line of the call, if a running process has made it
+    paused_by: str | None  # the file and line of the call, or RETRY_AFTER, if a running process has made it
     breaker_open: bool
     says: str  # the state in words
     failure: Failure | None
     refusal: Refusal | None
     oldest: Block | None
     limits: dict[str, Any]
+    quota: int | None
+    quota_left: int | None  # negative in debt
 
 
 def decode(answers: Iterable[bytes | None]) -> list[Report]:
@@ -64,19 +72,25 @@ def decode(answers: Iterable[bytes | None]) -> list[Report]:
 
 
 def merge(reports: Iterable[Report]) -> list[Row]:
-    """Return one row for each throttle: open breakers first, then pauses, then all others by name."""
+    """Return one row for each throttle: open breakers first, then pauses, then all others by name.
+
+    Every set of credentials has a throttle, so those get a row only while they are paused."""
     by_name: dict[str, list[Report]] = {}
     for report in reports:
         by_name.setdefault(report["name"], []).append(report)
-    return sorted((sum_up(name, found) for name, found in by_name.items()), key=_urgency)
+    rows = [sum_up(name, found) for name, found in by_name.items()]
+    return sorted((row for row in rows if row["parent"] is None or is_blocked(row)), key=_urgency)
 
 
 def sum_up(name: str, reports: list[Report]) -> Row:
     """Return the row of one throttle. Without reports, it is that of an idle throttle."""
     paused_s = max((report["paused_seconds"] for report in reports), default=0.0)
     is_open = any(report["breaker_open"] for report in reports)
+    limits = _limits(reports)
+    quota, quota_left = _quota(reports)
     return Row(
         name=name,
+        parent=None if limits else parent_of(name),
         running=sum(report["running"] for report in reports),
         waiting=sum(report["waiting"] for report in reports),
         entered=sum(report["entered"] for report in reports),
@@ -88,8 +102,16 @@ def sum_up(name: str, reports: list[Report]) -> Row:
         failure=_last_failure(reports),
         refusal=_last_refusal(reports),
         oldest=_oldest_block(reports),
-        limits=_limits(reports),
+        limits=limits,
+        quota=quota,
+        quota_left=quota_left,
     )
+
+
+def parent_of(name: str) -> str | None:
+    """Return the throttle of a shielded client, if this is the name that it gives to one set of its credentials."""
+    found = _OF_CREDENTIALS.fullmatch(name)
+    return found[1] if found else None
 
 
 def is_blocked(row: Row) -> bool:
@@ -113,9 +135,9 @@ def slot_keeper(row: Row) -> Block | None:
     return None
 
 
-def _urgency(row: Row) -> tuple[bool, bool, int, str]:
+def _urgency(row: Row) -> tuple[bool, bool, bool, int, str]:
     refused = row["refused"] if is_blocked(row) else 0
-    return not row["breaker_open"], not row["paused_seconds"], -refused, row["name"]
+    return not row["breaker_open"], not row["paused_seconds"], bool(row["parent"]), -refused, row["name"]
 
 
 def _state(paused_s: float, *, is_open: bool) -> str:
@@ -132,7 +154,8 @@ def _place_of_pause(reports: list[Report], paused_s: float) -> str | None:
     for report in reports:
         left_s = report.get("pause_left_seconds")
         if paused_s and left_s and abs(left_s - paused_s) <= SAME_PAUSE_S:
-            return report.get("pause_place")
+            place: str = report["pause_place"]
+            return RETRY_AFTER if _IN_SHIELD.search(place) else place
     return None
 
 
@@ -168,3 +191,10 @@ def _limits(reports: list[Report]) -> dict[str, Any]:
     having = [report for report in reports if report.get("limits")]
     busiest = max(having, key=lambda report: report["entered"] + report["refused"], default=None)
     return dict(busiest["limits"]) if busiest else {}
+
+
+def _quota(reports: list[Report]) -> tuple[int | None, int | None]:
+    """Return the quota and what is left of it. The decider knows that exactly, and the others have copies."""
+    having = [report for report in reports if report.get("quota")]
+    best = min(having, key=lambda report: (not report["decides"], report["quota_left"]), default=None)
+    return (best["quota"], best["quota_left"]) if best else (None, None)

@@ -6,6 +6,8 @@ ends. All later names are added up under OTHER.
 
 The engine forgets the counts of a name that was not used lately, but a counter must not fall. So the labelled counters
 grow by their differences, and OTHER gets what they lack of the worker's totals.
+
+A shielded client has a throttle for each set of credentials. Those share one label, from the first pause of any on.
 """
 
 from __future__ import annotations
@@ -14,9 +16,12 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from .throttle_rows import parent_of
+
 QUESTION = "throttle_series"
 NAMES_MAX = 200
 OTHER = "(other)"
+CREDENTIALS = "#*"  # after the name of a shielded client's throttle
 
 # The kind and meaning of each metric `peerage_throttle_*`, by its field in a worker's report.
 METRICS = {
@@ -26,9 +31,10 @@ METRICS = {
     "refused": ("counter", "Callers that this throttle has refused"),
     "paused_seconds": ("gauge", "For how much longer this throttle is paused"),
     "breaker_open": ("gauge", "1 while the circuit breaker of this throttle is open"),
+    "quota": ("gauge", "The size of this throttle's quota"),
+    "quota_left": ("gauge", "What is left of this throttle's quota, as far as this worker knows. A debt is negative"),
 }
 COUNTERS = ("entered", "refused")
-GAUGES = ("running", "waiting", "paused_seconds", "breaker_open")
 
 Report = Mapping[str, Any]
 
@@ -38,14 +44,16 @@ class _Counters:
 
     def __init__(self) -> None:
         self.values = dict.fromkeys(COUNTERS, 0)
-        self._last_read = dict.fromkeys(COUNTERS, 0)
+        self._last_read: dict[str, Report] = {}  # by name
 
-    def follow(self, report: Report) -> None:
-        """Add what the engine has counted since the last report. A lower count has begun again at zero."""
-        for field, before in self._last_read.items():
-            count = report[field]
-            self.values[field] += count - before if count >= before else count
-            self._last_read[field] = count
+    def follow(self, reports: Sequence[Report]) -> None:
+        """Add what the engine has counted since the last reports. A lower count has begun again at zero."""
+        for report in reports:
+            for field in COUNTERS:
+                before = self._last_read.get(report["name"], {}).get(field, 0)
+                self.values[field] += report[field] - before if report[field] >= before else report[field]
+        if reports:
+            self._last_read = {report["name"]: report for report in reports}
 
 
 class ThrottleSeries:
@@ -62,37 +70,53 @@ class ThrottleSeries:
         """Return the values of each label, in the form of a report. A label that has appeared is always returned."""
         with self._lock:
             stats = self._read_stats()  # first, or OTHER would get the callers that came in between
-            reports = {report["name"]: report for report in self._read_reports()}
-            self._reserve_labels(reports)
-            rows = [self._labelled_row(name, reports.pop(name, None)) for name in self._labelled]
-            if reports or len(self._labelled) >= NAMES_MAX:
-                rows.append(self._other_row(stats, rows, list(reports.values())))
+            by_label = self._group(self._read_reports())
+            self._reserve_labels(by_label)
+            rows = [self._labelled_row(label, by_label.pop(label, [])) for label in self._labelled]
+            if by_label or len(self._labelled) >= NAMES_MAX:
+                others = [report for reports in by_label.values() for report in reports]
+                rows.append(self._other_row(stats, rows, others))
             return rows
 
-    def _reserve_labels(self, reports: Mapping[str, Report]) -> None:
-        """Give new names the labels that are left, the busiest names first."""
-        new = [report for name, report in reports.items() if name not in self._labelled and name != OTHER]
-        new.sort(key=lambda report: -report["entered"] - report["refused"])
-        for report in new[: NAMES_MAX - len(self._labelled)]:
-            self._labelled[report["name"]] = _Counters()
+    def _group(self, reports: Sequence[Report]) -> dict[str, list[Report]]:
+        """Return the reports by the label that they would get. Credentials are left out until some are paused."""
+        by_label: dict[str, list[Report]] = {}
+        for report in reports:
+            parent = None if report.get("limits") else parent_of(report["name"])
+            label = report["name"] if parent is None else parent + CREDENTIALS
+            if parent is None or report["paused_seconds"] or label in self._labelled:
+                by_label.setdefault(label, []).append(report)
+        return by_label
 
-    def _labelled_row(self, name: str, report: Report | None) -> dict[str, Any]:
-        counters = self._labelled[name]
-        if report is None:
-            return {"name": name, **dict.fromkeys(GAUGES, 0), **counters.values}
-        counters.follow(report)
-        return {"name": name, **{field: report[field] for field in GAUGES}, **counters.values}
+    def _reserve_labels(self, by_label: Mapping[str, Sequence[Report]]) -> None:
+        """Reserve the labels that are left for new names, the busiest names first."""
+        new = [label for label in by_label if label not in self._labelled and label != OTHER]
+        new.sort(key=lambda label: -sum(report[field] for report in by_label[label] for field in COUNTERS))
+        for label in new[: NAMES_MAX - len(self._labelled)]:
+            self._labelled[label] = _Counters()
+
+    def _labelled_row(self, label: str, reports: Sequence[Report]) -> dict[str, Any]:
+        counters = self._labelled[label]
+        counters.follow(reports)
+        row = {"name": label, **_gauges(reports), **counters.values}
+        if reports and reports[0].get("quota"):
+            row |= {field: reports[0][field] for field in ("quota", "quota_left")}
+        return row
 
     def _other_row(self, stats: Report, labelled: Sequence[Report], others: Sequence[Report]) -> dict[str, Any]:
         def rest(field: str) -> int:
             return max(int(stats[f"throttles_{field}"] - sum(row[field] for row in labelled)), 0)
 
         self._other_counts = {field: max(count, rest(field)) for field, count in self._other_counts.items()}
-        return {
-            "name": OTHER,
-            "running": rest("running"),
-            "waiting": rest("waiting"),
-            "paused_seconds": max((report["paused_seconds"] for report in others), default=0),
-            "breaker_open": any(report["breaker_open"] for report in others),
-            **self._other_counts,
-        }
+        callers = {field: rest(field) for field in ("running", "waiting")}  # also of names that have no report
+        return {"name": OTHER, **_gauges(others), **callers, **self._other_counts}
+
+
+def _gauges(reports: Sequence[Report]) -> dict[str, Any]:
+    """Return the gauges of the throttles that share a label."""
+    return {
+        "running": sum(report["running"] for report in reports),
+        "waiting": sum(report["waiting"] for report in reports),
+        "paused_seconds": max((report["paused_seconds"] for report in reports), default=0),
+        "breaker_open": any(report["breaker_open"] for report in reports),
+    }

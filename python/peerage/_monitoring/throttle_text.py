@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from .._log_lines import printable
-from .throttle_rows import Row, is_blocked, refusing_limit, slot_keeper
+from .throttle_rows import RETRY_AFTER, Row, is_blocked, refusing_limit, slot_keeper
 from .usage_text import duration
 
 NAME_CHARS_MAX = 80  # within a sentence, so that the state after the name fits on a phone
@@ -27,29 +27,50 @@ class Trouble(NamedTuple):
 
 def trouble(row: Row) -> Trouble | None:
     """Return why the throttle refuses callers, or None if it does not."""
-    name = _quoted(row["name"])
     if row["breaker_open"]:
-        said = f"The circuit breaker of the throttle {name} is open"
-        if row["failure"]:
-            said += f", after failures with {row['failure']['exception']}"
-        if row["paused_seconds"]:
-            said += f". It is also paused for {_time(row['paused_seconds'])}"
-        return Trouble("breaker-open", said, "Check its upstream. The breaker closes by itself once a trial succeeds")
+        return _of_breaker(row)
     if row["paused_seconds"]:
-        said = f"The throttle {name} is paused for {_time(row['paused_seconds'])} more"
-        if row["paused_by"]:
-            said += f", by {row['paused_by']}"
-        fix = f"If the upstream has not asked for this pause, end it with: {command(row['name'], 'resume')}"
-        return Trouble("paused", said, fix)
+        return _of_pause(row)
+    name = _quoted(row["name"])
     if block := slot_keeper(row):
         age = _time(block["seconds"])
         said = f"The throttle {name} has no free slot, and a block has run for {age}: {block['place']}"
         fix = "Give that block a timeout. If it is in a generator, a dropped stream may have left it unclosed"
         return Trouble("slot-kept", said, fix)
-    if limit := refusing_limit(row):
-        said = f"The throttle {name} refuses callers at its {limit} limit"
-        return Trouble("throttle-limit", said, f"If the upstream is well and allows more, raise {limit}= or wait=")
+    if options := _refusing_options(row):
+        said = f"The throttle {name} refuses callers at its {' or '.join(options)} limit"
+        fix = f"If the upstream is well and allows more, raise {'=, '.join(options)}= or wait="
+        return Trouble("throttle-limit", said, fix)
     return None
+
+
+def _of_breaker(row: Row) -> Trouble:
+    said = f"The circuit breaker of the throttle {_quoted(row['name'])} is open"
+    if row["failure"]:
+        said += f", after failures with {row['failure']['exception']}"
+    if row["paused_seconds"]:
+        said += f". It is also paused for {_time(row['paused_seconds'])}"
+    return Trouble("breaker-open", said, "Check its upstream. The breaker closes by itself once a trial succeeds")
+
+
+def _of_pause(row: Row) -> Trouble:
+    said = f"The throttle {_quoted(row['name'])} is paused for {_time(row['paused_seconds'])} more"
+    if row["paused_by"]:
+        said += f", by {row['paused_by']}"
+    if row["parent"]:
+        said += f". That concerns one set of credentials of {_quoted(row['parent'])}"
+    resume = command(row["name"], "resume")
+    if row["parent"] or row["paused_by"] == RETRY_AFTER:
+        return Trouble("paused", said, f"The upstream has asked for this pause. To end it anyway, run: {resume}")
+    return Trouble("paused", said, f"If the upstream has not asked for this pause, end it with: {resume}")
+
+
+def _refusing_options(row: Row) -> list[str]:
+    """Return the options that may have refused callers lately. A quota refuses with the same reason as a rate."""
+    limit = refusing_limit(row)
+    if limit == "rate" and row["quota"]:
+        return ["rate", "quota"] if "rate" in row["limits"] else ["quota"]
+    return [limit] if limit else []
 
 
 def blocked_line(rows: Sequence[Row]) -> str:
@@ -80,12 +101,24 @@ def cause(row: Row) -> str:
     if row["breaker_open"]:
         return row["failure"]["exception"] if row["failure"] else ""
     if row["paused_seconds"]:
-        return f"pause() at {row['paused_by']}" if row["paused_by"] else ""
+        return _cause_of_pause(row)
     if block := slot_keeper(row):
         return f"slot kept for {_time(block['seconds'])}: {block['place']}"
-    if limit := refusing_limit(row):
-        return f"{limit} limit reached"
+    if options := _refusing_options(row):
+        return f"{' or '.join(options)} limit reached"
     return ""
+
+
+def _cause_of_pause(row: Row) -> str:
+    if row["parent"]:
+        return f"{RETRY_AFTER} for one set of credentials"
+    if row["paused_by"] in (None, RETRY_AFTER):
+        return row["paused_by"] or ""
+    return f"pause() at {row['paused_by']}"
+
+
+def _quota_left(row: Row) -> str:
+    return f"{row['quota_left']:,} of {row['quota']:,}" if row["quota"] else "-"
 
 
 def command(name: str, *words: str) -> str:
@@ -102,8 +135,14 @@ COLUMNS: dict[str, Callable[[Row], str]] = {
     "Waiting": lambda row: f"{row['waiting']:,}",
     "Entered": lambda row: f"{row['entered']:,}",
     "Refused": lambda row: f"{row['refused']:,}",
+    "Quota left": _quota_left,
     "Cause": lambda row: cause(row) or "-",
 }
+
+
+def empty_columns(rows: Sequence[Row]) -> set[str]:
+    """Return the headings that a table of these rows leaves out."""
+    return set() if any(row["quota"] for row in rows) else {"Quota left"}
 
 
 def report(row: Row) -> list[str]:
@@ -113,6 +152,8 @@ def report(row: Row) -> list[str]:
         facts["paused by"] = row["paused_by"] or "the command `peerage throttle`, or a process that has ended"
     if row["limits"]:
         facts["limits"] = ", ".join(f"{option}={value}" for option, value in row["limits"].items())
+    if row["quota"]:
+        facts["quota left"] = _quota_left(row)
     facts |= {field: f"{row[field]:,}" for field in ("running", "waiting", "entered", "refused")}
     if oldest := row["oldest"]:
         facts["oldest block"] = f"{oldest['place']}, for {_time(oldest['seconds'])}"

@@ -73,7 +73,8 @@ def title(row: Row) -> str:
         return "All functions, views and caches that have no row of their own"
     if row["kind"] == "cache":
         return f"The keys that the application sets or loads itself in the cache {row['cache']}"
-    return f"{row['name']}, a {row['kind']} in the cache {row['cache']}"
+    article = "an" if row["kind"] == "origin" else "a"
+    return f"{row['name']}, {article} {row['kind']} in the cache {row['cache']}"
 
 
 def _causes(row: Row) -> list[tuple[str, int]]:
@@ -87,8 +88,17 @@ def _misses(row: Row) -> int:
 
 
 def _main_causes(row: Row) -> str:
-    """Return the two most frequent causes with their shares, such as "96 % expired, 4 % new"."""
+    """Return the two most frequent causes with their shares, such as "96 % expired, 4 % new".
+
+    For an origin with responses that were not stored, return their number and their commonest reason instead."""
+    if unstored := row.get("unstored"):
+        return f"{sum(unstored.values()):,} not stored: {next(iter(unstored))}"
     return ", ".join(f"{100 * count / _misses(row):.0f} % {cause}" for cause, count in _causes(row)[:2]) or "-"
+
+
+def _unstored(row: Row) -> str:
+    """Return why an origin's responses were not stored, such as "80 no-store, 3 set-cookie", or "" if all were."""
+    return ", ".join(f"{count:,} {reason}" for reason, count in row.get("unstored", {}).items())
 
 
 def _answers(row: Row) -> str:
@@ -129,6 +139,8 @@ def summary(row: Row) -> list[str]:
     """Return the full name, the figures and the advice of the row selected in `peerage top`."""
     causes = ", ".join(f"{count:,} {cause}" for cause, count in _causes(row)) or "none"
     figures = f"{row['entries']:,} entries, {row['hits']:,} hits, {row['runs']:,} runs; misses: {causes}"
+    if unstored := _unstored(row):
+        figures += f"; not stored: {unstored}"
     requests = f"{row['requests']:,} requests: {_answers(row)}"
     return [title(row), figures, requests, *failure_lines([row]), *filter(None, [row["says"]])]
 
@@ -177,6 +189,7 @@ def report(row: Row) -> list[str]:
         + (f", {duration(row['seconds'] / row['runs'])} on average" if row["runs"] else "")
         + (f"; {row['failed']:,} failed" if row["failed"] else ""),
         **({"last failure": failure(row)} if row["failure"] else {}),
+        **({"not stored": _unstored(row)} if _unstored(row) else {}),
         "net gain": _net_gain(row),
         **({"break-even": _break_even(row["pays_from"])} if row.get("pays_from") else {}),
         "memory": f"{mib(row['bytes'])} in {row['entries']:,} {'entry' if row['entries'] == 1 else 'entries'}",

@@ -18,6 +18,11 @@ const facts = (row) => [
   row.refusal && `last refusal: ${row.refusal.reason}, ${ago(row.refusal)}`,
 ].filter(Boolean).join(" · ");
 
+const noteOf = (row) => [
+  row.cause && `Cause: ${row.cause}`,
+  row.quota && `Quota left: ${count(row.quota_left)} of ${count(row.quota)}`,
+].filter(Boolean).join(" · ");
+
 function countColumn(title, field, kind = "") {
   return { title, kind, cell: (row, cell) => write(cell, count(row[field])), order: (row) => -row[field] };
 }
@@ -25,12 +30,13 @@ function countColumn(title, field, kind = "") {
 function writeState(row, cell) {
   write(cell, row.says);
   cell.className = isBlocked(row) ? "care" : "soft";
+  cell.parentNode.toggleAttribute("data-calm", !row.cause);
 }
 
 const table = new Table(section, {
   id: (row) => row.name,
   first: (row) => isBlocked(row) || Boolean(row.cause),
-  note: (row) => (row.cause ? `Cause: ${row.cause}` : ""),
+  note: noteOf,
   empty: "",
   columns: [
     { title: "Throttle", cell: (row, cell) => write(cell, row.name), order: (row) => row.name },

@@ -49,6 +49,13 @@ function describeRequests({ requests, hits, waited = 0, errors = 0 }) {
   return `${count(requests)} requests: ${count(hits - waited)} stored, ${count(waited)} waited, ${count(missed)} missed, ${count(errors)} raised`;
 }
 
+/* Returns why an origin's responses were not stored, the commonest reason first. Older workers send no `unstored`. */
+function describeUnstored({ unstored = {} }) {
+  return Object.entries(unstored).map(([reason, fetches]) => `${count(fetches)} ${reason}`).join(", ");
+}
+
+const noteOf = (row) => [describeUnstored(row) && `Not stored: ${describeUnstored(row)}.`, row.says].filter(Boolean).join(" ");
+
 const facts = (row) => [
   KINDS[row.kind] ?? `${row.kind} in the cache ${row.cache}`,
   `${count(row.entries)} entries`, `${count(row.hits)} hits`, `${count(row.runs)} runs`,
@@ -65,7 +72,7 @@ const facts = (row) => [
 const table = new Table(section, {
   id: (row) => JSON.stringify([row.cache, row.name, row.kind]),
   first: (row) => Boolean(row.why || row.loss),
-  note: (row) => row.says,
+  note: noteOf,
   empty: "No worker has reported a function or cache yet.",
   columns: [
     { title: "Name", cell: (row, cell) => write(cell, nameOf(row)), order: nameOf },

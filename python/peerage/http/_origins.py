@@ -9,6 +9,8 @@ import logging
 import time
 import weakref
 
+from .._diagnosis.origins import DETAIL
+from .._diagnosis.rows import OTHER_ORIGINS
 from .._http_headers import Headers
 from ..key_values import escaped
 from ..keys import Names
@@ -18,8 +20,6 @@ from ._keys import CREDENTIAL_HEADERS
 from ._rules import Unstored
 
 ORIGINS_MAX = 100  # of one node
-OTHER_ORIGINS = "(other origins)"
-DETAIL = "detail: "  # begins the note of a response that was not stored
 LIFELESS_MIN = 5  # so many responses without a lifetime, and none with one, get a line in the log
 VALUES_MIN = 20  # so many values of a header in the misses of one URL get a line
 URLS_MAX = 32  # of one origin, whose misses are compared
@@ -44,8 +44,7 @@ class Origin:
 
     def __init__(self, node: Node, names: Names, name: str) -> None:
         self.name = shown(name)
-        self.usage = Usage(names)
-        self.usage.label = self.name
+        self.usage = Usage(names, name)
         room = LABEL_BYTES_MAX - len(names.prefix) - 2
         if room > 0:
             self.usage.tally += b"/" + escaped(name)[:room]

@@ -1,0 +1,85 @@
+"""Says why an origin of a shielded HTTP client misses, and what would help.
+
+An origin is counted as a view is (http/_origins.py). But it has no decorator and no arguments, and its upstream decides
+most of what is stored. So its verdict has sentences of its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from . import cures, refusals
+from .rows import RecentFailure, WorkerRow
+
+DETAIL = "detail: "  # begins the note of a response that was not stored
+FAILURE = "failure"
+
+# The classes that stand for responses, where a function has the class of its exception.
+TOO_MANY_REQUESTS = "HTTP 429"
+FAILURE_NAMES = {
+    "peerage.http._origins.ServerError": "HTTP 5xx",
+    "peerage.http._origins.TooManyRequests": TOO_MANY_REQUESTS,
+}
+
+# Why a response is not stored, by the `detail` of its `Cache-Status`. Each text continues the words "Most responses".
+UNSTORED = {
+    "status": "have a status that is not stored, such as 401 or 403. Check the requests and their credentials.",
+    "no-store": "have `Cache-Control: no-store`. If they may be stored anyway, pass `ttl=` and `force=True`.",
+    "private": "are `private`, and their requests have no `Authorization`. If they may be stored anyway, name their "
+    "paths in `ttl=` and pass `force=True`.",
+    "set-cookie": "set a cookie. If that cookie names no user and changes no response, put it into `ignore_cookies=`.",
+    "vary": "vary on `*` or on an ignored header. If that header is in `ignore_headers=`, take it out.",
+    "no-lifetime": "state no lifetime. Give the paths that may be cached one in `ttl=`.",
+    "expired": "are older than their lifetime when they arrive. Check this host's clock, or give their paths a `ttl=`.",
+    "too-large": "are larger than `max_body`. Raise it if `PEER_CACHE_BYTES` has room for them.",
+    "stream": "are streamed, and state no length. To store them, name their paths in `ttl=`.",
+    "incomplete": "end before their stated length. Check the upstream, and any proxy before it.",
+    "changed-request": "answer a request whose headers a transport has changed. Set those headers on the client.",
+    FAILURE: "are failures, which are never stored.",
+}
+
+# The other causes of misses. Each text continues the words "Most fetches".
+_CAUSES = {
+    "new": "are for new requests, or follow a write to their path. Check the URLs for a time or a random id, and put "
+    "headers that change no response into `ignore_headers=`. A cache that is still filling looks the same.",
+    "expired": "follow an expiry. If responses may be older, give their paths a longer `ttl=`.",
+    "evicted": f"follow an eviction, because memory is full. {cures.MORE_MEMORY}",
+    "invalidated": "follow an invalidation of the cache. Clear it less often.",
+}
+
+
+def count_unstored(row: WorkerRow) -> dict[str, int]:
+    """Return the number of an origin's fetches that were not stored for each reason, the commonest reason first."""
+    if row["kind"] != "origin":
+        return {}
+    counts = {note.removeprefix(DETAIL): count for note, count in row["reasons"].items() if note.startswith(DETAIL)}
+    if row["failed"]:
+        counts[FAILURE] = row["failed"]
+    return dict(sorted(counts.items(), key=lambda item: (-item[1], item[0])))
+
+
+def explain_unstored(unstored: Mapping[str, int], total: WorkerRow) -> str:
+    """Return the sentences on the commonest reason for not storing."""
+    reason, count = next(iter(unstored.items()))
+    most = "Most" if 2 * count > total["runs"] else "Many"
+    if reason == FAILURE and refusals.is_refusal(total["failure"]):
+        return f"{most} requests {refusals.ADVICE}"
+    text = f"{most} responses {UNSTORED.get(reason, f'are not stored: {reason}.')}"  # a newer release may have others
+    if reason == FAILURE:
+        text += f" {failure_advice(total['failure'])}."
+    return text
+
+
+def explain_cause(cause: str, total: WorkerRow) -> str:
+    """Return the sentences for a cause of misses, or "" if only the reasons for not storing could explain it."""
+    if cause not in _CAUSES:
+        return ""
+    most = "Most" if 2 * total["misses"][cause] > sum(total["misses"].values()) else "Many"
+    return f"{most} fetches {_CAUSES[cause]}"
+
+
+def failure_advice(failure: RecentFailure | None) -> str:
+    """Return what to do about an origin that fails."""
+    if failure and failure["exception"] == TOO_MANY_REQUESTS:
+        return "The upstream asks for fewer requests: give the client a throttle, or lower that throttle's rate"
+    return "Check that upstream, and the network to it"
