@@ -32,9 +32,9 @@ import peerage._release  # noqa: F401
 from . import greenlets
 from ._compat import module_names
 from ._compat.renamed import STATISTICS
-from ._diagnosis import series
+from ._diagnosis import series, throttle_series
 from ._diagnosis.told_stats import read as read
-from ._monitoring import throttle_rows, throttle_series
+from ._monitoring import throttle_rows
 from .help_texts import GAUGES, TEXTS
 from .leases import _schedule_status
 from .processes import _unreachable

@@ -246,8 +246,10 @@ class Peers:
         - `failures`: so many exceptions in a row open the circuit breaker.
         - `rest`: an open breaker lets one caller in for each such period, until one succeeds.
         - `expected`: the exceptions that are answers, and count as a success. Pass classes, or a predicate."""
+        from .throttles import _reports
         from .throttles._throttle import Throttle
 
+        self._node.figures.describe_throttles = _reports.rows
         return Throttle(self._node, name, concurrency=concurrency, rate=rate, burst=burst, wait=wait, failures=failures,
                         quota=quota, rest=rest, expected=expected)
 

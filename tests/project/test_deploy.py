@@ -17,8 +17,7 @@ import pytest
 import peerage
 from peerage import metrics
 from peerage._databases.polling import status
-from peerage._diagnosis import series
-from peerage._monitoring import throttle_series
+from peerage._diagnosis import series, throttle_series
 from peerage.processes import _unreachable
 
 ROOT = Path(__file__).resolve().parents[2]

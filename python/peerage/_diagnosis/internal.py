@@ -1,5 +1,15 @@
-"""Names the caches that peerage keeps for itself. They get no row in the monitors, unless somebody asks by name."""
+"""Recognizes the caches and throttles that peerage keeps for itself, which the monitors mostly leave out."""
+
+import re
 
 CACHES = frozenset(
     {"peerage.commits", "peerage.polls", "peerage.throttles", "peerage.versions", "peerage leases", "peerage once"}
 )
+
+_OF_CREDENTIALS = re.compile(r"(.+)#[0-9a-f]{12}", re.DOTALL)  # see http/_limits.py
+
+
+def parent_of(name: str) -> str | None:
+    """Return the throttle of a shielded client, if this is the name that it gives to one set of its credentials."""
+    found = _OF_CREDENTIALS.fullmatch(name)
+    return found[1] if found else None

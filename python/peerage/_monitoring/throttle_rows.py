@@ -11,6 +11,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, TypedDict
 
+from .._diagnosis.internal import parent_of
+
 QUESTION = "throttles"
 RECENT_S = 60.0  # a throttle counts as refusing for this long after a refusal
 LONG_BLOCK_S = 10.0  # a block that runs longer while callers are refused may have leaked its slot
@@ -18,7 +20,6 @@ SAME_PAUSE_S = 2.0  # workers answer at different moments, so their views of one
 LIMIT_REASONS = ("rate", "concurrency")  # the refusals that a higher limit would prevent
 RETRY_AFTER = "Retry-After"  # stands for the place of a pause that a shielded client has made
 
-_OF_CREDENTIALS = re.compile(r"(.+)#[0-9a-f]{12}", re.DOTALL)  # see http/_limits.py
 _IN_SHIELD = re.compile(r"peerage/http/\w+\.py:\d+$")
 
 Report = Mapping[str, Any]
@@ -106,12 +107,6 @@ def sum_up(name: str, reports: list[Report]) -> Row:
         quota=quota,
         quota_left=quota_left,
     )
-
-
-def parent_of(name: str) -> str | None:
-    """Return the throttle of a shielded client, if this is the name that it gives to one set of its credentials."""
-    found = _OF_CREDENTIALS.fullmatch(name)
-    return found[1] if found else None
 
 
 def is_blocked(row: Row) -> bool:

@@ -1,7 +1,7 @@
 """Turns one worker's throttles into the time series `peerage_throttle_*`.
 
 An application may have a throttle for each host or tenant, and a metrics server keeps every series that it has seen.
-So, as for functions (_diagnosis/series.py), the first NAMES_MAX names that a worker reports keep their labels until it
+So, as for functions (series.py), the first NAMES_MAX names that a worker reports keep their labels until it
 ends. All later names are added up under OTHER.
 
 The engine forgets the counts of a name that was not used lately, but a counter must not fall. So the labelled counters
@@ -16,7 +16,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from .throttle_rows import parent_of
+from .internal import parent_of
 
 QUESTION = "throttle_series"
 NAMES_MAX = 200
