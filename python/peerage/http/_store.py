@@ -108,10 +108,13 @@ class Store:
 
     async def invalidate(self, targets: set[Target]) -> None:
         places = [(self.generation_key(target), b"") for target in targets]
+        await self._change(Change(Verb.DELETE, places))
+
+    async def _change(self, change: Change) -> None:
         if self._caller.is_async:
-            await asking.achange(self.node, Change(Verb.DELETE, places), quiet=True)
+            await asking.achange(self.node, change, quiet=True)
         else:
-            asking.change(self.node, Change(Verb.DELETE, places), quiet=True)
+            asking.change(self.node, change, quiet=True)
 
     # Entries.
 
@@ -128,7 +131,13 @@ class Store:
     async def replace(self, key: bytes, produce: Producer, patience: Patience, label: bytes) -> Found:
         """Store what `produce` returns in place of the key's entry, in all workers. A failure leaves the entry."""
         terms = self._terms_with(None, patience.fetch_s)
-        return _found(await self._load(key, functools.partial(_stored, produce), terms, LOADS | FRESH, label))
+        began = time.monotonic()
+        hit = await self._load(key, functools.partial(_stored, produce), terms, LOADS | FRESH, label)
+        if self.node.enabled:
+            since_ms = math.ceil((time.monotonic() - began) * 1000)
+            with ignoring(Error):  # the load has reached only the owner, and a renewal drops the others' copies
+                await self._change(Change(Verb.RENEW, [(key, b"")], amount=since_ms))
+        return _found(hit)
 
     async def find_or_make(self, key: bytes, produce: Producer, patience: Patience, label: bytes) -> Found | None:
         """Return the key's entry. If it has none, one caller in the fleet runs `produce`, and the others wait.
