@@ -19,6 +19,7 @@ from .._interruptions import expected
 # What OpenSSL says if a server has no certificate.
 _NO_CERTIFICATE = {"NO_SHARED_CIPHER", "NO_SUITABLE_SIGNATURE_ALGORITHM"}
 _PLAIN_CONTEXTS = {"ssl", "gevent.ssl"}  # the modules whose contexts hold their certificate themselves
+_BUILTIN_CONTEXT = ssl.SSLContext.__mro__[-2]  # the class in C, which no library patches
 _HANDSHAKE_STEPS = 3
 
 _certificates: weakref.WeakKeyDictionary[ssl.SSLContext, bytes | None] = weakref.WeakKeyDictionary()
@@ -102,7 +103,8 @@ def _lenient_context(protocol: int, version: ssl.TLSVersion) -> ssl.SSLContext:
     context.maximum_version = version
     context.set_ciphers("ALL:!aNULL:@SECLEVEL=0")
     if protocol == ssl.PROTOCOL_TLS_SERVER:
-        context.sni_callback = _choose_virtual_host
+        # gevent's own setter wraps the callback in one that works only for sockets.
+        vars(_BUILTIN_CONTEXT)["sni_callback"].__set__(context, _choose_virtual_host)
     return context
 
 
