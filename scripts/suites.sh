@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the public tests of other projects against peerage's integrations with them, each first in one process
-# alone, then in a fleet with two more nodes. The tests are installed from PyPI, into folders that are removed
+# alone, then in a fleet with two more nodes. The tests are installed from PyPI or npm, into folders that are removed
 # afterwards.
 #
 #   scripts/suites.sh [NAME ...]        one of scripts/suites/NAME.sh, or all
@@ -35,6 +35,7 @@ say "Checking what is installed"
 needs_build
 need redis-server redis-server has_command redis-server
 need pgrep procps has_command pgrep
+[[ " $* " != *" http_cache "* ]] || need npm npm has_command node npm
 install_packages
 make_venv
 say "Making a wheel of this peerage"

@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# Our tests of shielded clients, with the oldest and the newest version of each library. See scripts/suites.sh.
+# starts its own fleet
+set -euo pipefail
+"$PYTHON" -m pip install pytest-timeout pytest-xdist gevent gunicorn h2 hypercorn uvicorn-worker
+
+# try NAME SELECTION REQUIREMENT...: runs the tests that `pytest -k SELECTION` chooses, with these versions.
+try()
+{
+    "$PYTHON" -m pip install --upgrade "${@:3}"
+    # Status 1 means that tests have failed, which the results show.
+    "$PYTHON" -m pytest -n 3 tests/http_clients -k "($2) and not older_release" --junitxml="$WORK/$1.run" || [ $? -eq 1 ]
+}
+
+try oldest test httpx==0.27.0 httpx2==2.0.0 requests==2.31.0 urllib3==1.26.18
+try oldest-urllib3-2 requests urllib3==2.0.2
+try newest test httpx httpcore httpx2 requests urllib3
+try newest-urllib3-1 requests "urllib3<2"
+
+{
+    echo "<runs>"
+    sed 's/<?xml[^>]*>//' "$WORK"/*.run
+    echo "</runs>"
+} >"$WORK/result.xml"
