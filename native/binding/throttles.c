@@ -432,21 +432,27 @@ static struct native_node *read_node(PyObject *args)
     return PyArg_ParseTuple(args, "O!", state.node, &node) ? node_native(node) : NULL;
 }
 
-/* save_throttles(node) -> (memos, ttl_ms) or None */
-static PyObject *save_memos(PyObject *module, PyObject *args)
+/* Return (memos, ttl_ms), or None without a blob. Takes the blob. */
+static PyObject *describe_saved(struct blob *saved, uint64_t ttl_ms)
 {
-    struct native_node *native = read_node(args);
-    uint64_t ttl_ms;
-
-    (void)module;
-    if (!native)
-        return NULL;
-    struct blob *saved = throttling_save(native->p, &ttl_ms);
     if (!saved)
         Py_RETURN_NONE;
     PyObject *out = Py_BuildValue("y#K", saved->at, (Py_ssize_t)saved->bytes, (unsigned long long)ttl_ms);
     blob_unref(saved);
     return out;
+}
+
+/* save_throttles(node) -> (memos, ttl_ms) or None */
+static PyObject *save_memos(PyObject *module, PyObject *args)
+{
+    struct native_node *native = read_node(args);
+    uint64_t ttl_ms = 0;
+
+    (void)module;
+    if (!native)
+        return NULL;
+    struct blob *saved = throttling_save(native->p, &ttl_ms);
+    return describe_saved(saved, ttl_ms);
 }
 
 /* restore_throttles(node, memos, age_ms) */
@@ -466,40 +472,59 @@ static PyObject *restore_memos(PyObject *module, PyObject *args)
     Py_RETURN_NONE;
 }
 
-/* save_pause(node, name) -> (left_ms, kept_ms, version, resume_version) */
-static PyObject *save_pause(PyObject *module, PyObject *args)
+/* pause_shard_of(name) -> int */
+static PyObject *find_shard(PyObject *module, PyObject *args)
 {
-    struct node_object *node;
     struct span name;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!y#", state.node, &node, &name.at, &name.bytes))
-        return NULL;
-    struct native_node *native = node_native(node);
-    if (!native)
-        return NULL;
-    struct throttle_saved_pause saved = throttling_save_pause(native->p, name);
-    return Py_BuildValue("LLKK", (long long)saved.left_ms, (long long)saved.kept_ms, (unsigned long long)saved.version,
-                         (unsigned long long)saved.resume_version);
+    return PyArg_ParseTuple(args, "y#", &name.at, &name.bytes) ? PyLong_FromLong(throttle_shard_of(name)) : NULL;
 }
 
-/* restore_pause(node, name, left_ms, kept_ms, version, resume_version) */
-static PyObject *restore_pause(PyObject *module, PyObject *args)
+static struct native_node *read_shard(PyObject *args, unsigned char *shard)
 {
     struct node_object *node;
-    struct span name;
-    struct throttle_saved_pause saved;
+
+    _Static_assert(THROTTLE_SHARDS == 256, "a shard's number is one byte");
+    return PyArg_ParseTuple(args, "O!b", state.node, &node, shard) ? node_native(node) : NULL;
+}
+
+/* save_pause_shard(node, shard) -> (memos, ttl_ms) or None */
+static PyObject *save_shard(PyObject *module, PyObject *args)
+{
+    unsigned char shard;
+    struct native_node *native = read_shard(args, &shard);
+    uint64_t ttl_ms = 0;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!y#LLKK", state.node, &node, &name.at, &name.bytes, &saved.left_ms, &saved.kept_ms,
-                          &saved.version, &saved.resume_version))
-        return NULL;
-    struct native_node *native = node_native(node);
     if (!native)
         return NULL;
-    if (name.bytes && name.bytes <= THROTTLE_NAME_BYTES_MAX)
-        throttling_restore_pause(native->p, name, &saved);
-    Py_RETURN_NONE;
+    struct blob *saved = throttling_save_shard(native->p, shard, &ttl_ms);
+    return describe_saved(saved, ttl_ms);
+}
+
+/* pause_shard_changes(node, shard) -> int */
+static PyObject *count_shard_changes(PyObject *module, PyObject *args)
+{
+    unsigned char shard;
+    struct native_node *native = read_shard(args, &shard);
+
+    (void)module;
+    return native ? PyLong_FromUnsignedLongLong(throttling_shard_changes(native->p, shard)) : NULL;
+}
+
+/* pause_shards(node) -> (the shards in use as bytes, ttl_ms) */
+static PyObject *list_shards(PyObject *module, PyObject *args)
+{
+    struct native_node *native = read_node(args);
+    uint8_t shards[THROTTLE_SHARDS];
+    uint64_t ttl_ms;
+
+    (void)module;
+    if (!native)
+        return NULL;
+    unsigned count = throttling_list_shards(native->p, shards, &ttl_ms);
+    return Py_BuildValue("y#K", shards, (Py_ssize_t)count, (unsigned long long)ttl_ms);
 }
 
 static PyObject *describe_row(const struct throttle_row *row)
@@ -599,8 +624,10 @@ static PyMethodDef functions[] = {
     {"throttle_wait", block_thread, METH_VARARGS, NULL},
     {"save_throttles", save_memos, METH_VARARGS, NULL},
     {"restore_throttles", restore_memos, METH_VARARGS, NULL},
-    {"save_pause", save_pause, METH_VARARGS, NULL},
-    {"restore_pause", restore_pause, METH_VARARGS, NULL},
+    {"pause_shard_of", find_shard, METH_VARARGS, NULL},
+    {"save_pause_shard", save_shard, METH_VARARGS, NULL},
+    {"pause_shard_changes", count_shard_changes, METH_VARARGS, NULL},
+    {"pause_shards", list_shards, METH_VARARGS, NULL},
     {"throttle_rows", describe_rows, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

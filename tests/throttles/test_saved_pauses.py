@@ -4,8 +4,11 @@ import urllib.request
 
 import pytest
 from rig import DEADLINE_S, await_port, joined, output_of, started
+from rig.cluster import stalled
 from rig.releases import LAST, PRESENT, python
 from rig.throttle_fleet import PROGRAM, decider_first
+
+from peerage.processes._state.saved_throttles import PAUSE_INDEX_KEY
 
 COMMAND = python(PRESENT, PROGRAM)
 LOST = "No worker stays, and PEER_STATE_DIR is unset"
@@ -66,6 +69,26 @@ def test_a_resume_of_a_saved_pause_outlasts_a_crash(start, release):
     workers[1]("throttle", "origin", "resume")
     kill(workers)
     assert start(1)[0]("hold", "origin") == "entered"
+
+
+def test_a_pause_is_saved_beside_a_stalled_owner(start):
+    workers = start(3, PEER_TIMEOUT=0.25)
+    address = workers[0]("owner", PAUSE_INDEX_KEY.decode())
+    owner, other, _ = sorted(workers, key=lambda one: one.address != address)
+    with stalled([owner]):
+        other("throttle", "origin", "pause", "1h")
+        kill(workers)
+    assert start(1)[0]("hold", "origin") == "paused"
+
+
+def test_redis_keeps_a_pause(worker, redis):
+    (first,) = started([worker(COMMAND, REDIS_URL=redis.url, PEER_JOURNAL="false")])
+    first("throttle", "origin", "pause", "1s")
+    first("throttle", "origin", "pause", 7 * 86400)
+    kill([first])
+    (second,) = started([worker(COMMAND, REDIS_URL=redis.url, PEER_JOURNAL="false")])
+    assert second("hold", "origin") == "paused"
+    assert second("throttle", "origin", "stats")["paused_seconds"] > 6 * 86400
 
 
 @pytest.mark.parametrize("pause", ["origin.pause('1h')", "asyncio.run(origin.apause('1h'))"])

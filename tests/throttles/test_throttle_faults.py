@@ -8,7 +8,7 @@ import urllib.request
 import pytest
 from rig import DEADLINE_S, await_port, hosts, joined, output_of, started, until
 from rig.cluster import stalled
-from rig.releases import PRESENT, V0_10, V0_11, python
+from rig.releases import LAST, PRESENT, V0_10, V0_11, python
 from rig.throttle_fleet import DECIDER_CHANNEL, PROGRAM, decider_first, most_at_once
 
 COMMAND = python(PRESENT, PROGRAM)
@@ -255,6 +255,25 @@ def test_workers_of_0_10_take_no_part(three, worker, old_decides):
     assert entered == ([2, 2] if old_decides else [6, 0])
     three[0]("throttle", "paused", "pause", "1h")
     until(lambda: three[1]("hold", "paused") == "paused")
+
+
+@pytest.mark.timeout(600)  # the first run builds the release
+@pytest.mark.parametrize("old_decides", [True, False])
+def test_all_limits_but_the_quota_hold_beside_a_worker_of_0_11(three, worker, old_decides):
+    three.pop(0 if old_decides else 1)("shut_down")
+    old = worker(python(LAST, PROGRAM))  # it takes the free address
+    joined(three + started([old]))
+    assert (old("owner", DECIDER_CHANNEL) == old.address) == old_decides
+    new = three[-1]
+    assert [one("hold", "slots", concurrency=2) for one in (old, new, old)] == ["entered", "entered", "concurrency"]
+    restrict(new)
+    assert_restricted(old)
+    old("throttle", "paused", "resume")
+    assert new("hold", "paused") == "entered"
+    answers = [new("hold", "tokens", quota="1/h") for _ in range(3)]
+    assert answers == ["entered"] + 2 * ["entered" if old_decides else "rate"]
+    if old_decides:
+        until(lambda: new.process.log.read_text().count("quotas are not enforced") == 1)
 
 
 @pytest.mark.slow

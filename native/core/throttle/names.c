@@ -29,37 +29,25 @@ static void retire(struct throttles *t, struct throttle_gate *g)
         free_gate(t, CONTAINER_OF(t->retired.next, struct throttle_gate, of_retired));
 }
 
-static struct throttle_gate *find_hashed(const struct throttles *t, struct span name, uint64_t hash)
+static struct throttle_gate *find_or_add(struct throttles *t, struct span name)
 {
+    uint64_t hash = siphash_span(&t->hash_key, name);
+
     MAP_FOREACH(&t->gates, hash, l) {
         struct throttle_gate *g = CONTAINER_OF(l, struct throttle_gate, of_name);
         if (span_equal(gate_name(g), name))
             return g;
     }
-    return NULL;
-}
-
-const struct throttle_gate *names_lookup(const struct throttles *t, struct span name)
-{
-    return find_hashed(t, name, siphash_span(&t->hash_key, name));
-}
-
-static struct throttle_gate *find_or_add(struct throttles *t, struct span name)
-{
-    uint64_t hash = siphash_span(&t->hash_key, name);
-    struct throttle_gate *g = find_hashed(t, name, hash);
-
-    if (g)
-        return g;
     if (t->gates.count - t->retired_count >= THROTTLE_NAMES_MAX || !alarms_reserve(&t->gate_alarms, t->gates.count + 1))
         return NULL;
-    g = mem_zalloc(sizeof *g + name.bytes);
+    struct throttle_gate *g = mem_zalloc(sizeof *g + name.bytes);
     if (!g)
         return NULL;
     list_init(&g->of_changed);
     list_init(&g->of_queued);
     list_init(&g->of_shown);
     list_init(&g->of_retired);
+    list_init(&g->of_shard);
     list_init(&g->lanes);
     g->name_bytes = (uint8_t)name.bytes;
     memcpy(g->name, name.at, name.bytes);
@@ -180,6 +168,7 @@ static void settle_gate(struct throttles *t, struct throttle_gate *g)
         due_ms = (g->memo.keep_until_ms / 1000 + 1) * 1000;
     }
     announce_changes(t, g);
+    saving_file_pause(t, g);
     if (g->is_paused)
         due_ms = earlier_of(due_ms, g->memo.pause.until_ms);
     alarms_set(&t->gate_alarms, &g->alarm, due_ms);

@@ -1,7 +1,7 @@
 /* What outlasts all workers, as set values that the Python package keeps.
  *
  * A decider that leaves saves its memos, because a reload may end all old workers before a new one has joined. A crash
- * leaves no time for that, so each pause and resume is also saved before its call returns.
+ * leaves no time for that, so each pause and resume also saves its shard before its call returns.
  */
 #include "core/throttle/throttle_state.h"
 
@@ -48,9 +48,17 @@ static int64_t put_memos(const struct throttles *t, struct writer *w, enum savin
     return until_ms;
 }
 
+/* Return a page with these records, or NULL if there are none. */
+static struct blob *encode_and_free(struct throttles *t, uint8_t *records, size_t bytes)
+{
+    struct blob *saved = bytes ? throttles_encode(t, &(struct throttle_page){.records = span_of(records, bytes)}) : NULL;
+
+    mem_free(records);
+    return saved;
+}
+
 struct blob *throttles_save(struct throttles *t, uint64_t now_ms, uint64_t *ttl_ms)
 {
-    struct blob *saved = NULL;
     uint8_t *room = t->is_used && t->role != ROLE_REPORTS ? mem_alloc(SAVED_BYTES_MAX) : NULL;
 
     if (!room)
@@ -62,52 +70,99 @@ struct blob *throttles_save(struct throttles *t, uint64_t now_ms, uint64_t *ttl_
     for (enum saving_rank rank = RANK_BLOCKED; rank < RANKS; rank++)
         until_ms = later_of(until_ms, put_memos(t, &w, rank));
     *ttl_ms = (uint64_t)(until_ms - t->now_ms);
-    if (writer_bytes(&w))
-        saved = throttles_encode(t, &(struct throttle_page){.records = span_of(room, writer_bytes(&w))});
-    mem_free(room);
-    return saved;
+    return encode_and_free(t, room, writer_bytes(&w));
+}
+
+/* Return whether a record has nothing but a pause or resume that this node knows. */
+static bool is_known_pause(struct throttles *t, const struct throttle_record *record)
+{
+    const struct throttle_memo *copy = &record->memo;
+
+    if (copy->rate.interval_us || copy->quota.size || copy->breaker.version || copy->lingering.slots)
+        return false;
+    const struct throttle_gate *g = copy->keep_until_ms > t->now_ms ? names_open(t, record->name) : NULL;
+    return g && g->memo.pause.version == copy->pause.version && g->memo.pause.resume_version == copy->pause.resume_version;
 }
 
 void throttles_restore(struct throttles *t, struct span saved, uint64_t age_ms, uint64_t now_ms, struct effects *fx)
 {
     struct throttle_page page;
+    struct throttle_record record;
 
     if (!throttle_page_decode(saved, &page))
         return;
     throttles_begin_event(t, now_ms, fx);
     t->version = max_u64(t->version, page.version);
     page.sent_ms += age_ms;
-    notes_take(t, &page);
+    while (throttle_page_next(&page, t->now_ms, &record)) {
+        if (record.kind == THROTTLE_MEMO && !is_known_pause(t, &record) && names_merge(t, &record))
+            reporter_tell(t, &record);
+    }
     throttles_end_event(t);
 }
 
-struct throttle_saved_pause throttles_save_pause(const struct throttles *t, struct span name, uint64_t now_ms)
-{
-    const struct throttle_gate *g = names_lookup(t, name);
+/* Shards. */
 
-    if (!g)
-        return (struct throttle_saved_pause){0};
-    const struct throttle_pause *pause = &g->memo.pause;
-    int64_t left_ms = pause->version ? later_of(pause->until_ms - (int64_t)now_ms, 0) : 0;
-    int64_t kept_ms = pause->resume_version ? g->memo.keep_until_ms - (int64_t)now_ms : 0;
-    return (struct throttle_saved_pause){left_ms, later_of(kept_ms, left_ms), pause->version, pause->resume_version};
+unsigned throttle_shard_of(struct span name)
+{
+    struct siphash_key key = siphash_key_of((const uint8_t *)"peerage   pauses");
+
+    return (unsigned)(siphash_span(&key, name) % THROTTLE_SHARDS);
 }
 
-static int64_t within_horizon_ms(int64_t ms) { return later_of(0, earlier_of(ms, THROTTLE_HORIZON_MS)); }
+static int64_t pause_matters_until_ms(const struct throttle_memo *m) { return m->pause.resume_version ? m->keep_until_ms : m->pause.until_ms; }
 
-void throttles_restore_pause(struct throttles *t, struct span name, const struct throttle_saved_pause *saved, uint64_t now_ms,
-                             struct effects *fx)
+void saving_file_pause(struct throttles *t, struct throttle_gate *g)
 {
-    const struct throttle_gate *known = names_lookup(t, name);
-    struct throttle_record record = {.kind = THROTTLE_MEMO, .name = name};
+    uint64_t version = max_u64(g->memo.pause.version, g->memo.pause.resume_version);
 
-    if (known && known->memo.pause.version == saved->version && known->memo.pause.resume_version == saved->resume_version)
+    if (version == g->filed_version)
         return;
-    throttles_begin_event(t, now_ms, fx);
-    record.memo.keep_until_ms = t->now_ms + within_horizon_ms(saved->kept_ms);
-    record.memo.pause = (struct throttle_pause){t->now_ms + within_horizon_ms(saved->left_ms), saved->version, saved->resume_version};
-    t->version = max_u64(t->version, max_u64(saved->version, saved->resume_version));
-    if (names_merge(t, &record))
-        reporter_tell(t, &record);
-    throttles_end_event(t);
+    g->filed_version = version;
+    list_remove(&g->of_shard);
+    if (!version)
+        return;
+    struct throttle_shard *shard = &t->shards[throttle_shard_of(gate_name(g))];
+    list_add_tail(&shard->gates, &g->of_shard);
+    shard->changes++;
+    t->shards_matter_until_ms = later_of(t->shards_matter_until_ms, pause_matters_until_ms(&g->memo));
+}
+
+struct blob *throttles_save_shard(struct throttles *t, unsigned shard, uint64_t now_ms, uint64_t *ttl_ms)
+{
+    const struct list *gates = &t->shards[shard].gates;
+    size_t room_bytes = 0;
+
+    LIST_FOREACH(gates, l)
+        room_bytes += THROTTLE_RECORD_BYTES_MAX;
+    uint8_t *room = room_bytes ? mem_alloc(room_bytes) : NULL;
+    if (!room)
+        return NULL;
+    struct writer w = writer_of(room, room_bytes);
+    t->now_ms = later_of(t->now_ms, (int64_t)now_ms);
+    int64_t until_ms = t->now_ms;
+    LIST_FOREACH(gates, l) {
+        const struct throttle_gate *g = CONTAINER_OF(l, struct throttle_gate, of_shard);
+        struct throttle_record record = {.kind = THROTTLE_MEMO, .name = gate_name(g), .memo.pause = g->memo.pause,
+                                         .memo.keep_until_ms = pause_matters_until_ms(&g->memo)};
+        if (record.memo.keep_until_ms > t->now_ms)
+            throttle_record_put(&w, &record);
+        until_ms = later_of(until_ms, record.memo.keep_until_ms);
+    }
+    *ttl_ms = (uint64_t)(until_ms - t->now_ms);
+    return encode_and_free(t, room, writer_bytes(&w));
+}
+
+uint64_t throttles_shard_changes(const struct throttles *t, unsigned shard) { return t->shards[shard].changes; }
+
+unsigned throttles_list_shards(const struct throttles *t, uint8_t out[THROTTLE_SHARDS], uint64_t now_ms, uint64_t *ttl_ms)
+{
+    unsigned count = 0;
+
+    for (unsigned shard = 0; shard < THROTTLE_SHARDS; shard++) {
+        if (!list_empty(&t->shards[shard].gates))
+            out[count++] = (uint8_t)shard;
+    }
+    *ttl_ms = (uint64_t)later_of(t->shards_matter_until_ms - (int64_t)now_ms, 0);
+    return count;
 }

@@ -22,6 +22,8 @@ struct throttle_gate {
     struct map_link of_name;
     struct list of_changed, of_queued, of_shown;    /* in those lists of struct throttles, or in none */
     struct list of_retired;
+    struct list of_shard;       /* while it has a pause or a resume (saving.c) */
+    uint64_t filed_version;     /* the later one of those, as its shard knows it */
     struct list lanes;
     struct alarm alarm;
     struct throttle_memo memo;
@@ -151,6 +153,12 @@ struct throttles {
     struct alarms gate_alarms, ticket_alarms;
     struct throttle_stats stats;
 
+    struct throttle_shard {
+        struct list gates;
+        uint64_t changes;
+    } shards[THROTTLE_SHARDS];
+    int64_t shards_matter_until_ms;
+
     struct throttle_claims {
         struct list unclaimed;  /* this node's GRANTED tickets */
         int64_t due_ms;
@@ -208,7 +216,6 @@ struct blob *throttles_encode(struct throttles *, struct throttle_page *);
 void throttles_call(struct throttles *, struct effect *);
 
 /* names.c */
-const struct throttle_gate *names_lookup(const struct throttles *, struct span name);
 /* Find or make the gate of a name, and mark it as changed. Returns NULL if there is no room. */
 struct throttle_gate *names_open(struct throttles *, struct span name);
 void names_mark_changed(struct throttles *, struct throttle_gate *);
@@ -334,6 +341,10 @@ bool reporter_answer(struct throttles *, uint64_t node_id, struct throttle_page 
 void reporter_reply(struct throttles *, uint64_t call_id, uint8_t kind, struct throttle_page *);
 /* Call the decider if that is due. `client` may send the request itself, or is NULL. */
 void reporter_send(struct throttles *, void *client);
+
+/* saving.c */
+/* Bring a gate's shard up to date with its pause. */
+void saving_file_pause(struct throttles *, struct throttle_gate *);
 
 /* without_decider.c */
 void notes_send(struct throttles *, const struct throttle_gate *);

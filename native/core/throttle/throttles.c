@@ -25,6 +25,8 @@ struct throttles *throttles_new(const struct throttle_config *config, uint64_t n
     list_init(&t->shown);
     list_init(&t->retired);
     list_init(&t->claims.unclaimed);
+    for (unsigned i = 0; i < THROTTLE_SHARDS; i++)
+        list_init(&t->shards[i].gates);
     list_init(&t->decider.busy);
     list_init(&t->reporter.waiters);
     reporter_turn_to(t, NULL);

@@ -54,6 +54,7 @@
 #define THROTTLE_NAMES_MAX 131072u      /* that have a ticket or a memo in one node */
 #define THROTTLE_WAITERS_MAX 65536u     /* in one node; the decider has those of all nodes */
 #define THROTTLE_SHOWN_MAX 200u         /* the most recently used names keep their statistics */
+#define THROTTLE_SHARDS 256u            /* of the saved pauses */
 #define THROTTLE_TIME_MS_MAX (INT64_C(366) * 86400 * 1000)      /* of a wait, a rest, a pause or an interval */
 #define THROTTLE_HORIZON_MS (10 * THROTTLE_TIME_MS_MAX)         /* no time lies further from now, so no sum overflows */
 #define THROTTLE_SILENCE_MS_MIN 500     /* a crash must be known before its silence makes anybody share */
@@ -195,16 +196,14 @@ struct blob *throttles_save(struct throttles *, uint64_t now_ms, uint64_t *ttl_m
 /* Merge memos that were saved `age_ms` ago. Malformed ones are ignored. */
 void throttles_restore(struct throttles *, struct span saved, uint64_t age_ms, uint64_t now_ms, struct effects *);
 
-/* A name's pause or resume, with times that count from now. */
-struct throttle_saved_pause {
-    int64_t left_ms;
-    int64_t kept_ms;            /* for how long it matters; 0: there is nothing to save */
-    uint64_t version, resume_version;
-};
-
-struct throttle_saved_pause throttles_save_pause(const struct throttles *, struct span name, uint64_t now_ms);
-void throttles_restore_pause(struct throttles *, struct span name, const struct throttle_saved_pause *, uint64_t now_ms,
-                             struct effects *);
+/* Pauses and resumes are also saved one *shard* at a time. A name's shard never changes. */
+unsigned throttle_shard_of(struct span name);
+/* Encode the pauses and resumes of a shard, as throttles_save does. */
+struct blob *throttles_save_shard(struct throttles *, unsigned shard, uint64_t now_ms, uint64_t *ttl_ms);
+/* Return a number that rises with each pause and resume in a shard. */
+uint64_t throttles_shard_changes(const struct throttles *, unsigned shard);
+/* List the shards that have a pause or resume, and return how many there are. None matters for longer than *ttl_ms. */
+unsigned throttles_list_shards(const struct throttles *, uint8_t out[THROTTLE_SHARDS], uint64_t now_ms, uint64_t *ttl_ms);
 
 /* Statistics. */
 

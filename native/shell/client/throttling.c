@@ -118,23 +118,32 @@ void throttling_restore(peerage *p, struct span saved, uint64_t age_ms)
     locked_end(p, &t);
 }
 
-struct throttle_saved_pause throttling_save_pause(peerage *p, struct span name)
+struct blob *throttling_save_shard(peerage *p, unsigned shard, uint64_t *ttl_ms)
 {
     struct locked t;
 
     locked_begin(p, &t);
-    struct throttle_saved_pause saved = throttles_save_pause(node_throttles(p->node), name, t.now_ms);
+    struct blob *saved = throttles_save_shard(node_throttles(p->node), shard, t.now_ms, ttl_ms);
     locked_end(p, &t);
     return saved;
 }
 
-void throttling_restore_pause(peerage *p, struct span name, const struct throttle_saved_pause *saved)
+uint64_t throttling_shard_changes(peerage *p, unsigned shard)
+{
+    pthread_mutex_lock(&p->lock);
+    uint64_t changes = throttles_shard_changes(node_throttles(p->node), shard);
+    pthread_mutex_unlock(&p->lock);
+    return changes;
+}
+
+unsigned throttling_list_shards(peerage *p, uint8_t out[THROTTLE_SHARDS], uint64_t *ttl_ms)
 {
     struct locked t;
 
     locked_begin(p, &t);
-    throttles_restore_pause(node_throttles(p->node), name, saved, t.now_ms, &t.effects);
+    unsigned count = throttles_list_shards(node_throttles(p->node), out, t.now_ms, ttl_ms);
     locked_end(p, &t);
+    return count;
 }
 
 unsigned throttling_rows(peerage *p, struct throttle_row out[THROTTLE_SHOWN_MAX])

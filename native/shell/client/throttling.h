@@ -28,8 +28,9 @@ int throttling_block(peerage *, const struct throttling_wait *, int (*interrupte
 void throttling_close(peerage *);
 struct blob *throttling_save(peerage *, uint64_t *ttl_ms);
 void throttling_restore(peerage *, struct span saved, uint64_t age_ms);
-struct throttle_saved_pause throttling_save_pause(peerage *, struct span name);
-void throttling_restore_pause(peerage *, struct span name, const struct throttle_saved_pause *);
+struct blob *throttling_save_shard(peerage *, unsigned shard, uint64_t *ttl_ms);
+uint64_t throttling_shard_changes(peerage *, unsigned shard);
+unsigned throttling_list_shards(peerage *, uint8_t out[THROTTLE_SHARDS], uint64_t *ttl_ms);
 unsigned throttling_rows(peerage *, struct throttle_row out[THROTTLE_SHOWN_MAX]);
 
 #endif

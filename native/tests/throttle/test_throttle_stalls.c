@@ -410,26 +410,31 @@ static void the_deciders_own_pause_returns_once_another_member_has_it(void **sta
 
 static void a_saved_resume_ends_a_saved_pause_in_either_order(void **state)
 {
-    struct throttle_saved_pause saved[2];
+    unsigned shard = throttle_shard_of(span_text("origin"));
+    struct blob *saved[2];
     struct effects effects;
+    uint64_t ttl_ms;
 
     (void)state;
-    stage_open(2, 0);
+    stage_open(3, 0);
     for (unsigned resumes = 0; resumes < 2; resumes++) {
         stage_pause(1, resumes ? -1 : HOUR_MS);
-        saved[resumes] = throttles_save_pause(stage[1].core, span_text("origin"), stage_clock(1));
-        assert_int_equal(saved[resumes].kept_ms, HOUR_MS);
+        assert_int_equal(throttles_shard_changes(stage[2].core, shard), 1 + resumes);
+        saved[resumes] = throttles_save_shard(stage[2].core, shard, stage_clock(2), &ttl_ms);
+        assert_int_equal(ttl_ms, HOUR_MS);
     }
     effects_init(&effects);
     for (unsigned first = 0; first < 2; first++) {
         stage_close(NULL);
         stage_open(1, 0);
-        throttles_restore_pause(stage[0].core, span_text("origin"), &saved[first], stage_clock(0), &effects);
+        throttles_restore(stage[0].core, blob_span(saved[first]), 0, stage_clock(0), &effects);
         assert_int_equal(stage_run(0, unlimited, THROTTLE_SUCCEEDED), first ? THROTTLE_ENTERED : THROTTLE_PAUSED);
-        throttles_restore_pause(stage[0].core, span_text("origin"), &saved[!first], stage_clock(0), &effects);
+        throttles_restore(stage[0].core, blob_span(saved[!first]), 0, stage_clock(0), &effects);
         assert_int_equal(stage_run(0, unlimited, THROTTLE_SUCCEEDED), THROTTLE_ENTERED);
     }
     effects_deinit(&effects);
+    blob_unref(saved[0]);
+    blob_unref(saved[1]);
 }
 
 static void a_pause_stays_in_the_monitors_while_other_names_come_and_go(void **state)

@@ -33,7 +33,7 @@ def save(native: _native.Node, role: Role) -> None:
     item = None
     if ttl_ms:
         verb = SET
-        item = Item(b"", *_native.encode(SAVED_AT.pack(_native.wall_ms()) + memos, False), ttl_ms)
+        item = item_of(memos, ttl_ms)
     with ignoring(_native.Error):
         greenlets.run_blocking(native.change, KEY, b"", verb, 0, item, True, True)
 
@@ -43,8 +43,12 @@ def _decides_quota(native: _native.Node) -> bool:
     return any(row["decides"] and row["quota"] for row in _native.throttle_rows(native))
 
 
+def item_of(memos: bytes, ttl_ms: int) -> Item:
+    return Item(b"", *_native.encode(SAVED_AT.pack(_native.wall_ms()) + memos, False), ttl_ms)
+
+
 def restore(native: _native.Node, value: object) -> None:
-    """Give the engine the value of `KEY`."""
+    """Give the engine the value of `KEY`, or of one of the `PAUSE_KEYS`."""
     if isinstance(value, bytes) and len(value) > SAVED_AT.size:
         age_ms = max(_native.wall_ms() - SAVED_AT.unpack_from(value)[0], 0)
         _native.restore_throttles(native, value[SAVED_AT.size :], age_ms)
