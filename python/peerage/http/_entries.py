@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from typing import Any, NamedTuple
 
+from .._changes import new_tuple
 from . import _rules
 from ._rules import Lifetime, Reply
 
@@ -79,5 +80,6 @@ def unpack(packed: Any, stored_for_s: float) -> Entry:
     if type(packed) is not tuple or packed[:1] != (FORMAT,):
         return UNSHARED
     _, token, status, reason, version, headers, body, age_s, fresh_s, loading_s, failing_s = packed
-    reply = Reply(status, reason, version, list(headers), body)
-    return Entry(token, reply, Lifetime(age_s + stored_for_s, fresh_s, loading_s, failing_s))
+    reply = new_tuple(Reply, (status, reason, version, list(headers), body))
+    lifetime = new_tuple(Lifetime, (age_s + stored_for_s, fresh_s, loading_s, failing_s))
+    return new_tuple(Entry, (token, reply, lifetime))

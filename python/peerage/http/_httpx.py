@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextvars
 import functools
 from collections.abc import AsyncIterator, Callable, Iterator
-from types import ModuleType
+from types import MethodType, ModuleType
 from typing import Any
 
 from .._http_headers import Headers
@@ -67,20 +67,17 @@ def _noting_stream(client: Any, *, is_async: bool) -> Callable[..., Any]:
     """Return a `send` that tells our transport about `stream=`. It sees later patches of the client's class."""
     own_send = vars(client).get("send")
 
-    def original() -> Any:
-        return own_send or functools.partial(type(client).send, client)
-
-    def send(request: Any, *, stream: bool = False, **options: Any) -> Any:
-        token = _streams.set(bool(stream))
+    def send(request: Any, **options: Any) -> Any:
+        token = _streams.set(bool(options.get("stream")))
         try:
-            return original()(request, stream=stream, **options)
+            return (own_send or MethodType(type(client).send, client))(request, **options)
         finally:
             restore(token)
 
-    async def asend(request: Any, *, stream: bool = False, **options: Any) -> Any:
-        token = _streams.set(bool(stream))
+    async def asend(request: Any, **options: Any) -> Any:
+        token = _streams.set(bool(options.get("stream")))
         try:
-            return await original()(request, stream=stream, **options)
+            return await (own_send or MethodType(type(client).send, client))(request, **options)
         finally:
             restore(token)
 
@@ -317,7 +314,7 @@ class _Call(Call):
 
 def _with_extensions(route: Route, extensions: dict[str, Any]) -> Route:
     """Return a route with those extensions of a request that change what the upstream gets."""
-    found = [(name, extensions[name]) for name in KEYED_EXTENSIONS if name in extensions]
+    found = [(name, repr(extensions[name])) for name in KEYED_EXTENSIONS if name in extensions]
     return route._replace(others=(*route.others, *found)) if found else route
 
 

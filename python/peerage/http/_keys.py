@@ -71,8 +71,11 @@ def written_targets(url: str, response_headers: Headers) -> set[Target]:
 
 def keyed_digest(node: Node, parts: tuple[object, ...]) -> bytes:
     """Return a digest by the fleet's secret. Without one, nothing is shared with other processes, so any will do."""
-    secret = _secret_key(node.settings.get("secret"))
-    return hashlib.blake2b(repr(parts).encode(), key=secret, digest_size=16).hexdigest().encode()
+    return _digest_by(node.settings.get("secret"), parts)
+
+
+def _digest_by(secret: settings.Hidden | None, parts: tuple[object, ...]) -> bytes:
+    return hashlib.blake2b(repr(parts).encode(), key=_secret_key(secret), digest_size=16).hexdigest().encode()
 
 
 @functools.lru_cache(16)
@@ -101,6 +104,7 @@ class Keys:
         self._options = options
         self._cache_name = cache_name
         self._connection_token = b""  # random, once this client has authenticated a connection
+        self._remembered_digest = functools.lru_cache(_NAMES_REMEMBERED)(self._digest)  # saves a tenth of a hit
         self.is_unkeyed = functools.lru_cache(_NAMES_REMEMBERED)(
             lambda name: name in FOR_THE_CACHE or bool(options.ignores_header(name))
         )
@@ -129,10 +133,18 @@ class Keys:
 
     def digest(self, node: Node, call: Call, origin: str, keyed: Headers, tenant: bytes) -> bytes:
         """Return the digest of a read. `tenant` is what the cache's `vary` gives."""
-        route = self._keyed_route(call.route, origin)
-        return keyed_digest(node, (call.method, call.url, call.body, keyed, route, tenant, self._options.for_storing))
+        request = call.method, call.url, call.body, tuple(keyed), tenant
+        private = None
+        if call.route.hidden_by or self._connection_token:
+            private = self._connection_token, os.getpid()
+        return self._remembered_digest(node.settings.get("secret"), request, call.route, origin, private)
 
-    def _keyed_route(self, route: Route, origin: str) -> tuple[object, ...]:
+    def _digest(
+        self, secret: settings.Hidden | None, request: tuple[object, ...], route: Route, origin: str, private: object
+    ) -> bytes:
+        return _digest_by(secret, (request, self._keyed_route(route, origin, private), self._options.for_storing))
+
+    def _keyed_route(self, route: Route, origin: str, private: object) -> tuple[object, ...]:
         identity = self._options.identity
         known = route.certificate, route.others, identity
         if identity is not None:
@@ -143,8 +155,8 @@ class Keys:
                 f"{route.hidden_by} hides the certificate and the proxy. Pass identity= to shield(), with the same "
                 "text for all clients that have the same certificate, proxy and credentials below HTTP"
             )
-        if route.hidden_by or self._connection_token:
-            return *known, route.token, self._connection_token, os.getpid()
+        if private is not None:
+            return *known, route.token, private
         if route.has_unix_socket or _is_local(route.proxy_host) or _is_local(origin.partition("//")[2]):
             return *known, socket.gethostname()
         return known

@@ -9,6 +9,7 @@ from types import ModuleType
 from typing import Any
 
 from .._http_headers import Headers
+from .._interruptions import expected
 from ..greenlets import run_to_end
 from ._calls import Call, Fault, is_shortage
 from ._keys import target_of
@@ -144,7 +145,10 @@ def _encoded(text: object) -> bytes:
 
 
 def _headers_of(request: Any) -> Headers:
-    return [(_encoded(name).lower(), _encoded(value)) for name, value in request.headers.items()]
+    try:
+        return [(name.encode("latin-1"), value.encode("latin-1")) for name, value in request.headers.lower_items()]
+    except expected(AttributeError, UnicodeError):  # a header is bytes already, or they are in a plain dict
+        return [(_encoded(name).lower(), _encoded(value)) for name, value in request.headers.items()]
 
 
 class _Call(Call):

@@ -41,7 +41,7 @@ VALIDATED_STATUSES = {200, 203, 204}  # a server ignores the conditions of a req
 # A request with one of these passes the cache by.
 PASSING_HEADERS = {b"range", b"if-range", b"if-match", b"if-unmodified-since", b"upgrade"}
 # A 304 does not change these, since they describe the stored bytes (3.2).
-BODY_HEADERS = {b"content-length", b"content-encoding", b"content-range"}
+BODY_HEADERS = {b"content-length", b"content-encoding", b"content-range", b"content-md5"}
 
 _DATE = re.compile(
     rb"\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d GMT"

@@ -84,7 +84,8 @@ class Shield:
         """Return the key of a read, or None if the cache can't be used now."""
         store = resource.store
         keyed = self._keys.keyed_headers(call.headers)
-        digest = self._keys.digest(store.node, call, resource.origin_name, keyed, await store.tenant())
+        tenant = b"" if store.names.variation is None else await store.tenant(store.names.variation)
+        digest = self._keys.digest(store.node, call, resource.origin_name, keyed, tenant)
         try:
             return Name(await store.entry_key(resource.generation_key, digest), digest, keyed)
         except expected(Error) as error:

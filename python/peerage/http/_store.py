@@ -18,11 +18,12 @@ import math
 import os
 import time
 from collections.abc import Awaitable, Callable
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .. import asking
-from .._changes import Change, Verb
-from .._interruptions import expected, ignoring
+from .._changes import Change, Verb, new_tuple
+from .._integration_api import peek_here
+from .._interruptions import ignoring
 from .._loading.answers import Verdict
 from .._loading.callers import Caller
 from .._loading.single import load
@@ -36,7 +37,6 @@ from .._native import (
     READING_RESULT,
     RESULT,
     SKIP_LOADS,
-    ClosedError,
     Error,
     Hit,
     Load,
@@ -49,6 +49,9 @@ from ..options import STANDARD
 from ..terms import Loaded, Request, Terms, to_ms
 from ._entries import STORED_S_MAX, Entry, unpack
 from ._keys import Target
+
+if TYPE_CHECKING:
+    from .._vary.variation import Variation
 
 NAME = b"peerage.http"  # it stands where a function's name stands in its keys
 UNLIMITED_WAIT_S = 60.0  # a caller without a timeout waits so long for another's fetch
@@ -87,11 +90,8 @@ class Store:
         self._terms.function_name = "a shielded client"
         self._terms_with = functools.lru_cache(32)(functools.partial(_with_timeouts, self._terms))
 
-    async def tenant(self) -> bytes:
+    async def tenant(self, variation: Variation) -> bytes:
         """Return what the cache's `vary` gives for this caller."""
-        variation = self.names.variation
-        if variation is None:
-            return b""
         if self._caller.is_async:
             return await variation.end_of_run(variation.end_when_called())
         return variation.end()
@@ -196,13 +196,7 @@ class Store:
     # The engine.
 
     def _local_hit(self, key: bytes) -> Hit | None:
-        node = self.node
-        if not node.is_running or node.role.is_guest:
-            return None
-        try:
-            hit = node.native.peek(key, self._terms.reading)
-        except expected(ClosedError):
-            return None
+        hit = peek_here(self.node, key, self._terms)
         return None if hit is MISS else hit
 
     def _load(
@@ -262,7 +256,7 @@ def _with_timeouts(terms: Terms, timeout_s: float | None, load_timeout_s: float)
 
 
 def _found(hit: Hit) -> Found:
-    return Found(unpack(hit.value, hit.age_ms / 1000), hit.tier)
+    return new_tuple(Found, (unpack(hit.value, hit.age_ms / 1000), hit.tier))
 
 
 async def _new_generation() -> Loaded[bytes]:
