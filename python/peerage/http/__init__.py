@@ -7,8 +7,9 @@ A request passes these files from top to bottom:
     _httpx.py, _requests.py     one adapter for each library, behind the interface in _calls.py
     _shield.py                  sorts requests into reads, writes and those that pass the cache by
     _keys.py, _routes.py        decide who may get whose response
-    _reads.py                   answers a read: a hit, a shared fetch, a revalidation or a stale response
+    _reads.py                   answers a read: by a hit, a shared fetch, a revalidation or a stale response
     _store.py, _entries.py      keep responses in the fleet, and coalesce the fetches of a key
+    _storing.py, _failures.py   decide what others get of a fetch
     _fetch.py, _limits.py       send one request within the throttle
 
 `_rules.py` has the rules of RFC 9111 and RFC 5861, without I/O. `_options.py` checks the arguments of `shield`,

@@ -6,6 +6,7 @@ import os
 from typing import Any, NamedTuple
 
 from .._changes import new_tuple
+from .._native import Hit
 from . import _rules
 from ._rules import Lifetime, Reply
 
@@ -56,9 +57,10 @@ class Entry(NamedTuple):
             return True
         return _rules.conditions_for(self.reply) != _rules.conditions_for(earlier.reply)
 
-    def pack(self) -> tuple[Any, ...]:
+    def pack(self, stored_s: float) -> tuple[Any, ...]:
+        """Return the value that the store keeps for so long."""
         status, reason, version, headers, body = self.reply
-        return FORMAT, self.token, status, reason, version, tuple(headers), body, *self.lifetime
+        return FORMAT, self.token, status, reason, version, tuple(headers), body, *self.lifetime, stored_s
 
 
 UNSHARED = Entry(b"", Reply(0, b"", b"", []), Lifetime())
@@ -75,11 +77,14 @@ def entry_of(reply: Reply, lifetime: Lifetime) -> Entry:
     return Entry(os.urandom(8), reply._replace(headers=_rules.for_others(reply.headers)), lifetime)
 
 
-def unpack(packed: Any, stored_for_s: float) -> Entry:
+def unpack(hit: Hit) -> Entry:
     """Return the entry in a value, with its present age. A value of an unknown format gives `UNSHARED`, so a miss."""
+    packed = hit.value
     if type(packed) is not tuple or packed[:1] != (FORMAT,):
         return UNSHARED
-    _, token, status, reason, version, headers, body, age_s, fresh_s, loading_s, failing_s = packed
+    _, token, status, reason, version, headers, body, age_s, fresh_s, loading_s, failing_s, stored_s = packed
+    # The last step of a refresh lets the engine count the age anew, but it keeps the time of expiry.
+    age_s += max(hit.age_ms / 1000, stored_s - (hit.ttl_ms or 0) / 1000)
     reply = new_tuple(Reply, (status, reason, version, list(headers), body))
-    lifetime = new_tuple(Lifetime, (age_s + stored_for_s, fresh_s, loading_s, failing_s))
+    lifetime = new_tuple(Lifetime, (age_s, fresh_s, loading_s, failing_s))
     return new_tuple(Entry, (token, reply, lifetime))

@@ -7,8 +7,9 @@ from typing import Any, NamedTuple
 
 from . import _rules
 from ._calls import SHARED_ERROR, Call, Fault
-from ._fetch import Fetch, made_response, refused_response
+from ._fetch import Fetch
 from ._limits import Limits, refusal_of
+from ._responses import made_response, refused_response
 from ._rules import Reply
 
 SHARED_BYTES_MAX = 40_000  # an exception crosses with at most 64 KiB, which includes its traceback
@@ -35,6 +36,7 @@ class Failure(NamedTuple):
     throttle: str = ""  # the one that has refused
     reason: str = ""  # of that refusal
     read_timeout_s: float | None = None  # of the request that has got the error
+    text: str = SHARED_ERROR  # of that error. The library's own may have a URL or a header
 
     def concerns(self, call: Call, limits: Limits) -> bool:
         """Return whether a waiter would have failed too. A more patient one may not, nor one with another throttle."""
@@ -47,7 +49,7 @@ class Failure(NamedTuple):
     def response(self, call: Call, parameters: bytes) -> Any:
         """Return a waiter's response, or raise its library's error."""
         if self.reply is None:
-            raise call.error_named(self.name, SHARED_ERROR)
+            raise call.error_named(self.name, self.text)
         if self.reason:
             return refused_response(call, Reply(*self.reply), self.reason)
         return made_response(call, Reply(*self.reply), parameters)

@@ -14,6 +14,7 @@ from ..throttles._slots import FAILED, NEITHER, SUCCEEDED
 from . import _rules
 from ._calls import Call, Fault
 from ._limits import Limits, refusal_of
+from ._responses import cache_status, refused_response
 from ._rules import Reply
 
 
@@ -34,22 +35,15 @@ class Fetch:
         self.sent_at: float | None = None  # by `time.time`
         self._has_read = False
 
-    async def run(
-        self,
-        conditions: Headers,
-        *,
-        may_read_ahead: Callable[[int, Headers], bool] = lambda status, headers: False,
-        read_ahead_max: float = math.inf,
-        on_progress: Callable[[], Awaitable[None]] | None = None,
-    ) -> None:
-        """Send the request. The two options for reading ahead concern only a caller with `stream=True`."""
+    async def run(self, conditions: Headers, on_progress: Callable[[], Awaitable[None]] | None = None) -> None:
+        """Send the request with these further headers. `on_progress` is called before each wait for the body."""
         try:
             try:
                 await self.limits.enter()
             except expected(ThrottledError) as refusal:
                 self.refusal = refusal
             else:
-                await self._exchange(conditions, may_read_ahead, read_ahead_max, on_progress)
+                await self._exchange(conditions, on_progress)
             await self._leave()
         except GeneratorExit:  # nothing may be awaited now, and the slot goes back when it is freed
             raise
@@ -60,13 +54,7 @@ class Fetch:
                 await self.limits.leave(NEITHER, is_aborted=True)
             raise
 
-    async def _exchange(
-        self,
-        conditions: Headers,
-        may_read_ahead: Callable[[int, Headers], bool],
-        read_ahead_max: float,
-        on_progress: Callable[[], Awaitable[None]] | None,
-    ) -> None:
+    async def _exchange(self, conditions: Headers, on_progress: Callable[[], Awaitable[None]] | None) -> None:
         call = self.call
         self.sent_at = time.time()
         try:
@@ -77,10 +65,13 @@ class Fetch:
         self.reply = reply
         self.headers = _rules.lowered(reply.headers)
         await self.limits.obey(reply.status, self.headers)
-        if not call.streams:
-            await self._read_body(reply, math.inf, on_progress)
-        elif may_read_ahead(reply.status, self.headers):
-            await self._read_body(reply, read_ahead_max, on_progress)
+        bytes_max = self._read_ahead_max(reply.status) if call.streams else math.inf
+        if bytes_max is not None:
+            await self._read_body(reply, bytes_max, on_progress)
+
+    def _read_ahead_max(self, status: int) -> int | None:
+        """Return how much of the body is read ahead for a caller with `stream=True`. None: it is left untouched."""
+        return None
 
     async def _read_body(
         self, reply: Reply, bytes_max: float, on_progress: Callable[[], Awaitable[None]] | None
@@ -143,30 +134,14 @@ class Fetch:
             return f"HTTP {self.reply.status}"
         return "ThrottledError"
 
-    def response(self, status: bytes) -> Any:
+    def response(self, parameters: bytes) -> Any:
         """Return what the library would have returned, or raise what it would have raised.
 
-        `status` has the parameters of our `Cache-Status`."""
+        `parameters` are those of our `Cache-Status`."""
         if self.refusal is not None:
             return refused_response(self.call, refusal_of(self.refusal), self.refusal.reason)
         if self.reply is None:
             assert self.error is not None
             raise self.error
         body = self.reply.body if self._has_read else None
-        return self.call.own_response(cache_status(status), body, self.error, is_whole=self.is_whole)
-
-
-def cache_status(parameters: bytes) -> bytes:
-    """Return our member of the header `Cache-Status` (RFC 9211)."""
-    return b"peerage; " + parameters
-
-
-def made_response(call: Call, reply: Reply, parameters: bytes, *more: tuple[bytes, bytes]) -> Any:
-    """Return a response for a reply that is not the upstream's answer to this call, with further headers."""
-    status, reason, version, headers, body = reply
-    headers = [*headers, *more, (b"Cache-Status", cache_status(parameters))]
-    return call.response_of(Reply(status, reason, version, headers, b"" if call.method == "HEAD" else body))
-
-
-def refused_response(call: Call, refusal: Reply, reason: str) -> Any:
-    return made_response(call, refusal, b"detail=" + reason.encode())
+        return self.call.own_response(cache_status(parameters), body, self.error, is_whole=self.is_whole)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextvars
 import functools
 from collections.abc import AsyncIterator, Callable, Iterator
-from types import MethodType, ModuleType
+from types import ModuleType
 from typing import Any
 
 from .._http_headers import Headers
@@ -21,8 +21,8 @@ from ._calls import Call, Fault, is_shortage
 from ._routes import Route, hidden_route, read_context
 from ._rules import Reply, lowered
 from ._shield import Shield
+from ._wrapping import Wrappers, original_method
 
-TRANSPORTS_REMEMBERED = 32
 ROUTE_ATTRIBUTES = "_uds", "_local_address", "_proxy_url", "_proxy_auth", "_proxy_headers"
 KEYED_EXTENSIONS = "sni_hostname", "target"
 
@@ -36,18 +36,12 @@ def attach(httpx: ModuleType, client: Any, make_shield: Callable[..., Shield]) -
     shield = make_shield(is_async=is_async)
     if shield.background is not None:
         client._transport = _Closing(client._transport, shield.background)
-    transport_for_url = client._transport_for_url
-    wrappers: dict[int, _Transport] = {}  # each keeps its transport alive, so no id is used again
+    transport_for_url = original_method(client, "_transport_for_url")
+    wrappers = Wrappers(lambda inner: _Transport(httpx, inner, shield, is_async=is_async))
 
     def shielded_transport_for_url(url: Any) -> _Transport:
         inner = transport_for_url(url)
-        if type(inner) is _Closing:
-            inner = inner.transport
-        if (wrapper := wrappers.get(id(inner))) is None:
-            if len(wrappers) >= TRANSPORTS_REMEMBERED:
-                wrappers.clear()
-            wrapper = wrappers.setdefault(id(inner), _Transport(httpx, inner, shield, is_async=is_async))
-        return wrapper
+        return wrappers.of(inner.transport if type(inner) is _Closing else inner)
 
     client._transport_for_url = shielded_transport_for_url
     client.send = _noting_stream(client, is_async=is_async)
@@ -64,20 +58,20 @@ def _check_version(httpx: ModuleType, client: Any) -> None:
 
 
 def _noting_stream(client: Any, *, is_async: bool) -> Callable[..., Any]:
-    """Return a `send` that tells our transport about `stream=`. It sees later patches of the client's class."""
-    own_send = vars(client).get("send")
+    """Return a `send` that tells our transport about `stream=`."""
+    original = original_method(client, "send")
 
     def send(request: Any, **options: Any) -> Any:
         token = _streams.set(bool(options.get("stream")))
         try:
-            return (own_send or MethodType(type(client).send, client))(request, **options)
+            return original(request, **options)
         finally:
             restore(token)
 
     async def asend(request: Any, **options: Any) -> Any:
         token = _streams.set(bool(options.get("stream")))
         try:
-            return await (own_send or MethodType(type(client).send, client))(request, **options)
+            return await original(request, **options)
         finally:
             restore(token)
 

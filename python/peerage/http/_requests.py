@@ -16,8 +16,8 @@ from ._keys import target_of
 from ._routes import Route, digest_of_file, hidden_route, read_context
 from ._rules import Reply
 from ._shield import Shield
+from ._wrapping import Wrappers, original_method
 
-ADAPTERS_REMEMBERED = 32
 PART_BYTES = 65536
 BLOCKING_PART_BYTES = 1024  # before urllib3 2.2, a read waits until it has all that it has asked for
 # A subclass of HTTPAdapter that defines no other method shows its whole route in the options of its pools.
@@ -28,22 +28,16 @@ ENCODED_BODY_HEADERS = "content-encoding", "content-length"
 
 def attach(requests: ModuleType, session: Any, make_shield: Callable[..., Shield]) -> None:
     shield = make_shield(is_async=False)
-    get_adapter = session.get_adapter
-    wrappers: dict[int, _Adapter] = {}  # each keeps its adapter alive, so no id is used again
+    get_adapter = original_method(session, "get_adapter")
+    wrappers = Wrappers(lambda inner: _Adapter(requests, inner, shield))
 
     def get_shielded_adapter(url: str) -> _Adapter:
         inner = get_adapter(url)
-        if isinstance(inner, _Adapter):  # the application has mounted what it got from here
-            inner = inner._inner
-        if (wrapper := wrappers.get(id(inner))) is None:
-            if len(wrappers) >= ADAPTERS_REMEMBERED:
-                wrappers.clear()
-            wrapper = wrappers.setdefault(id(inner), _Adapter(requests, inner, shield))
-        return wrapper
+        return wrappers.of(inner._inner if type(inner) is _Adapter else inner)  # it may have been mounted again
 
     session.get_adapter = get_shielded_adapter
     if (background := shield.background) is not None:
-        close = session.close
+        close = original_method(session, "close")
 
         def close_after_revalidations() -> None:
             try:
@@ -218,7 +212,7 @@ class _Call(Call):
         raw = self._raw
         if raw is None:
             yield self._response.content or b""
-        elif hasattr(raw, "read1") and hasattr(getattr(raw, "_fp", None), "read1"):
+        elif not raw.chunked and hasattr(raw, "read1") and hasattr(getattr(raw, "_fp", None), "read1"):
             while part := raw.read1(PART_BYTES, decode_content=False):
                 yield part
         else:

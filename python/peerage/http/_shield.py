@@ -22,7 +22,9 @@ from ._keys import Keys, Target, target_of, written_targets
 from ._limits import Limits
 from ._options import Options
 from ._origins import origin_named
-from ._reads import Name, Read, Resource, stored_response
+from ._reads import Read
+from ._resources import Name, Resource
+from ._responses import stored_response
 from ._store import Store
 
 READS = "GET", "HEAD"

@@ -107,14 +107,7 @@ class Store:
         return b"%se%s%s" % (self._start, digest, hit.value)
 
     async def invalidate(self, targets: set[Target]) -> None:
-        places = [(self.generation_key(target), b"") for target in targets]
-        await self._change(Change(Verb.DELETE, places))
-
-    async def _change(self, change: Change) -> None:
-        if self._caller.is_async:
-            await asking.achange(self.node, change, quiet=True)
-        else:
-            asking.change(self.node, change, quiet=True)
+        await self._change(Change(Verb.DELETE, [(self.generation_key(target), b"") for target in targets]))
 
     # Entries.
 
@@ -125,7 +118,7 @@ class Store:
 
     async def find(self, key: bytes) -> Found | None:
         """Return the entry that any worker has. It waits for nobody's fetch."""
-        hit = await self._caller.lookup(self._terms, (key, b""), SKIP_LOADS)
+        hit = await self._lookup(key)
         return None if hit is None else _found(hit)
 
     async def replace(self, key: bytes, produce: Producer, patience: Patience, label: bytes) -> Found:
@@ -187,7 +180,7 @@ class Store:
             await self._load(self._progress_key(key), note, self._terms, LOADS | FRESH)
 
     async def _silence_s(self, key: bytes) -> float:
-        hit = await self._caller.lookup(self._terms, (self._progress_key(key), b""), SKIP_LOADS)
+        hit = await self._lookup(self._progress_key(key))
         return math.inf if hit is None else hit.age_ms / 1000
 
     def _progress_key(self, key: bytes) -> bytes:
@@ -198,6 +191,17 @@ class Store:
     def _local_hit(self, key: bytes) -> Hit | None:
         hit = peek_here(self.node, key, self._terms)
         return None if hit is MISS else hit
+
+    async def _change(self, change: Change) -> None:
+        if self._caller.is_async:
+            await asking.achange(self.node, change, quiet=True)
+        else:
+            asking.change(self.node, change, quiet=True)
+
+    async def _lookup(self, key: bytes) -> Hit | None:
+        with ignoring(Error):
+            return await self._caller.lookup(self._terms, (key, b""), SKIP_LOADS)
+        return None
 
     def _load(
         self,
@@ -256,7 +260,7 @@ def _with_timeouts(terms: Terms, timeout_s: float | None, load_timeout_s: float)
 
 
 def _found(hit: Hit) -> Found:
-    return new_tuple(Found, (unpack(hit.value, hit.age_ms / 1000), hit.tier))
+    return new_tuple(Found, (unpack(hit), hit.tier))
 
 
 async def _new_generation() -> Loaded[bytes]:
@@ -265,8 +269,9 @@ async def _new_generation() -> Loaded[bytes]:
 
 async def _stored(produce: Producer) -> Loaded[Any]:
     entry = await produce()
-    return Loaded(entry.pack(), ttl=entry.stored_s())
+    stored_s = entry.stored_s()
+    return Loaded(entry.pack(stored_s), ttl=stored_s)
 
 
 async def _unstored(produce: Producer) -> Loaded[Any]:
-    return Loaded((await produce()).pack(), ttl=0)
+    return Loaded((await produce()).pack(0), ttl=0)

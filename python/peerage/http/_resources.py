@@ -1,0 +1,34 @@
+"""The records that the steps of a read pass to each other."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from .._http_headers import Headers
+from ._background import Background
+from ._keys import Keys
+from ._options import Options
+from ._origins import Origin
+from ._rules import PathTerms
+from ._store import Store
+
+
+class Resource(NamedTuple):
+    """What all reads of one URL by one client have in common."""
+
+    options: Options
+    keys: Keys
+    store: Store
+    background: Background | None
+    origin_name: str
+    origin: Origin
+    terms: PathTerms
+    generation_key: bytes
+
+
+class Name(NamedTuple):
+    """The key of a read, and what it is made of."""
+
+    key: bytes
+    digest: bytes
+    headers: Headers  # those that are keyed

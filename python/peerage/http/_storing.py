@@ -1,0 +1,115 @@
+"""The fetch of a read, and the entry that its response makes."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from .._http_headers import CONDITIONS, Headers, value_of
+from . import _rules
+from ._calls import Call
+from ._entries import UNSHARED, Entry, entry_of
+from ._fetch import Fetch
+from ._limits import Limits
+from ._origins import ServerError, TooManyRequests
+from ._resources import Name, Resource
+from ._responses import stored_response
+from ._rules import Reply, Unstored
+
+
+class StoringFetch(Fetch):
+    """A fetch whose response others may get. After `make_entry`, it has an `entry`, unless it has failed."""
+
+    def __init__(self, call: Call, limits: Limits, resource: Resource, name: Name) -> None:
+        super().__init__(call, limits)
+        self._resource = resource
+        self._name = name
+        self.entry: Entry | None = None
+        self._unstored: Unstored | None = None
+        self._revalidated: Reply | None = None  # the stored reply, if the upstream has confirmed it
+
+    async def make_entry(self, old: Entry | None, on_progress: Callable[[], Awaitable[None]] | None) -> None:
+        """Fetch, with the validators of the old entry unless the request has its own, and judge the response."""
+        origin = self._resource.origin
+        conditions: Headers = []
+        if old is not None and not any(name in CONDITIONS for name, _ in self.call.headers):
+            conditions = _rules.conditions_for(old.reply)
+        with origin.usage.run():
+            await self.run(conditions, on_progress)
+        if self.reply is None or self.has_failed:
+            self._unstored = Unstored.STATUS if self.error is None else Unstored.INCOMPLETE
+            origin.count_failed_fetch(self._class_of_failure())
+            return
+        if old is not None and conditions and self.reply.status == 304:
+            self._revalidated = _rules.revalidated(old.reply, self.reply)
+            self._judge(self._revalidated, _rules.lowered(self._revalidated.headers))
+        else:
+            self._judge(self.reply, self.headers)
+        if self._unstored is not None:
+            origin.note_unstored(self._unstored, has_ttl=self._resource.options.has_ttl)
+            return
+        origin.note_stored()
+        if old is None:
+            origin.note_new_key(self.call.url, self._name.headers)
+
+    def _read_ahead_max(self, status: int) -> int | None:
+        max_body = self._resource.options.max_body
+        if not _rules.has_body(self.call.method, status):
+            return max_body
+        is_of_use = _rules.is_failure(status) or self._why_unstored_head(status, self.headers) is None
+        if is_of_use and _rules.may_read_ahead(self.headers, self._resource.terms, max_body):
+            return max_body
+        return None
+
+    def _judge(self, reply: Reply, headers: Headers) -> None:
+        assert self.sent_at is not None
+        self.entry = UNSHARED
+        self._unstored = self._why_unstored_head(reply.status, headers) or self._why_unstored_body(reply, headers)
+        if self._unstored is None and not self.is_as_keyed():
+            self._unstored = Unstored.CHANGED_REQUEST
+        if self._unstored is not None:
+            return
+        terms = self._resource.terms
+        lifetime = _rules.lifetime_of(reply.status, headers, terms, sent_at=self.sent_at, now=time.time())
+        self.entry = entry_of(reply, lifetime)
+        if not self.entry.is_shareable:
+            self._unstored = Unstored.EXPIRED if lifetime.fresh_s else Unstored.NO_LIFETIME
+
+    def _why_unstored_head(self, status: int, headers: Headers) -> Unstored | None:
+        resource = self._resource
+        has_authorization = bool(value_of(self._name.headers, b"authorization"))
+        why = _rules.why_unstored(status, headers, resource.terms, has_authorization=has_authorization)
+        return why or _rules.why_personal(headers, resource.keys.is_unkeyed, resource.options.ignores_cookie)
+
+    def _why_unstored_body(self, reply: Reply, headers: Headers) -> Unstored | None:
+        length = _rules.stated_length(headers) if _rules.has_body(self.call.method, reply.status) else None
+        if max(len(reply.body), length or 0) > self._resource.options.max_body:
+            return Unstored.TOO_LARGE
+        if not self.is_whole:
+            return Unstored.STREAM
+        if length is not None and length != len(reply.body):
+            return Unstored.INCOMPLETE
+        return None
+
+    def is_as_keyed(self) -> bool:
+        """Return whether the upstream has got the request that the key describes."""
+        sent = self.call.headers_as_sent()
+        return sent is not None and self._resource.keys.keyed_headers(sent) == self._name.headers
+
+    def _class_of_failure(self) -> type[BaseException]:
+        error = self.refusal or self.error
+        if error is not None:
+            return type(error)
+        assert self.reply is not None
+        return TooManyRequests if self.reply.status == 429 else ServerError
+
+    def response(self, parameters: bytes) -> Any:
+        """Return the caller's response. Its `Cache-Status` also says whether it was stored, or why not."""
+        outcome = b"; stored" if self._unstored is None else b"; detail=" + self._unstored.value.encode()
+        reply = self._revalidated
+        if reply is None or self.entry is None:
+            return super().response(parameters + outcome)
+        cookies = [header for header in reply.headers if header[0].lower() == b"set-cookie"]
+        entry = self.entry._replace(reply=reply._replace(headers=_rules.for_others(reply.headers)))
+        return stored_response(self.call, entry, parameters + b"; fwd-status=304" + outcome, *cookies)

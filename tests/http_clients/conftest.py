@@ -1,0 +1,17 @@
+import pytest
+from rig.shielded import MAIN_LIBRARIES, Site
+
+import peerage.testing
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    """So many that each key has nodes which keep only a copy."""
+    with peerage.testing.fleet(4, timeout=2) as made:
+        yield made
+
+
+@pytest.fixture(params=MAIN_LIBRARIES)
+def site(request, nodes):
+    with Site(request.param, nodes) as made:
+        yield made

@@ -1,0 +1,121 @@
+"""What `shield` accepts, and what it leaves alone."""
+
+import importlib
+import re
+
+import pytest
+from rig import output_of
+from rig.shielded import FRESH, LIBRARIES, Site, status_of
+
+import peerage
+from peerage.http import shield
+
+httpx = pytest.importorskip("httpx")
+requests = pytest.importorskip("requests")
+
+pytestmark = pytest.mark.quick
+
+
+@pytest.fixture
+def peers():
+    made = peerage.Peers()
+    yield made
+    made.close()
+
+
+@pytest.mark.parametrize(
+    ("options", "error", "words"),
+    [
+        ({"ttl": "soon"}, ValueError, "ttl: seconds"),
+        ({"ttl": -1}, ValueError, "ttl: seconds, 0 or more"),
+        ({"ttl": True}, TypeError, "ttl"),
+        ({"ttl": {"feeds/*": 5}}, ValueError, "matches only the path"),
+        ({"ttl": {"https://host/feeds": 5}}, ValueError, "matches only the path"),
+        ({"ttl": {7: 5}}, TypeError, "a pattern of paths is a str"),
+        ({"ttl": {"/a": "x"}}, ValueError, "ttl of '/a'"),
+        ({"stale": float("nan")}, ValueError, "stale"),
+        ({"background": "yes"}, TypeError, "background: True or False"),
+        ({"force": True}, ValueError, "pass ttl= too"),
+        ({"throttle": "feeds"}, TypeError, "throttle: a result of peerage.throttle()"),
+        ({"ignore_headers": "X-Trace"}, TypeError, "pass several names for ignore_headers"),
+        ({"ignore_headers": ["X-Trace: 1"]}, ValueError, "ignore_headers: each is one name"),
+        ({"ignore_cookies": [b"id"]}, TypeError, "ignore_cookies: each name is a str"),
+        ({"max_body": "8MB"}, TypeError, "max_body"),
+        ({"max_body": -1}, ValueError, "max_body"),
+        ({"identity": ""}, ValueError, "identity is empty"),
+        ({"identity": 7}, TypeError, "identity: a str"),
+        ({"stail": 5}, TypeError, "stale"),
+    ],
+)
+def test_a_wrong_option_is_named_and_changes_no_client(peers, options, error, words):
+    session = requests.Session()
+    before = dict(vars(session))
+    with pytest.raises(error, match=re.escape(words)):
+        shield(session, peers.cache(), **options)
+    assert vars(session) == before
+
+
+def test_a_wrong_client_or_cache_is_named(peers):
+    with pytest.raises(TypeError, match="not the class Client itself"):
+        shield(httpx.Client, peers.cache())
+    with pytest.raises(TypeError, match="not builtins.module"):
+        shield(requests, peers.cache())
+    with pytest.raises(TypeError, match="pass a throttle as throttle="):
+        shield(requests.Session(), peers.throttle("a"))
+    with pytest.raises(ValueError, match="neither a cache nor a throttle"):
+        shield(requests.Session())
+    with pytest.raises(ValueError, match="ttl needs a cache"):
+        shield(requests.Session(), ttl=5, throttle=peers.throttle("a"))
+
+
+@pytest.mark.parametrize("library", LIBRARIES)
+def test_the_same_client_is_returned_and_caches_without_peers(peers, library):
+    with Site(library, [peers]) as site:
+        client = site.bare()
+        assert shield(client.raw, peers.cache()) is client.raw
+        with pytest.raises(ValueError, match="shielded already"):
+            shield(client.raw, peers.cache())
+        upstream = site.upstream(lambda visit: (200, FRESH, "x"))
+        assert [status_of(client.get(upstream.url))[:3] for _ in range(2)] == ["fwd", "hit"]
+
+
+def test_a_version_of_httpx_without_the_private_hooks_is_refused(peers, monkeypatch):
+    client = httpx.Client()
+    del client._transport._pool
+    with pytest.raises(peerage.UnsupportedError, match="_pool"):
+        shield(client, peers.cache())
+    monkeypatch.delattr(httpx.Client, "_transport_for_url")
+    with pytest.raises(peerage.UnsupportedError, match="_transport_for_url"):
+        shield(httpx.Client(), peers.cache())
+
+
+def test_no_library_is_imported_and_no_name_is_added():
+    code = """
+import sys, peerage
+assert "peerage.http" not in sys.modules and "http" not in peerage.__all__
+peerage.http.shield
+print(sorted({"httpx", "httpx2", "httpcore", "requests", "urllib3"} & set(sys.modules)))
+"""
+    assert output_of("-c", code).strip() == "[]"
+
+
+def test_the_adapter_of_a_session_keeps_its_attributes(peers):
+    session = shield(requests.Session(), peers.cache())
+    session.get_adapter("http://x").max_retries = importlib.import_module("urllib3").Retry(3)
+    assert session.adapters["http://"].max_retries.total == session.get_adapter("http://x").max_retries.total == 3
+
+
+def test_a_mock_of_the_class_still_takes_the_requests(peers, monkeypatch):
+    class Mock(requests.adapters.BaseAdapter):
+        def send(self, request, **options):
+            response = requests.Response()
+            response.status_code = 200
+            response._content = b"mocked"
+            return response
+
+    session = shield(requests.Session(), peers.cache(), ttl=60)
+    mock = Mock()
+    monkeypatch.setattr(requests.Session, "get_adapter", lambda self, url: mock)
+    responses = [session.get("http://127.0.0.1:1/") for _ in range(2)]
+    assert [response.text for response in responses] == ["mocked"] * 2
+    assert status_of(responses[1]).startswith("hit")

@@ -1,0 +1,351 @@
+"""Coalescing, revalidation, stale responses and waiters, on several nodes."""
+
+import gzip
+import random
+import threading
+import time
+
+import pytest
+from rig import DEADLINE_S, until
+from rig.seeds import one_seed
+from rig.shielded import FRESH, begin, outcome, status_of
+
+import peerage
+from peerage.http import _store
+
+BRIEF_S = 0.3
+
+
+def expire():
+    time.sleep(BRIEF_S + 0.05)
+
+
+def held(release, answer):
+    """Return an answer that waits for an event."""
+    return lambda visit: (release.wait(DEADLINE_S), answer(visit))[1]
+
+
+@pytest.mark.quick
+def test_callers_in_all_workers_share_one_fetch_and_then_hit(site):
+    release = threading.Event()
+    body = gzip.compress(b"feed")
+    upstream = site.upstream(held(release, lambda visit: (200, FRESH | {"Content-Encoding": "gzip"}, body)))
+    clients = site.clients(6)
+    with site.awaiting(5):
+        futures = [begin(client.get, upstream.url) for client in clients]
+    release.set()
+    responses = [future.result() for future in futures] + [clients[1].get(upstream.url)]
+    assert [response.text for response in responses] == ["feed"] * 7
+    assert upstream.count() == 1
+    assert sum(status_of(response) == "fwd=uri-miss; stored" for response in responses) == 1
+    assert status_of(responses[-1]).startswith("hit; ttl=59")
+    assert int(responses[-1].headers["Age"]) < 10
+
+
+def test_after_an_unshareable_response_nobody_waits_until_the_next_shareable_one(site):
+    all_there = threading.Barrier(4)
+
+    def answer(visit):
+        if 1 < visit.number <= 5:
+            all_there.wait(DEADLINE_S)
+        return 200, FRESH if visit.number > 5 else {}, visit.number
+
+    upstream = site.upstream(answer)
+    clients = site.clients(4)
+    assert status_of(clients[0].get(upstream.url)) == "fwd=uri-miss; detail=no-lifetime"
+    assert {future.result().text for future in [begin(client.get, upstream.url) for client in clients]} == set("2345")
+    assert [client.get(upstream.url).text for client in clients] == ["6"] * 4
+
+
+def test_all_wait_for_one_conditional_request_without_a_stale_window(site):
+    release = threading.Event()
+
+    def answer(visit):
+        if visit.headers["If-None-Match"] != '"1"':
+            return 200, {"Cache-Control": "max-age=2", "Age": "1", "ETag": '"1"', "X-Round": "1"}, "body"
+        release.wait(DEADLINE_S)
+        return 304, FRESH | {"X-Round": "2", "Set-Cookie": "AWSALB=1"}, ""
+
+    upstream = site.upstream(answer)
+    clients = site.clients(6)
+    clients[0].get(upstream.url)
+    time.sleep(1.05)
+    with site.awaiting(5):
+        futures = [begin(client.get, upstream.url) for client in clients]
+    release.set()
+    assert {(each.result().text, each.result().headers["X-Round"]) for each in futures} == {("body", "2")}
+    assert upstream.count() == 2
+    assert sum(bool(client.raw.cookies.get("AWSALB")) for client in clients) == 1
+
+
+def test_others_get_the_stale_response_while_one_caller_revalidates(site):
+    release = threading.Event()
+    upstream = site.upstream(lambda visit: (visit.number == 1 or release.wait(DEADLINE_S), (200, {}, visit.number))[1])
+    first, *others = site.clients(3, ttl=BRIEF_S, stale=600)
+    first.get(upstream.url)
+    expire()
+    revalidating = begin(first.get, upstream.url)
+    until(lambda: upstream.count() == 2)
+    stale = [client.get(upstream.url) for client in others]
+    release.set()
+    assert [(response.text, status_of(response)[:10]) for response in stale] == [("1", "hit; ttl=-")] * 2
+    assert revalidating.result().text == "2"
+
+
+@pytest.mark.parametrize("way", ["close", "with"])
+def test_closing_a_client_waits_for_its_background_revalidation(site, way):
+    release = threading.Event()
+    upstream = site.upstream(lambda visit: (visit.number == 1 or release.wait(DEADLINE_S), (200, {}, visit.number))[1])
+    client, other = site.clients(ttl=BRIEF_S, stale=600, background=True)
+    client.get(upstream.url)
+    expire()
+    assert [client.get(upstream.url).text for _ in range(3)] == ["1"] * 3
+    until(lambda: upstream.count() == 2)
+    leave = client.raw.__aexit__ if site.is_async else client.raw.__exit__
+    closing = begin(client.close if way == "close" else lambda: site.wait(leave(None, None, None)))
+    time.sleep(0.1)
+    assert not closing.done()
+    release.set()
+    assert closing.result() is None
+    assert other.get(upstream.url, headers={"Cache-Control": "max-age=600"}).text == "2"
+
+
+@pytest.mark.parametrize(
+    "failure", [(500, {}, "x"), (429, {}, "x"), None, b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nx"]
+)
+def test_a_stale_response_hides_a_failure_until_an_answer_ends_it(site, failure, caplog):
+    answers = [(200, {}, "old"), failure, failure, (403, {}, "no"), (500, {}, "down")]
+    upstream = site.upstream(lambda visit: answers[visit.number - 1])
+    first, second = site.clients(ttl=BRIEF_S, stale=600)
+    url = upstream.url + "/hidden-path?hidden-query"
+    first.get(url)
+    expire()
+
+    def fetch_by(client):
+        """The owner may not have heard yet that the last revalidation has failed."""
+        before = upstream.count()
+        while upstream.count() == before:
+            response = client.get(url)
+        return response
+
+    responses = [fetch_by(client) for client in (second, first, first, second)]
+    assert [response.text for response in responses] == ["old", "old", "no", "down"]
+    assert status_of(responses[0]).startswith("fwd=stale; detail=stale-if-error; ttl=-")
+    ours = "\n".join(record.getMessage() for record in caplog.records if record.name == "peerage")
+    assert f"A request to {upstream.url} has failed" in ours
+    assert "hidden-" not in ours
+
+
+def test_a_write_during_a_failing_revalidation_ends_the_stale_response(site):
+    release = threading.Event()
+
+    def answer(visit):
+        if visit.command == "POST" or visit.number == 1:
+            return 200, {}, "old"
+        release.wait(DEADLINE_S)
+        return 500, {}, "down"
+
+    upstream = site.upstream(answer)
+    reader, writer = site.clients(ttl=BRIEF_S, stale=600)
+    reader.get(upstream.url)
+    expire()
+    reading = begin(reader.get, upstream.url)
+    until(lambda: upstream.count() == 2)
+    writer.request("POST", upstream.url)
+    release.set()
+    assert reading.result().text == "down"
+
+
+@pytest.mark.parametrize("failure", [(503, {"Set-Cookie": "id=1"}, "x" * 30_000), None])
+def test_one_waiter_tries_again_and_the_others_share_its_failure(site, failure):
+    release = threading.Event()
+    upstream = site.upstream(held(release, lambda visit: failure))
+    with site.awaiting(5):
+        futures = [begin(client.get, upstream.url) for client in site.clients(6)]
+    release.set()
+    got = [future.result() for future in futures]
+    assert upstream.count() <= 3
+    if failure is None:
+        assert {type(each) for each in got} == {type(outcome(site.bare().get, upstream.url))}
+    else:
+        assert {(each.status_code, len(each.text)) for each in got} == {(503, 30_000)}
+        assert sum("Set-Cookie" in each.headers for each in got) == upstream.count()
+
+
+def test_a_waiter_times_out_as_its_library_does_and_sends_nothing(site):
+    release = threading.Event()
+    upstream = site.upstream(held(release, lambda visit: (200, FRESH, "x")))
+    first, second = site.clients()
+    fetching = begin(first.get, upstream.url)
+    until(upstream.count)
+    with pytest.raises(site.module.ReadTimeout) as raised:
+        second.get(upstream.url, timeout=0.2)
+    release.set()
+    assert str(raised.value.request.url).startswith(upstream.url)
+    assert (fetching.result().text, upstream.count()) == ("x", 1)
+
+
+def test_a_waiter_without_a_timeout_fetches_for_itself_at_last(site, monkeypatch):
+    monkeypatch.setattr(_store, "UNLIMITED_WAIT_S", 0.2)
+    release = threading.Event()
+    upstream = site.upstream(
+        lambda visit: (visit.number > 1 or release.wait(DEADLINE_S), (200, FRESH, visit.number))[1]
+    )
+    first, second = site.clients()
+    fetching = begin(first.get, upstream.url)
+    until(upstream.count)
+    assert second.get(upstream.url, timeout=None).text == "2"
+    release.set()
+    assert fetching.result().text == "1"
+
+
+def test_a_patient_waiter_does_not_get_the_timeouts_of_others(site):
+    upstream = site.upstream(lambda visit: (time.sleep(2.5), (200, FRESH, "x"))[1])
+    clients = site.clients(3)
+    impatient = [begin(clients[0].get, upstream.url, timeout=1)]
+    until(upstream.count)
+    time.sleep(0.3)
+    impatient.append(begin(clients[1].get, upstream.url, timeout=1))
+    time.sleep(0.1)
+    assert clients[2].get(upstream.url).text == "x"
+    assert all(isinstance(each.result(), site.module.ReadTimeout) for each in impatient)
+
+
+def test_a_slow_but_steady_body_fails_no_waiter(site):
+    def answer(visit):
+        visit.wfile.write(b"HTTP/1.1 200 OK\r\nCache-Control: max-age=600\r\nContent-Length: 30\r\n\r\n")
+        for _ in range(30):
+            time.sleep(0.1)
+            visit.wfile.write(b"x")
+
+    upstream = site.upstream(answer)
+    futures = [begin(client.get, upstream.url, timeout=1.5) for client in site.clients(4)]
+    assert [future.result().text for future in futures] == ["x" * 30] * 4
+    assert upstream.count() == 1
+
+
+@pytest.mark.parametrize("new", [(200, FRESH, "new"), (403, {}, "new")])
+def test_a_new_response_replaces_the_copies_in_all_workers(site, new):
+    upstream = site.upstream(lambda visit: (200, FRESH, "old") if visit.number == 1 else new)
+    clients = site.clients(4)
+    assert [client.get(upstream.url).text for client in clients] == ["old"] * 4
+    clients[0].get(upstream.url, headers={"Cache-Control": "no-cache"})
+    assert [client.get(upstream.url).text for client in reversed(clients)] == ["new"] * 4
+    assert upstream.count() == (2 if new[0] == 200 else 6)
+
+
+def test_the_directives_and_conditions_of_a_request(site):
+    upstream = site.upstream(lambda visit: (200, FRESH | {"ETag": f'"{visit.number}"'}, visit.number))
+    first, second = site.clients()
+
+    def ask(client, **headers):
+        response = client.get(upstream.url, headers={name.replace("_", "-"): text for name, text in headers.items()})
+        return response.status_code, response.text
+
+    assert ask(first, Cache_Control="only-if-cached") == (504, "")
+    assert [ask(first), ask(second), ask(second, If_None_Match='"1"')] == [(200, "1"), (200, "1"), (304, "")]
+    assert [ask(first, Cache_Control="no-store"), ask(first, Range="bytes=0-")] == [(200, "2"), (200, "3")]
+    assert [ask(second), ask(first, Cache_Control="no-cache"), ask(second)] == [(200, "1"), (200, "4"), (200, "4")]
+    assert [ask(first, Cache_Control="min-fresh=900"), ask(first, Cache_Control="max-age=0")] == [
+        (200, "5"),
+        (200, "6"),
+    ]
+    with peerage.bypass():
+        assert ask(first) == (200, "7")
+    assert ask(first) == (200, "6")
+    assert first.request("HEAD", upstream.url).headers["ETag"] == '"8"'
+
+
+def test_a_response_without_a_lifetime_is_revalidated_by_each_caller(site):
+    def answer(visit):
+        return 304 if visit.headers["If-None-Match"] else 200, {"Cache-Control": "no-cache", "ETag": '"1"'}, "body"
+
+    upstream = site.upstream(answer)
+    assert [client.get(upstream.url).text for client in site.clients(3, stale=600)] == ["body"] * 3
+    assert [headers["If-None-Match"] for _, _, headers in upstream.visits] == [None, '"1"', '"1"']
+
+
+CHUNKED = b"HTTP/1.1 200 OK\r\nCache-Control: max-age=600\r\nTransfer-Encoding: chunked\r\n%s\r\n%s0\r\n\r\n"
+
+
+@pytest.mark.parametrize(
+    ("path", "kind", "chunks", "detail"),
+    [
+        ("/named", b"", 3, "stored"),
+        ("/other", b"", 3, "detail=stream"),
+        ("/named", b"Content-Type: Text/Event-Stream\r\n", 3, "detail=stream"),
+        ("/named", b"", 300, "detail=too-large"),
+    ],
+)
+def test_a_stream_without_a_length_is_read_ahead_only_on_a_named_path(site, path, kind, chunks, detail):
+    upstream = site.upstream(lambda visit: CHUNKED % (kind, b"a\r\n0123456789\r\n" * chunks))
+    client = site.client(ttl={"/named": 600, "*": 600}, max_body=100)
+    response = client.open(upstream.url + path)
+    assert (status_of(response), client.read(response)) == (f"fwd=uri-miss; {detail}", b"0123456789" * chunks)
+
+
+def test_a_body_that_needs_pieces_is_shared(site):
+    body = random.Random(0).randbytes(9 << 20)
+    upstream = site.upstream(lambda visit: (200, FRESH, body))
+    assert [client.get(upstream.url).content == body for client in site.clients(3, max_body=10 << 20)] == [True] * 3
+    assert upstream.count() == 1
+
+
+def test_it_works_inside_cached_functions_and_keeps_tenants_apart(site):
+    upstream = site.upstream(lambda visit: (200, FRESH, visit.number))
+    tenant = ["ann"]
+    client = site.client(cache={"vary": lambda: tenant[0]})
+
+    @site.nodes[0].cache(f"{site.name}-outer", ttl=600).cached(dependent=True)
+    def page(number):
+        return client.get(upstream.url).text
+
+    assert [page(1), page(2), page(1)] == ["1"] * 3
+    tenant[0] = "bob"
+    assert client.get(upstream.url).text == "2"
+    client.request("POST", upstream.url)
+    tenant[0] = "ann"
+    assert client.get(upstream.url).text == "4"
+    site.nodes[1].cache(site.name).clear()
+    assert client.get(upstream.url).text == "5"
+
+
+STATUS_LINES = [b"200 OK", b"200", b"204 No Content", b"301 Moved", b"404 \xff", b"429 Slow", b"503 Busy", b"999 Odd"]
+FIELDS = {
+    b"Cache-Control": [b"max-age=600", b"max-age=600", b"max-age=" + b"9" * 400, b'max-age="', b"no-cache", b"\xff"],
+    b"ETag": [b'"1"', b"\xff\xfe", b"a\x01b", b"", b"\xa0x", b"a\r\n b", b"x\x85"],
+    b"Last-Modified": [b"yesterday", b"\x7f"],
+    b"Content-Length": [b"3", b"3", b"0", b"99", b"-1", b"3, 3", b"x"],
+    b"Content-Encoding": [b"gzip", b"identity"],
+    b"Transfer-Encoding": [b"chunked", b"identity"],
+    b"Retry-After": [b"0", b"-5", b"\xff", b"Thu, 01 Jan 0000 00:00:00 GMT"],
+    b"Location": [b"//[", b"/\xff", b""],
+    b"Age": [b"-1", b"9" * 400],
+    b"Date": [b"Fri, 99 Jan 0000 99:99:99 GMT"],
+    b"Cache-Status": [b"edge; hit; \xff"],
+    b"Set-Cookie": [b"AWSALB=\xff", b"="],
+    b"Connection": [b"content-length, etag"],
+}
+BODIES = [b"abc", b"", b"3\r\nabc\r\n0\r\n\r\n", b"3\r\nab", gzip.compress(b"abc")]
+
+
+def test_no_response_makes_the_client_differ_from_a_bare_one(site):
+    draw = random.Random(one_seed())
+    raws = []
+    upstream = site.upstream(lambda visit: raws[int(visit.path[1:])])
+    bare = site.bare()
+    client = site.client(limits={"rest": 0.01, "wait": DEADLINE_S})
+
+    def seen(by, method, url):
+        got = outcome(by.request, method, url, headers={"Connection": "close"})
+        by.raw.cookies.clear()
+        return type(got) if isinstance(got, Exception) else (got.status_code, got.content)
+
+    for number in range(150):
+        fields = [b"%s: %s\r\n" % (name, draw.choice(FIELDS[name])) for name in FIELDS if draw.random() < 0.3]
+        head = b"HTTP/1.1 %s\r\nConnection: close\r\n%s\r\n" % (draw.choice(STATUS_LINES), b"".join(fields))
+        raws.append(head + draw.choice(BODIES))
+        method = draw.choice(["GET", "GET", "GET", "HEAD", "POST"])
+        url = f"{upstream.url}/{number}"
+        right = seen(bare, method, url)
+        assert [seen(client, method, url) for _ in range(2)] == [right] * 2, (method, raws[-1])
