@@ -8,7 +8,7 @@ import time
 import pytest
 from rig import DEADLINE_S, until
 from rig.seeds import one_seed
-from rig.shielded import FRESH, begin, outcome, status_of
+from rig.shielded import FRESH, Site, begin, outcome, status_of
 
 import peerage
 from peerage.http import _store
@@ -160,8 +160,10 @@ def test_a_write_during_a_failing_revalidation_ends_the_stale_response(site):
 def test_one_waiter_tries_again_and_the_others_share_its_failure(site, failure):
     release = threading.Event()
     upstream = site.upstream(held(release, lambda visit: failure))
+    clients = site.clients(6)
+    clients[0].get(upstream.url, headers={"Cache-Control": "only-if-cached"})  # so all later loads are the response's
     with site.awaiting(5):
-        futures = [begin(client.get, upstream.url) for client in site.clients(6)]
+        futures = [begin(client.get, upstream.url) for client in clients]
     release.set()
     got = [future.result() for future in futures]
     assert upstream.count() <= 3
@@ -308,6 +310,30 @@ def test_it_works_inside_cached_functions_and_keeps_tenants_apart(site):
     assert client.get(upstream.url).text == "4"
     site.nodes[1].cache(site.name).clear()
     assert client.get(upstream.url).text == "5"
+
+
+def test_processes_that_share_only_redis_share_each_revalidation(redis):
+    nodes = [peerage.Peers(redis_url=redis.url, secret="ab" * 32, label="only-redis") for _ in range(3)]
+    with Site("httpx", nodes) as site:
+        for node in nodes:
+            site.callback(node.close)
+            node.start()
+            until(lambda: node.stats()["redis_state"] == _store.REDIS_UP)
+        upstream = site.upstream(lambda visit: (200, {}, upstream.count()))
+        clients = site.clients(3, ttl=1, stale=600)
+
+        def texts():
+            return [(client.get(upstream.url).text, time.sleep(0.05))[0] for client in clients]
+
+        assert texts() == ["1"] * 3
+        time.sleep(1)
+        assert texts() == ["2"] * 3
+        clients[0].request("POST", upstream.url)
+        assert clients[0].get(upstream.url).text == "3"
+        time.sleep(1.1)
+        texts()
+        time.sleep(1.1)
+        assert len(set(texts())) == 1
 
 
 STATUS_LINES = [b"200 OK", b"200", b"204 No Content", b"301 Moved", b"404 \xff", b"429 Slow", b"503 Busy", b"999 Odd"]

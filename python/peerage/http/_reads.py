@@ -50,6 +50,7 @@ class Read:
         self._patience = Patience(call.read_timeout_s, max(call.all_timeouts_s + queue_s, UNLIMITED_WAIT_S))
         self._old = old  # the entry that was not good enough
         self._demands_new = False  # the request accepts no stored response without a revalidation
+        self._is_refresh = False  # nor one whose fetch has begun before it
         self._fetch: StoringFetch | None = None  # this caller's own, once it has ended
         self._progress_at = 0.0  # when that fetch began, or last told its waiters of its progress
 
@@ -103,6 +104,7 @@ class Read:
             return made_response(self._call, NOT_CACHED, b"detail=only-if-cached")
         if not is_accepted:
             self._demands_new = True
+            self._is_refresh = not _rules.accepts(asked, _rules.Lifetime(fresh_s=math.inf))
             self._old = None if found is None else found.entry
         elif has_conditions:  # the caller keeps a copy of its own, so its 304 is for it alone
             fetch = Fetch(self._call, self._limits)
@@ -122,18 +124,18 @@ class Read:
     async def _coalesce(self) -> Found | None:
         """Return the best entry that is to be had with one fetch for all. If it is not servable, it is of no use."""
         key = self._name.key
-        if self._demands_new:
+        if self._is_refresh:
             return await self._replace(self._fetch_for_all)
         found = self._store.find_here(key)
         if found is None:
             found = await self._store.find_or_make(key, self._fetch_for_all, self._patience, self._origin.label)
-        if self._fetch is not None or found is None or found.entry.is_fresh:
+        if self._fetch is not None or found is None or (found.entry.is_fresh and not self._is_refused(found.entry)):
             return found
         old = found.entry
         self._old = old
         if not old.is_shareable:
             return None
-        if not old.is_servable:
+        if self._demands_new or not old.is_servable:
             found = await self._store.await_successor(key, old, self._revalidate, self._patience)
         elif self._resource.background is not None:
             self._resource.background.start(key, self._make_background_job)
@@ -143,9 +145,15 @@ class Read:
             self._old = found.entry
         return found
 
+    def _is_refused(self, entry: Entry) -> bool:
+        """Return whether this is the entry that the request's directives don't accept."""
+        return self._old is not None and entry.token == self._old.token
+
     async def _revalidate(self) -> Entry:
         """Replace the old entry, unless an earlier holder of this right has done so. Return its successor."""
         assert self._old is not None
+        await self._store.prefer_redis(self._resource.generation_key)
+        await self._store.prefer_redis(self._name.key)
         present = await self._store.find(self._name.key)
         if present is not None and present.entry.token != self._old.token:
             return present.entry
@@ -220,7 +228,7 @@ class Read:
         response = await self._stale_response(failure.name)
         if response is None:
             response = failure.response(self._call, self._forwarded() + b"; collapsed; detail=status")
-        self._origin.count_answer("load")
+        self._origin.count_own_answer()
         return response
 
     async def _stale_response(self, failure: str) -> Any:

@@ -31,6 +31,7 @@ from .._loading.steps import UNCOUNTED
 from .._loading.work import Work
 from .._native import (
     FRESH,
+    HERE,
     LOADS,
     MISS,
     NO_WAIT,
@@ -57,6 +58,7 @@ NAME = b"peerage.http"  # it stands where a function's name stands in its keys
 UNLIMITED_WAIT_S = 60.0  # a caller without a timeout waits so long for another's fetch
 PROGRESS_EVERY_S = 0.1
 TIMEOUT_S_MAX = 86400.0
+REDIS_UP = 2  # of the statistic `redis_state`
 
 Producer = Callable[[], Awaitable[Entry]]
 
@@ -168,6 +170,15 @@ class Store:
             left_s = timeout_s - await self._silence_s(key)
         raise LoadTimeout
 
+    async def prefer_redis(self, key: bytes) -> None:
+        """Without peers, drop this process's copy of a key, so that it learns what others have stored in Redis."""
+        node = self.node
+        if node.enabled or not node.has_redis or node.native.stats()["redis_state"] != REDIS_UP:
+            return
+        answer = await self._caller.ask(self._terms, Request.of(self._terms, LOADS | FRESH | HERE, key), [])
+        if type(answer) is Load:  # a result that is not stored removes the copy. Should it reach anybody, it is a miss
+            node.native.finish(answer.load_id, self._terms.items(node.native, Loaded(_random_text(), ttl=0)))
+
     # Progress.
 
     async def note_progress(self, key: bytes, patience: Patience) -> None:
@@ -263,8 +274,12 @@ def _found(hit: Hit) -> Found:
     return new_tuple(Found, (unpack(hit), hit.tier))
 
 
+def _random_text() -> bytes:
+    return os.urandom(8).hex().encode()
+
+
 async def _new_generation() -> Loaded[bytes]:
-    return Loaded(os.urandom(8).hex().encode(), ttl=STORED_S_MAX)
+    return Loaded(_random_text(), ttl=STORED_S_MAX)
 
 
 async def _stored(produce: Producer) -> Loaded[Any]:
