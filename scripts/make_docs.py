@@ -28,7 +28,7 @@ sys.path.insert(0, str(ROOT / "python"))
 
 import peerage  # noqa: E402
 from benching import tables  # noqa: E402
-from peerage import dashboard, functions, health, help_texts, metrics, testing  # noqa: E402
+from peerage import dashboard, functions, health, help_texts, http, metrics, testing  # noqa: E402
 from peerage.dashboard import django as django_dashboard, flask as flask_dashboard  # noqa: E402
 from peerage.integrations import (  # noqa: E402
     asgi, cachelib, celery, channels, django, dogpile, fastapi, gunicorn, limits, responses, socketio, sqlalchemy,
@@ -56,6 +56,7 @@ SHORTCUTS = ("bus", "cache", "counter", "cron", "every", "lease", "once", "owned
 METHODS[peerage.Peers] = tuple(name for name in vars(peerage.Peers) if name not in SHORTCUTS)
 CONSTRUCTED = (peerage.Peers, peerage.Tls, peerage.Loaded)       # by the application itself
 MODULES = {
+    http: (http.shield,),
     testing: (testing.clean, testing.advance, testing.verify, testing.fleet),
     metrics: (metrics.text, metrics.Collector), health: (health.health,), asgi: (asgi.Lifespan,),
     responses: (responses.ResponseCache,), fastapi: (fastapi.shared,), gunicorn: (), celery: (celery.connect,),
@@ -68,7 +69,7 @@ MODULES = {
 }  # fmt: skip
 # A guide has all that the docstrings of these modules say, so the reference links to it and does not repeat them.
 GUIDES = {
-    metrics: "MONITORING.md#prometheus", gunicorn: "FRAMEWORKS.md#gunicorn",
+    http: "HTTP.md", metrics: "MONITORING.md#prometheus", gunicorn: "FRAMEWORKS.md#gunicorn",
     asgi: "FRAMEWORKS.md#uvicorn-hypercorn-and-other-asgi-servers", responses: "RESPONSES.md", fastapi: "RESPONSES.md",
     celery: "FRAMEWORKS.md#celery", sqlalchemy: "DATABASES.md", cachelib: "FRAMEWORKS.md#flask",
     dogpile: "FRAMEWORKS.md#dogpilecache", limits: "FRAMEWORKS.md#rate-limits-slowapi-and-flask-limiter",

@@ -1,3 +1,5 @@
+"""Gives each test a `site`: the clients of one library, on a fleet that the file shares."""
+
 import pytest
 from rig.shielded import MAIN_LIBRARIES, Site
 
