@@ -1,5 +1,10 @@
 """Shields an upstream with one line in its HTTP client. docs/HTTP.md is the manual.
 
+    import httpx
+    import peerage.http
+
+    client = peerage.http.shield(httpx.Client(timeout=8), peerage.cache("feeds"), ttl={"/feeds/*": "1m"})
+
 A request passes these files from top to bottom:
 
 - `_httpx.py` and `_requests.py`: one adapter for each library, behind the interface in _calls.py
