@@ -139,31 +139,6 @@ def recipes(upstream, peers, monkeypatch):
     del sys.modules["recipes"]
 
 
-def test_the_recipe_for_cache_control(recipes, upstream):
-    lifetimes = {
-        "public": 50,
-        "Max-Age=610": 600,
-        "max-age=5, s-maxage=310": 300,
-        "max-age=" + "9" * 30: 86_390,
-        "max-age=10": None,
-        "private, max-age=600": None,
-        "no-store": None,
-        "no-cache": None,
-    }
-
-    async def check():
-        for control, seconds in lifetimes.items():
-            upstream.headers = {"Cache-Control": control, "Age": "10"}
-            upstream.answers.clear()
-            hit = await recipes.document.lookup(control)
-            assert hit.value == await recipes.document(control) == '["first"]'
-            assert len(upstream.answers) == (1 if seconds else 2), control
-            if seconds:
-                assert seconds - 9 < hit.ttl_ms / 1000 <= seconds
-
-    asyncio.run(check())
-
-
 def make_stale(cache, function, feed):
     assert cache.touch(function.key(feed), ttl=0.001, stale=600)
     time.sleep(0.05)

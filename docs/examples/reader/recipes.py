@@ -4,7 +4,6 @@
 import asyncio
 import html
 import os
-import re
 
 import httpx
 
@@ -14,25 +13,6 @@ UPSTREAM = os.environ.get("UPSTREAM", "http://127.0.0.1:8100")
 
 client = httpx.AsyncClient(timeout=8)
 cache = peerage.cache("recipes", ttl="1m", stale="1h")
-
-
-# --- cache_control
-def seconds_of(directive: str, control: str, default: int) -> int:
-    found = re.search(rf'\b{directive}="?(\d{{1,9}})', control)
-    return min(int(found[1]), 86_400) if found else default
-
-
-@cache.cached
-async def document(feed: str) -> peerage.Loaded[str]:
-    response = await client.get(UPSTREAM, params={"feed": feed})
-    text = response.raise_for_status().text
-    control = response.headers.get("Cache-Control", "").lower()
-    if re.search("private|no-store|no-cache", control):
-        return peerage.Loaded(text, shared=False, stale=0)
-    lifetime = seconds_of("s-maxage", control, seconds_of("max-age", control, 60))
-    age = seconds_of("age", f"age={response.headers.get('Age')}", 0)
-    stale = seconds_of("stale-while-revalidate", control, 0)
-    return peerage.Loaded(text, ttl=max(lifetime - age, 0), stale=stale)
 
 
 # --- soft_timeout
