@@ -97,6 +97,18 @@ def test_the_reader_revalidates_and_takes_a_404_for_an_answer(reader, upstream):
     assert {reader.get(f"/feeds/{number}").status for number in range(15)} == {404}  # the breaker stays closed
 
 
+def test_the_reader_keeps_a_visited_feed_warm(reader, upstream):
+    until(lambda: upstream.answers.count(304) >= 2)
+    assert upstream.answers.count(200) == 1
+
+
+def test_the_reader_does_not_share_a_private_feed(reader, upstream):
+    upstream.headers = {"Cache-Control": "private"}
+    for post in "for ann", "for bob":
+        upstream.post = post
+        assert reader.get("/feeds/mine").text == f"<p>{post}</p>\n"
+
+
 def test_the_reader_serves_through_an_outage_and_recovers(reader, upstream):
     upstream.status = 500
     assert {answer.status for answer in visit(reader, ["new"] * 8)} == {502}
