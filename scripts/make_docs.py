@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Makes the parts of the documents that are made from others:
 
-    docs/README.md          from the README's table of the manual, as the site's navigation is
     docs/REFERENCE.md       from the docstrings of python/peerage
     docs/STATISTICS.md      its tables, from python/peerage/help_texts.py
     docs/dev/STATISTICS.md  the same, for the statistics that only trace the engine
@@ -215,16 +214,6 @@ def statistics(page: str, *, of_the_engine: bool) -> str:
         f"\n## {heading}\n| statistic | meaning |\n|---|---|\n{''.join(rows)}" for heading, rows in groups.items())
 
 
-def index() -> str:
-    """The index of docs/, with a section for each row of the README's table of the manual."""
-    table = (ROOT / "README.md").read_text().split("\n## Manual\n")[1]
-    parts = ["# Manual\n<!-- Made by scripts/make_docs.py -->"]
-    for heading, links in re.findall(r"^\| (.+?) \| (\[.+) \|$", table, re.MULTILINE):
-        links = links.replace("](", "](../").replace("](../docs/", "](")
-        parts.append(f"## {heading.capitalize()}\n- " + links.replace("), [", ")\n- ["))
-    return "\n\n".join(parts) + "\n"
-
-
 EXAMPLE_BLOCK = re.compile(r"(<!-- (examples/[\w/.]+)(?:#(\w+))? -->\n```python\n).*?^```$", re.MULTILINE | re.DOTALL)
 
 
@@ -248,7 +237,7 @@ def guides() -> dict[Path, str]:
 
 def made() -> dict[Path, str]:
     pages = {ROOT / "docs/STATISTICS.md": False, ROOT / "docs/dev/STATISTICS.md": True}
-    return {ROOT / "docs/README.md": index(), ROOT / "docs/REFERENCE.md": reference(), **tables.pages(), **guides(),
+    return {ROOT / "docs/REFERENCE.md": reference(), **tables.pages(), **guides(),
             **{page: statistics(page.read_text(), of_the_engine=which) for page, which in pages.items()}}
 
 

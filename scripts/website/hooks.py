@@ -1,6 +1,6 @@
 """MkDocs hooks that turn the repository's Markdown into a site, so that the pages need no markup for it.
 
-The README becomes the home page, and its table of the manual becomes the navigation. Headings get the anchors that
+The README becomes the home page, and the index of the manual becomes the navigation. Headings get the anchors that
 GitHub gives them, so one link works in both places.
 """
 
@@ -14,9 +14,10 @@ from typing import Any
 from mkdocs.structure.files import File
 
 ROOT = Path(__file__).resolve().parents[2]
-# The files outside docs/ that the site includes: the path in the repository, and the path in the site.
+# The files that the site includes under another path: the path in the repository, and the path in the site.
 IMPORTED = {
     "README.md": "index.md",
+    "docs/README.md": "MANUAL.md",
     "CHANGELOG.md": "CHANGELOG.md",
     "CONTRIBUTING.md": "dev/CONTRIBUTING.md",
     "deploy/README.md": "DEPLOY_SCRIPTS.md",
@@ -30,16 +31,18 @@ TITLED_LINK = re.compile(r"\[([^\]]+)\]\(([^)#]+)\)")
 
 
 def on_config(config: Any) -> None:
-    """Make the navigation from the tables of the two indexes, and choose GitHub's anchors."""
-    sections = {heading.capitalize(): pages for heading, pages in index_rows("README.md", "\n## Manual\n")}
-    for_developers = [page for _, pages in index_rows("docs/dev/README.md", "\n") for page in pages]
-    sections[list(sections)[-1]] += ["dev/TESTS.md", *for_developers]
-    config.nav = [{"Home": "index.md"}, *({heading: pages} for heading, pages in sections.items())]
+    """Make the navigation from the two indexes, and choose GitHub's anchors."""
+    _, *groups = (ROOT / "docs/README.md").read_text().split("\n## ")
+    sections = {group.partition("\n")[0]: linked_pages("docs/README.md", group) for group in groups}
+    lines = (ROOT / "docs/dev/README.md").read_text().splitlines()
+    for_developers = "\n".join(line.split("|")[2] for line in lines if line.startswith("| "))
+    sections[list(sections)[-1]] += ["dev/TESTS.md", *linked_pages("docs/dev/README.md", for_developers)]
+    config.nav = [{"Home": "index.md"}, "MANUAL.md", *({heading: pages} for heading, pages in sections.items())]
     config.mdx_configs["toc"]["slugify"] = github_anchor
 
 
 def on_files(files: Any, config: Any) -> None:
-    """Add the files from outside docs/."""
+    """Add the files that MkDocs does not take from docs/ by itself."""
     for source, target in IMPORTED.items():
         files.append(File.generated(config, target, abs_src_path=str(ROOT / source)))
 
@@ -57,13 +60,9 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
     return FENCE_OR_LINK.sub(rewrite, markdown)
 
 
-def index_rows(index: str, after: str) -> list[tuple[str, list[Any]]]:
-    """Return the first cell and the linked pages of each table row that follows `after` in the file `index`."""
-    lines = (ROOT / index).read_text().split(after, 1)[1].splitlines()
-    rows = [line.split("|")[1:3] for line in lines if line.startswith("| ") and "](" in line]
-    return [
-        (heading.strip(), [site_path(index, link) for _, link in TITLED_LINK.findall(links)]) for heading, links in rows
-    ]
+def linked_pages(index: str, text: str) -> list[str]:
+    """Return the paths in the site of the pages to which `text`, a part of the file `index`, links."""
+    return [site_path(index, link) for _, link in TITLED_LINK.findall(text)]
 
 
 def site_path(source: str, link: str) -> str:

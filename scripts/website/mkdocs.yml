@@ -5,7 +5,7 @@ docs_dir: ../../docs
 site_dir: ../../build/site
 # Pages are plain files, so the site also works when it is opened from the disk.
 use_directory_urls: false
-# The navigation takes the place of the index, and the guides show the code of the examples.
+# hooks.py adds the index under another name, since the README is the home page. The guides show the code of the examples.
 exclude_docs: |
   /README.md
   /examples/

@@ -84,16 +84,17 @@ def test_each_invisible_anchor_stands_for_a_heading_of_the_last_release():
 
 
 @pytest.mark.quick
-def test_a_new_user_needs_to_read_at_most_4000_words():
+def test_a_new_user_needs_to_read_at_most_3400_words():
     pages = "README.md", "docs/HOW_IT_WORKS.md", "docs/SHIELDING.md"
     words = {page: len((ROOT / page).read_text().split()) for page in pages}
-    assert sum(words.values()) <= 4000, f"move a topic to another page: {words}"
+    assert sum(words.values()) <= 3400, f"move a topic to another page: {words}"
 
 
 def test_every_start_page_links_to_the_rules_for_safety():
-    [row] = re.findall(r"^\| start \|.*", (ROOT / "README.md").read_text(), re.MULTILINE)
+    start = text_of("README").split("\n## Start\n")[1].split("\n## ")[0]
+    first_steps = "TUTORIAL DJANGO REST_FRAMEWORK FASTAPI FRAMEWORKS FROM_REDIS FROM_OTHER_CACHES TESTING HTTP GUIDE"
     safety = ROOT / "docs/SAFETY.md"
-    pages = {ROOT / name for name in re.findall(r"\((.+?)\)", row)} - {safety}
+    pages = [ROOT / f"docs/{name}.md" for name in (*re.findall(r"\((\w+)\.md\)", start), *first_steps.split())]
     assert not [page.name for page in pages if safety not in {file for file, _ in links(page)}]
 
 
