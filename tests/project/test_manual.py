@@ -118,11 +118,10 @@ def test_only_the_table_of_releases_names_commits():
 
 def test_each_guarantee_has_a_check():
     def failures(page):
-        return [
-            line.split("|")[1].replace("](../", "](").replace("](dev/", "](")
-            for line in text_of(page).partition("\n## Windows")[0].splitlines()
-            if line.startswith("| ")
-        ]
+        tables = re.findall(r"^\| failure \|.*\n(?:\|.*\n)+", text_of(page).partition("\n## Windows")[0], re.MULTILINE)
+        rows = "".join(tables).splitlines()
+        assert len(rows) > 20
+        return [row.split("|")[1].replace("](../", "](").replace("](dev/", "](") for row in rows]
 
     assert set(failures("GUARANTEES")) == set(failures("dev/CHECKS"))
 
