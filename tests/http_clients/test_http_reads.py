@@ -6,6 +6,7 @@ import threading
 import time
 
 import pytest
+import urllib3
 from rig import DEADLINE_S, until
 from rig.seeds import one_seed
 from rig.shielded import FRESH, Site, begin, outcome, status_of
@@ -114,6 +115,8 @@ def test_closing_a_client_waits_for_its_background_revalidation(site, way):
     "failure", [(500, {}, "x"), (429, {}, "x"), None, b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nx"]
 )
 def test_a_stale_response_hides_a_failure_until_an_answer_ends_it(site, failure, caplog):
+    if site.library == "requests" and isinstance(failure, bytes) and urllib3.__version__.startswith("1."):
+        pytest.skip("for urllib3 1, a body that ends early is no failure")
     answers = [(200, {}, "old"), failure, failure, (403, {}, "no"), (500, {}, "down")]
     upstream = site.upstream(lambda visit: answers[visit.number - 1])
     first, second = site.clients(ttl=BRIEF_S, stale=600)
@@ -214,6 +217,9 @@ def test_a_patient_waiter_does_not_get_the_timeouts_of_others(site):
 
 
 def test_a_slow_but_steady_body_fails_no_waiter(site):
+    if site.library == "requests" and not hasattr(urllib3.HTTPResponse, "read1"):
+        pytest.skip("before urllib3 2.2, progress shows only after each kilobyte")
+
     def answer(visit):
         visit.wfile.write(b"HTTP/1.1 200 OK\r\nCache-Control: max-age=600\r\nContent-Length: 30\r\n\r\n")
         for _ in range(30):

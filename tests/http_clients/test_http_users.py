@@ -41,6 +41,7 @@ def naming_upstream(site, pems):
 def with_context(site, context, pems):
     if site.library != "requests":
         return site.bare(verify=context)
+    context.check_hostname = False  # urllib3 1 fails to pass it an IP address, and both versions then check the name
 
     class Adapter(site.module.adapters.HTTPAdapter):
         def init_poolmanager(self, *arguments, **options):
