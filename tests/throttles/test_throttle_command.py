@@ -116,6 +116,20 @@ def test_workers_of_the_last_release_are_shown_and_steered(worker, command):
     assert [one("hold", "api") for one in workers] == ["entered"] * 2
 
 
+def test_a_pause_is_changed_between_a_stop_and_a_start(fleet, command, tmp_path):
+    settings = {"PEER_STATE_DIR": str(tmp_path / "state")}
+    (old,) = fleet(1, command=COMMAND, **settings)
+    command("throttle", "before", "pause", "1h", "--force", **settings)
+    command("throttle", "ended", "pause", "1h", "--force", **settings)
+    old("shut_down")
+    assert command("throttle", "ended", "resume", **settings) == "ended: resumed\n"
+    command("throttle", "between", "pause", "1h", "--force", **settings)
+    (new,) = fleet(1, command=COMMAND, **settings)
+    listed = json.loads(command("throttle", "--json", **settings))["throttles"]
+    assert {row["name"] for row in listed if row["paused_seconds"]} == {"before", "between"}
+    assert [new("hold", name) for name in ("before", "between", "ended")] == ["paused", "paused", "entered"]
+
+
 def test_without_workers_nothing_is_paused(command):
     assert "no peer answers" in command("throttle", "origin", "pause", "1h", "--force", code=1)
 

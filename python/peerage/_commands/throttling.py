@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import difflib
 import sys
+import time
 from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any, NamedTuple
@@ -17,6 +18,8 @@ from ..peers import Peers
 from ..throttles import _arguments, _waits
 from ..typed_keys import NEAR, Unknown
 from .output import print_json, print_table, say
+
+SPREAD_S = 2.0  # in this time, all workers hear of a resume
 
 
 class Order(NamedTuple):
@@ -83,7 +86,7 @@ def _read_pause(text: str) -> timedelta:
 
 
 def carry_out(peers: Peers, order: Order) -> bool:
-    """Do what was typed, and print the outcome. Return False if the workers don't confirm a pause or a resume."""
+    """Do what was typed, and print the outcome. Return False if a worker is silent after a pause or a resume."""
     _waits.prepare(peers._node)  # for the saved pauses, which a worker reads only before its first block
     survey = _ask(peers)
     if order.name is None:
@@ -150,9 +153,10 @@ def _steer(peers: Peers, order: Order, before: Row) -> bool:
     name = before["name"]
     if order.pause:
         peers.throttle(name).pause(order.pause)
+        survey = _ask(peers)
     else:
         peers.throttle(name).resume()
-    survey = _ask(peers)
+        survey = _ask_until_resumed(peers, name)
     after = survey.row(name)
     if order.as_json:
         print_json(survey.describe(name))
@@ -163,12 +167,22 @@ def _steer(peers: Peers, order: Order, before: Row) -> bool:
     return not survey.silent
 
 
+def _ask_until_resumed(peers: Peers, name: str) -> Survey:
+    """`resume` returns once the deciding worker knows of it, and the others hear of it a moment later."""
+    until = time.monotonic() + SPREAD_S
+    while (survey := _ask(peers)).row(name)["paused_seconds"] and time.monotonic() < until:
+        time.sleep(SPREAD_S / 20)
+    return survey
+
+
 def _describe_change(order: Order, before: Row, after: Row) -> str:
     if order.pause:
         if before["paused_seconds"] > order.pause.total_seconds():
             return f"{after['says']}. The longer pause stays; to shorten it, resume first"
         return after["says"]
     text = "resumed" if before["paused_seconds"] else "it was not paused"
+    if after["paused_seconds"]:
+        text += f", but a worker has paused it again: it is {after['says']}"
     if after["breaker_open"]:
         text += ". Its circuit breaker stays open until a trial succeeds"
     return text
