@@ -12,6 +12,7 @@ from rig import PATIENT_S, auntil, until
 
 import peerage
 from peerage import metrics, testing
+from peerage._diagnosis import inquiry
 from peerage._log_lines import printable
 from peerage.dashboard.answers import Answers
 from peerage.fleet import Fleet
@@ -45,6 +46,11 @@ def test_the_metrics_have_each_throttle(viewer):
     assert values("waiting", NAME) == values("refused", NAME) == [0, 1]
     assert min(values("paused_seconds", "paused")) > 3000
     assert r'throttle="<b>\"[red]bank"' in metrics.text(viewer)
+
+
+def test_the_saved_pauses_have_no_row(viewer):
+    until(lambda: inquiry.ask_fleet(viewer._node))
+    assert Fleet(viewer).snapshot()["usage"] == []
 
 
 def visit(page, peers):

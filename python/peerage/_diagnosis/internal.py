@@ -2,8 +2,9 @@
 
 import re
 
+# The last two have keys that are written by hand. A store counts them with their closing parenthesis.
 CACHES = frozenset(
-    {"peerage.commits", "peerage.polls", "peerage.throttles", "peerage.versions", "peerage leases", "peerage once"}
+    {"peerage.polls", "peerage.versions", "peerage leases", "peerage once", "peerage.commits)", "peerage.throttles)"}
 )
 
 _OF_CREDENTIALS = re.compile(r"(.+)#[0-9a-f]{12}", re.DOTALL)  # see http/_limits.py
