@@ -107,16 +107,20 @@ def printable(text: str) -> str:
 
 def redact(text: str) -> str:
     """Return a text without the user names and passwords of its URLs, and without the headers that a client quotes."""
-    text = _USER_INFO.sub("://", text)
-    if password := _LOGIN_AS_PORT.search(text):
-        text = text.replace(password[1], "'")  # the error's context quotes it too
-    text = _HEADER_VALUE.sub(r"\1...", text)
-    return _AIOHTTP_REPR.sub(r"\1...", text)
+    if "@" in text:  # each failing run comes here, and these tests are much quicker than the patterns
+        text = _USER_INFO.sub("://", text)
+        if password := _LOGIN_AS_PORT.search(text):
+            text = text.replace(password[1], "'")  # the error's context quotes it too
+    if quotes_header(text):
+        text = _HEADER_VALUE.sub(r"\1...", text)
+    if "<CIMultiDictProxy(" in text or "BasicAuth(" in text:
+        text = _AIOHTTP_REPR.sub(r"\1...", text)
+    return text
 
 
 def quotes_header(text: str) -> bool:
     """Return whether a text has the words with which a client refuses a header's value."""
-    return bool(_HEADER_VALUE.search(text))
+    return ("header value" in text or "Header part" in text) and bool(_HEADER_VALUE.search(text))
 
 
 def escape_record(record: logging.LogRecord) -> bool:

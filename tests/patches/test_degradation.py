@@ -425,6 +425,12 @@ OTHERS = [
     ("python.dependent_threads", RUNS_UNCACHED, "import concurrent.futures as f; f.ThreadPoolExecutor.submit = None"),
     ("gevent.dependent_greenlets", RUNS_UNCACHED, "import gevent.threadpool as pools; pools.ThreadPool.spawn = None"),
     (
+        "multiprocessing.exit",
+        "child = multiprocessing.get_context('fork').Process(target=_forked_child.close_at_end, args=[print])\n"
+        "child.start(); child.join()",
+        "import multiprocessing.util; from peerage.processes import _forked_child; del multiprocessing.util.is_exiting",
+    ),
+    (
         "python.exit",
         "import peerage; peerage.every(3600, name='job')(lambda: None)",
         "import concurrent.futures.thread, threading; del threading._register_atexit",

@@ -22,8 +22,9 @@ def log_in_late():
     log_in()
 
 def work(how):
-    sessions.get("user")
-    if how == "thread":
+    if how != "late":
+        sessions.get("user")
+    if how in ("thread", "late"):
         threading.Thread(target=log_in_late).start()
     elif how != "import":
         log_in()
@@ -97,7 +98,7 @@ def test_a_worker_hands_off_at_sigterm_and_a_guest_dies_at_once(role, left, env,
     assert output_of("-c", READER, env=env).strip() == left
 
 
-@pytest.mark.parametrize("case", ["fork call", "fork thread", "forkserver call", "forkserver import"])
+@pytest.mark.parametrize("case", ["fork call", "fork thread", "fork late", "forkserver call", "forkserver import"])
 def test_a_forked_child_hands_off_at_its_end(case, env, tmp_path):
     assert output_of(tmp_path / "worker.py", *case.split(), env=env).strip() == "ready"
     assert output_of("-c", READER, env=env).strip() == "7"

@@ -9,45 +9,61 @@ from __future__ import annotations
 import functools
 import multiprocessing.util
 import os
-import sys
 import threading
 from collections.abc import Callable
+from types import FrameType
 
-from ._stacks import callers, place_of
+from .. import _patches
+from .._patches import install
+from ._stacks import place_of, search
 
-# These functions end their process by `os._exit`. A spawned child has neither on its stack.
-FORKING = {("multiprocessing.popen_fork", "_launch"), ("multiprocessing.forkserver", "main")}
+FORKED = {("multiprocessing.popen_fork", "_launch"), ("multiprocessing.process", "_bootstrap")}
+FORK_SERVER = "multiprocessing.forkserver", "main"
 LAST_PRIORITY = -1000  # the application's own finalizers may still use the cache
 
 
 def close_at_end(close: Callable[[], None]) -> None:
-    """Call `close` at the end of this process, if it is such a child."""
+    """Call `close` at the end of this process, if it is such a child, and its server has no finalizer already."""
+    if "granian.exit" in _patches.installed | _patches.failures.keys() or not search(_ends_without_atexit):
+        return
     if multiprocessing.parent_process():
         _add_finalizer(close, os.getpid())
-    elif getattr(multiprocessing.current_process(), "_inheriting", False):
-        # A fork server's child imports the program first, and then drops all finalizers.
-        multiprocessing.util.register_after_fork(close, functools.partial(_add_finalizer, pid=os.getpid()))
+    else:  # a fork server's child imports the program first, and then drops all finalizers
+        with install("multiprocessing.exit"):
+            multiprocessing.util.register_after_fork(close, functools.partial(_add_finalizer, pid=os.getpid()))
+
+
+def _ends_without_atexit(stack: list[FrameType]) -> bool:
+    places = set(map(place_of, stack))
+    return FORKED <= places or FORK_SERVER in places
 
 
 @functools.cache
 def _add_finalizer(close: Callable[[], None], pid: int) -> None:
-    if pid == os.getpid():
-        multiprocessing.util.Finalize(None, _finalize, [close], exitpriority=LAST_PRIORITY)
+    if pid != os.getpid():
+        return
+    with install("multiprocessing.exit"):
+        if multiprocessing.util.is_exiting():  # a thread has started the node after the child's function returned
+            _close_in_thread(close)
+        else:
+            multiprocessing.util.Finalize(None, _finalize, [close], exitpriority=LAST_PRIORITY)
 
 
 def _finalize(close: Callable[[], None]) -> None:
-    if FORKING.isdisjoint(map(place_of, callers(sys._getframe()))):
-        return
     if _awaited_threads():
-        threading.Thread(target=_close_after_threads, args=[close], name="peerage-exit", daemon=False).start()
+        _close_in_thread(close)
     else:
         close()
 
 
-def _close_after_threads(close: Callable[[], None]) -> None:
-    while threads := _awaited_threads():
-        threads[0].join()
-    close()
+def _close_in_thread(close: Callable[[], None]) -> None:
+    def wait_and_close() -> None:
+        threading.main_thread().join()
+        while threads := _awaited_threads():
+            threads[0].join()
+        close()
+
+    threading.Thread(target=wait_and_close, name="peerage-exit", daemon=False).start()
 
 
 def _awaited_threads() -> list[threading.Thread]:
