@@ -1,15 +1,32 @@
-/* Random callers of three throttles, while nodes join, leave and crash, and messages get lost. The checks see only
- * what callers see:
+/* Random callers of five throttles, while workers and guests join, leave and crash, and messages get lost.
  *
- *   concurrency   no more blocks run than the limit, counting those that outlast their node's close
- *   rate          no period has more entries than the rate and the burst allow
- *   pause         nobody enters once a pause has returned, and somebody does after a resume
- *   progress      no slot stays free for two seconds beside a waiter, also after a crash, and every wait ends
- *   silence       idle nodes send nothing, and have no timer in the end
+ * Most runs also have one large fault (throttle_faults.c): a partition, a stalled decider, a stalled reporter, a stuck
+ * event loop, or a reporter that takes no calls. In two thirds of those runs the fault is *alone*: around it no member
+ * changes and no message is lost. All limits must then hold through any fault that leaves the decider in charge.
+ * Otherwise they must hold again three seconds after the fault.
  *
- * The rate and the pause allow for the time of one grant on its way. After a lost message or a change of members, the
- * pause allows for a retry and for gossip. A crash may take along what its node has just decided. A quarter of the runs
- * have a partition, and all checks must hold again after it.
+ * The checks see only what callers see. Each throttle has a file:
+ *
+ *   throttle_slots.c     No more blocks run than the limit, counting those that outlast their node's close.
+ *                        No slot stays free for two seconds beside a waiter, and stuck callers cost two seconds in all.
+ *                        A node that takes no calls gets its grants within the timeout.
+ *                        Beside a stalled decider, each process has a slot, and the shares add up to no more than the
+ *                        limit, or one for each process.
+ *   throttle_rate.c      No period has more entries than the rate and the burst allow. Beside a stalled decider, each
+ *                        process gets its share of what is left, and those entries count once, afterwards too.
+ *   throttle_pause.c     Nobody enters once a pause has returned, and somebody does after a resume. No pause outlasts
+ *                        its end, wherever a message has lain.
+ *   throttle_breaker.c   Failures in a row open it, a trial closes it, and no other block does. Of outcomes that were
+ *                        counted apart, the later one wins.
+ *   throttle_quota.c     The bucket covers each entry, settled costs included, and callers enter in order. Nobody is
+ *                        refused while enough is left, or early while refunds could help.
+ *
+ * In the end every wait must be over, and idle nodes must send nothing and have no timer.
+ *
+ * The checks allow for the time of one grant on its way. After a lost message or a change of members, they allow for a
+ * retry and for gossip. The decider's crash may forget a burst, a count below the breaker's limit, and a tenth of the
+ * quota or one second's refill. When the decider changes, refunds that are on their way may get lost. A grant counts as a
+ * running block if its reporter stalls just as it arrives.
  */
 #ifndef PEERAGE_SIM_THROTTLE_CHAOS_H
 #define PEERAGE_SIM_THROTTLE_CHAOS_H

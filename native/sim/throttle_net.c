@@ -4,6 +4,7 @@
 #include "core/base/memory.h"
 
 #define LOSS_EVERY_MS 1000u
+#define NOISE_MS 10u
 
 enum call_leg { LEG_REQUEST, LEG_ANSWER, LEG_FAILURE };
 
@@ -15,6 +16,7 @@ struct throttle_packet {
     uint64_t caller_id, callee_id, call_id;
     uint64_t sent_ms, due_ms;
     uint8_t kind;
+    bool is_given_up;           /* its caller has had a timeout, but the request still lies in a stalled node */
     struct blob *value;
 };
 
@@ -57,7 +59,8 @@ static void send_leg(struct throttle_net *net, struct throttle_packet *p, enum c
     p->kind = e->message.kind;
     p->leg = leg;
     p->due_ms = net->now_ms + prng_below(&net->prng, THROTTLE_NET_LATENCY_MS);
-    if (!is_unlucky && !are_apart(net, p->caller, p->callee))
+    bool is_walled = leg == LEG_REQUEST && net->nodes[p->callee].takes_no_calls;
+    if (!is_unlucky && !is_walled && !are_apart(net, p->caller, p->callee))
         return;
     p->leg = LEG_FAILURE;
     p->due_ms = p->sent_ms + THROTTLE_NET_TIMEOUT_MS;
@@ -85,10 +88,18 @@ void throttle_net_carry(struct throttle_net *net, struct throttle_node *node)
     effects_clear(&net->effects);
 }
 
+/* Return how long a message has lain in a stalled node. A real node measures that with the same limit (transit.c). */
+static uint32_t age_ms(const struct throttle_net *net, const struct throttle_packet *p)
+{
+    uint64_t lain_ms = net->now_ms - p->due_ms;
+
+    return lain_ms < NOISE_MS ? 0 : (uint32_t)lain_ms;
+}
+
 static void deliver_request(struct throttle_net *net, struct throttle_packet *p)
 {
     struct throttle_node *node = &net->nodes[p->callee];
-    struct message m = {.kind = p->kind, .sender_id = p->caller_id};
+    struct message m = {.kind = p->kind, .sender_id = p->caller_id, .age_ms = age_ms(net, p)};
 
     p->leg = LEG_FAILURE;
     if (node->member.node_id != p->callee_id)
@@ -105,14 +116,57 @@ static void deliver_request(struct throttle_net *net, struct throttle_packet *p)
 static void deliver_end(struct throttle_net *net, struct throttle_packet *p)
 {
     struct throttle_node *node = &net->nodes[p->caller];
-    struct message m = {.kind = p->kind};
+    struct message m = {.kind = p->kind, .age_ms = age_ms(net, p)};
 
-    if (node->member.node_id == p->caller_id) {
+    if (node->member.node_id == p->caller_id && !p->is_given_up) {
         throttles_reply(node->core, p->call_id, p->leg == LEG_ANSWER ? &m : NULL, p->value, throttle_net_clock(net, node),
                         &net->effects);
         throttle_net_carry(net, node);
     }
     free_packet(p);
+}
+
+/* Let a call to a stalled node time out, and keep its request for when that node wakes. */
+static void give_up(struct throttle_net *net, struct throttle_packet *p)
+{
+    struct throttle_packet *failure = mem_alloc(sizeof *failure);
+
+    assert(failure);
+    *failure = *p;
+    failure->leg = LEG_FAILURE;
+    failure->value = NULL;
+    list_add_tail(&net->packets, &failure->of);
+    p->is_given_up = true;
+}
+
+static void deliver_packet(struct throttle_net *net, struct throttle_packet *p)
+{
+    if (p->leg != LEG_REQUEST) {
+        if (!net->nodes[p->caller].is_stalled)
+            deliver_end(net, p);
+    } else if (!net->nodes[p->callee].is_stalled) {
+        deliver_request(net, p);
+    } else if (!p->is_given_up && net->now_ms >= p->sent_ms + THROTTLE_NET_TIMEOUT_MS) {
+        give_up(net, p);
+    }
+}
+
+void throttle_net_tear(struct throttle_net *net, const struct throttle_node *node)
+{
+    LIST_FOREACH_SAFE(&net->packets, l) {
+        struct throttle_packet *p = CONTAINER_OF(l, struct throttle_packet, of);
+        if (p->caller_id == node->member.node_id)
+            free_packet(p);
+    }
+}
+
+bool throttle_net_is_calling(const struct throttle_net *net, const struct throttle_node *node)
+{
+    LIST_FOREACH(&net->packets, l) {
+        if (CONTAINER_OF(l, struct throttle_packet, of)->caller_id == node->member.node_id)
+            return true;
+    }
+    return false;
 }
 
 /* Members. */
@@ -126,7 +180,8 @@ static void hear_gossip(struct throttle_net *net, struct throttle_node *node)
         if (!node->hears_ms[i] || node->hears_ms[i] > net->now_ms)
             continue;
         node->hears_ms[i] = 0;
-        node->known[i] = are_apart(net, i, self) ? (struct listed_member){0} : net->nodes[i].member;
+        bool seems_dead = are_apart(net, i, self) || (i != self && net->nodes[i].is_declared_dead);
+        node->known[i] = seems_dead ? (struct listed_member){0} : net->nodes[i].member;
         node->known[i].self = i == self;
         has_news = true;
     }
@@ -154,7 +209,7 @@ void throttle_net_gossip(struct throttle_net *net, struct throttle_node *node)
         if (!net->nodes[i].hears_ms[about])
             net->nodes[i].hears_ms[about] = net->now_ms + (i == about ? 0 : prng_below(&net->prng, THROTTLE_NET_GOSSIP_MS));
     }
-    if (node->core)
+    if (node->core && !node->is_stalled)
         hear_gossip(net, node);
 }
 
@@ -196,15 +251,11 @@ void throttle_net_step(struct throttle_net *net)
     net->now_ms++;
     LIST_FOREACH_SAFE(&net->packets, l) {
         struct throttle_packet *p = CONTAINER_OF(l, struct throttle_packet, of);
-        if (p->due_ms > net->now_ms)
-            continue;
-        if (p->leg == LEG_REQUEST)
-            deliver_request(net, p);
-        else
-            deliver_end(net, p);
+        if (p->due_ms <= net->now_ms)
+            deliver_packet(net, p);
     }
     for (struct throttle_node *node = net->nodes; node < net->nodes + THROTTLE_NET_NODES; node++) {
-        if (!node->core)
+        if (!node->core || node->is_stalled)
             continue;
         hear_gossip(net, node);
         if (node->due_ms <= throttle_net_clock(net, node)) {

@@ -21,6 +21,9 @@ struct throttle_node {
     uint64_t hears_ms[THROTTLE_NET_NODES];      /* when `known` gets the truth; 0: it has it */
     struct member_list *list;
     uint64_t boot_ms, due_ms;
+    bool is_stalled;                    /* its messages and timers wait for it */
+    bool is_declared_dead;              /* by the others, once they hear of it */
+    bool takes_no_calls;                /* but it gets the answers to its own */
 };
 
 struct throttle_net {
@@ -52,6 +55,10 @@ void throttle_net_stop(struct throttle_net *, struct throttle_node *);
 void throttle_net_gossip(struct throttle_net *, struct throttle_node *);
 /* Carry out the node's effects. A completed waiter is left in no list. */
 void throttle_net_carry(struct throttle_net *, struct throttle_node *);
+/* Lose the node's requests that have not arrived yet, as if it had never sent them. It must end now. */
+void throttle_net_tear(struct throttle_net *, const struct throttle_node *);
+/* Return whether a call of the node has yet to end. */
+bool throttle_net_is_calling(const struct throttle_net *, const struct throttle_node *);
 /* Let one millisecond pass. */
 void throttle_net_step(struct throttle_net *);
 

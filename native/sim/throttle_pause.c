@@ -1,0 +1,93 @@
+/* Pauses and resumes, and their checks (see throttle_chaos.h). */
+#include "sim/throttle_run.h"
+
+#define HOPS_MS (5 * ON_THE_WAY_MS)     /* each hop lengthens a pause by its time on the way */
+
+static void begin_pauses(struct throttle_run *r) { list_init(&r->pause.waiter.link); }
+
+/* Return from when the last pause or resume must be in force. */
+static uint64_t known_ms(const struct throttle_run *r)
+{
+    uint64_t returned_ms = r->pause.returned_ms;
+    bool is_disturbed = r->net.disturbed_ms + REPEATED_MS > returned_ms;
+
+    return returned_ms + (is_disturbed || fault_has_delayed(r, returned_ms) ? REPEATED_MS : ON_THE_WAY_MS);
+}
+
+static void enter_unpaused(struct throttle_run *r, struct throttle_caller *c)
+{
+    (void)c;
+    if (!fault_has_divided(r, r->net.now_ms) && r->net.now_ms > known_ms(r))
+        run_require(r, r->net.now_ms >= r->pause.until_ms, "pause: a block begins");
+}
+
+static void refuse_paused(struct throttle_run *r, struct throttle_caller *c, enum throttle_answer answer)
+{
+    if (answer != THROTTLE_PAUSED)
+        return;
+    run_require(r, c->asked_ms < r->pause.latest_end_ms + HOPS_MS, "pause: it has outlasted its end");
+    if (!fault_has_divided(r, c->asked_ms) && c->asked_ms > known_ms(r))
+        run_require(r, !r->pause.is_resumed, "pause: it has outlasted a resume");
+}
+
+/* A node that was apart may be the only one that has the last order. */
+static void crash_pause(struct throttle_run *r, struct throttle_node *node)
+{
+    (void)node;
+    if (fault_has_divided(r, r->net.now_ms)) {
+        r->pause.until_ms = 0;
+        r->pause.is_resumed = false;
+    }
+}
+
+static void begin_call(struct throttle_run *r)
+{
+    struct pause_checks *s = &r->pause;
+    struct throttle_node *node = run_some_node(r);
+    int64_t pause_ms = run_below(r, 3) ? (int64_t)run_below(r, run_below(r, 2) ? 1000 : 4000) : -1;
+
+    if (!node)
+        return;
+    s->node = node;
+    s->asked_until_ms = pause_ms < 0 ? 0 : r->net.now_ms + (uint64_t)pause_ms;
+    s->latest_end_ms = max_u64(s->latest_end_ms, s->asked_until_ms);
+    s->is_resumed = false;
+    if (pause_ms < 0)
+        s->until_ms = 0;
+    uint64_t now_ms = throttle_net_clock(&r->net, node);
+    throttles_pause(node->core, span_text(throttle_pause.name), pause_ms, now_ms, &r->net.effects);
+    throttles_await(node->core, NULL, &s->waiter, now_ms, &r->net.effects);
+    throttle_net_carry(&r->net, node);
+}
+
+/* The process may be a task that ends as soon as its call has returned. */
+static void end_call(struct throttle_run *r)
+{
+    struct pause_checks *s = &r->pause;
+    struct throttle_node *node = s->node;
+
+    s->node = NULL;
+    s->returned_ms = r->net.now_ms;
+    s->until_ms = max_u64(s->until_ms, s->asked_until_ms);
+    s->is_resumed = !s->asked_until_ms;
+    if (!run_is_disturbed(r) && !run_below(r, 3))
+        run_kill(r, node);
+}
+
+static void step_pauses(struct throttle_run *r)
+{
+    if (r->pause.node && list_empty(&r->pause.waiter.link))
+        end_call(r);
+    if (!r->pause.node && r->net.now_ms < BUSY_MS && !run_below(r, 1500))
+        begin_call(r);
+}
+
+const struct throttle_subject throttle_pause = {
+    .name = "pause",
+    .callers = 8,
+    .begin = begin_pauses,
+    .enter = enter_unpaused,
+    .refuse = refuse_paused,
+    .crash = crash_pause,
+    .step = step_pauses,
+};
