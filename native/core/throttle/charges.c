@@ -17,6 +17,7 @@ void charges_add_up(struct gate_charges *sum, const struct throttle_limits *limi
 {
     if (limits->interval_us) {
         sum->limits.interval_us = limits->interval_us;
+        sum->limits.burst = limits->burst;
         sum->charge.turns = (uint32_t)min_u64((uint64_t)sum->charge.turns + charge.turns, UINT32_MAX);
     }
     if (limits->quota) {
@@ -24,7 +25,7 @@ void charges_add_up(struct gate_charges *sum, const struct throttle_limits *limi
         sum->limits.refill_ms = limits->refill_ms;
         sum->charge.units = within_units_max(sum->charge.units + charge.units);
     }
-    sum->limits.burst = 1;
+    sum->limits.burst = (uint32_t)max_u64(sum->limits.burst, 1);
 }
 
 static void write_quota(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *limits, int64_t units)

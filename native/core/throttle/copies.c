@@ -13,22 +13,37 @@ static bool has_moved(const struct throttles *t, int64_t full_ms, int64_t copied
 {
     int64_t moved_ms = later_of(full_ms, t->now_ms) - later_of(copied_full_ms, t->now_ms);
 
-    return later_of(moved_ms, -moved_ms) > later_of(step_ms, STEP_MS_MIN);
+    return later_of(moved_ms, -moved_ms) > step_ms;
+}
+
+static int64_t turns_ms(uint64_t turns, int64_t interval_us)
+{
+    double ms = (double)turns * (double)interval_us / 1000;
+
+    return ms < (double)THROTTLE_HORIZON_MS ? (int64_t)ms : THROTTLE_HORIZON_MS;
 }
 
 /* A step has a turn for each process at least, so that the copies cost less than one message for each entry. */
-static int64_t rate_step_ms(const struct throttles *t, const struct throttle_rate *rate, uint32_t burst)
+static int64_t rate_step_ms(const struct throttles *t, int64_t interval_us, uint32_t burst)
 {
-    double step_ms = (double)max_u64(burst / PARTS, t->processes) * (double)rate->interval_us / 1000;
+    return later_of(turns_ms(max_u64(burst / PARTS, t->processes), interval_us), STEP_MS_MIN);
+}
 
-    return step_ms < (double)THROTTLE_HORIZON_MS ? (int64_t)step_ms : THROTTLE_HORIZON_MS;
+static int64_t quota_step_ms(int64_t refill_ms) { return later_of(refill_ms / PARTS, STEP_MS_MIN); }
+
+struct copies_lag copies_lag_of(const struct throttles *t, const struct throttle_limits *limits)
+{
+    int64_t burst_ms = turns_ms(limits->burst, limits->interval_us);
+
+    return (struct copies_lag){earlier_of(rate_step_ms(t, limits->interval_us, limits->burst), burst_ms),
+                               earlier_of(quota_step_ms(limits->refill_ms), limits->refill_ms)};
 }
 
 static bool has_bucket_moved(const struct throttles *t, const struct throttle_memo *m, struct gate_copies copied, uint32_t burst)
 {
-    if (m->rate.interval_us && has_moved(t, rate_full_ms(&m->rate), copied.rate_full_ms, rate_step_ms(t, &m->rate, burst)))
+    if (m->rate.interval_us && has_moved(t, rate_full_ms(&m->rate), copied.rate_full_ms, rate_step_ms(t, m->rate.interval_us, burst)))
         return true;
-    return m->quota.size && has_moved(t, quota_full_ms(&m->quota), copied.quota_full_ms, m->quota.refill_ms / PARTS);
+    return m->quota.size && has_moved(t, quota_full_ms(&m->quota), copied.quota_full_ms, quota_step_ms(m->quota.refill_ms));
 }
 
 void copies_refresh(struct throttles *t, struct throttle_gate *g, uint32_t burst)

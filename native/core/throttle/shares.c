@@ -48,7 +48,8 @@ void shares_count(struct throttles *t, struct throttle_gate *g, const struct thr
         rate_count_entries(&g->share.rate, &limits, charge.turns, at_us);
     if (limits.quota)
         quota_charge(&g->share.quota, &limits, charge.units, t->now_ms);
-    memo_keep_until(&g->memo, later_of(rate_full_ms(&g->share.rate), quota_full_ms(&g->share.quota)) + 1);
+    struct copies_lag lag = copies_lag_of(t, whole);
+    memo_keep_until(&g->memo, later_of(rate_full_ms(&g->share.rate) + lag.rate_ms, quota_full_ms(&g->share.quota) + lag.quota_ms) + 1);
     charges_add_up(&g->share.untold, whole, charge);
 }
 
@@ -62,15 +63,20 @@ void shares_return_turn(struct throttles *t, struct throttle_gate *g, const stru
         g->share.untold.charge.turns--;
 }
 
+/* The share's first refill may have been owed for entries that its copy lacked. So the share is read as of that much earlier. */
 struct gate_charges shares_collect(struct throttles *t, struct throttle_gate *g)
 {
     struct gate_charges sum = g->share.untold;
 
     g->share.untold = (struct gate_charges){0};
-    if (!throttles_keep(t, THROTTLE_RULE_CHARGES))
+    if (!g->share.is_taken || !throttles_keep(t, THROTTLE_RULE_CHARGES))
         return g->share.untold;
-    sum.charge.turns = (uint32_t)min_u64(sum.charge.turns, rate_used_turns(&g->share.rate, t->now_ms * 1000));
-    sum.charge.units = earlier_of(sum.charge.units, (int64_t)quota_used(&g->share.quota, t->now_ms) + 1);
+    struct copies_lag lag = copies_lag_of(t, &sum.limits);
+    struct throttle_quota quota = g->share.quota;
+    if (quota.size)
+        quota.used += (double)lag.quota_ms * quota.size / (double)quota.refill_ms;
+    sum.charge.turns = (uint32_t)min_u64(sum.charge.turns, rate_used_turns(&g->share.rate, (t->now_ms - lag.rate_ms) * 1000));
+    sum.charge.units = earlier_of(sum.charge.units, (int64_t)quota_used(&quota, t->now_ms) + 1);
     return sum;
 }
 

@@ -375,7 +375,7 @@ static void entries_that_a_share_has_paid_for_do_not_count_again(void **state)
     stage[2].is_cut_off = true;
     run_blocks(2, quick, THROTTLE_SUCCEEDED, 100);
     heal(2);
-    assert_in_range(stage_use_up(1, (struct throttle_request){.limits = quick.limits}), 6, 9);
+    assert_in_range(stage_use_up(1, (struct throttle_request){.limits = quick.limits}), 3, 9);
 }
 
 static void a_small_burst_costs_no_message_to_other_members(void **state)
