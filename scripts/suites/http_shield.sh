@@ -12,8 +12,8 @@ try()
     "$PYTHON" -m pytest -n 3 tests/http_clients -k "($2) and not older_release" --junitxml="$WORK/$1.run" || [ $? -eq 1 ]
 }
 
-try oldest test httpx==0.27.0 httpx2==2.0.0 requests==2.31.0 urllib3==1.26.18
-try oldest-urllib3-2 requests urllib3==2.0.2
+try oldest test httpx==0.25.2 httpx2==2.0.0 requests==2.26.0 urllib3==1.26.18
+try oldest-urllib3-2 requests requests==2.30.0 urllib3==2.0.2
 try newest test httpx httpcore httpx2 requests urllib3
 try newest-urllib3-1 requests "urllib3<2"
 
