@@ -184,7 +184,7 @@ def test_a_cancelled_caller_ends_beside_a_stale_result_and_is_no_failure(peers, 
 @pytest.mark.quick
 def test_a_function_that_cancels_its_own_task_at_the_owner_is_repeated_only_once(peers, cache, slug):
     ways[slug] = cancel_own_task
-    outcomes = asyncio.run(stampede(peers, decorate(cache, "at_owner", load_timeout=3600), slug))
+    outcomes = asyncio.run(stampede(peers, decorate(cache, "at_owner", name=slug, load_timeout=3600), slug))
     assert (outcomes["RemoteLoadError"] >= 5, runs[slug]) == (True, 2)
 
 

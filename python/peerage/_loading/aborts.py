@@ -7,13 +7,12 @@ its node closes or its event loop ends. Otherwise its callers would repeat the r
 from __future__ import annotations
 
 import asyncio
-import weakref
 
 from .._interruptions import is_interruption, is_own_cancellation
 from ..node import Node
 from ..usage import Usage
 
-_once_cancelled: weakref.WeakSet[Usage] = weakref.WeakSet()  # the functions whose tasks need a witness
+_once_cancelled: set[bytes] = set()  # the functions whose tasks need a witness
 
 
 class Aborts:
@@ -37,22 +36,19 @@ class TaskAborts(Aborts):
     task that tells the two apart. It would slow each run down, so only a function that was cancelled before gets one.
     """
 
+    witness: asyncio.Task[None] | None = None  # whoever runs the task cancels it afterwards
+
     def __init__(self, node: Node, usage: Usage) -> None:
-        super().__init__(node)
-        self._usage = usage
-        self._witness: asyncio.Task[None] | None = None
-        if usage in _once_cancelled:
+        self._node = node  # as in `Aborts.__init__`, whose call would slow each run down
+        self._life = node.life
+        self._function = usage.about
+        if self._function in _once_cancelled:
             self._awaited: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-            self._witness = asyncio.create_task(asyncio.wait_for(self._awaited, None))
+            self.witness = asyncio.create_task(asyncio.wait_for(self._awaited, None))
 
     def is_own(self, error: BaseException) -> bool:
         if isinstance(error, asyncio.CancelledError) and not is_own_cancellation(error):
-            _once_cancelled.add(self._usage)
-            if self._witness is None or self._awaited.cancelled():
+            _once_cancelled.add(self._function)
+            if self.witness is None or self._awaited.cancelled():
                 return False
         return super().is_own(error)
-
-    def end(self) -> None:
-        """Call it when the run's task is done."""
-        if self._witness is not None:
-            self._witness.cancel()

@@ -58,7 +58,9 @@ class Judge:
 
     def expects(self, error: BaseException) -> bool:
         """Return whether any exception of the call is an answer. This calls no predicate."""
-        return self._last == (id(error), Outcome.ANSWER) or isinstance(error, self.terms.expected.classes)
+        if isinstance(error, self.terms.expected.classes):
+            return True
+        return self._last is not None and self._last == (id(error), Outcome.ANSWER)
 
     def may_hide(self, error: BaseException) -> bool:
         """Return whether a stale result may take the place of this exception."""
@@ -87,7 +89,7 @@ def mark_as_answer(encoded: bytes) -> bytes:
 
 def is_marked(encoded: bytes) -> bool:
     """Return whether a predicate has taken an encoded exception for an answer."""
-    return _HEADING_BYTES in encoded and is_marked_copy(errors.describe(encoded))
+    return encoded.find(_HEADING_BYTES) >= 0 and is_marked_copy(errors.describe(encoded))
 
 
 def is_marked_copy(copy: BaseException) -> bool:
