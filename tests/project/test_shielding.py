@@ -1,4 +1,4 @@
-"""The reader of docs/SHIELDING.md and the recipes of docs/SHIELDING_RECIPES.md, against a failing upstream."""
+"""The reader of docs/READER.md and the recipes of docs/SHIELDING_RECIPES.md, against a failing upstream."""
 
 import asyncio
 import contextlib
@@ -182,3 +182,17 @@ def test_the_recipe_for_sync_workers(recipes, upstream):
     upstream.gate.set()
     until(lambda: recipes.fetch.peek("new"))
     assert recipes.show("new")[1] == 200
+
+
+@pytest.mark.parametrize("status, text, shown", [(404, None, 404), (429, '["first"]', 200), (500, '["first"]', 200)])
+def test_in_the_recipes_only_a_404_replaces_a_stale_result(recipes, upstream, status, text, shown):
+    async def check():
+        await recipes.latest("news")
+        make_stale(recipes.cache, recipes.latest, "news")
+        upstream.status = status
+        assert await recipes.latest_or_stale("news", patience=60) == text
+
+    until(lambda: recipes.show("news")[1] == 200)
+    asyncio.run(check())
+    make_stale(recipes.cache, recipes.fetch, "news")
+    until(lambda: recipes.show("news")[1] == shown and upstream.answers.count(status) >= 2)

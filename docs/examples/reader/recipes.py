@@ -15,23 +15,28 @@ client = httpx.AsyncClient(timeout=8)
 cache = peerage.cache("recipes", ttl="1m", stale="1h")
 
 
-# --- soft_timeout
-running: set[asyncio.Task[str]] = set()  # asyncio keeps only weak references to tasks
-
-
-@cache.cached(negative_ttl="2s")
-async def latest(feed: str) -> str:
-    response = await client.get(UPSTREAM, params={"feed": feed})
+def text_of(response: httpx.Response) -> str | None:
+    if response.status_code == 404:  # an answer, which replaces a stale result
+        return None
     return response.raise_for_status().text
 
 
-async def latest_or_stale(feed: str, patience: float = 0.3) -> str:
+# --- soft_timeout
+running: set[asyncio.Task[str | None]] = set()  # asyncio keeps only weak references to tasks
+
+
+@cache.cached(negative_ttl="2s")
+async def latest(feed: str) -> str | None:
+    return text_of(await client.get(UPSTREAM, params={"feed": feed}))
+
+
+async def latest_or_stale(feed: str, patience: float = 0.3) -> str | None:
     task = asyncio.create_task(latest(feed))
     running.add(task)
     task.add_done_callback(running.discard)
     await asyncio.wait([task], timeout=patience)
     if not task.done() and (stored := await latest.peek(feed)):
-        return str(stored.value)
+        return None if stored.value is None else str(stored.value)
     return await task
 
 
@@ -41,13 +46,16 @@ origin = peerage.throttle("origin", concurrency=8, wait="50ms")
 
 
 @cache.cached(at_owner=True, timeout="500ms")
-def fetch(feed: str) -> str:
+def fetch(feed: str) -> str | None:
     with origin:
-        return sync_client.get(UPSTREAM, params={"feed": feed}).raise_for_status().text
+        return text_of(sync_client.get(UPSTREAM, params={"feed": feed}))
 
 
 def show(feed: str) -> tuple[str, int]:  # a view of Flask
     try:
-        return html.escape(fetch(feed)), 200
+        text = fetch(feed)
     except (peerage.ThrottledError, peerage.LoadTimeout, httpx.HTTPError):
         return "Please try again soon", 503
+    if text is None:
+        return "No such feed", 404
+    return html.escape(text), 200
