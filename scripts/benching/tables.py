@@ -100,6 +100,21 @@ TABLES = {
     "http_clients_cpu": Table(
         "http_clients_cpu", HTTP_CACHES | {"bare httpx": "httpx", "bare requests": "requests"}, http_cpu.LINES
     ),
+    "http_clients_headline": Table(
+        "",
+        {
+            heading: HTTP_CACHES[heading]
+            for heading in ("peerage, httpx", "hishel, SQLite", "peerage, requests", "requests-cache, SQLite")
+        },
+        {
+            **{
+                http_traffic.LABELS[name]: f"http_clients_traffic_{name}"
+                for name in ("cold", "ban", "hang_at_once", "changing_header")
+            },
+            "CPU time of a hit": "http_clients_cpu_hit",
+            "CPU time of a miss": "http_clients_cpu_miss",
+        },
+    ),
     "shielding": Table("shielding", beside("nginx", "Varnish"), shielding.lines()),
     "shielding_headline": Table(
         "",

@@ -72,7 +72,7 @@ def source_of(page, upstream, *words):
 
 @pytest.fixture
 def example(upstream, monkeypatch):
-    """example(page, *words, hangs=False) -> a module with those blocks, after a reset. `hangs` shortens their timeouts."""
+    """example(page, *words, hangs=False) -> a module with those blocks. `hangs` shortens their timeouts."""
     monkeypatch.setenv("OPENAI_BASE_URL", upstream.url)
 
     def run(page, *words, hangs=False):
