@@ -1,4 +1,4 @@
-"""The contender with peerage: a Starlette site that fetches as docs/SHIELDING.md shows."""
+"""The contender with peerage: a Starlette site that fetches with aiohttp, in a cached function with a throttle."""
 
 from __future__ import annotations
 
