@@ -31,6 +31,8 @@ def optional_count(what: str, value: int | None) -> int:
 
 
 def duration_ms(what: str, value: object) -> int:
+    if type(value) is float and 0 <= value <= TIME_S_MAX:  # as the defaults are; the check below is slower
+        return math.ceil(value * 1000)
     seconds = checks.duration(what, value)
     if seconds > TIME_S_MAX:
         raise ValueError(f"{what}: at most 366 days, not {checks.shown(value)}")

@@ -16,6 +16,7 @@ from ._turn import Turn
 
 RESUME = -1
 PLAIN_COST = 1
+NONE_EXPECTED = Expected.of(())  # it is made once, since a program may make a throttle for each call
 UNUSED = {"running": 0, "waiting": 0, "entered": 0, "refused": 0, "paused_seconds": 0.0, "breaker_open": False}
 
 
@@ -48,7 +49,7 @@ class Throttle(Block):
         self._node = node
         self._rest_ms = _arguments.rest_ms(rest)
         self._wait_ms = _arguments.wait_ms(wait)
-        self._expected = Expected.of(expected)
+        self._expected = NONE_EXPECTED if type(expected) is tuple and not expected else Expected.of(expected)
         self._engine_limits: tuple[bytes, int, int, int, int, int, int, int, int] = (
             _arguments.name_bytes(name),
             _arguments.optional_count("concurrency", concurrency),
