@@ -10,7 +10,7 @@ from pathlib import Path
 from string import ascii_uppercase
 from typing import Any, NamedTuple
 
-from . import joins, large_tenant, large_writes, other_writes
+from . import joins, large_tenant, large_writes, other_writes, quota, throttle_costs
 from .figures import FILE, Figures, read
 from .http_clients import cpu as http_cpu
 from .http_clients import traffic as http_traffic
@@ -39,6 +39,7 @@ UNITS = {
     "% CPU": "%",
     "% of calls": "%",
     "% of a core": "%",
+    "% of the quota": "%",
     "% of subscriptions": "%",
 }
 
@@ -120,6 +121,26 @@ TABLES = {
         "",
         beside("nginx", "Varnish"),
         shielding.lines("cold_failures", "reload_at_once", "outage_requests", "ban_requests", "healthy_cached_time"),
+    ),
+    "quota_use": Table(
+        "quota_use",
+        {"with `quota`": "ours", quota.WITHOUT_QUOTA: quota.WITHOUT_QUOTA},
+        {"tokens used": "quota_use_tokens", "answers 429": "quota_use_refusals"},
+    ),
+    "quota_entry": Table(
+        "quota_entry",
+        beside(*quota.STRATEGIES) | {"ratio": "ratio"},
+        {"the estimate stays": "quota_entry_estimate", "the exit settles another cost": "quota_entry_settled"},
+    ),
+    "throttle_cost": Table(
+        "throttle_cost throttle_instructions",
+        beside(throttle_costs.RELEASE) | {"ratio": "ratio"},
+        {
+            f"an entry with {option}: {what}": f"{row}_{name}"
+            for name, option in throttle_costs.ENTRIES.items()
+            for what, row in (("CPU time", "throttle_cost"), ("instructions", "throttle_instructions"))
+        }
+        | {"`pause`": "throttle_cost_pause", "beside 10,000 other pauses": "throttle_cost_pause_among_many"},
     ),
     "main_job": Table(
         "",

@@ -62,6 +62,16 @@ def test_the_benchmark_compares_shielded_clients_with_other_http_caches():
     assert rows["http_clients_traffic_hang_at_once"]["ours"] <= 8
 
 
+def test_the_benchmark_spends_a_quota_and_compares_throttles_with_an_earlier_release():
+    pytest.importorskip("limits")
+    rows = rows_of("--only", "quota_", "--only", "throttle_cost")
+    assert 0 < rows.pop("quota_use_tokens")["ours"] < 100
+    assert rows.pop("quota_use_refusals")["unit"] == "answers"
+    assert len(rows) == 7
+    for row in rows.values():
+        check_row(row)
+
+
 def test_the_benchmark_prints_the_rows_of_one_process():
     for needed in ("cachebox", "cachetools", "theine"):
         pytest.importorskip(needed)
