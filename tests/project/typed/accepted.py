@@ -119,5 +119,5 @@ async def with_a_quota() -> None:
         assert_type(entered, peerage.Throttle)
         assert_type(turn, peerage.Turn)
     async with model.turn(500) as turn:
-        turn.cost = 120
         assert_type(turn.cost, int)
+        turn.cost = 120
