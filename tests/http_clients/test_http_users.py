@@ -174,7 +174,8 @@ def test_the_log_names_a_changing_header_and_an_origin_without_lifetimes_once(si
     for number in range(45):
         client.get(fresh.url, headers={"X-Nonce": f"value-{number}", "Authorization": f"value-{number}"})
         client.get(lifeless.url)
-    ours = [record.getMessage() for record in caplog.records if record.name == "peerage"]
+    logged = [record.getMessage() for record in caplog.records if record.name == "peerage"]
+    ours = [line for line in logged if "http://" in line]  # a node also logs the datagrams of other tests' fleets
     assert len(ours) == 2
     assert ours[0].startswith(f"No response of {lifeless.url} has stated a lifetime")
     assert ours[1].startswith(f"Requests to {fresh.url} keep missing, because their header x-nonce differs")
