@@ -89,6 +89,15 @@ def test_a_version_of_httpx_without_the_private_hooks_is_refused(peers, monkeypa
         shield(httpx.Client(), peers.cache())
 
 
+def test_trio_is_refused_before_a_request_is_sent(peers):
+    trio = pytest.importorskip("trio")
+    sent = []
+    client = shield(httpx.AsyncClient(transport=httpx.MockTransport(sent.append)), peers.cache())
+    with pytest.raises(peerage.UnsupportedError, match="trio"):
+        trio.run(client.post, "http://127.0.0.1/")
+    assert not sent
+
+
 def test_no_library_is_imported_and_no_name_is_added():
     code = """
 import sys, peerage

@@ -216,15 +216,17 @@ def test_a_patient_waiter_does_not_get_the_timeouts_of_others(site):
     assert all(isinstance(each.result(), site.module.ReadTimeout) for each in impatient)
 
 
-def test_a_slow_but_steady_body_fails_no_waiter(site):
+@pytest.mark.parametrize("framing", [b"Content-Length: 30\r\n\r\n", b"Transfer-Encoding: chunked\r\n\r\n1e\r\n"])
+def test_a_slow_but_steady_body_fails_no_waiter(site, framing):
     if site.library == "requests" and not hasattr(urllib3.HTTPResponse, "read1"):
         pytest.skip("before urllib3 2.2, progress shows only after each kilobyte")
 
     def answer(visit):
-        visit.wfile.write(b"HTTP/1.1 200 OK\r\nCache-Control: max-age=600\r\nContent-Length: 30\r\n\r\n")
+        visit.wfile.write(b"HTTP/1.1 200 OK\r\nCache-Control: max-age=600\r\n" + framing)
         for _ in range(30):
             time.sleep(0.1)
             visit.wfile.write(b"x")
+        return b"\r\n0\r\n\r\n" if b"chunked" in framing else None
 
     upstream = site.upstream(answer)
     futures = [begin(client.get, upstream.url, timeout=1.5) for client in site.clients(4)]
@@ -240,6 +242,24 @@ def test_a_new_response_replaces_the_copies_in_all_workers(site, new):
     clients[0].get(upstream.url, headers={"Cache-Control": "no-cache"})
     assert [client.get(upstream.url).text for client in reversed(clients)] == ["new"] * 4
     assert upstream.count() == (2 if new[0] == 200 else 6)
+
+
+def test_a_fetch_that_waits_for_nobody_does_not_undo_a_refresh(site):
+    release = threading.Event()
+
+    def answer(visit):
+        if visit.number == 2:
+            release.wait(DEADLINE_S)
+        return 403 if visit.number == 1 else 200, FRESH if visit.number > 1 else {}, visit.number
+
+    upstream = site.upstream(answer)
+    first, second = site.clients()
+    first.get(upstream.url)
+    slow = begin(first.get, upstream.url)
+    until(lambda: upstream.count() == 2)
+    second.get(upstream.url, headers={"Cache-Control": "no-cache"})
+    release.set()
+    assert (slow.result().text, first.get(upstream.url).text) == ("2", "3")
 
 
 def test_the_directives_and_conditions_of_a_request(site):

@@ -76,6 +76,28 @@ def test_a_write_invalidates_only_its_own_origin_however_that_is_spelled():
     assert found == {("https://shop", "/a/7/"), ("https://shop", "/café"), ("https://shop", "/a/b")}
 
 
+def test_which_hosts_mean_another_machine_on_each_of_ours():
+    local = (
+        "localhost",
+        "api.localhost.:80",
+        "127.0.0.1:8000",
+        "127.1",
+        "0",
+        "[::1]:80",
+        "[::ffff:127.0.0.1]",
+        "[fe80::1]",
+    )
+    others = "", "example.org", "notlocalhost", "10.0.0.1", "[2001:db8::1]", "\0"
+    assert [host for host in (*local, *others) if _keys._is_local(host)] == list(local)
+
+
+def test_a_validator_stays_with_the_body_that_it_describes():
+    stored = Reply(200, b"", b"", headers_of(f'ETag: "1"|Last-Modified: {DATE}|Date: {DATE}'))
+    assert _rules.conditions_for(stored) == [(b"If-None-Match", b'"1"')]
+    confirmed = _rules.revalidated(stored, Reply(304, b"", b"", headers_of('ETag: "2"')))
+    assert _rules.conditions_for(confirmed)[0] == (b"If-None-Match", b'"1"')
+
+
 def test_an_entry_of_format_1_is_read_and_any_other_value_is_a_miss():
     packed = 1, b"token", 200, b"OK", b"HTTP/1.1", ((b"ETag", b'"1"'),), b"body", 2.0, 60, 70, 80, 100
     entry = _entries.unpack(new_hit(packed, "local", 97_000))

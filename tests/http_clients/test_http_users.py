@@ -1,11 +1,14 @@
 """Nobody gets a response to other credentials, wherever they stand, and the log says what keeps responses apart."""
 
+import copy
 import socket
 import ssl
 import subprocess
+import threading
 
 import pytest
-from rig.shielded import FRESH, Site, status_of
+from rig import DEADLINE_S, until
+from rig.shielded import FRESH, Client, Site, begin, status_of
 
 import peerage
 from peerage.http._keys import keyed_digest
@@ -23,7 +26,7 @@ def pems(tmp_path_factory):
     return {name: str(folder / name) for name in kinds}
 
 
-def naming_upstream(site, pems):
+def naming_upstream(site, pems, connection="close"):
     """Return an upstream that answers with the name in the client's certificate."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(pems["server"])
@@ -33,7 +36,7 @@ def naming_upstream(site, pems):
 
     def answer(visit):
         certificate = visit.connection.getpeercert()
-        return 200, FRESH | {"Connection": "close"}, certificate["subject"][0][0][1] if certificate else "nobody"
+        return 200, FRESH | {"Connection": connection}, certificate["subject"][0][0][1] if certificate else "nobody"
 
     return site.upstream(answer, tls)
 
@@ -71,6 +74,89 @@ def test_a_certificate_that_is_loaded_later_reaches_no_other_client(site, pems):
     late.get(upstream.url + "/first")
     contexts[0].load_cert_chain(pems["ann"])
     assert [client.get(upstream.url).text for client in (late, anonymous, late)] == ["ann", "nobody", "ann"]
+
+
+def test_a_connection_that_outlives_its_certificate_answers_no_other_client(site, pems):
+    upstream = naming_upstream(site, pems, "keep-alive")
+    contexts = [ssl.create_default_context(cafile=pems["server"]) for _ in range(2)]
+    contexts[1].load_cert_chain(pems["bob"])
+    changing, bob = (site.client(0, with_context(site, context, pems)) for context in contexts)
+    changing.get(upstream.url + "/first")
+    contexts[0].load_cert_chain(pems["bob"])
+    assert [client.get(upstream.url).text for client in (changing, changing, bob)] == ["nobody", "nobody", "bob"]
+
+
+def test_a_copy_of_a_client_is_bare_and_sends_its_own_credentials(site):
+    upstream = site.upstream(lambda visit: (200, FRESH, visit.headers["Authorization"]))
+    ann = site.client(background=True)
+    ann.raw.auth = "ann", "a"
+    bob = Client(site, copy.copy(ann.raw))
+    bob.raw.auth = "bob", "b"
+    responses = [client.get(upstream.url) for client in (ann, bob)]
+    assert responses[0].text != responses[1].text
+    assert "Cache-Status" not in responses[1].headers
+    assert status_of(site.client(bare=bob).get(upstream.url)).endswith("stored")
+
+
+def test_an_adapter_that_sends_a_changed_copy_is_noticed(nodes):
+    with Site("requests", nodes) as site:
+        users = ["ann", "bob"]
+
+        class Signing(site.module.adapters.HTTPAdapter):
+            def send(self, request, **options):
+                signed = request.copy()
+                signed.headers["Authorization"] = users.pop(0)
+                return super().send(signed, **options)
+
+        upstream = site.upstream(lambda visit: (200, FRESH, visit.headers["Authorization"]))
+        client = site.client()
+        client.raw.mount("http://", Signing())
+        assert [client.get(upstream.url).text for _ in range(2)] == ["ann", "bob"]
+
+
+def test_a_transport_that_connects_in_its_own_way_hides_its_route(site):
+    upstream = site.upstream(lambda visit: (200, FRESH, visit.number))
+    clients = site.clients()
+    for client in clients:
+        if site.library == "requests":
+            manager = client.raw.adapters["http://"].poolmanager
+            pinned = type("Pinned", (manager.pool_classes_by_scheme["http"],), {"__module__": __name__})
+            manager.pool_classes_by_scheme = {"http": pinned}
+        else:
+            pool = client.raw._transport._pool
+            pool._network_backend = type("Pinned", (type(pool._network_backend),), {"__module__": __name__})()
+    assert [client.get(upstream.url).text for client in clients] == ["1", "2"]
+
+
+def test_a_response_stays_with_its_caller_if_the_connection_was_authenticated_meanwhile(site):
+    release = threading.Event()
+    upstream = site.upstream(
+        lambda visit: (visit.number > 1 or release.wait(DEADLINE_S), (200, FRESH, visit.number))[1]
+    )
+    authenticating, anonymous = site.clients()
+    early = begin(authenticating.get, upstream.url)
+    until(upstream.count)
+    authenticating.get(upstream.url + "/login", headers={"Authorization": "Negotiate abc"})
+    release.set()
+    assert (early.result().text, anonymous.get(upstream.url).text) == ("1", "3")
+
+
+def test_a_challenge_keeps_its_socket_for_the_authentication(nodes):
+    with Site("requests", nodes) as site:
+        upstream = site.upstream(lambda visit: (401, {"WWW-Authenticate": "NTLM"}, "who are you?"))
+        peers = []
+        hooks = {"response": lambda response, **_: peers.append(response.raw._fp.fp.raw._sock.getpeername()[1])}
+        assert site.client().get(upstream.url, hooks=hooks).text == "who are you?"
+        assert peers == [upstream.server_port]
+
+
+def test_a_failure_that_varies_beyond_the_key_reaches_no_waiter(site):
+    release = threading.Event()
+    upstream = site.upstream(lambda visit: (release.wait(DEADLINE_S), (500, {"Vary": "*"}, visit.number))[1])
+    with site.awaiting(3):
+        futures = [begin(client.get, upstream.url) for client in site.clients(4)]
+    release.set()
+    assert {future.result().text for future in futures} == set("1234")
 
 
 def test_requests_keys_the_content_of_a_certificate_and_not_its_path(nodes, pems, tmp_path):

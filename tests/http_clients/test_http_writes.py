@@ -55,6 +55,24 @@ def test_a_fetch_that_began_before_a_write_reaches_no_later_caller(site):
     assert (early.result().text, first.get(upstream.url).text) == ("1", "3")
 
 
+def test_a_write_reaches_other_versions_of_the_cache(site):
+    upstream = site.upstream(lambda visit: (200, FRESH, visit.number))
+    old, new = (site.client(cache={"version": version}) for version in (1, 2))
+    old.get(upstream.url)
+    new.request("PUT", upstream.url)
+    assert old.get(upstream.url).text == "3"
+
+
+def test_a_write_that_is_refused_after_a_retry_invalidates(nodes):
+    with Site("requests", nodes) as site:
+        statuses = [200, 502, 404, 404]
+        upstream = site.upstream(lambda visit: (statuses[visit.number - 1], FRESH, ""))
+        client = site.client()
+        client.raw.adapters["http://"].max_retries = site.module.adapters.Retry(1, status_forcelist=[502])
+        got = [client.request(method, upstream.url).status_code for method in ("GET", "DELETE", "GET")]
+        assert got == [200, 404, 404]
+
+
 def test_a_cancelled_write_invalidates(nodes):
     with Site("httpx-async", nodes) as site:
         release = threading.Event()

@@ -14,13 +14,12 @@ from ..checks import Seconds
 from . import _httpx, _requests
 from ._options import MAX_BODY, Options, check_cache, check_throttle
 from ._shield import Shield
+from ._wrapping import SHIELDED
 
 if TYPE_CHECKING:
     from ..throttles._throttle import Throttle
 
 ClientT = TypeVar("ClientT")
-
-SHIELDED = "_peerage_is_shielded"
 
 
 @suggests_keywords
@@ -70,7 +69,6 @@ def shield(
     check_throttle(throttle)
     check_cache(cache, options, has_throttle=throttle is not None)
     attach(functools.partial(Shield, cache, options, throttle))
-    vars(client)[SHIELDED] = True
     return client
 
 

@@ -78,6 +78,10 @@ class Call(abc.ABC):
     def is_unsent(self, error: Exception) -> bool:
         """Return whether this exception proves that the request has not reached the upstream."""
 
+    def has_retried(self) -> bool:
+        """Return whether the library has sent this request more than once to get its response."""
+        return False
+
     @abc.abstractmethod
     def name_of(self, error: Exception) -> str:
         """Return the name of the library's class as which a caller gets this transport error."""

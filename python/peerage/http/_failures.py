@@ -55,12 +55,12 @@ class Failure(NamedTuple):
         return made_response(call, Reply(*self.reply), parameters)
 
 
-def failure_of(fetch: Fetch, *, is_as_keyed: bool) -> Failure:
-    """Return what the waiters learn of a failed fetch. `is_as_keyed`: no transport has changed the request."""
+def failure_of(fetch: Fetch, *, fits_key: bool) -> Failure:
+    """Return what the waiters learn of a failed fetch. Unless it `fits_key`, they learn only of a refusal."""
     name = fetch.failure_name()
     if fetch.refusal is not None:
         return Failure(name, tuple(refusal_of(fetch.refusal)), fetch.limits.name, fetch.refusal.reason)
-    if not is_as_keyed:
+    if not fits_key:
         return Failure()
     if fetch.error is not None:
         if fetch.fault is not Fault.UPSTREAM:

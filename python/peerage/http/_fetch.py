@@ -7,15 +7,17 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from .._exceptions.throttled import ThrottledError
 from .._http_headers import Headers
 from .._interruptions import expected, is_interruption
-from ..throttles._refusals import ThrottledError
 from ..throttles._slots import FAILED, NEITHER, SUCCEEDED
 from . import _rules
 from ._calls import Call, Fault
 from ._limits import Limits, refusal_of
 from ._responses import cache_status, refused_response
 from ._rules import Reply
+
+CHALLENGES = 401, 407  # they stay unread, because some libraries for authentication need their socket
 
 
 class Fetch:
@@ -65,6 +67,8 @@ class Fetch:
         self.reply = reply
         self.headers = _rules.lowered(reply.headers)
         await self.limits.obey(reply.status, self.headers)
+        if reply.status in CHALLENGES:
+            return
         bytes_max = self._read_ahead_max(reply.status) if call.streams else math.inf
         if bytes_max is not None:
             await self._read_body(reply, bytes_max, on_progress)
@@ -121,7 +125,7 @@ class Fetch:
     def may_have_written(self) -> bool:
         """Whether the upstream may have applied the request. It also holds while `run` is interrupted."""
         if self.reply is not None:
-            return _rules.may_have_written(self.reply.status)
+            return _rules.may_have_written(self.reply.status) or self.call.has_retried()
         if self.error is not None:
             return not self.call.is_unsent(self.error)
         return self.sent_at is not None

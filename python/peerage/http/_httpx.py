@@ -7,6 +7,7 @@ route from that transport's private `_pool`.
 
 from __future__ import annotations
 
+import asyncio
 import contextvars
 import functools
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -15,13 +16,13 @@ from typing import Any
 
 from .._http_headers import Headers
 from .._native import UnsupportedError
-from ..greenlets import restore, run_to_end
+from ..greenlets import refuse, restore, run_to_end
 from ._background import Background
 from ._calls import Call, Fault, is_shortage
 from ._routes import Route, hidden_route, read_context
 from ._rules import Reply, lowered
 from ._shield import Shield
-from ._wrapping import Wrappers, original_method
+from ._wrapping import Wrappers, original_method, replace_attributes
 
 ROUTE_ATTRIBUTES = "_uds", "_local_address", "_proxy_url", "_proxy_auth", "_proxy_headers"
 KEYED_EXTENSIONS = "sni_hostname", "target"
@@ -34,8 +35,9 @@ def attach(httpx: ModuleType, client: Any, make_shield: Callable[..., Shield]) -
     is_async = isinstance(client, httpx.AsyncClient)
     _check_version(httpx, client)
     shield = make_shield(is_async=is_async)
+    main_transport = client._transport
     if shield.background is not None:
-        client._transport = _Closing(client._transport, shield.background)
+        main_transport = _Closing(main_transport, shield.background)
     transport_for_url = original_method(client, "_transport_for_url")
     wrappers = Wrappers(lambda inner: _Transport(httpx, inner, shield, is_async=is_async))
 
@@ -43,8 +45,8 @@ def attach(httpx: ModuleType, client: Any, make_shield: Callable[..., Shield]) -
         inner = transport_for_url(url)
         return wrappers.of(inner.transport if type(inner) is _Closing else inner)
 
-    client._transport_for_url = shielded_transport_for_url
-    client.send = _noting_stream(client, is_async=is_async)
+    send = _noting_stream(client, is_async=is_async)
+    replace_attributes(client, _transport=main_transport, _transport_for_url=shielded_transport_for_url, send=send)
 
 
 def _check_version(httpx: ModuleType, client: Any) -> None:
@@ -131,6 +133,8 @@ class _Transport:
         return run_to_end(self._shield.handle(_Call(self, request, streams=_streams.get())))
 
     async def handle_async_request(self, request: Any) -> Any:
+        if asyncio._get_running_loop() is None:
+            refuse()  # trio, before a write is sent that could not invalidate
         return await self._shield.handle(_Call(self, request, streams=_streams.get()))
 
     def has_same_route(self, route: Route, *, uses_tls: bool) -> bool:
@@ -148,14 +152,15 @@ class _Transport:
         if not isinstance(inner, known) or _overrides(inner, known, method):
             return self._hidden
         pool = getattr(inner, "_pool", None)
-        is_plain = type(pool).__module__.startswith("httpcore") and getattr(pool, "_proxy", None) is None
+        parts = pool, getattr(pool, "_network_backend", None)  # a foreign backend may connect to any address
+        is_plain = all(type(part).__module__.startswith("httpcore") for part in parts)
         tls = read_context(getattr(pool, "_ssl_context", None), anew=True)
         proxy_context = getattr(pool, "_proxy_ssl_context", None)
         proxy_tls = () if proxy_context is None else read_context(proxy_context, anew=True)
         proxy = getattr(pool, "_proxy_url", None)
         if not is_plain or tls is None or proxy_tls is None or not hasattr(pool, "_uds"):
             return self._hidden
-        if proxy is None and "Proxy" in type(pool).__name__:
+        if getattr(pool, "_proxy", None) is not None or (proxy is None and "Proxy" in type(pool).__name__):
             return self._hidden
         attributes = [getattr(pool, name, None) for name in ROUTE_ATTRIBUTES]
         proxy_host = "" if proxy is None else proxy.host.decode("latin-1")
@@ -251,7 +256,7 @@ class _Call(Call):
             self._response.stream.close()
 
     def headers_as_sent(self) -> Headers | None:
-        sent = self._sent
+        sent = getattr(self._response, "_request", None) or self._sent  # a transport may name one of its own
         if (sent.method, str(sent.url)) != (self.method, self.url) or sent.stream is not self._sent_stream:
             return None
         uses_tls = self.url.startswith("https") or bool(self.route.proxy_host)
@@ -299,7 +304,8 @@ class _Call(Call):
         )
 
     def name_of(self, error: Exception) -> str:
-        return next(cls.__name__ for cls in type(error).__mro__ if getattr(self._httpx, cls.__name__, None) is cls)
+        classes: tuple[type, ...] = type(error).__mro__
+        return next(cls.__name__ for cls in classes if getattr(self._httpx, cls.__name__, None) is cls)
 
     def error_named(self, name: str, text: str) -> Exception:
         error: Exception = getattr(self._httpx, name, self._httpx.TransportError)(text, request=self._request)

@@ -14,7 +14,7 @@ import operator
 import os
 import re
 import socket
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import unquote, urljoin
 
 from .. import settings
@@ -91,10 +91,11 @@ def _is_local(host: str) -> bool:
     """Return whether a host, with or without a port, means another machine or network on each of our hosts."""
     name = host[1:].partition("]")[0] if host.startswith("[") else host.partition(":")[0]
     try:
-        address = ipaddress.ip_address(name)
-    except ValueError:
+        address: Any = ipaddress.ip_address(name if ":" in name else socket.inet_aton(name))  # also such as "127.1"
+    except (OSError, ValueError):
         return name.rstrip(".").rpartition(".")[2] == "localhost"
-    return address.is_loopback or address.is_link_local or address.is_unspecified
+    address = getattr(address, "ipv4_mapped", None) or address
+    return bool(address.is_loopback or address.is_link_local or address.is_unspecified)
 
 
 class Keys:
@@ -103,7 +104,7 @@ class Keys:
     def __init__(self, options: Options, cache_name: str) -> None:
         self._options = options
         self._cache_name = cache_name
-        self._connection_token = b""  # random, once this client has authenticated a connection
+        self.connection_token = b""  # random, once this client has authenticated a connection
         self._remembered_digest = functools.lru_cache(_NAMES_REMEMBERED)(self._digest)  # saves a tenth of a hit
         self.is_unkeyed = functools.lru_cache(_NAMES_REMEMBERED)(
             lambda name: name in FOR_THE_CACHE or bool(options.ignores_header(name))
@@ -129,14 +130,14 @@ class Keys:
     def note_authentication(self, call: Call) -> None:
         """Keep this client's responses to itself from now on, if the call authenticates its connection."""
         if value_of(call.headers, b"authorization")[:10].lower().startswith(_CONNECTION_SCHEMES):
-            self._connection_token = os.urandom(16)
+            self.connection_token = os.urandom(16)
 
     def digest(self, node: Node, call: Call, origin: str, keyed: Headers, tenant: bytes) -> bytes:
         """Return the digest of a read. `tenant` is what the cache's `vary` gives."""
         request = call.method, call.url, call.body, tuple(keyed), tenant
         private = None
-        if call.route.hidden_by or self._connection_token:
-            private = self._connection_token, os.getpid()
+        if call.route.hidden_by or self.connection_token:
+            private = self.connection_token, os.getpid()
         return self._remembered_digest(node.settings.get("secret"), request, call.route, origin, private)
 
     def _digest(

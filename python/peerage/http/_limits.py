@@ -9,13 +9,13 @@ from __future__ import annotations
 import math
 import time
 
+from .._exceptions.throttled import ThrottledError
 from .._http_headers import Headers, value_of
 from .._interruptions import ignoring
 from .._native import Error
 from ..node import Node
 from ..throttles import _retry_after, _slots
 from ..throttles._arguments import NAME_BYTES_MAX
-from ..throttles._refusals import ThrottledError
 from ..throttles._throttle import Throttle
 from ._keys import keyed_digest
 from ._rules import Reply

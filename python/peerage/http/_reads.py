@@ -151,14 +151,19 @@ class Read:
 
     async def _revalidate(self) -> Entry:
         """Replace the old entry, unless an earlier holder of this right has done so. Return its successor."""
-        assert self._old is not None
         await self._store.prefer_redis(self._resource.generation_key)
         await self._store.prefer_redis(self._name.key)
-        present = await self._store.find(self._name.key)
-        if present is not None and present.entry.token != self._old.token:
-            return present.entry
+        if (successor := await self._find_successor()) is not None:
+            return successor
         self._origin.usage.note("expired")
         return (await self._replace(self._fetch_for_all)).entry
+
+    async def _find_successor(self) -> Entry | None:
+        """Return the entry that another caller has stored since this one has looked, or None."""
+        present = await self._store.find(self._name.key)
+        if present is None or (self._old is not None and present.entry.token == self._old.token):
+            return None
+        return present.entry
 
     async def _replace(self, produce: Producer) -> Found:
         return await self._store.replace(self._name.key, produce, self._patience, self._origin.label)
@@ -184,14 +189,14 @@ class Read:
         self._progress_at = time.monotonic()
         fetch = self._fetch or await self._send(is_awaited=True)
         if fetch.entry is None:
-            raise FetchError(failure_of(fetch, is_as_keyed=fetch.is_as_keyed())) from None
+            raise FetchError(failure_of(fetch, fits_key=fetch.fits_key())) from None
         return fetch.entry
 
     async def _fetch_alone(self) -> StoringFetch:
-        """Fetch without waiting for anybody, and store the response if it tells others something new."""
+        """Fetch without waiting for anybody, and store the response if it is news and has not been overtaken."""
         self._origin.usage.note("not_shared")
         fetch = await self._send(is_awaited=False)
-        if fetch.entry is not None and fetch.entry.replaces(self._old):
+        if fetch.entry is not None and fetch.entry.replaces(self._old) and await self._find_successor() is None:
             with ignoring(FetchError, Error):
                 await self._replace(self._fetch_for_all)
         return fetch

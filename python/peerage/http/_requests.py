@@ -13,10 +13,10 @@ from .._interruptions import expected
 from ..greenlets import run_to_end
 from ._calls import Call, Fault, is_shortage
 from ._keys import target_of
-from ._routes import Route, digest_of_file, hidden_route, read_context
-from ._rules import Reply
+from ._routes import CertificateFiles, Route, hidden_route, read_context
+from ._rules import Reply, has_body
 from ._shield import Shield
-from ._wrapping import Wrappers, original_method
+from ._wrapping import Wrappers, original_method, replace_attributes
 
 PART_BYTES = 65536
 BLOCKING_PART_BYTES = 1024  # before urllib3 2.2, a read waits until it has all that it has asked for
@@ -35,17 +35,16 @@ def attach(requests: ModuleType, session: Any, make_shield: Callable[..., Shield
         inner = get_adapter(url)
         return wrappers.of(inner._inner if type(inner) is _Adapter else inner)  # it may have been mounted again
 
-    session.get_adapter = get_shielded_adapter
-    if (background := shield.background) is not None:
-        close = original_method(session, "close")
+    close = original_method(session, "close")
 
-        def close_after_revalidations() -> None:
-            try:
-                background.wait()
-            finally:
-                close()
+    def close_after_revalidations() -> None:
+        try:
+            if shield.background is not None:
+                shield.background.wait()
+        finally:
+            close()
 
-        session.close = close_after_revalidations
+    replace_attributes(session, get_adapter=get_shielded_adapter, close=close_after_revalidations)
 
 
 class _Adapter:
@@ -55,6 +54,7 @@ class _Adapter:
     _inner: Any
     _shield: Shield
     _hidden: Route
+    _files: CertificateFiles
     _is_transparent: bool
 
     def __init__(self, requests: ModuleType, inner: Any, shield: Shield) -> None:
@@ -64,6 +64,7 @@ class _Adapter:
             _inner=inner,
             _shield=shield,
             _hidden=hidden_route(inner),
+            _files=CertificateFiles(),
             _is_transparent=is_transparent,
         )
 
@@ -87,7 +88,7 @@ class _Adapter:
             proxy_host = target_of("http://" + proxy.rpartition("://")[2]).origin.removeprefix("http://")
         certificate = b""
         if files := options.get("cert"):
-            certificate = digest_of_file(files[0] if isinstance(files, (tuple, list)) else files)
+            certificate = self._files.read(*files) if isinstance(files, (tuple, list)) else self._files.read(files)
         others = "requests", proxy, bool(options.get("verify", True))
         pool = self._pool_options(anew=anew)
         if pool is None:
@@ -101,13 +102,16 @@ class _Adapter:
             return None
         if type(inner.poolmanager) is not sys.modules["urllib3"].PoolManager:
             return None
+        for pool_class in inner.poolmanager.pool_classes_by_scheme.values():
+            if pool_class.__module__ != "urllib3.connectionpool":  # it may connect to any address
+                return None
         certificate = b""
         others: list[tuple[str, object]] = []
         given = inner.poolmanager.connection_pool_kw
         for name in sorted(given.keys() - UNKEYED_POOL_OPTIONS):
             value = given[name]
             if name == "cert_file" and value:
-                certificate += digest_of_file(value)
+                certificate += self._files.read(value, given.get("key_file"))
             elif name == "ssl_context" and value is not None:
                 if (tls := read_context(value, anew=anew)) is None:
                     return None
@@ -212,7 +216,9 @@ class _Call(Call):
         raw = self._raw
         if raw is None:
             yield self._response.content or b""
-        elif not raw.chunked and hasattr(raw, "read1") and hasattr(getattr(raw, "_fp", None), "read1"):
+        elif (
+            has_body(self.method, raw.status) and hasattr(raw, "read1") and hasattr(getattr(raw, "_fp", None), "read1")
+        ):
             while part := raw.read1(PART_BYTES, decode_content=False):
                 yield part
         else:
@@ -224,8 +230,8 @@ class _Call(Call):
         self._is_open = False
 
     def headers_as_sent(self) -> Headers | None:
-        sent = self._sent
-        if (sent.method, sent.url) != (self.method, self.url) or sent.body is not self._sent_body:
+        sent = getattr(self._response, "request", None) or self._sent  # an adapter may have sent a copy of its own
+        if (sent.method, sent.url) != (self.method, self.url) or sent.body != self._sent_body:
             return None
         if self._adapter._route_of(self.url, self._options, anew=True) != self.route:
             return None
@@ -233,7 +239,8 @@ class _Call(Call):
 
     def own_response(self, cache_status: bytes, body: bytes | None, error: Exception | None, *, is_whole: bool) -> Any:
         response = self._response
-        response.request = self._request
+        if response.request is self._sent:
+            response.request = self._request
         earlier = response.headers.get("Cache-Status")
         response.headers["Cache-Status"] = ", ".join(filter(None, (earlier, cache_status.decode())))
         raw = self._raw
@@ -288,6 +295,9 @@ class _Call(Call):
             return False
         reason = getattr(error.args[0], "reason", None) if error.args else None
         return isinstance(reason, self._urllib3.exceptions.ConnectTimeoutError)  # also a refused connection
+
+    def has_retried(self) -> bool:
+        return bool(getattr(getattr(self._raw, "retries", None), "history", ()))
 
     def name_of(self, error: Exception) -> str:
         low = self._urllib3.exceptions

@@ -32,3 +32,4 @@ class Name(NamedTuple):
     key: bytes
     digest: bytes
     headers: Headers  # those that are keyed
+    connection_token: bytes  # that of its client's `Keys` at the time

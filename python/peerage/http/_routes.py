@@ -21,8 +21,9 @@ _NO_CERTIFICATE = {"NO_SHARED_CIPHER", "NO_SUITABLE_SIGNATURE_ALGORITHM"}
 _PLAIN_CONTEXTS = {"ssl", "gevent.ssl"}  # the modules whose contexts hold their certificate themselves
 _BUILTIN_CONTEXT = ssl.SSLContext.__mro__[-2]  # the class in C, which no library patches
 _HANDSHAKE_STEPS = 3
+_FILES_REMEMBERED = 256  # far more than a transport has pools
 
-_certificates: weakref.WeakKeyDictionary[ssl.SSLContext, bytes | None] = weakref.WeakKeyDictionary()
+_certificates: weakref.WeakKeyDictionary[ssl.SSLContext, Certificate] = weakref.WeakKeyDictionary()
 
 
 class Route(NamedTuple):
@@ -41,13 +42,42 @@ def hidden_route(transport: object) -> Route:
     return Route(hidden_by=type(transport).__qualname__, token=os.urandom(16))
 
 
-def digest_of_file(path: Any) -> bytes:
-    """Return a digest of a certificate's contents, because two hosts may give one path to two users."""
-    try:
-        with open(os.fspath(path), "rb") as file:
-            return hashlib.sha256(file.read()).digest()
-    except expected(OSError, TypeError, ValueError):  # the library says what is wrong
-        return os.urandom(16)
+class Certificate(NamedTuple):
+    """The certificate of a context or a file, which may be replaced. Open connections then still have an earlier one.
+    So the key has a digest of all that there have been."""
+
+    present: bytes
+    keyed: bytes
+
+
+def _after(earlier: Certificate | None, present: bytes) -> Certificate:
+    if earlier is None:
+        return Certificate(present, present)
+    if earlier.present == present:
+        return earlier
+    return Certificate(present, hashlib.sha256(earlier.keyed + b"," + present).digest())
+
+
+class CertificateFiles:
+    """Reads the files of one transport's certificates, because two hosts may give one path to two users."""
+
+    def __init__(self) -> None:
+        self._known: dict[str, Certificate] = {}  # by their paths
+
+    def read(self, *paths: Any) -> bytes:
+        """Return what the key has of a certificate and its private key."""
+        digest = hashlib.sha256()
+        try:
+            for path in filter(None, paths):
+                with open(os.fspath(path), "rb") as file:
+                    digest.update(file.read())
+        except expected(OSError, TypeError, ValueError):  # the library says what is wrong
+            return os.urandom(16)
+        certificate = _after(self._known.get(repr(paths)), digest.digest())
+        self._known[repr(paths)] = certificate
+        for oldest in list(self._known)[:-_FILES_REMEMBERED]:
+            self._known.pop(oldest, None)
+        return certificate.keyed
 
 
 def read_context(context: Any, *, anew: bool = False) -> tuple[bytes, bool, bool] | None:
@@ -58,12 +88,14 @@ def read_context(context: Any, *, anew: bool = False) -> tuple[bytes, bool, bool
         context = getattr(context, "_ctx", None)
     if type(context).__module__ not in _PLAIN_CONTEXTS:
         return None
-    if anew or context not in _certificates:
-        _certificates[context] = _certificate_in(context)
-    certificate = _certificates[context]
-    if certificate is None:
-        return None
-    return certificate, context.verify_mode != ssl.CERT_NONE, context.check_hostname
+    certificate = _certificates.get(context)
+    if anew or certificate is None:
+        present = _certificate_in(context)
+        if present is None:
+            return None
+        certificate = _after(certificate, present)
+        _certificates[context] = certificate
+    return certificate.keyed, context.verify_mode != ssl.CERT_NONE, context.check_hostname
 
 
 def _certificate_in(context: ssl.SSLContext) -> bytes | None:

@@ -41,7 +41,7 @@ VALIDATED_STATUSES = {200, 203, 204}  # a server ignores the conditions of a req
 # A request with one of these passes the cache by.
 PASSING_HEADERS = {b"range", b"if-range", b"if-match", b"if-unmodified-since", b"upgrade"}
 # A 304 does not change these, since they describe the stored bytes (3.2).
-BODY_HEADERS = {b"content-length", b"content-encoding", b"content-range", b"content-md5"}
+BODY_HEADERS = {b"content-length", b"content-encoding", b"content-range", b"content-md5", b"etag"}
 
 _DATE = re.compile(
     rb"\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d GMT"
@@ -147,9 +147,11 @@ def why_personal(
     for name, value in headers:
         if name == b"set-cookie" and not ignores_cookie(value.partition(b"=")[0].strip()):
             return Unstored.SET_COOKIE
-    if any(name == b"*" or is_unkeyed(name) for name in names_in(headers, b"vary")):
-        return Unstored.VARY
-    return None
+    return Unstored.VARY if varies_beyond_key(headers, is_unkeyed) else None
+
+
+def varies_beyond_key(headers: Headers, is_unkeyed: Callable[[bytes], object]) -> bool:
+    return any(name == b"*" or is_unkeyed(name) for name in names_in(headers, b"vary"))
 
 
 def lifetime_of(status: int, headers: Headers, terms: PathTerms, *, sent_at: float, now: float) -> Lifetime:
@@ -210,6 +212,8 @@ def conditions_for(stored: Reply) -> Headers:
     conditions = []
     for validator, condition in (b"etag", b"If-None-Match"), (b"last-modified", b"If-Modified-Since"):
         value = value_of(headers, validator).strip()
+        if validator == b"last-modified" and value == value_of(headers, b"date"):
+            continue  # a later change in that same second would never be noticed
         if value and min(value) >= ord(" ") and b"\x7f" not in value:  # a client refuses to send a control character
             conditions.append((condition, value))
     return conditions

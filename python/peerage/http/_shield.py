@@ -87,9 +87,10 @@ class Shield:
         store = resource.store
         keyed = self._keys.keyed_headers(call.headers)
         tenant = b"" if store.names.variation is None else await store.tenant(store.names.variation)
+        connection_token = self._keys.connection_token
         digest = self._keys.digest(store.node, call, resource.origin_name, keyed, tenant)
         try:
-            return Name(await store.entry_key(resource.generation_key, digest), digest, keyed)
+            return Name(await store.entry_key(resource.generation_key, digest), digest, keyed, connection_token)
         except expected(Error) as error:
             warn_once(f"Shielded clients send their requests uncached, because the cache fails: {error}")
             return None

@@ -45,6 +45,7 @@ from .._native import (
 )
 from ..cache import Cache
 from ..greenlets import run_to_end
+from ..keys import without_versions
 from ..loops import in_loop
 from ..options import STANDARD
 from ..terms import Loaded, Request, Terms, to_ms
@@ -101,7 +102,8 @@ class Store:
     # Generations.
 
     def generation_key(self, target: Target) -> bytes:
-        return b"%sg%s" % (self._start, target.digest())
+        """Return the same key for all versions of the cache, so that a write during a deploy reaches both."""
+        return b"%sg%s" % (without_versions(self._start), target.digest())
 
     async def entry_key(self, generation_key: bytes, digest: bytes) -> bytes:
         """Return the key of a request's entry in the present generation of its path."""

@@ -66,7 +66,7 @@ class StoringFetch(Fetch):
         assert self.sent_at is not None
         self.entry = UNSHARED
         self._unstored = self._why_unstored_head(reply.status, headers) or self._why_unstored_body(reply, headers)
-        if self._unstored is None and not self.is_as_keyed():
+        if self._unstored is None and not self._is_as_keyed():
             self._unstored = Unstored.CHANGED_REQUEST
         if self._unstored is not None:
             return
@@ -92,10 +92,17 @@ class StoringFetch(Fetch):
             return Unstored.INCOMPLETE
         return None
 
-    def is_as_keyed(self) -> bool:
+    def _is_as_keyed(self) -> bool:
         """Return whether the upstream has got the request that the key describes."""
+        keys = self._resource.keys
         sent = self.call.headers_as_sent()
-        return sent is not None and self._resource.keys.keyed_headers(sent) == self._name.headers
+        if sent is None or keys.connection_token != self._name.connection_token:
+            return False
+        return keys.keyed_headers(sent) == self._name.headers
+
+    def fits_key(self) -> bool:
+        """Return whether the outcome of this fetch is that of any request with its key."""
+        return self._is_as_keyed() and not _rules.varies_beyond_key(self.headers, self._resource.keys.is_unkeyed)
 
     def _class_of_failure(self) -> type[BaseException]:
         error = self.refusal or self.error

@@ -7,6 +7,7 @@ from typing import Any, Generic, TypeVar
 
 WrapperT = TypeVar("WrapperT")
 
+SHIELDED = "_peerage_is_shielded"  # an attribute of each shielded client
 WRAPPERS_MAX = 32
 
 
@@ -18,6 +19,24 @@ def original_method(client: Any, name: str) -> Callable[..., Any]:
         return method
     cls = type(client)
     return lambda *arguments, **options: getattr(cls, name)(client, *arguments, **options)
+
+
+def replace_attributes(client: Any, **wrappers: Any) -> None:
+    """Give a client these attributes, and mark it as shielded. A copy of it gets the earlier ones, so it is bare.
+
+    The wrappers belong to this client. In a copy, they would send its credentials in place of the copy's own."""
+    reduce = original_method(client, "__reduce_ex__")
+    added = {*wrappers, SHIELDED, "__reduce_ex__"}
+    earlier = {name: value for name, value in vars(client).items() if name in added}
+
+    def reduce_without_wrappers(protocol: int) -> tuple[Any, ...]:
+        function, arguments, state, *rest = reduce(protocol)
+        if isinstance(state, dict) and SHIELDED in state:
+            state = {name: value for name, value in state.items() if name not in added} | earlier
+        return function, arguments, state, *rest
+
+    vars(client).update(wrappers, __reduce_ex__=reduce_without_wrappers)
+    vars(client)[SHIELDED] = True
 
 
 class Wrappers(Generic[WrapperT]):
