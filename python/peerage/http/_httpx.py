@@ -304,8 +304,8 @@ class _Call(Call):
         )
 
     def name_of(self, error: Exception) -> str:
-        classes: tuple[type, ...] = type(error).__mro__
-        return next(cls.__name__ for cls in classes if getattr(self._httpx, cls.__name__, None) is cls)
+        name: str = next(cls.__name__ for cls in type(error).__mro__ if getattr(self._httpx, cls.__name__, None) is cls)
+        return name
 
     def error_named(self, name: str, text: str) -> Exception:
         error: Exception = getattr(self._httpx, name, self._httpx.TransportError)(text, request=self._request)
