@@ -95,7 +95,7 @@ def test_the_reader_refreshes_a_visited_feed_without_further_visits(start, port)
 def test_the_readers_upstream_has_the_feeds_that_the_guide_names(start, port):
     reader = start("reader", TTL=2)
     until(lambda: fetch(port, "/feeds/archive") and reader.logged('feed=archive HTTP/1.1" 304'))
-    statuses = {"missing": 404, "broken": 502, "busy": 502, "news": 503, "archive": 200}
+    statuses = {"missing": 404, "broken": 502, "busy": 503, "news": 503, "archive": 200}
     assert {feed: fetch(port, f"/feeds/{feed}").status for feed in statuses} == statuses
 
 
