@@ -22,6 +22,22 @@ FORK_SERVER = "multiprocessing.forkserver", "main"
 LAST_PRIORITY = -1000  # the application's own finalizers may still use the cache
 
 
+class _ExitThread(threading.Thread):
+    """The process waits for this thread, but the application sees a daemon.
+
+    It waits for the application's threads, so one of those that waits for all other threads must pass it over."""
+
+    _has_started = False
+
+    def start(self) -> None:
+        super().start()  # Python decides here whether the process waits
+        self._has_started = True
+
+    @property
+    def daemon(self) -> bool:  # type: ignore[override]
+        return self._has_started
+
+
 def close_at_end(close: Callable[[], None]) -> None:
     """Call `close` at the end of this process, if it is such a child, and its server has no finalizer already."""
     if "granian.exit" in _patches.installed | _patches.failures.keys() or not search(_ends_without_atexit):
@@ -63,7 +79,7 @@ def _close_in_thread(close: Callable[[], None]) -> None:
             threads[0].join()
         close()
 
-    threading.Thread(target=wait_and_close, name="peerage-exit", daemon=False).start()
+    _ExitThread(target=wait_and_close, name="peerage-exit").start()
 
 
 def _awaited_threads() -> list[threading.Thread]:
