@@ -22,7 +22,7 @@ _NUMBER = re.compile(r"[0-9]+(?:\.[0-9]+)?")
 _VALUE = re.compile(r"(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,)?[^,]+", re.IGNORECASE)
 _THOUSANDS = re.compile(r"[0-9],0[0-9]")
 # The end of a date that has no zone, or the one that means UTC for an unknown place.
-_WITHOUT_ZONE = re.compile(r"\s[0-9]{1,2}:[0-9]{2}(?::[0-9]{2})?(?:\s+[0-9]{4})?(?:\s*-0000)?$")
+_WITHOUT_ZONE = re.compile(r"\s[0-9]{1,2}(?:[:.][0-9]{2}){1,2}(?:\s+[0-9]{4})?(?:\s*-0000(?:\s*\(.*\))?)?$")
 
 log = logging.getLogger("peerage")
 _warned: dict[str, int] = {}  # the time at which each unreadable text was logged
@@ -56,7 +56,7 @@ def _number_ms(duration: object) -> int:
 
 def _read_header(text: str) -> list[float | None]:
     """Return the seconds of each value of a header that may be repeated, and None for each that can't be read."""
-    if "," not in text or _THOUSANDS.search(text):
+    if "," not in text or _THOUSANDS.search(text) or checks.reads_as_duration(text):  # such as "1h, 30m"
         return [_read_value(text)]
     values = _VALUE.findall(",".join(part.strip() for part in text.split(",")[:VALUES_MAX]))
     readings = [_read_value(value.replace(",", ", ")) for value in values] or [None]
