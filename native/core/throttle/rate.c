@@ -41,12 +41,13 @@ uint64_t rate_used_turns(const struct throttle_rate *rate, int64_t at_us)
 
 void rate_return_turn(struct throttle_rate *rate, const struct throttle_limits *limits, int64_t granted_us, int64_t now_us)
 {
-    int64_t unpaid_us = limits->interval_us - (now_us - granted_us);
+    int64_t last_us = earlier_of(rate->began_us, now_us);
+    int64_t unpaid_us = limits->interval_us - later_of(last_us - granted_us, 0);
 
-    if (!limits->interval_us || unpaid_us <= 0)
+    if (!limits->interval_us || !rate->interval_us || unpaid_us <= 0)
         return;
-    int64_t debt_us = debt_at(rate, limits->interval_us, now_us) - unpaid_us;
-    *rate = (struct throttle_rate){now_us, later_of(debt_us, 0), limits->interval_us};
+    int64_t debt_us = debt_at(rate, limits->interval_us, last_us) - unpaid_us;
+    *rate = (struct throttle_rate){last_us, later_of(debt_us, 0), limits->interval_us};
 }
 
 void rate_merge(struct throttle_rate *own, const struct throttle_rate *copy)

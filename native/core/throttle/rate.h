@@ -19,7 +19,8 @@ int64_t rate_turn_us(const struct throttle_rate *, const struct throttle_limits 
 void rate_count_entries(struct throttle_rate *, const struct throttle_limits *, uint32_t count, int64_t at_us);
 /* Return how many turns are missing from the burst, rounded up. */
 uint64_t rate_used_turns(const struct throttle_rate *, int64_t at_us);
-/* Give back the turn of a block that never began, as far as the time since its grant has not made up for it. */
+/* Give back the turn of a block that never began, as far as the time from its grant to the last entry has not made up
+ * for it. The time since then does not count, or each of several returned turns would lose it. */
 void rate_return_turn(struct throttle_rate *, const struct throttle_limits *, int64_t granted_us, int64_t now_us);
 /* Keep the later entry, with the greater of both debts. */
 void rate_merge(struct throttle_rate *, const struct throttle_rate *copy);
