@@ -107,14 +107,18 @@ asyncio.run(enter())
     assert job(enter) == ["paused"]
 
 
-def test_a_job_leaves_the_rest_of_its_quota_to_the_next_one(start, job):
+@pytest.mark.parametrize("other_names", [0, 300])
+def test_a_job_leaves_the_rest_of_its_quota_to_the_next_one(start, job, other_names):
     stop(start(1))
-    spend = """
+    spend = f"""
 try:
     with peerage.throttle("origin", quota="1000/10d", wait=0).turn(400):
         print("entered")
 except peerage.ThrottledError as error:
     print(error.reason)
+for number in range({other_names}):
+    with peerage.throttle("host-%d" % number, concurrency=1):
+        pass
 """
     assert [job(spend) for _ in range(3)] == [["entered"], ["entered"], ["rate"]]
 

@@ -9,6 +9,7 @@ from .. import _native, checks
 from .._expected import Expected, ExpectedOption
 from ..checks import Seconds
 from ..node import Node
+from ..processes._state import saved_throttles
 from . import _arguments, _hints, _reports, _retry_after, _saved_pauses, _waits
 from ._block import Block
 from ._refusals import NO_ROOM
@@ -71,6 +72,8 @@ class Throttle(Block):
         self._limits = {limit: value for limit, value in limits.items() if value}
         if self._limits:  # shielded clients make one without limits for each user
             _reports.note_limits(name, self._limits)
+        if quota is not None:
+            saved_throttles.note_quota()
 
     def __repr__(self) -> str:
         return f"<peerage.Throttle {self.name!r}>"

@@ -21,6 +21,14 @@ PAUSE_KEYS = tuple(b"%s.%02x" % (PAUSE_INDEX_KEY, shard) for shard in range(256)
 
 SAVED_AT = struct.Struct(">Q")  # the wall clock in ms, before the engine's bytes
 
+_has_quota = False
+
+
+def note_quota() -> None:
+    """Note that this process has a throttle with a quota."""
+    global _has_quota
+    _has_quota = True
+
 
 def save(native: _native.Node, role: Role) -> None:
     """Store what the throttles must remember, if this worker decides for them."""
@@ -40,7 +48,7 @@ def save(native: _native.Node, role: Role) -> None:
 
 def _decides_quota(native: _native.Node) -> bool:
     """A guest decides only while no worker runs. Its write may delay its end, which only a quota is worth."""
-    return any(row["decides"] and row["quota"] for row in _native.throttle_rows(native))
+    return _has_quota and any(row["decides"] for row in _native.throttle_rows(native))
 
 
 def item_of(memos: bytes, ttl_ms: int) -> Item:
