@@ -217,3 +217,12 @@ def test_the_text_of_an_exception_is_no_verdict():
     encoded = errors.encode(StatusError(outcomes.HEADING))
     assert not outcomes.is_marked(encoded)
     assert outcomes.is_marked(outcomes.mark_as_answer(encoded))
+
+
+def test_a_copy_that_holds_its_cause_keeps_the_verdict():
+    cause = KeyError("id")
+    error = LookupError(cause)
+    error.__cause__ = cause
+    encoded = errors.encode(error)
+    assert outcomes.is_marked_copy(errors.rebuild(outcomes.mark_as_answer(encoded)))
+    assert not outcomes.is_marked_copy(errors.rebuild(encoded))

@@ -94,5 +94,5 @@ def is_marked(encoded: bytes) -> bool:
 
 def is_marked_copy(copy: BaseException) -> bool:
     """Return the same for an exception that was rebuilt."""
-    trace = copy.__cause__
+    trace = errors.last_cause(copy)
     return isinstance(trace, errors.RemoteTraceback) and str(trace).startswith("\n" + HEADING)
