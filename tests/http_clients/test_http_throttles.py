@@ -27,6 +27,9 @@ def test_only_the_upstreams_faults_open_the_breaker_and_a_refusal_is_a_response(
     refused = second.get(upstream.url + "/200")
     assert (refused.status_code, status_of(refused), upstream.count()) == (503, "detail=breaker", 7)
     assert 500 < int(refused.headers["Retry-After"]) <= 600
+    first.get(upstream.url + "/200")
+    (row,) = site.nodes[0]._node.figures.usage_rows(upstream.url)
+    assert "ThrottledError" not in str(row["failure"])
 
 
 @pytest.mark.parametrize("header", ["Authorization", "X-Api-Key", "Cookie"])

@@ -11,6 +11,7 @@ import weakref
 
 from .._diagnosis.origins import DETAIL
 from .._diagnosis.rows import OTHER_ORIGINS
+from .._exceptions.throttled import ThrottledError
 from .._http_headers import Headers
 from ..key_values import escaped
 from ..keys import Names
@@ -25,6 +26,7 @@ VALUES_MIN = 20  # so many values of a header in the misses of one URL get a lin
 URLS_MAX = 32  # of one origin, whose misses are compared
 HEADERS_MAX = 64  # of one URL
 STALE_LOG_EVERY_S = 60.0
+SAME_OUTAGE_S = 60.0
 
 log = logging.getLogger("peerage")
 
@@ -68,8 +70,13 @@ class Origin:
         self.usage.errors += 1
 
     def count_failed_fetch(self, kind: type[BaseException]) -> None:
+        """Count a fetch that has failed in this way. A refusal soon after a failure is shown as that failure."""
+        now = time.monotonic()
+        earlier = self.usage.last_failure
+        if kind is ThrottledError and earlier is not None and now < earlier[1] + SAME_OUTAGE_S:
+            kind = earlier[0]
         self.usage.failed += 1
-        self.usage.last_failure = kind, time.monotonic()
+        self.usage.last_failure = kind, now
 
     def note_stored(self) -> None:
         self._has_stated_lifetime = True
