@@ -89,7 +89,7 @@ def time_pauses(name: str, callers: dict[str, Process], size: Size) -> Row:
 
 def count_instructions(settings: dict[str, str], size: Size) -> dict[str, float]:
     """Return the instructions of each kind of entry, in the caller and the decider together."""
-    count = size.calls(1000, 10)
+    count = size.calls(300, 10)
     with tempfile.TemporaryDirectory() as folder:
         callgrind = [program("valgrind"), "-q", "--tool=callgrind", f"--callgrind-out-file={folder}/%p"]
         # Python's hashes, and so its dicts, are the same in each run. Each call of getppid() writes a file of counts.
@@ -100,7 +100,7 @@ def count_instructions(settings: dict[str, str], size: Size) -> dict[str, float]
             found = {}
             for name in ENTRIES:
                 rounds = []
-                for _ in range(size.calls(7, 2)):
+                for _ in range(size.calls(4, 2)):
                     caller("repeat", name, count)
                     rounds.append(sum(take_count(worker, Path(folder)) for worker in workers) / count)
                 found[name] = statistics.median(rounds[1:])
