@@ -43,16 +43,22 @@ static bool has_bucket_moved(const struct throttles *t, const struct throttle_me
 {
     if (m->rate.interval_us && has_moved(t, rate_full_ms(&m->rate), copied.rate_full_ms, rate_step_ms(t, m->rate.interval_us, burst)))
         return true;
-    return m->quota.size && has_moved(t, quota_full_ms(&m->quota), copied.quota_full_ms, quota_step_ms(m->quota.refill_ms));
+    if (!m->quota.size)
+        return false;
+    int64_t full_ms = quota_full_ms(&m->quota);
+    int64_t step_ms = quota_step_ms(m->quota.refill_ms);
+    return has_moved(t, full_ms, copied.quota_full_ms, step_ms) || has_moved(t, full_ms, copied.quota_earliest_ms, step_ms);
 }
 
 void copies_refresh(struct throttles *t, struct throttle_gate *g, uint32_t burst)
 {
     const struct throttle_memo *m = &g->memo;
+    int64_t full_ms = quota_full_ms(&m->quota);
 
+    g->copied.quota_earliest_ms = earlier_of(g->copied.quota_earliest_ms, full_ms);
     if (!t->decider.partners.count || !throttles_keep(t, THROTTLE_RULE_COPIES) || !has_bucket_moved(t, m, g->copied, burst))
         return;
-    g->copied = (struct gate_copies){rate_full_ms(&m->rate), quota_full_ms(&m->quota)};
+    g->copied = (struct gate_copies){rate_full_ms(&m->rate), full_ms, full_ms};
     decider_spread(t, g);
 }
 

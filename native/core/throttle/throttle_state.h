@@ -35,6 +35,7 @@ struct throttle_gate {
     struct gate_copies {        /* what all members have heard of the buckets (copies.c) */
         int64_t rate_full_ms;
         int64_t quota_full_ms;
+        int64_t quota_earliest_ms;      /* since then; a single member may have heard of a refund */
     } copied;
     struct gate_share {         /* what this node has used without the decider (shares.c) */
         bool is_taken;

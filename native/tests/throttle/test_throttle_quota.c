@@ -144,6 +144,16 @@ static void a_crash_of_the_decider_forgets_a_tenth_at_most(void **state)
     assert_in_range(left_for(1), 220, 320);
 }
 
+static void a_crash_forgets_no_more_if_a_member_has_heard_of_a_refund(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    spend(1, 500, 410);
+    spend(0, 180, 180);
+    stage_crash(0, 1);
+    assert_in_range(left_for(1), 410, 510);
+}
+
 static void a_change_of_the_decider_keeps_small_refunds(void **state)
 {
     (void)state;
@@ -267,6 +277,7 @@ int main(void)
         STORY(a_block_that_never_begins_costs_nothing),
         STORY(an_entry_and_a_settlement_cost_one_call_each),
         STORY(a_crash_of_the_decider_forgets_a_tenth_at_most),
+        STORY(a_crash_forgets_no_more_if_a_member_has_heard_of_a_refund),
         STORY(a_change_of_the_decider_keeps_small_refunds),
         STORY(a_settlement_beside_a_stalled_decider_counts_once),
         cmocka_unit_test(a_surplus_outlasts_the_decider_that_never_read_it),
