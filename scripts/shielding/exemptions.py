@@ -28,7 +28,7 @@ def exemption(rules: list[str], page: str, quote: str) -> Callable[[Test], None]
 
 @exemption(
     ["One run", "Shielding", "Recovery", "Fairness"],
-    "GUARANTEES.md",
+    "FUNCTION_GUARANTEES.md",
     "They hold for each key, while the workers reach each other",
 )
 def members_change(key: Timeline, breach: Breach) -> bool:
@@ -39,7 +39,9 @@ def members_change(key: Timeline, breach: Breach) -> bool:
     return any(change.overlaps(*period) for change in key.history.changes for period in periods)
 
 
-@exemption(list(JUDGES), "GUARANTEES.md", "a call that one of them makes or answers behaves as in that release")
+@exemption(
+    list(JUDGES), "FUNCTION_GUARANTEES.md", "a call that one of them makes or answers behaves as in that release"
+)
 def older_worker(key: Timeline, breach: Breach) -> bool:
     """No release may answer with an unforeseen exception, or with the result for another key."""
     event = breach.event
@@ -54,7 +56,7 @@ def older_worker(key: Timeline, breach: Breach) -> bool:
 
 @exemption(
     ["One run", "Shielding", "Recovery"],
-    "GUARANTEES.md",
+    "FUNCTION_GUARANTEES.md",
     "A `refresh` that outlasts `load_timeout` may end as a removal.",
 )
 def slow_refresh(key: Timeline, breach: Breach) -> bool:
@@ -68,8 +70,8 @@ def slow_refresh(key: Timeline, breach: Breach) -> bool:
 
 @exemption(
     ["Age", "Shielding"],
-    "GUARANTEES.md",
-    "With `at_owner`, a worker whose own run is late may raise `LoadTimeout` although another has a result.",
+    "FUNCTION_GUARANTEES.md",
+    "With `at_owner`, a worker whose own run is late may raise `LoadTimeout` although another has a result",
 )
 def late_run_at_owner(key: Timeline, breach: Breach) -> bool:
     call = breach.event
@@ -114,8 +116,8 @@ def comes_after_late_run(key: Timeline, run: Event, others: list[Run]) -> bool:
 
 @exemption(
     ["One run", "Shielding", "Recovery"],
-    "GUARANTEES.md",
-    "each of which may start a run. The other workers may not get its outcome.",
+    "FUNCTION_GUARANTEES.md",
+    "each of which may start a run. The other workers may not get its outcome",
 )
 def run_in_other_worker(key: Timeline, breach: Breach) -> bool:
     if not key.function.at_owner or breach.basis is None:
@@ -127,7 +129,7 @@ def run_in_other_worker(key: Timeline, breach: Breach) -> bool:
     )
 
 
-@exemption(["One run"], "GUARANTEES.md", "`negative_ttl` does not outlast a stored result.")
+@exemption(["One run"], "FUNCTION_GUARANTEES.md", "`negative_ttl` does not outlast a stored result.")
 def result_ends_pause(key: Timeline, breach: Breach) -> bool:
     failure = breach.basis
     if failure is None or failure.outcome != "error" or failure.ended > breach.until:
@@ -140,7 +142,9 @@ def result_ends_pause(key: Timeline, breach: Breach) -> bool:
     )
 
 
-@exemption(["Recovery", "Fairness"], "GUARANTEES.md", "and each can always have one, also beyond `PEER_LOAD_THREADS`")
+@exemption(
+    ["Recovery", "Fairness"], "FUNCTION_GUARANTEES.md", "and each can always have one, also beyond `PEER_LOAD_THREADS`"
+)
 def function_has_its_thread(key: Timeline, breach: Breach) -> bool:
     return any(run.keys[0].function == key.function.name for run in pooled_runs(key, breach.since, breach.until))
 
@@ -180,8 +184,8 @@ def list_stops_waiting(key: Timeline, breach: Breach) -> bool:
 
 @exemption(
     ["One run", "Shielding", "Recovery"],
-    "GUARANTEES.md",
-    "So may that of a dependent function, if an invalidation comes during its run.",
+    "FUNCTION_GUARANTEES.md",
+    "So may that of a dependent function, if an invalidation comes during its run",
 )
 def overtaken_refresh(key: Timeline, breach: Breach) -> bool:
     """Like `invalidate`, that removal reaches all tenants."""
@@ -198,8 +202,8 @@ def overtaken_refresh(key: Timeline, breach: Breach) -> bool:
 
 @exemption(
     ["One run"],
-    "GUARANTEES.md",
-    "If two runs overlap and one has ended, the other may no longer hold back a new run, or start `negative_ttl`.",
+    "FUNCTION_GUARANTEES.md",
+    "If two runs overlap and one has ended, the other may no longer hold back a new run, or start `negative_ttl`",
 )
 def rival_has_ended(key: Timeline, breach: Breach) -> bool:
     run = breach.basis
