@@ -71,7 +71,7 @@ def slow_refresh(key: Timeline, breach: Breach) -> bool:
 @exemption(
     ["Age", "Shielding"],
     "FUNCTION_GUARANTEES.md",
-    "With `at_owner`, a worker whose own run is late may raise `LoadTimeout` although another has a result",
+    "A worker whose own run is late may raise `LoadTimeout` although another has a result",
 )
 def late_run_at_owner(key: Timeline, breach: Breach) -> bool:
     call = breach.event

@@ -16,7 +16,7 @@ ROUNDING = 0.002  # the engine counts whole milliseconds
 # The sentence of docs/FUNCTION_GUARANTEES.md that allows `latest_expiry` to add a stall.
 STALLED_REFRESH_QUOTE = (
     "If a worker stalls during a `refresh`, the backup may keep that result fresh for longer, "
-    "by the length of the stall."
+    "by the length of the stall"
 )
 
 
