@@ -37,14 +37,15 @@ lock_finders: list[Callable[[], list[Callable[[], bool]]]] = []     # see `block
 
 def refuse() -> None:
     """UnsupportedError if eventlet has patched this process, or if trio runs this thread."""
-    eventlet = sys.modules.get("eventlet.patcher")
-    if eventlet is not None and any(map(eventlet.is_monkey_patched, PATCHED)):
+    # Another thread may be in the middle of importing either module.
+    is_patched = getattr(sys.modules.get("eventlet.patcher"), "is_monkey_patched", None)
+    if is_patched is not None and any(map(is_patched, PATCHED)):
         raise UnsupportedError(
             "peerage does not work with eventlet, and eventlet has patched this process: use gevent, threads or "
             "asyncio (gunicorn -k gevent, -k gthread, -k uvicorn_worker.UvicornWorker)")
-    trio = sys.modules.get("trio.lowlevel")
+    trio_token = getattr(sys.modules.get("trio.lowlevel"), "current_trio_token", None)
     with ignoring(RuntimeError):     # no token: trio does not run here
-        if trio is not None and trio.current_trio_token():
+        if trio_token is not None and trio_token():
             raise UnsupportedError(
                 "peerage does not work with trio: use asyncio, or call plain functions in a thread "
                 "(trio.to_thread.run_sync)")

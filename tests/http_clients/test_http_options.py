@@ -2,6 +2,8 @@
 
 import importlib
 import re
+import sys
+import types
 
 import pytest
 from rig import output_of
@@ -96,6 +98,14 @@ def test_trio_is_refused_before_a_request_is_sent(peers):
     with pytest.raises(peerage.UnsupportedError, match="trio"):
         trio.run(client.post, "http://127.0.0.1/")
     assert not sent
+
+
+@pytest.mark.parametrize("module", ["trio.lowlevel", "eventlet.patcher", "httpx"])
+def test_a_library_that_another_thread_still_imports_fails_no_request(peers, monkeypatch, module):
+    monkeypatch.setitem(sys.modules, module, types.ModuleType(module))
+    with Site("requests", [peers]) as site:
+        upstream = site.upstream(lambda visit: (200, FRESH, "x"))
+        assert site.client(limits={"concurrency": 1}).get(upstream.url).text == "x"
 
 
 def test_no_library_is_imported_and_no_name_is_added():

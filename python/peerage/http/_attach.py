@@ -75,12 +75,10 @@ def shield(
 def _adapter_for(client: Any) -> Callable[[Callable[..., Shield]], None]:
     """Return the function that attaches a shield to this client. Its library is imported already, so no other is."""
     for name in "httpx", "httpx2":
-        httpx = sys.modules.get(name)
-        if httpx is not None and isinstance(client, (httpx.Client, httpx.AsyncClient)):
-            return functools.partial(_httpx.attach, httpx, client)
-    requests = sys.modules.get("requests")
-    if requests is not None and isinstance(client, requests.Session):
-        return functools.partial(_requests.attach, requests, client)
+        if _is_instance(client, name, "Client") or _is_instance(client, name, "AsyncClient"):
+            return functools.partial(_httpx.attach, sys.modules[name], client)
+    if _is_instance(client, "requests", "Session"):
+        return functools.partial(_requests.attach, sys.modules["requests"], client)
     if isinstance(client, type):
         given = f"the class {client.__name__} itself"
     else:
@@ -89,3 +87,8 @@ def _adapter_for(client: Any) -> Callable[[Callable[..., Shield]], None]:
         f"shield() takes a Client or AsyncClient of httpx or httpx2, or a requests.Session, not {given}. "
         "Give an SDK a shielded client, and call any other client in a cached function (docs/SHIELDING.md)"
     )
+
+
+def _is_instance(client: object, library: str, class_name: str) -> bool:
+    """Return whether a client has this class. The library may be absent, or another thread may still import it."""
+    return isinstance(client, getattr(sys.modules.get(library), class_name, ()))
