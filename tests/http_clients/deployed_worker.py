@@ -20,7 +20,7 @@ def shield(kind, options, client_options):
     global client
     library, name = kind.split(".")
     bare = getattr(importlib.import_module(library), name)(**client_options)
-    throttle = peers.throttle("upstream", concurrency=32)
+    throttle = peers.throttle("upstream", concurrency=32, wait=TIMEOUT_S)  # a share may be used up
     client = peerage.http.shield(bare, peers.cache("responses"), throttle=throttle, **options)
 
 
