@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 
 from .._native import Node
 from ..usage import Usage, shown
-from .origins import FAILURE_NAMES
 from .told_stats import read
 
 if TYPE_CHECKING:
@@ -68,6 +67,8 @@ def _is_served(native: Node, key: bytes, stale: StaleResult) -> bool:
 
 
 def _name_of(kind: type[BaseException]) -> str:
+    from .origins import FAILURE_NAMES  # only after the check of the release
+
     name = f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.")
     name = FAILURE_NAMES.get(name, name)
     return shown(name[-NAME_LENGTH_MAX:].encode(errors="replace").decode())

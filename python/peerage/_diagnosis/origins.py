@@ -7,9 +7,12 @@ most of what is stored. So its verdict has sentences of its own.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TYPE_CHECKING
 
 from . import cures, refusals
-from .rows import RecentFailure, WorkerRow
+
+if TYPE_CHECKING:
+    from .rows import RecentFailure, WorkerRow
 
 DETAIL = "detail: "  # begins the note of a response that was not stored
 FAILURE = "failure"

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from .rows import RecentFailure
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from .rows import RecentFailure
 
 # `expected=` would delete the stale results, and whether a higher limit helps depends on the reason.
 ADVICE = "are refused by a throttle. To see why, run `peerage throttle`."

@@ -1,5 +1,5 @@
 """Imports the parts that a miss loads lazily, when the first cache is made. A miss may find no free file descriptor."""
 
-from .. import _tracebacks  # noqa: F401
+from .. import _isolation, _tracebacks  # noqa: F401  (the first asks a master of an earlier release for a restart)
 from .._keys import layouts  # noqa: F401
 from .._values import subclasses  # noqa: F401
