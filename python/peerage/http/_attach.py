@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from .. import checks
+from .._exceptions.adapters import imported
 from .._suggestions import suggests_keywords
 from ..cache import Cache
 from ..checks import Seconds
@@ -73,11 +74,11 @@ def shield(
 
 
 def _adapter_for(client: Any) -> Callable[[Callable[..., Shield]], None]:
-    """Return the function that attaches a shield to this client. Its library is imported already, so no other is."""
+    """Return the function that attaches a shield to this client. It imports no HTTP library."""
     for name in "httpx", "httpx2":
-        if _is_instance(client, name, "Client") or _is_instance(client, name, "AsyncClient"):
+        if isinstance(client, (imported(f"{name}.Client") or (), imported(f"{name}.AsyncClient") or ())):
             return functools.partial(_httpx.attach, sys.modules[name], client)
-    if _is_instance(client, "requests", "Session"):
+    if isinstance(client, imported("requests.Session") or ()):
         return functools.partial(_requests.attach, sys.modules["requests"], client)
     if isinstance(client, type):
         given = f"the class {client.__name__} itself"
@@ -87,8 +88,3 @@ def _adapter_for(client: Any) -> Callable[[Callable[..., Shield]], None]:
         f"shield() takes a Client or AsyncClient of httpx or httpx2, or a requests.Session, not {given}. "
         "Give an SDK a shielded client, and call any other client in a cached function (docs/SHIELDING.md)"
     )
-
-
-def _is_instance(client: object, library: str, class_name: str) -> bool:
-    """Return whether a client has this class. The library may be absent, or another thread may still import it."""
-    return isinstance(client, getattr(sys.modules.get(library), class_name, ()))

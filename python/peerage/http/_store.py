@@ -143,12 +143,12 @@ class Store:
         return await self._coalesce(key, key, functools.partial(_stored, produce), patience, label)
 
     async def await_successor(self, key: bytes, entry: Entry, produce: Producer, patience: Patience) -> Found | None:
-        """Do the same as `find_or_make` for the successor of an entry, which `produce` must store itself."""
+        """Return the successor of an entry. One caller runs `produce`, which must store it, and the others wait."""
         unstored = functools.partial(_unstored, produce)
         return await self._coalesce(key, self._successor_key(key, entry), unstored, patience, UNCOUNTED)
 
     async def try_successor(self, key: bytes, entry: Entry, produce: Producer, patience: Patience) -> Found | None:
-        """Do the same as `await_successor`, but return None at once if another caller revalidates the entry."""
+        """Return the successor that `produce` makes and stores, or None if another caller revalidates the entry."""
         unstored = functools.partial(_unstored, produce)
         return await self._try_load(self._successor_key(key, entry), unstored, patience, UNCOUNTED)
 
