@@ -133,6 +133,32 @@ def test_a_master_of_0_10_goes_on_if_its_workers_import_an_orm(tmp_path):
     assert last_error(V0_10, tmp_path, {}, DEFINED, "import sqlalchemy.orm; f(object()); exit('done')") == "done"
 
 
+FIRST_USES = [
+    "peerage.cache().cached(name='new')(lambda: 1)()",
+    "peerage.cache().cached_many(name='many')(lambda ids: {})([1])",
+    "peerage.throttle('new', concurrency=1).pause(1)",
+    *(f"import {name}" for name in PUBLIC),
+]
+
+
+@pytest.mark.parametrize("before", ["", "peerage.cache()", DEFINED, "peerage.throttle('t', concurrency=1)"])
+def test_in_a_master_of_the_last_release_each_first_use_works_or_asks_for_a_restart(tmp_path, before):
+    after = f"""
+import os, sys
+obscure = []
+for use in {FIRST_USES}:
+    if not os.fork():
+        try:
+            exec(use)
+        except Exception as error:
+            os._exit("the server needs a restart" not in str(error))
+        os._exit(0)
+    obscure += [use] if os.wait()[1] else []
+exit(str(obscure))
+"""
+    assert last_error(LAST, tmp_path, {}, before, after) == "[]"
+
+
 def last_error(release, tmp_path, options, before, after):
     """Replace the package between two parts of a program, and return the last line of its stderr."""
     install(release, tmp_path)

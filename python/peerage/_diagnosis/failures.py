@@ -5,22 +5,19 @@ The text of an exception may hold a URL with a token, or a visitor's data. So on
 
 from __future__ import annotations
 
-import importlib.util
 import time
 from typing import TYPE_CHECKING
 
+from peerage._installed import same_release  # noqa: F401
+
 from .._native import Node
 from ..usage import Usage, shown
+from .origins import FAILURE_NAMES
 from .told_stats import read
 
 if TYPE_CHECKING:
     from ..usage import StaleResult
     from .rows import RecentFailure
-
-# A master that holds an earlier release comes here with its first node. `_isolation/__init__.py` explains this check.
-_check = importlib.util.find_spec("peerage._release")
-if _check and _check.loader:
-    _check.loader.exec_module(importlib.util.module_from_spec(_check))
 
 RECENT_S = 300.0  # as long as the dashboard counts the failed run
 NAME_LENGTH_MAX = 120
@@ -67,8 +64,6 @@ def _is_served(native: Node, key: bytes, stale: StaleResult) -> bool:
 
 
 def _name_of(kind: type[BaseException]) -> str:
-    from .origins import FAILURE_NAMES  # only after the check of the release
-
     name = f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.")
     name = FAILURE_NAMES.get(name, name)
     return shown(name[-NAME_LENGTH_MAX:].encode(errors="replace").decode())

@@ -10,6 +10,8 @@ import enum
 import re
 from typing import Any
 
+from peerage._installed import same_release  # noqa: F401
+
 from .. import _native
 from .._interruptions import expected
 from .._log_lines import redact

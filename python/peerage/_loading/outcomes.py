@@ -10,6 +10,8 @@ import asyncio
 import sys
 from collections.abc import Callable
 
+from peerage._installed import same_release  # noqa: F401
+
 from .. import errors
 from .._interruptions import is_interruption, is_own_cancellation
 from .._native import decode, encode

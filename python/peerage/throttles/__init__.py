@@ -9,4 +9,4 @@ The engine decides (native/core/throttle).
 - `_reports.py` serves the monitors, and `_hints.py` the log.
 """
 
-import peerage._release  # noqa: F401
+from peerage._installed import same_release  # noqa: F401
