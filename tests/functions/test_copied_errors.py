@@ -222,6 +222,20 @@ def test_a_copied_request_is_sent_only_if_it_lacks_nothing(client, upstream):
     assert upstream.fetches.total() == sent
 
 
+@pytest.mark.parametrize("client", ["httpx", "httpx2", "requests", "requests-unprepared", "urllib"])
+def test_a_copied_request_is_sent_once_it_has_all_its_headers_again(client, upstream):
+    pytest.importorskip(client.removesuffix("-unprepared"))
+    headers = {"X-Tenant": "7", "Authorization": SECRET}
+    again = crossed(Wrapper(request_of(client, upstream.url("status"), "GET", headers=headers))).args[0]
+    for name, value in headers.items():
+        with pytest.raises(peerage.UnsupportedError):
+            send(client, again)
+        again.headers[name] = value
+    assert send(client, again) == 429
+    with pytest.raises(peerage.UnsupportedError):
+        send(client, crossed(Wrapper(again)).args[0])
+
+
 def test_an_async_client_sends_no_partial_copy(upstream):
     httpx = pytest.importorskip("httpx")
     request = crossed(raised(fetch, "httpx", upstream.url("status"))).request

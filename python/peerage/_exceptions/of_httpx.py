@@ -12,17 +12,17 @@ from .credentials import without_cookies
 EXTENSIONS = "http_version", "reason_phrase"
 
 
-def _request_fields(request: Any, _bodies: Bodies) -> Fields:
+def _parts_of(request: Any) -> set[str]:
     has_body = bool(getattr(request, "_content", None))  # a header announces a body that is a stream
-    is_partial = unsendable.loses_parts(request, request.url, request.headers.multi_items(), has_body=has_body)
-    return {"method": request.method, "url": request.url, "is_partial": is_partial}
+    return unsendable.parts(request.url, request.headers.multi_items(), has_body=has_body)
+
+
+def _request_fields(request: Any, _bodies: Bodies) -> Fields:
+    return {"method": request.method, "url": request.url, "lost": unsendable.lost_by_a_copy(request, _parts_of)}
 
 
 def _request(cls: Any, fields: Fields) -> Any:
-    request = cls(fields["method"], fields["url"])
-    if fields.get("is_partial"):
-        return unsendable.guard(request, "stream")
-    return request
+    return unsendable.guard(cls(fields["method"], fields["url"]), fields.get("lost", []), "stream", _parts_of)
 
 
 def _response_fields(response: Any, bodies: Bodies) -> Fields:

@@ -11,14 +11,19 @@ from .bodies import UNAVAILABLE, Bodies, has_unread_body
 from .credentials import without_cookies
 
 OF_RESPONSE = "status_code", "reason", "url", "encoding", "elapsed", "history", "request"
-OF_UNPREPARED = "data", "files", "params", "auth", "cookies"
+OF_UNPREPARED_BODY = "data", "files"
+OF_UNPREPARED = {"params": ":query", "auth": "authorization", "cookies": "cookie"}  # with the parts that they become
+
+
+def _parts_of(request: Any) -> set[str]:
+    given = vars(request)
+    has_body = bool(given.get("body")) or given.get("json") is not None or any(map(given.get, OF_UNPREPARED_BODY))
+    found = unsendable.parts(request.url, (request.headers or {}).items(), has_body=has_body)
+    return found | {part for name, part in OF_UNPREPARED.items() if given.get(name)}
 
 
 def _request_fields(request: Any, _bodies: Bodies) -> Fields:
-    parts = vars(request)
-    has_body = bool(parts.get("body")) or parts.get("json") is not None or any(map(parts.get, OF_UNPREPARED))
-    is_partial = unsendable.loses_parts(request, request.url, (request.headers or {}).items(), has_body=has_body)
-    return attributes(request, "method", "url") | {"is_partial": is_partial}
+    return attributes(request, "method", "url") | {"lost": unsendable.lost_by_a_copy(request, _parts_of)}
 
 
 def _request(cls: Any, fields: Fields) -> Any:
@@ -26,9 +31,7 @@ def _request(cls: Any, fields: Fields) -> Any:
     request.method = fields["method"]
     request.url = fields["url"]
     request.headers = imported("requests.structures.CaseInsensitiveDict")()
-    if fields.get("is_partial"):
-        return unsendable.guard(request, "hooks")
-    return request
+    return unsendable.guard(request, fields.get("lost", []), "hooks", _parts_of)
 
 
 def _response_fields(response: Any, bodies: Bodies) -> Fields:

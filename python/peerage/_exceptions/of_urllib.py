@@ -14,16 +14,17 @@ from .credentials import without_cookies
 SET_BY_CONSTRUCTOR = {"code", "msg", "hdrs", "fp", "file", "name", "delete", "_closer"}
 
 
+def _parts_of(request: Any) -> set[str]:
+    return unsendable.parts(request.full_url, request.header_items(), has_body=bool(request.data))
+
+
 def _request_fields(request: Any, _bodies: Bodies) -> Fields:
-    is_partial = unsendable.loses_parts(request, request.full_url, request.header_items(), has_body=bool(request.data))
-    return {"method": request.get_method(), "url": request.full_url, "is_partial": is_partial}
+    lost = unsendable.lost_by_a_copy(request, _parts_of)
+    return {"method": request.get_method(), "url": request.full_url, "lost": lost}
 
 
 def _request(cls: Any, fields: Fields) -> Any:
-    request = cls(fields["url"], method=fields["method"])
-    if fields.get("is_partial"):
-        return unsendable.guard(request, "type")
-    return request
+    return unsendable.guard(cls(fields["url"], method=fields["method"]), fields.get("lost", []), "type", _parts_of)
 
 
 def _error_fields(error: Any, bodies: Bodies) -> Fields:

@@ -1,14 +1,15 @@
-"""Makes the copy of a request raise when it is sent, if it would ask the upstream another question than the original.
+"""Makes the copy of a request raise when it is sent, for as long as it lacks a part of the original.
 
-A copy has only the method and the URL. If the original had more, the copy gets a subclass in which one attribute
-raises. The adapter names an attribute that its client reads before it sends anything, and that handlers don't need.
+A copy has only the method and the URL. If the original had more, the copy gets the names of those *parts*, and a
+subclass in which one attribute raises until a handler has added them again. The adapter names an attribute that its
+client reads before it sends anything, and that handlers don't need.
 """
 
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterable
-from typing import Any, NoReturn
+from collections.abc import Callable, Iterable
+from typing import Any
 from urllib.parse import urlsplit
 
 from .._log_lines import redact
@@ -19,16 +20,20 @@ REFUSAL = (
     "sent. Call the cached function again, or retry inside it"
 )
 DEFAULT_AGENTS = "python-httpx/", "python-httpx2/", "python-requests/", "Python-urllib/"
+BODY = ":body"  # any other part has the name of its header
+LOST = "_peerage_lost"  # the attribute of a copy that lists the original's parts
+
+PartsOf = Callable[[Any], set[str]]
 
 
 class Unsendable:
     """Is the first base of such a copy's class. The second base is the client's class."""
 
-    _guarded: str
+    _guard: tuple[str, PartsOf]
 
     def __reduce_ex__(self, _protocol: object) -> tuple[Any, ...]:
         state = object.__reduce_ex__(self, 2)[2:]  # pickle would not find this class by its name
-        return _blank, (client_class(self), self._guarded), *state
+        return _blank, (client_class(self), *self._guard), *state
 
 
 def client_class(value: object) -> type:
@@ -37,11 +42,20 @@ def client_class(value: object) -> type:
     return cls.__bases__[1] if issubclass(cls, Unsendable) else cls
 
 
-def loses_parts(request: object, url: object, headers: Iterable[tuple[Any, Any]], *, has_body: bool) -> bool:
-    """Return whether a request has a body, a login in its URL, or a header beyond the defaults of its client."""
-    if has_body or isinstance(request, Unsendable) or redact(str(url)) != str(url):
-        return True
-    return not all(_is_default(str(name).lower(), str(value), str(url)) for name, value in headers)
+def parts(url: object, headers: Iterable[tuple[Any, Any]], *, has_body: bool) -> set[str]:
+    """Return the parts of a request: its body, and each header beyond the defaults of its client."""
+    lowered = [(str(name).lower(), str(value)) for name, value in headers]
+    found = {name for name, value in lowered if not _is_default(name, value, str(url))}
+    if redact(str(url)) != str(url):  # a login, which the client sends in this header
+        found.add("authorization")
+    if has_body:
+        found.add(BODY)
+    return found
+
+
+def lost_by_a_copy(request: object, parts_of: PartsOf) -> list[str]:
+    """Return the parts that the copy of a request lacks. That request may be a copy itself."""
+    return sorted({*parts_of(request), *vars(request).get(LOST, ())})
 
 
 def _is_default(name: str, value: str, url: str) -> bool:
@@ -59,21 +73,26 @@ def _is_default(name: str, value: str, url: str) -> bool:
     return False
 
 
-def guard(request: Any, attribute: str) -> Any:
-    """Return an equal request that raises when this attribute is read."""
-    guarded = _blank(type(request), attribute)
+def guard(request: Any, lost: list[str], attribute: str, parts_of: PartsOf) -> Any:
+    """Return an equal request that raises when this attribute is read, while it lacks one of the `lost` parts."""
+    if not lost:
+        return request
+    guarded = _blank(type(request), attribute, parts_of)
     vars(guarded).update(vars(request))
+    vars(guarded)[LOST] = lost
     return guarded
 
 
-def _blank(base: type, attribute: str) -> Any:
-    return object.__new__(_subclass(base, attribute))
+def _blank(base: type, attribute: str, parts_of: PartsOf) -> Any:
+    return object.__new__(_subclass(base, attribute, parts_of))
 
 
 @functools.cache
-def _subclass(base: type, attribute: str) -> type:
-    def refuse(_request: object) -> NoReturn:
-        raise UnsupportedError(REFUSAL)
+def _subclass(base: type, attribute: str, parts_of: PartsOf) -> type:
+    def read(request: object) -> object:
+        if not parts_of(request).issuperset(vars(request)[LOST]):
+            raise UnsupportedError(REFUSAL)
+        return vars(request)[attribute]
 
     def store(request: object, value: object) -> None:
         vars(request)[attribute] = value
@@ -81,9 +100,9 @@ def _subclass(base: type, attribute: str) -> type:
     def copy(request: object) -> Any:
         plain: Any = object.__new__(base)
         vars(plain).update(vars(request))
-        return guard(plain.copy(), attribute)
+        return guard(plain.copy(), vars(request)[LOST], attribute, parts_of)
 
-    namespace: dict[str, Any] = {"_guarded": attribute, attribute: property(refuse, store)}
+    namespace: dict[str, Any] = {"_guard": (attribute, parts_of), attribute: property(read, store)}
     if hasattr(base, "copy"):
         namespace["copy"] = copy
     return type(base.__name__, (Unsendable, base), namespace)
