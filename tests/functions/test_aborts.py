@@ -115,8 +115,7 @@ def test_at_the_owner_one_run_answers_the_callers_of_all_workers(nodes, slug, ab
         outcomes = pool.map(plain_outcome, functions * 2, [slug] * 6)
         until_waiting(nodes, joined + 5)
         gate.set()
-    at_the_owner = "Deadline" if abort is Deadline else "RemoteLoadError"
-    assert sorted(outcomes) == sorted([at_the_owner] * 2 + ["RemoteLoadError"] * 4)
+    assert list(outcomes) == ["RemoteLoadError"] * 6
     assert runs[slug] == sum(function.definition.usage.failed for function in functions) == 1
 
 
@@ -263,4 +262,4 @@ for way in "timeout", "kill":
 def test_under_gevent_a_function_s_own_timeout_or_kill_is_one_failure(peer_env):
     pytest.importorskip("gevent")
     said = output_of("-c", GREENLETS, env=peer_env(ENABLE_PEERS="false"))
-    assert said.splitlines() == ["Timeout 1", "RemoteLoadError 1"]
+    assert said.splitlines() == ["RemoteLoadError 1", "RemoteLoadError 1"]

@@ -7,6 +7,7 @@ import pytest
 from shop_functions import make_shop, shop  # noqa: F401
 
 import peerage
+from peerage._loading import ends
 
 
 @pytest.mark.quick
@@ -24,6 +25,21 @@ def test_only_a_commit_removes_the_older_result(shop, commits):
         assert offer(1) is None
         assert shop.elsewhere(offer.peek, 1).value == 10
     assert (offer.peek(1) is None) == commits
+
+
+@pytest.mark.quick
+def test_without_an_older_result_the_commit_asks_no_owner(shop, monkeypatch):
+    asked = []
+    monkeypatch.setattr(ends, "_load_for_result", lambda *arguments: asked.append(arguments))
+
+    @shop.cached(name="offer", ttl="1h")
+    def offer(pk):
+        return shop.read(pk) or peerage.Loaded(None, ttl=0)
+
+    with shop.transaction():
+        shop.change(1, 0)
+        assert offer(1) is None
+    assert asked == []
 
 
 @pytest.mark.quick
