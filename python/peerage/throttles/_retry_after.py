@@ -21,8 +21,9 @@ _NUMBER = re.compile(r"[0-9]+(?:\.[0-9]+)?")
 # One of the values that a client has joined with commas. A date has a comma of its own, after the weekday.
 _VALUE = re.compile(r"(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,)?[^,]+", re.IGNORECASE)
 _THOUSANDS = re.compile(r"[0-9],0[0-9]")
-# The end of a date that has no zone, or the one that means UTC for an unknown place.
-_WITHOUT_ZONE = re.compile(r"\s[0-9]{1,2}(?:[:.][0-9]{2}){1,2}(?:\s+[0-9]{4})?(?:\s*-0000(?:\s*\(.*\))?)?$")
+_TIME = r"\s[0-9]{1,2}(?:[:.][0-9]{2}){1,2}(?:\s+[0-9]{4})?"  # a year may follow
+_ZERO_OFFSET = r"\s*(?:GMT|UTC)?[+-]0[0:]*(?:\s*\(.*\))?"
+_IN_UTC = re.compile(f"{_TIME}(?:{_ZERO_OFFSET})?$", re.IGNORECASE)  # the end of a date
 
 log = logging.getLogger("peerage")
 _warned: dict[str, int] = {}  # the time at which each unreadable text was logged
@@ -87,7 +88,7 @@ def _read_date(text: str) -> float | None:
         date = email.utils.parsedate_to_datetime(text)
     except expected(ValueError, OverflowError, IndexError):
         return None
-    if date.tzinfo is None and not _WITHOUT_ZONE.search(text):  # Python drops a zone that it does not know
+    if date.tzinfo is None and not _IN_UTC.search(text):  # Python drops a zone that it does not know
         return None
     return date.replace(tzinfo=date.tzinfo or timezone.utc).timestamp() - _native.wall_ms() / 1000
 

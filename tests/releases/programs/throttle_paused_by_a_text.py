@@ -3,7 +3,10 @@
 
 import peerage
 
-for text in "1h, 30m", "1 hour, 30 minutes", "Wed, 21 Oct 2099 07:28:00 -0000 (UTC)", "21 Oct 2099 07.28.00":
+ZONES = "-0000 (UTC)", "GMT+0000", "+00:00", "UTC+0", "GMT-00:00", "GMT+0000 (Coordinated Universal Time)", "+00"
+DATES = [f"Wed, 21 Oct 2099 07:28:00 {zone}" for zone in ZONES]
+
+for text in "1h, 30m", "1 hour, 30 minutes", "21 Oct 2099 07.28.00", *DATES:
     origin = peerage.throttle(text)
     origin.pause(text)
     print(text, round(origin.stats()["paused_seconds"] / 600))
