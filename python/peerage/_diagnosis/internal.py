@@ -7,7 +7,8 @@ CACHES = frozenset(
     {"peerage.polls", "peerage.versions", "peerage leases", "peerage once", "peerage.commits)", "peerage.throttles)"}
 )
 
-_OF_CREDENTIALS = re.compile(r"(.+)#[0-9a-f]{12}", re.DOTALL)  # see http/_limits.py
+CREDENTIALS_MARK = "#credentials-"
+_OF_CREDENTIALS = re.compile(f"(.+){CREDENTIALS_MARK}[0-9a-f]{{12}}", re.DOTALL)  # see http/_limits.py
 
 
 def parent_of(name: str) -> str | None:

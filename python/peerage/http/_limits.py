@@ -1,7 +1,7 @@
 """Keeps one request within its throttle, and obeys `Retry-After`.
 
 A 429 often concerns only the credentials that got it. So each set of credentials has a throttle of its own beside the
-client's, which has no limits and is only ever paused. Its name is that of the client's throttle, `#` and a digest.
+client's, which has no limits and is only ever paused. Its name is that of the client's throttle, a mark and a digest.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import time
 
+from .._diagnosis.internal import CREDENTIALS_MARK
 from .._exceptions.throttled import ThrottledError
 from .._http_headers import Headers, value_of
 from .._interruptions import ignoring
@@ -77,8 +78,9 @@ class Limits:
 
     def _of_credentials(self, throttle: Throttle, wait_s: float | None) -> Throttle:
         digest = keyed_digest(throttle._node, (throttle.name, self._credentials))[:DIGEST_CHARS].decode()
-        start = throttle.name.encode("utf-8", "replace")[: NAME_BYTES_MAX - DIGEST_CHARS - 1].decode("utf-8", "ignore")
-        return _without_limits(throttle._node, f"{start}#{digest}", wait_s, throttle._rest_ms / 1000)
+        end = CREDENTIALS_MARK + digest
+        start = throttle.name.encode("utf-8", "replace")[: NAME_BYTES_MAX - len(end)].decode("utf-8", "ignore")
+        return _without_limits(throttle._node, start + end, wait_s, throttle._rest_ms / 1000)
 
     async def _enter(self, throttle: Throttle) -> _slots.Slot:
         return await _slots.aenter(throttle) if self._is_async else _slots.enter(throttle)
