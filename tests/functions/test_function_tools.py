@@ -376,7 +376,9 @@ def test_a_class_decorator_leaves_each_member_working_and_cached(decorators, lib
     shop = rebuild(load(*decorators).Shop)()
     assert answers(shop) == expected
     # beartype puts its wrapper between `classmethod` and `cached`, so that `invalidate` gets no class.
-    for form in (Form(shop, method) for method in METHODS if (library, method) != ("beartype", "inner_class_method")):
+    # From 3.13 on, `classmethod` never passes it on.
+    lacks_class = library == "beartype" or sys.version_info >= (3, 13)
+    for form in (Form(shop, method) for method in METHODS if not lacks_class or method != "inner_class_method"):
         loads = form.function.cache_info().load
         form.call(form.function), form.function.invalidate(*form.arguments), form.call(form.function)
         assert form.function.cache_info().load == loads + 1, form.name

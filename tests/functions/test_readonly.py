@@ -2,6 +2,7 @@
 
 import asyncio
 import collections
+import contextlib
 import dataclasses
 import gc
 import itertools
@@ -52,22 +53,22 @@ def test_every_way_to_read_shares(peers):
 
     plain.set("a", table())
     varying.set("a", table())
-    with asyncio.Runner() as loop:
+    with contextlib.closing(asyncio.new_event_loop()) as loop:
         for read in (
             lambda: plain.get("a"),
             lambda: plain.get_many(["a"])["a"],
             lambda: plain.lookup("a").value,
-            lambda: loop.run(plain.aget("a")),
-            lambda: loop.run(plain.aget_many(["a"]))["a"],
-            lambda: loop.run(plain.alookup("a")).value,
+            lambda: loop.run_until_complete(plain.aget("a")),
+            lambda: loop.run_until_complete(plain.aget_many(["a"]))["a"],
+            lambda: loop.run_until_complete(plain.alookup("a")).value,
             lambda: varying.get("a"),
-            lambda: loop.run(varying.aget("a")),
+            lambda: loop.run_until_complete(varying.aget("a")),
             lambda: plain.get_or_load("b", table),
             lambda: varying.get_or_load("b", table),
             lambda: many([1])[1],
-            lambda: loop.run(later()),
-            lambda: loop.run(later.lookup()).value,
-            lambda: loop.run(many_later([1]))[1],
+            lambda: loop.run_until_complete(later()),
+            lambda: loop.run_until_complete(later.lookup()).value,
+            lambda: loop.run_until_complete(many_later([1]))[1],
         ):
             assert read() == table() and read() is read()
 
