@@ -208,6 +208,28 @@ def test_a_refusal_is_kept_until_its_end_if_that_is_known():
     assert output_of("-c", KEPT).strip() == "right"
 
 
+@pytest.mark.parametrize("options", [{}, {"stale": "1h"}])
+def test_the_refusal_of_a_refresh_is_kept_only_until_its_end(alone, options):
+    origin = alone.throttle("origin", wait=0)
+
+    @alone.cache(ttl="1h", negative_ttl="1h", **options).cached(name="page")
+    def page(number):
+        with origin:
+            return number
+
+    def is_refused():
+        origin.pause("200ms")
+        page.invalidate(1)
+        try:
+            page.refresh(1)
+        except peerage.ThrottledError:
+            return True
+
+    until(is_refused)
+    time.sleep(0.3)
+    assert page(1) == 1
+
+
 def test_a_stale_result_still_hides_a_refusal_for_the_whole_negative_ttl(alone):
     origin = alone.throttle("origin", wait=0)
 
