@@ -46,7 +46,7 @@ def parts(url: object, headers: Iterable[tuple[Any, Any]], *, has_body: bool) ->
     """Return the parts of a request: its body, and each header beyond the defaults of its client."""
     lowered = [(str(name).lower(), str(value)) for name, value in headers]
     found = {name for name, value in lowered if not _is_default(name, value, str(url))}
-    if redact(str(url)) != str(url):  # a login, which the client sends in this header
+    if redact(str(url)) != str(url):  # the URL has a login, which the client sends as a header
         found.add("authorization")
     if has_body:
         found.add(BODY)
