@@ -217,7 +217,7 @@ def test_a_copied_request_is_sent_only_if_it_lacks_nothing(client, upstream):
         if hasattr(again, "copy"):
             copies.append(again.copy())
         for each in copies:
-            with pytest.raises(peerage.UnsupportedError, match="lacks the original's headers and body"):
+            with pytest.raises(peerage.UnsupportedError, match="lacks the original's (header|body|query)"):
                 send(client, each)
     assert upstream.fetches.total() == sent
 
@@ -228,7 +228,7 @@ def test_a_copied_request_is_sent_once_it_has_all_its_headers_again(client, upst
     headers = {"X-Tenant": "7", "Authorization": SECRET}
     again = crossed(Wrapper(request_of(client, upstream.url("status"), "GET", headers=headers))).args[0]
     for name, value in headers.items():
-        with pytest.raises(peerage.UnsupportedError):
+        with pytest.raises(peerage.UnsupportedError, match=f"header '{name.lower()}', so it can't be sent"):
             send(client, again)
         again.headers[name] = value
     assert send(client, again) == 429

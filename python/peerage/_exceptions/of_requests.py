@@ -12,7 +12,8 @@ from .credentials import without_cookies
 
 OF_RESPONSE = "status_code", "reason", "url", "encoding", "elapsed", "history", "request"
 OF_UNPREPARED_BODY = "data", "files"
-OF_UNPREPARED = {"params": ":query", "auth": "authorization", "cookies": "cookie"}  # with the parts that they become
+# Each attribute of an unprepared request, with the part that it becomes.
+OF_UNPREPARED = {"params": unsendable.QUERY, "auth": "authorization", "cookies": "cookie"}
 
 
 def _parts_of(request: Any) -> set[str]:

@@ -16,11 +16,12 @@ from .._log_lines import redact
 from .._native import UnsupportedError
 
 REFUSAL = (
-    "this request is a copy from another caller's exception. It lacks the original's headers and body, so it can't be "
-    "sent. Call the cached function again, or retry inside it"
+    "this request is a copy from another caller's exception. It lacks the original's {parts}, so it can't be sent. "
+    "Call the cached function again, or retry inside it"
 )
 DEFAULT_AGENTS = "python-httpx/", "python-httpx2/", "python-requests/", "Python-urllib/"
-BODY = ":body"  # any other part has the name of its header
+BODY = ":body"
+QUERY = ":query"  # any other part has the name of its header
 LOST = "_peerage_lost"  # the attribute of a copy that lists the original's parts
 
 PartsOf = Callable[[Any], set[str]]
@@ -83,6 +84,10 @@ def guard(request: Any, lost: list[str], attribute: str, parts_of: PartsOf) -> A
     return guarded
 
 
+def _in_words(part: str) -> str:
+    return part.removeprefix(":") if part in (BODY, QUERY) else f"header {part!r}"
+
+
 def _blank(base: type, attribute: str, parts_of: PartsOf) -> Any:
     return object.__new__(_subclass(base, attribute, parts_of))
 
@@ -90,8 +95,9 @@ def _blank(base: type, attribute: str, parts_of: PartsOf) -> Any:
 @functools.cache
 def _subclass(base: type, attribute: str, parts_of: PartsOf) -> type:
     def read(request: object) -> object:
-        if not parts_of(request).issuperset(vars(request)[LOST]):
-            raise UnsupportedError(REFUSAL)
+        missing = sorted(set(vars(request)[LOST]) - parts_of(request))
+        if missing:
+            raise UnsupportedError(REFUSAL.format(parts=" and ".join(map(_in_words, missing))))
         return vars(request)[attribute]
 
     def store(request: object, value: object) -> None:
