@@ -34,6 +34,8 @@ class Answer(NamedTuple):
 class Caller:
     """A worker with a shielded client."""
 
+    concurrent_paths = PATHS
+
     def __init__(self, worker, upstream, kind="httpx.Client", client_options=None, **options):
         self.worker = worker
         self.upstream = upstream
@@ -56,10 +58,14 @@ class Caller:
 class SerialCaller(Caller):
     """Sends one request at a time. Threads that share an HTTP/2 connection of httpx can break it."""
 
-    def begin(self, path, method="GET", headers=None):
-        future = super().begin(path, method, headers)
-        future.result(DEADLINE_S)
-        return future
+    concurrent_paths = PATHS[:1]
+
+    def texts(self, paths):
+        return {self.get(path).text for path in paths}
+
+    def post(self, *paths):
+        for path in paths:
+            super().post(path)
 
 
 def answer_of(future):
@@ -112,16 +118,17 @@ def callers(worker, upstream):
 
 def check_coalescing(callers, upstream, owners):
     """Concurrent callers in all workers cause one fetch for each path."""
+    paths = callers[0].concurrent_paths
     before = sum(each("stats")["loads_joined"] for each in owners)
     upstream.set(is_held=True)
-    running = [caller.begin(path) for caller in callers for path in PATHS]
-    for path in PATHS:
+    running = [caller.begin(path) for caller in callers for path in paths]
+    for path in paths:
         upstream.await_statuses(path, 200)
-    until_waiting(owners, before + len(PATHS) * (len(callers) - 1))
+    until_waiting(owners, before + len(paths) * (len(callers) - 1))
     upstream.set(is_held=False)
     assert {answer_of(each).text for each in running} == {FIRST}
-    assert texts_of(callers, PATHS) == {FIRST}
-    assert_fetched(upstream, PATHS, 200)
+    assert texts_of(callers, paths) == {FIRST}
+    assert_fetched(upstream, paths, 200)
 
 
 def check_writes(callers, upstream):
@@ -167,8 +174,7 @@ def check_refresh(callers, upstream):
 
 def check_fleet(callers, upstream, others=()):
     """`others` are the fleet's workers that have no client."""
-    if not isinstance(callers[0], SerialCaller):
-        check_coalescing(callers, upstream, [*(caller.worker for caller in callers), *others])
+    check_coalescing(callers, upstream, [*(caller.worker for caller in callers), *others])
     check_users(callers, upstream)
     check_writes(callers, upstream)
     check_expiry(callers, upstream)
@@ -209,6 +215,8 @@ def test_a_guest_shares_with_the_workers(callers, worker, upstream, kind):
     assert texts_of(workers, PATHS) == {"version 2 for all"}
     until(lambda: guest.texts(PATHS) == {"version 2 for all"})  # a write does not wait for a guest
     assert_fetched(upstream, PATHS, 200, 200, 200)
+    check_expiry(everyone, upstream)
+    check_refresh(everyone, upstream)
 
 
 @pytest.mark.parametrize("kind", CLIENTS)
