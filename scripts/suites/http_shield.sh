@@ -14,6 +14,7 @@ try()
 
 try oldest test httpx==0.25.2 httpx2==2.0.0 requests==2.26.0 urllib3==1.26.18
 try oldest-urllib3-2 requests requests==2.30.0 urllib3==2.0.2
+try common-context test_http_certificates requests==2.32.3
 try newest test httpx httpcore httpx2 requests urllib3
 try newest-urllib3-1 requests "urllib3<2"
 

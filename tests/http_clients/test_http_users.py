@@ -2,8 +2,6 @@
 
 import copy
 import socket
-import ssl
-import subprocess
 import threading
 
 import pytest
@@ -12,78 +10,6 @@ from rig.shielded import FRESH, Client, Site, begin, status_of
 
 import peerage
 from peerage.http._keys import keyed_digest
-
-
-@pytest.fixture(scope="module")
-def pems(tmp_path_factory):
-    """The files of self-signed certificates with their keys. Each user has another kind of key."""
-    folder = tmp_path_factory.mktemp("certificates")
-    kinds = {"server": "rsa:2048", "ann": "rsa:2048", "bob": "ed25519"}
-    for name, kind in kinds.items():
-        command = f"openssl req -x509 -nodes -newkey {kind} -subj /CN={name} -addext subjectAltName=IP:127.0.0.1"
-        made = subprocess.run([*command.split(), "-keyout", "-"], check=True, capture_output=True)
-        (folder / name).write_bytes(made.stdout)
-    return {name: str(folder / name) for name in kinds}
-
-
-def naming_upstream(site, pems, connection="close"):
-    """Return an upstream that answers with the name in the client's certificate."""
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    tls.load_cert_chain(pems["server"])
-    tls.verify_mode = ssl.CERT_OPTIONAL
-    tls.load_verify_locations(pems["ann"])
-    tls.load_verify_locations(pems["bob"])
-
-    def answer(visit):
-        certificate = visit.connection.getpeercert()
-        return 200, FRESH | {"Connection": connection}, certificate["subject"][0][0][1] if certificate else "nobody"
-
-    return site.upstream(answer, tls)
-
-
-def with_context(site, context, pems):
-    if site.library != "requests":
-        return site.bare(verify=context)
-    context.check_hostname = False  # urllib3 1 fails to pass it an IP address, and both versions then check the name
-
-    class Adapter(site.module.adapters.HTTPAdapter):
-        def init_poolmanager(self, *arguments, **options):
-            super().init_poolmanager(*arguments, **options, ssl_context=context)
-
-    bare = site.bare(verify=pems["server"])
-    bare.raw.mount("https://", Adapter())
-    return bare
-
-
-def test_the_certificate_in_a_tls_context_is_part_of_the_key(site, pems):
-    upstream = naming_upstream(site, pems)
-    users = ["ann", "bob", "nobody"] * 2
-    got = []
-    for worker, user in enumerate(users):
-        context = ssl.create_default_context(cafile=pems["server"])
-        if user != "nobody":
-            context.load_cert_chain(pems[user])
-        got.append(site.client(worker, with_context(site, context, pems)).get(upstream.url).text)
-    assert (got, upstream.count()) == (users, 3)
-
-
-def test_a_certificate_that_is_loaded_later_reaches_no_other_client(site, pems):
-    upstream = naming_upstream(site, pems)
-    contexts = [ssl.create_default_context(cafile=pems["server"]) for _ in range(2)]
-    late, anonymous = (site.client(0, with_context(site, context, pems)) for context in contexts)
-    late.get(upstream.url + "/first")
-    contexts[0].load_cert_chain(pems["ann"])
-    assert [client.get(upstream.url).text for client in (late, anonymous, late)] == ["ann", "nobody", "ann"]
-
-
-def test_a_connection_that_outlives_its_certificate_answers_no_other_client(site, pems):
-    upstream = naming_upstream(site, pems, "keep-alive")
-    contexts = [ssl.create_default_context(cafile=pems["server"]) for _ in range(2)]
-    contexts[1].load_cert_chain(pems["bob"])
-    changing, bob = (site.client(0, with_context(site, context, pems)) for context in contexts)
-    changing.get(upstream.url + "/first")
-    contexts[0].load_cert_chain(pems["bob"])
-    assert [client.get(upstream.url).text for client in (changing, changing, bob)] == ["nobody", "nobody", "bob"]
 
 
 def test_a_copy_of_a_client_is_bare_and_sends_its_own_credentials(site):
@@ -157,26 +83,6 @@ def test_a_failure_that_varies_beyond_the_key_reaches_no_waiter(site):
         futures = [begin(client.get, upstream.url) for client in site.clients(4)]
     release.set()
     assert {future.result().text for future in futures} == set("1234")
-
-
-def test_requests_keys_the_content_of_a_certificate_and_not_its_path(nodes, pems, tmp_path):
-    with Site("requests", nodes) as site:
-        upstream = naming_upstream(site, pems)
-        got = []
-        for user in "ann", "bob", "ann":
-            with open(pems[user], "rb") as source:
-                (tmp_path / "client.pem").write_bytes(source.read())
-            bare = site.bare(verify=pems["server"], cert=str(tmp_path / "client.pem"))
-            got.append(site.client(bare=bare).get(upstream.url).text)
-        assert (got, upstream.count()) == (["ann", "bob", "ann"], 2)
-
-
-@pytest.mark.filterwarnings("ignore:Unverified HTTPS")
-def test_a_client_that_verifies_gets_nothing_from_one_that_does_not(site, pems):
-    upstream = naming_upstream(site, pems)
-    site.client(bare=site.bare(verify=False)).get(upstream.url)
-    with pytest.raises(Exception, match="(?i)certificate"):
-        site.client().get(upstream.url)
 
 
 def wrapped(site, change=lambda request: None):

@@ -9,7 +9,7 @@ A request passes these files from top to bottom:
 
 - `_httpx.py` and `_requests.py`: one adapter for each library, behind the interface in _calls.py
 - `_shield.py`: sorts requests into reads, writes and those that pass the cache by
-- `_keys.py` and `_routes.py`: decide who may get whose response
+- `_keys.py`, `_routes.py` and `_requests_routes.py`: decide who may get whose response
 - `_reads.py`: answers a read: by a hit, a shared fetch, a revalidation or a stale response
 - `_store.py` and `_entries.py`: keep responses in the fleet, and coalesce the fetches of a key
 - `_storing.py` and `_failures.py`: decide what others get of a fetch

@@ -156,7 +156,7 @@ class _Transport:
         is_plain = all(type(part).__module__.startswith("httpcore") for part in parts)
         tls = read_context(getattr(pool, "_ssl_context", None), anew=True)
         proxy_context = getattr(pool, "_proxy_ssl_context", None)
-        proxy_tls = () if proxy_context is None else read_context(proxy_context, anew=True)
+        proxy_tls = tls if proxy_context is None else read_context(proxy_context, anew=True)
         proxy = getattr(pool, "_proxy_url", None)
         if not is_plain or tls is None or proxy_tls is None or not hasattr(pool, "_uds"):
             return self._hidden
@@ -164,7 +164,9 @@ class _Transport:
             return self._hidden
         attributes = [getattr(pool, name, None) for name in ROUTE_ATTRIBUTES]
         proxy_host = "" if proxy is None else proxy.host.decode("latin-1")
-        return Route(tls[0], proxy_host, bool(attributes[0]), (repr(("httpx", tls[1:], proxy_tls, attributes)),))
+        others = "httpx", tls.checks, proxy_tls.certificate, proxy_tls.checks, attributes
+        token = self._hidden.token if tls.has_changed or proxy_tls.has_changed else b""
+        return Route(tls.certificate, proxy_host, bool(attributes[0]), (repr(others),), token=token)
 
 
 def _overrides(transport: object, known: type, method: str) -> bool:

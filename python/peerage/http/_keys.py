@@ -136,7 +136,7 @@ class Keys:
         """Return the digest of a read. `tenant` is what the cache's `vary` gives."""
         request = call.method, call.url, call.body, tuple(keyed), tenant
         private = None
-        if call.route.hidden_by or self.connection_token:
+        if call.route.token or self.connection_token:
             private = self.connection_token, os.getpid()
         return self._remembered_digest(node.settings.get("secret"), request, call.route, origin, private)
 
@@ -155,6 +155,12 @@ class Keys:
                 f"A client of the cache {self._cache_name!r} shares its responses with no other client, because its "
                 f"{route.hidden_by} hides the certificate and the proxy. Pass identity= to shield(), with the same "
                 "text for all clients that have the same certificate, proxy and credentials below HTTP"
+            )
+        elif route.token:
+            warn_once(
+                f"A client of the cache {self._cache_name!r} shares its responses with no other client, because its "
+                "certificate has changed, and open connections may have the earlier one. If the upstream takes both "
+                "for the same caller, pass identity= to shield()"
             )
         if private is not None:
             return *known, route.token, private

@@ -12,17 +12,13 @@ from .._http_headers import Headers
 from .._interruptions import expected
 from ..greenlets import run_to_end
 from ._calls import Call, Fault, is_shortage
-from ._keys import target_of
-from ._routes import CertificateFiles, Route, hidden_route, read_context
+from ._requests_routes import AdapterRoutes
 from ._rules import Reply, has_body
 from ._shield import Shield
 from ._wrapping import Wrappers, original_method, replace_attributes
 
 PART_BYTES = 65536
 BLOCKING_PART_BYTES = 1024  # before urllib3 2.2, a read waits until it has all that it has asked for
-# A subclass of HTTPAdapter that defines no other method shows its whole route in the options of its pools.
-TRANSPARENT_METHODS = {"__init__", "init_poolmanager", "__getstate__", "__setstate__", "__annotate_func__"}
-UNKEYED_POOL_OPTIONS = {"maxsize", "block", "strict", "socket_options", "timeout", "retries", "blocksize"}
 ENCODED_BODY_HEADERS = "content-encoding", "content-length"
 
 
@@ -53,20 +49,10 @@ class _Adapter:
     _requests: ModuleType
     _inner: Any
     _shield: Shield
-    _hidden: Route
-    _files: CertificateFiles
-    _is_transparent: bool
+    _routes: AdapterRoutes
 
     def __init__(self, requests: ModuleType, inner: Any, shield: Shield) -> None:
-        is_transparent = _is_transparent(type(inner), requests.adapters.HTTPAdapter)
-        vars(self).update(
-            _requests=requests,
-            _inner=inner,
-            _shield=shield,
-            _hidden=hidden_route(inner),
-            _files=CertificateFiles(),
-            _is_transparent=is_transparent,
-        )
+        vars(self).update(_requests=requests, _inner=inner, _shield=shield, _routes=AdapterRoutes(requests, inner))
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._inner, name)
@@ -78,64 +64,6 @@ class _Adapter:
         response = run_to_end(self._shield.handle(_Call(self, request, options)))
         response.connection = self  # Digest authentication repeats the request through it
         return response
-
-    def _route_of(self, url: str, options: dict[str, Any], *, anew: bool = False) -> Route:
-        """Return the route that the session's options and the adapter give a request."""
-        proxies = options.get("proxies")
-        proxy = self._requests.utils.select_proxy(url, proxies) if proxies else None
-        proxy_host = ""
-        if proxy:
-            proxy_host = target_of("http://" + proxy.rpartition("://")[2]).origin.removeprefix("http://")
-        certificate = b""
-        if files := options.get("cert"):
-            certificate = self._files.read(*files) if isinstance(files, (tuple, list)) else self._files.read(files)
-        others = "requests", proxy, bool(options.get("verify", True))
-        pool = self._pool_options(anew=anew)
-        if pool is None:
-            return self._hidden._replace(certificate=certificate, others=others)
-        return Route(certificate + pool[0], proxy_host, False, (*others, *pool[1]))
-
-    def _pool_options(self, *, anew: bool) -> tuple[bytes, list[tuple[str, object]]] | None:
-        """Return the certificate and the other keyed options of the adapter's pools, or None if it hides them."""
-        inner = self._inner
-        if not self._is_transparent or "send" in vars(inner):
-            return None
-        if type(inner.poolmanager) is not sys.modules["urllib3"].PoolManager:
-            return None
-        for pool_class in inner.poolmanager.pool_classes_by_scheme.values():
-            if pool_class.__module__ != "urllib3.connectionpool":  # it may connect to any address
-                return None
-        certificate = b""
-        others: list[tuple[str, object]] = []
-        given = inner.poolmanager.connection_pool_kw
-        for name in sorted(given.keys() - UNKEYED_POOL_OPTIONS):
-            value = given[name]
-            if name == "cert_file" and value:
-                certificate += self._files.read(value, given.get("key_file"))
-            elif name == "ssl_context" and value is not None:
-                if (tls := read_context(value, anew=anew)) is None:
-                    return None
-                certificate += tls[0]
-                others.append((name, tls[1:]))
-            elif _is_plain(value):
-                others.append((name, value))
-            else:
-                return None
-        return certificate, others
-
-
-def _is_plain(value: object) -> bool:
-    if isinstance(value, tuple):
-        return all(map(_is_plain, value))
-    return value is None or isinstance(value, (str, bytes, int, float))
-
-
-def _is_transparent(cls: type, known: type) -> bool:
-    if not issubclass(cls, known):
-        return False
-    subclasses = cls.__mro__[: cls.__mro__.index(known)]
-    methods = {name for each in subclasses for name, value in vars(each).items() if callable(value)}
-    return methods <= TRANSPARENT_METHODS
 
 
 def _encoded(text: object) -> bytes:
@@ -170,7 +98,7 @@ class _Call(Call):
             body = body.encode("utf-8", "surrogatepass")
         self.body = body if isinstance(body, bytes) else None
         self.streams = bool(options.get("stream"))
-        self.route = adapter._route_of(self.url, options)
+        self.route = adapter._routes.read(self.url, options)
 
     @property
     def read_timeout_s(self) -> float | None:
@@ -233,7 +161,7 @@ class _Call(Call):
         sent = getattr(self._response, "request", None) or self._sent  # an adapter may have sent a copy of its own
         if (sent.method, sent.url) != (self.method, self.url) or sent.body != self._sent_body:
             return None
-        if self._adapter._route_of(self.url, self._options, anew=True) != self.route:
+        if self._adapter._routes.read(self.url, self._options, anew=True) != self.route:
             return None
         return _headers_of(sent)
 

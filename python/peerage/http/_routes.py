@@ -1,7 +1,8 @@
 """The route of a request: what its transport adds below HTTP, such as a client certificate or a proxy.
 
 An upstream may answer by the route as it does by a header, so the route is a part of the key. What we can't read, we
-treat as hidden, and the responses of such a transport are not shared with any other.
+treat as hidden, and the responses of such a transport are not shared with any other. The same holds once a
+certificate has changed, because an open connection keeps the one that it began with.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import hashlib
 import os
 import ssl
 import weakref
+from collections.abc import Hashable
 from typing import Any, NamedTuple
 
 from .._interruptions import expected
@@ -21,9 +23,10 @@ _NO_CERTIFICATE = {"NO_SHARED_CIPHER", "NO_SUITABLE_SIGNATURE_ALGORITHM"}
 _PLAIN_CONTEXTS = {"ssl", "gevent.ssl"}  # the modules whose contexts hold their certificate themselves
 _BUILTIN_CONTEXT = ssl.SSLContext.__mro__[-2]  # the class in C, which no library patches
 _HANDSHAKE_STEPS = 3
-_FILES_REMEMBERED = 256  # far more than a transport has pools
+_POOLS_REMEMBERED = 256  # far more than a transport has
 
-_certificates: weakref.WeakKeyDictionary[ssl.SSLContext, Certificate] = weakref.WeakKeyDictionary()
+_certificates: weakref.WeakKeyDictionary[ssl.SSLContext, bytes] = weakref.WeakKeyDictionary()
+_changed_contexts: weakref.WeakSet[ssl.SSLContext] = weakref.WeakSet()
 
 
 class Route(NamedTuple):
@@ -34,7 +37,7 @@ class Route(NamedTuple):
     has_unix_socket: bool = False
     others: tuple[object, ...] = ()
     hidden_by: str = ""  # the class of a transport whose route we can't read
-    token: bytes = b""  # random, and stands for that transport
+    token: bytes = b""  # random, and stands for a transport that is hidden or whose certificate has changed
 
 
 def hidden_route(transport: object) -> Route:
@@ -42,60 +45,58 @@ def hidden_route(transport: object) -> Route:
     return Route(hidden_by=type(transport).__qualname__, token=os.urandom(16))
 
 
-class Certificate(NamedTuple):
-    """The certificate of a context or a file, which may be replaced. Open connections then still have an earlier one.
-    So the key has a digest of all that there have been."""
+class Tls(NamedTuple):
+    """What a TLS context adds to a route."""
 
-    present: bytes
-    keyed: bytes
-
-
-def _after(earlier: Certificate | None, present: bytes) -> Certificate:
-    if earlier is None:
-        return Certificate(present, present)
-    if earlier.present == present:
-        return earlier
-    return Certificate(present, hashlib.sha256(earlier.keyed + b"," + present).digest())
+    certificate: bytes  # a digest
+    checks: tuple[bool, bool]  # whether it verifies the chain, and the host's name
+    has_changed: bool
 
 
-class CertificateFiles:
-    """Reads the files of one transport's certificates, because two hosts may give one path to two users."""
+class PoolHistory:
+    """Notices if one of a transport's pools is used with other settings of TLS than before."""
 
     def __init__(self) -> None:
-        self._known: dict[str, Certificate] = {}  # by their paths
+        self.has_changed = False
+        self._settings: dict[Hashable, object] = {}
 
-    def read(self, *paths: Any) -> bytes:
-        """Return what the key has of a certificate and its private key."""
-        digest = hashlib.sha256()
-        try:
-            for path in filter(None, paths):
-                with open(os.fspath(path), "rb") as file:
-                    digest.update(file.read())
-        except expected(OSError, TypeError, ValueError):  # the library says what is wrong
-            return os.urandom(16)
-        certificate = _after(self._known.get(repr(paths)), digest.digest())
-        self._known[repr(paths)] = certificate
-        for oldest in list(self._known)[:-_FILES_REMEMBERED]:
-            self._known.pop(oldest, None)
-        return certificate.keyed
+    def note(self, pool: Hashable, settings: object) -> None:
+        if self._settings.setdefault(pool, settings) != settings:
+            self.has_changed = True
+        for oldest in list(self._settings)[:-_POOLS_REMEMBERED]:
+            self._settings.pop(oldest, None)
 
 
-def read_context(context: Any, *, anew: bool = False) -> tuple[bytes, bool, bool] | None:
-    """Return the digest of a TLS context's certificate, and whether it verifies the chain and the host's name.
+def read_files(*paths: Any) -> bytes:
+    """Return the digest of a certificate and its private key. Two hosts may give one path to two users."""
+    digest = hashlib.sha256()
+    try:
+        for path in filter(None, paths):
+            with open(os.fspath(path), "rb") as file:
+                digest.update(file.read())
+    except expected(OSError, TypeError, ValueError):  # the library says what is wrong
+        return os.urandom(16)
+    return digest.digest()
 
-    Return None if the context hides them. The certificate is remembered, unless it is read `anew`."""
+
+def read_context(context: Any, *, anew: bool = False) -> Tls | None:
+    """Return what a TLS context adds to a route, or None if it hides that.
+
+    The certificate is remembered, unless it is read `anew`."""
     if type(context).__module__.startswith("truststore"):
         context = getattr(context, "_ctx", None)
     if type(context).__module__ not in _PLAIN_CONTEXTS:
         return None
     certificate = _certificates.get(context)
     if anew or certificate is None:
-        present = _certificate_in(context)
-        if present is None:
+        certificate = _certificate_in(context)
+        if certificate is None:
             return None
-        certificate = _after(certificate, present)
-        _certificates[context] = certificate
-    return certificate.keyed, context.verify_mode != ssl.CERT_NONE, context.check_hostname
+        if _certificates.setdefault(context, certificate) != certificate:
+            _changed_contexts.add(context)
+            _certificates[context] = certificate
+    checks = context.verify_mode != ssl.CERT_NONE, context.check_hostname
+    return Tls(certificate, checks, context in _changed_contexts)
 
 
 def _certificate_in(context: ssl.SSLContext) -> bytes | None:
