@@ -208,11 +208,11 @@ def test_a_refusal_is_kept_until_its_end_if_that_is_known():
     assert output_of("-c", KEPT).strip() == "right"
 
 
-@pytest.mark.parametrize("options", [{}, {"stale": "1h"}])
+@pytest.mark.parametrize("options", [{}, {"stale": "1h"}, {"at_owner": True}])
 def test_the_refusal_of_a_refresh_is_kept_only_until_its_end(alone, options):
     origin = alone.throttle("origin", wait=0)
 
-    @alone.cache(ttl="1h", negative_ttl="1h", **options).cached(name="page")
+    @alone.cache(ttl="1h", negative_ttl="1h").cached(name="page", **options)
     def page(number):
         with origin:
             return number
