@@ -13,7 +13,8 @@ EXTENSIONS = "http_version", "reason_phrase"
 
 
 def _parts_of(request: Any) -> set[str]:
-    has_body = bool(getattr(request, "_content", None))  # a header announces a body that is a stream
+    stream = vars(request).get("stream", ())
+    has_body = type(stream).__name__ == "ByteStream" and any(stream)  # a header announces a body of another kind
     return unsendable.parts(request.url, request.headers.multi_items(), has_body=has_body)
 
 

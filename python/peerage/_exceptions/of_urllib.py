@@ -15,7 +15,13 @@ SET_BY_CONSTRUCTOR = {"code", "msg", "hdrs", "fp", "file", "name", "delete", "_c
 
 
 def _parts_of(request: Any) -> set[str]:
-    return unsendable.parts(request.full_url, request.header_items(), has_body=bool(request.data))
+    headers = [each for each in request.header_items() if not (request.data and _is_added_for_body(*each))]
+    return unsendable.parts(request.full_url, headers, has_body=bool(request.data))
+
+
+def _is_added_for_body(name: str, value: str) -> bool:
+    """Return whether urllib itself adds this header when it sends a body."""
+    return name == "Content-length" or (name, value) == ("Content-type", "application/x-www-form-urlencoded")
 
 
 def _request_fields(request: Any, _bodies: Bodies) -> Fields:

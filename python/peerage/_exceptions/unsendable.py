@@ -94,9 +94,11 @@ def _blank(base: type, attribute: str, parts_of: PartsOf) -> Any:
 
 @functools.cache
 def _subclass(base: type, attribute: str, parts_of: PartsOf) -> type:
+    def missing_in(request: object) -> list[str]:
+        return sorted(set(vars(request)[LOST]) - parts_of(request))
+
     def read(request: object) -> object:
-        missing = sorted(set(vars(request)[LOST]) - parts_of(request))
-        if missing:
+        if missing := missing_in(request):
             raise UnsupportedError(REFUSAL.format(parts=" and ".join(map(_in_words, missing))))
         return vars(request)[attribute]
 
@@ -106,6 +108,8 @@ def _subclass(base: type, attribute: str, parts_of: PartsOf) -> type:
     def copy(request: object) -> Any:
         plain: Any = object.__new__(base)
         vars(plain).update(vars(request))
+        if not missing_in(request):  # at a redirect, the client removes parts of its copy on purpose
+            return plain.copy()
         return guard(plain.copy(), vars(request)[LOST], attribute, parts_of)
 
     namespace: dict[str, Any] = {"_guard": (attribute, parts_of), attribute: property(read, store)}

@@ -7,7 +7,7 @@ import threading
 os.environ["no_proxy"] = "*"
 
 
-def serve(answer):
+def serve(answer, **headers):
     """Return the URL of a server that sets a cookie, and sends the status and the body of `answer(request's body)`."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -16,6 +16,8 @@ def serve(answer):
             self.send_response(status)
             self.send_header("Content-Length", len(body))
             self.send_header("Set-Cookie", "challenge=7")
+            for name, value in headers.items():
+                self.send_header(name, value)
             self.end_headers()
             self.wfile.write(body)
 
