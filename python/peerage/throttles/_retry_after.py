@@ -21,9 +21,12 @@ _NUMBER = re.compile(r"[0-9]+(?:\.[0-9]+)?")
 # One of the values that a client has joined with commas. A date has a comma of its own, after the weekday.
 _VALUE = re.compile(r"(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,)?[^,]+", re.IGNORECASE)
 _THOUSANDS = re.compile(r"[0-9],0[0-9]")
-_TIME = r"\s[0-9]{1,2}(?:[:.][0-9]{2}){1,2}(?:\s+[0-9]{4})?"  # a year may follow
-_ZERO_OFFSET = r"\s*(?:GMT|UTC)?[+-]0[0:]*(?:\s*\(.*\))?"
-_IN_UTC = re.compile(f"{_TIME}(?:{_ZERO_OFFSET})?$", re.IGNORECASE)  # the end of a date
+_TIME = r"\s[0-9]{1,2}(?:[:.][0-9]{2}){1,2}"
+_YEAR = r"\s[0-9]{4}"
+_UTC_NAME = r"(?:Etc/)?(?:GMT|UTC)|\((?:GMT|UTC)\)"
+_ZERO_OFFSET = r"[+-]0[0:]*(?:\s*\(.*\))?"  # a comment may follow
+# The end of a date in which nothing after the time names another zone.
+_IN_UTC = re.compile(rf"{_TIME}(?:\s*(?:{_YEAR}|{_UTC_NAME}|{_ZERO_OFFSET})){{0,3}}$", re.IGNORECASE)
 
 log = logging.getLogger("peerage")
 _warned: dict[str, int] = {}  # the time at which each unreadable text was logged
