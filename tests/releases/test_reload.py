@@ -137,6 +137,10 @@ FIRST_USES = [
     "peerage.cache().cached(name='new')(lambda: 1)()",
     "peerage.cache().cached_many(name='many')(lambda ids: {})([1])",
     "peerage.throttle('new', concurrency=1).pause(1)",
+    "with peerage.lease('new', best_effort=True).hold(): pass",
+    "peerage.once('new', ttl=1).first('a')",
+    "import threading; ran = threading.Event(); peerage.every(1, name='new', best_effort=True)(ran.set); "
+    "peerage.cache().get('k'); assert ran.wait(30)",
     *(f"import {name}" for name in PUBLIC),
 ]
 

@@ -16,6 +16,8 @@ from collections.abc import Callable
 from types import FrameType
 from typing import Any, TypeVar
 
+from peerage._installed import same_release  # noqa: F401
+
 from .. import checks
 from .._native import Error
 from .._patches import install
