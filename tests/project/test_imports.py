@@ -73,8 +73,13 @@ lazy from peerage.bus import Bus
 lazy from peerage.cache import Cache
 assert all(map(callable, ({FUNCTIONS}))) and type(bus("news")) is Bus and type(cache()) is Cache
 import sys, types
-for name, module in list(sys.modules.items()):
-    assert not name.startswith("peerage.") or types.LazyImportType not in map(type, vars(module).values()), name
+loaded = dict(sys.modules)
+for name, module in loaded.items():
+    lazy_names = [key for key, value in vars(module).items() if type(value) is types.LazyImportType]
+    if name.startswith("peerage.") and lazy_names:
+        assert name.startswith("peerage._patches"), name  # it installs the filter, so it is loaded before that
+        [getattr(module, key) for key in lazy_names]
+assert sys.modules.keys() == loaded.keys()
 """
     subprocess.run(
         [sys.executable, "-c", program],

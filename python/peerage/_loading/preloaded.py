@@ -3,3 +3,5 @@
 from .. import _isolation, _tracebacks  # noqa: F401  (the first asks a master of an earlier release for a restart)
 from .._keys import layouts  # noqa: F401
 from .._values import subclasses  # noqa: F401
+
+_tracebacks.end_of(Exception(), 1)  # on Python 3.15, the first text of an exception imports a module
