@@ -63,10 +63,12 @@ prepare()
         requirements "$environment/bin/python" smoke |
             sed -E '/^(gevent|psycopg2)/d; s/\[(binary|hiredis)\]//' >"$environment/smoke.txt" || return
         packages=(--editable . --requirements "$environment/smoke.txt")
-    elif [ "$1" = lowest ]; then      # a bound rises only where another package of the extras needs that
+    elif [ "$1" = lowest ]; then      # a bound rises only where another package of the extras or tests needs that
         requirements "$environment/bin/python" >"$environment/extras.in" || return
+        requirements "$environment/bin/python" smoke | sed -E 's/\[.*\]//' >"$environment/smoke.txt" || return
         "$uv" pip compile --python "$environment" --resolution lowest-direct --annotation-style line --no-header \
-            "$environment/extras.in" | grep -F extras.in >"$environment/pins.txt" || return
+            --constraints "$environment/smoke.txt" "$environment/extras.in" |
+            grep -F extras.in >"$environment/pins.txt" || return
         pins=(--requirements "$environment/pins.txt")
     fi
     PEERAGE_BUILD=${PEERAGE_BUILD:-$ROOT/native/build/python} "$uv" pip install --python "$environment" \
