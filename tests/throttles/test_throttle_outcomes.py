@@ -208,14 +208,19 @@ def test_a_refusal_is_kept_until_its_end_if_that_is_known():
     assert output_of("-c", KEPT).strip() == "right"
 
 
-@pytest.mark.parametrize("options", [{}, {"stale": "1h"}, {"at_owner": True}])
-def test_the_refusal_of_a_refresh_is_kept_only_until_its_end(alone, options):
-    origin = alone.throttle("origin", wait=0)
+throttles = {}
 
-    @alone.cache(ttl="1h", negative_ttl="1h").cached(name="page", **options)
-    def page(number):
-        with origin:
-            return number
+
+def throttled_page(number):
+    with throttles["origin"]:
+        return number
+
+
+@pytest.mark.parametrize("options", [{}, {"stale": "1h"}, {"at_owner": True}])
+def test_the_refusal_of_a_refresh_is_kept_only_until_its_end(alone, options, monkeypatch):
+    origin = alone.throttle("origin", wait=0)
+    monkeypatch.setitem(throttles, "origin", origin)
+    page = alone.cache(ttl="1h", negative_ttl="1h").cached(name="page", **options)(throttled_page)
 
     def is_refused():
         origin.pause("200ms")
