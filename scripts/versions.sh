@@ -66,6 +66,7 @@ prepare()
     elif [ "$1" = lowest ]; then      # a bound rises only where another package of the extras or tests needs that
         requirements "$environment/bin/python" >"$environment/extras.in" || return
         requirements "$environment/bin/python" smoke | sed -E 's/\[.*\]//' >"$environment/smoke.txt" || return
+        echo "django!=4.2.0" >>"$environment/smoke.txt"       # with it, cache_page stores no TemplateResponse
         "$uv" pip compile --python "$environment" --resolution lowest-direct --annotation-style line --no-header \
             --constraints "$environment/smoke.txt" "$environment/extras.in" |
             grep -F extras.in >"$environment/pins.txt" || return
