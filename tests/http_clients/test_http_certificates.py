@@ -8,6 +8,8 @@ import sys
 import pytest
 from rig.shielded import FRESH, Site, outcome
 
+from peerage.http import _routes
+
 
 @pytest.fixture
 def sessions(nodes):
@@ -127,6 +129,51 @@ def test_the_clients_of_one_context_stay_apart_once_its_certificate_is_replaced(
         assert [client.get(upstream.url).text for client in clients.values()] == list(clients)
     assert upstream.count() <= 5
     assert sum("its certificate has changed" in message for message in caplog.messages) == 1
+
+
+def test_a_certificate_that_serves_only_an_unstored_request_is_noticed(site, pems):
+    upstream = naming_upstream(site, pems, "keep-alive")
+    contexts = [ssl.create_default_context(cafile=pems["server"]) for _ in range(2)]
+    for context in contexts:
+        context.load_cert_chain(pems["ann"])
+    switching, ann = (site.client(0, with_context(site, context, pems)) for context in contexts)
+    switching.get(naming_upstream(site, pems).url)
+    contexts[0].load_cert_chain(pems["carl"])
+    switching.get(upstream.url + "/first", headers={"Cache-Control": "no-store"})
+    contexts[0].load_cert_chain(pems["ann"])
+    assert [client.get(upstream.url).text for client in (switching, ann)] == ["carl", "ann"]
+
+
+def test_a_write_over_an_open_connection_reads_no_certificate(site, pems, monkeypatch):
+    upstream = naming_upstream(site, pems, "keep-alive")
+    context = ssl.create_default_context(cafile=pems["server"])
+    context.load_cert_chain(pems["ann"])
+    client = site.client(0, with_context(site, context, pems))
+    client.request("POST", upstream.url)
+    read = []
+    monkeypatch.setattr(_routes, "_certificate_in", read.append)
+    assert (client.request("POST", upstream.url).text, read) == ("ann", [])
+
+
+def test_sessions_with_one_certificate_share_although_urllib3_loads_it_into_their_contexts(sessions, pems):
+    upstream = naming_upstream(sessions, pems)
+    for worker in range(2):
+        bare = with_context(sessions, ssl.create_default_context(), pems)
+        bare.raw.cert = pems["ann"]
+        client = sessions.client(worker, bare)
+        client.get(f"{upstream.url}/first/{worker}")
+        assert client.get(upstream.url).text == "ann"
+    assert upstream.count() == 3
+
+
+def test_a_file_that_was_missing_once_ends_no_sharing(sessions, pems, tmp_path):
+    upstream = naming_upstream(sessions, pems)
+    path = str(tmp_path / "client.pem")
+    early, late = (sessions.client(each, sessions.bare(verify=pems["server"], cert=path)) for each in range(2))
+    with pytest.raises(OSError, match="certificate"):
+        early.get(upstream.url)
+    shutil.copy(pems["ann"], path)
+    assert ([client.get(upstream.url).text for client in (early, late)], upstream.count()) == (["ann", "ann"], 1)
 
 
 def test_an_open_connection_answers_no_other_session_of_a_replaced_file(sessions, pems, tmp_path):

@@ -19,7 +19,7 @@ from .._native import UnsupportedError
 from ..greenlets import refuse, restore, run_to_end
 from ._background import Background
 from ._calls import Call, Fault, is_shortage
-from ._routes import Route, hidden_route, read_context
+from ._routes import Route, hidden_route, is_new_connection, read_context
 from ._rules import Reply, lowered
 from ._shield import Shield
 from ._wrapping import Wrappers, original_method, replace_attributes
@@ -140,8 +140,11 @@ class _Transport:
     def has_same_route(self, route: Route, *, uses_tls: bool) -> bool:
         """Return whether this is still the route. A certificate can be loaded into a TLS context at any time."""
         if uses_tls:
-            self.route = self._read_route()
+            self.read_route_anew()
         return self.route == route
+
+    def read_route_anew(self) -> None:
+        self.route = self._read_route()
 
     def _read_route(self) -> Route:
         if self.is_async:
@@ -226,6 +229,8 @@ class _Call(Call):
             response = inner.handle_request(self._sent)
         self._response = response
         self._is_open = True
+        if self.route.certificate and is_new_connection(response.extensions.get("network_stream")):
+            self._transport.read_route_anew()
         headers = response.headers.raw
         if self._is_decoded():
             headers = [

@@ -13,6 +13,7 @@ from .._interruptions import expected
 from ..greenlets import run_to_end
 from ._calls import Call, Fault, is_shortage
 from ._requests_routes import AdapterRoutes
+from ._routes import is_new_connection
 from ._rules import Reply, has_body
 from ._shield import Shield
 from ._wrapping import Wrappers, original_method, replace_attributes
@@ -64,6 +65,10 @@ class _Adapter:
         response = run_to_end(self._shield.handle(_Call(self, request, options)))
         response.connection = self  # Digest authentication repeats the request through it
         return response
+
+
+def _socket_of(response: Any) -> object:
+    return getattr(getattr(response.raw, "connection", None), "sock", None)
 
 
 def _encoded(text: object) -> bytes:
@@ -127,6 +132,8 @@ class _Call(Call):
         response = self._adapter._inner.send(self._sent, **self._options)
         self._response = response
         self._is_open = True
+        if self.route.certificate and is_new_connection(_socket_of(response)):
+            self._adapter._routes.read(self.url, self._options, anew=True)
         if isinstance(response.raw, self._urllib3.HTTPResponse) and not response._content_consumed:
             self._raw = response.raw
             fields = list(response.raw.headers.items())

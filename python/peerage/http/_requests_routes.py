@@ -8,7 +8,7 @@ from types import ModuleType
 from typing import Any
 
 from ._keys import target_of
-from ._routes import PoolHistory, Route, hidden_route, read_context, read_files
+from ._routes import PoolHistory, Route, hidden_route, read_context, read_files, unreadable_route
 
 # A subclass of HTTPAdapter that defines no other method shows its whole route in the options of its pools.
 TRANSPARENT_METHODS = {"__init__", "init_poolmanager", "__getstate__", "__setstate__", "__annotate_func__"}
@@ -34,9 +34,11 @@ class AdapterRoutes:
         """Return the route of a request. The certificate of a context is remembered, unless it is read `anew`."""
         proxies = options.get("proxies")
         proxy = self._requests.utils.select_proxy(url, proxies) if proxies else None
-        certificate = b""
+        certificate: bytes | None = b""
         if files := options.get("cert"):
             certificate = read_files(*files) if isinstance(files, (tuple, list)) else read_files(files)
+        if certificate is None:
+            return unreadable_route()
         others = "requests", proxy, bool(options.get("verify", True))
         of_session = Route(certificate, _host_of(proxy) if proxy else "", False, others)
         route = self._through_pools(of_session, url, options, anew=anew)
@@ -50,21 +52,29 @@ class AdapterRoutes:
         for name in sorted(given.keys() - UNKEYED_POOL_OPTIONS):
             value = given[name]
             if name == "cert_file" and value:
-                route = route._replace(certificate=route.certificate + read_files(value, given.get("key_file")))
+                certificate = read_files(value, given.get("key_file"))
+                if certificate is None:
+                    return unreadable_route()
+                route = route._replace(certificate=route.certificate + certificate)
             elif _is_plain(value):
                 route = route._replace(others=(*route.others, (name, value)))
             elif name != "ssl_context":
                 return None
         if url[:6].lower() != "https:" and not route.proxy_host:
             return route
+        return self._with_tls(route, url, options, given.get("ssl_context"), anew=anew)
+
+    def _with_tls(self, route: Route, url: str, options: dict[str, Any], own: Any, *, anew: bool) -> Route | None:
+        """Return the route with what TLS contexts add to it, or None if one hides that. `own` is the adapter's."""
+        has_files = bool(route.certificate)  # urllib3 loads them into the context, so no connection is without them
         has_changed = self._has_pool_changed(url, options, route.certificate)
-        for context in filter(None, (given.get("ssl_context"), self._common_context(options))):
+        for context in filter(None, (own, self._common_context(options))):
             tls = read_context(context, anew=anew or context not in self._contexts)
             if tls is None:
                 return None
             self._contexts.add(context)
             route = route._replace(certificate=route.certificate + tls.certificate, others=(*route.others, tls.checks))
-            has_changed |= tls.has_changed
+            has_changed |= tls.had_another if has_files else tls.has_changed
         return route._replace(token=self._hidden.token) if has_changed else route
 
     def _pool_options(self) -> dict[str, Any] | None:

@@ -16,7 +16,7 @@ import weakref
 from collections.abc import Hashable
 from typing import Any, NamedTuple
 
-from .._interruptions import expected
+from .._interruptions import expected, ignoring
 
 # What OpenSSL says if a server has no certificate.
 _NO_CERTIFICATE = {"NO_SHARED_CIPHER", "NO_SUITABLE_SIGNATURE_ALGORITHM"}
@@ -26,7 +26,9 @@ _HANDSHAKE_STEPS = 3
 _POOLS_REMEMBERED = 256  # far more than a transport has
 
 _certificates: weakref.WeakKeyDictionary[ssl.SSLContext, bytes] = weakref.WeakKeyDictionary()
-_changed_contexts: weakref.WeakSet[ssl.SSLContext] = weakref.WeakSet()
+_once_without_certificate: weakref.WeakSet[ssl.SSLContext] = weakref.WeakSet()
+_once_with_another: weakref.WeakSet[ssl.SSLContext] = weakref.WeakSet()
+_connections: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 class Route(NamedTuple):
@@ -45,12 +47,22 @@ def hidden_route(transport: object) -> Route:
     return Route(hidden_by=type(transport).__qualname__, token=os.urandom(16))
 
 
+def unreadable_route() -> Route:
+    """Return the route of one request whose certificate can't be read. It equals no other."""
+    return Route(os.urandom(16))
+
+
 class Tls(NamedTuple):
     """What a TLS context adds to a route."""
 
     certificate: bytes  # a digest
     checks: tuple[bool, bool]  # whether it verifies the chain, and the host's name
-    has_changed: bool
+    had_none: bool  # before its present certificate
+    had_another: bool
+
+    @property
+    def has_changed(self) -> bool:
+        return self.had_none or self.had_another
 
 
 class PoolHistory:
@@ -67,15 +79,17 @@ class PoolHistory:
             self._settings.pop(oldest, None)
 
 
-def read_files(*paths: Any) -> bytes:
-    """Return the digest of a certificate and its private key. Two hosts may give one path to two users."""
+def read_files(*paths: Any) -> bytes | None:
+    """Return the digest of a certificate and its private key, or None if they can't be read.
+
+    Their paths would not do, because two hosts may give one path to two users."""
     digest = hashlib.sha256()
     try:
         for path in filter(None, paths):
             with open(os.fspath(path), "rb") as file:
                 digest.update(file.read())
     except expected(OSError, TypeError, ValueError):  # the library says what is wrong
-        return os.urandom(16)
+        return None
     return digest.digest()
 
 
@@ -92,11 +106,23 @@ def read_context(context: Any, *, anew: bool = False) -> Tls | None:
         certificate = _certificate_in(context)
         if certificate is None:
             return None
-        if _certificates.setdefault(context, certificate) != certificate:
-            _changed_contexts.add(context)
+        earlier = _certificates.setdefault(context, certificate)
+        if earlier != certificate:
+            (_once_with_another if earlier else _once_without_certificate).add(context)
             _certificates[context] = certificate
     checks = context.verify_mode != ssl.CERT_NONE, context.check_hostname
-    return Tls(certificate, checks, context in _changed_contexts)
+    return Tls(certificate, checks, context in _once_without_certificate, context in _once_with_another)
+
+
+def is_new_connection(connection: object) -> bool:
+    """Return whether no earlier response has come over this connection. An unknown one, such as None, is new.
+
+    A new one may have got another certificate, which its context could lose again before the next miss."""
+    if connection in _connections:
+        return False
+    with ignoring(TypeError):
+        _connections.add(connection)
+    return True
 
 
 def _certificate_in(context: ssl.SSLContext) -> bytes | None:
