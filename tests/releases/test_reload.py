@@ -7,7 +7,7 @@ import sys
 
 import pytest
 from restarting.web_servers import GUNICORN, HOOKS, serving
-from rig.releases import LAST, PRESENT, ROOT, V0_2, V0_7, V0_9, V0_10, built, since
+from rig.releases import LAST, PRESENT, ROOT, V0_2, V0_7, V0_9, V0_10, V0_11, built, since
 
 import peerage
 from peerage import _release
@@ -133,12 +133,15 @@ def test_a_master_of_0_10_goes_on_if_its_workers_import_an_orm(tmp_path):
     assert last_error(V0_10, tmp_path, {}, DEFINED, "import sqlalchemy.orm; f(object()); exit('done')") == "done"
 
 
+def test_a_master_of_0_11_goes_on_with_one_time_codes(tmp_path):
+    after = "assert peerage.once('login', ttl=60).first('a') and peerage.LeaseTimeout; exit('done')"
+    assert last_error(V0_11, tmp_path, {}, "peerage.cache()", after) == "done"
+
+
 FIRST_USES = [
     "peerage.cache().cached(name='new')(lambda: 1)()",
     "peerage.cache().cached_many(name='many')(lambda ids: {})([1])",
     "peerage.throttle('new', concurrency=1).pause(1)",
-    "with peerage.lease('new', best_effort=True).hold(): pass",
-    "peerage.once('new', ttl=1).first('a')",
     "import threading; ran = threading.Event(); peerage.every(1, name='new', best_effort=True)(ran.set); "
     "peerage.cache().get('k'); assert ran.wait(30)",
     *(f"import {name}" for name in PUBLIC),

@@ -5,8 +5,6 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from peerage._installed import same_release  # noqa: F401
-
 from .._config.environment import misspelling_of
 from .._native import SettingError
 from ..node import Node
