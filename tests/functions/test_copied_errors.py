@@ -236,6 +236,23 @@ def test_a_copied_request_is_sent_once_it_has_all_its_headers_again(client, upst
         send(client, crossed(Wrapper(again)).args[0])
 
 
+def test_a_copied_request_may_get_its_body_back_as_a_stream(upstream):
+    httpx = pytest.importorskip("httpx")
+    url = upstream.url("status")
+    again = crossed(Wrapper(httpx.Request("POST", url, content=b"cats"))).args[0]
+    again.headers["Content-Length"] = "4"
+    with pytest.raises(peerage.UnsupportedError, match="body"):
+        send("httpx", again)
+    again.stream = httpx.Request("POST", url, content=iter([b"cats"])).stream
+    assert send("httpx", again) == 429
+
+    original = request_of("urllib", url, "POST", iter([b"cats"]))
+    original.add_unredirected_header("Transfer-encoding", "chunked")  # as urllib does when it sends
+    again = crossed(Wrapper(original)).args[0]
+    again.data = b"cats"
+    assert send("urllib", again) == 429
+
+
 def test_an_async_client_sends_no_partial_copy(upstream):
     httpx = pytest.importorskip("httpx")
     request = crossed(raised(fetch, "httpx", upstream.url("status"))).request

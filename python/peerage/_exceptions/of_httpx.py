@@ -13,8 +13,9 @@ EXTENSIONS = "http_version", "reason_phrase"
 
 
 def _parts_of(request: Any) -> set[str]:
-    stream = vars(request).get("stream", ())
-    has_body = type(stream).__name__ == "ByteStream" and any(stream)  # a header announces a body of another kind
+    stream = vars(request)["stream"]  # the attribute raises in a copy
+    kind = type(stream).__name__
+    has_body = any(stream) if kind == "ByteStream" else kind != "UnattachedStream"  # pickle leaves that one
     return unsendable.parts(request.url, request.headers.multi_items(), has_body=has_body)
 
 

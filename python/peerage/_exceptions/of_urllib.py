@@ -12,6 +12,7 @@ from .bodies import Bodies, has_unread_body
 from .credentials import without_cookies
 
 SET_BY_CONSTRUCTOR = {"code", "msg", "hdrs", "fp", "file", "name", "delete", "_closer"}
+ADDED_FOR_BODY = {("Content-type", "application/x-www-form-urlencoded"), ("Transfer-encoding", "chunked")}
 
 
 def _parts_of(request: Any) -> set[str]:
@@ -21,7 +22,7 @@ def _parts_of(request: Any) -> set[str]:
 
 def _is_added_for_body(name: str, value: str) -> bool:
     """Return whether urllib itself adds this header when it sends a body."""
-    return name == "Content-length" or (name, value) == ("Content-type", "application/x-www-form-urlencoded")
+    return name == "Content-length" or (name, value) in ADDED_FOR_BODY
 
 
 def _request_fields(request: Any, _bodies: Bodies) -> Fields:
