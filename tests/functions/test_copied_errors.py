@@ -217,7 +217,7 @@ def test_a_copied_request_is_sent_only_if_it_lacks_nothing(client, upstream):
         if hasattr(again, "copy"):
             copies.append(again.copy())
         for each in copies:
-            with pytest.raises(peerage.UnsupportedError, match="lacks the original's (header|body|query)"):
+            with pytest.raises(peerage.UnsupportedError, match="lacks the original's (header|body)"):
                 send(client, each)
     assert upstream.fetches.total() == sent
 

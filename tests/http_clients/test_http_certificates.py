@@ -89,16 +89,13 @@ def test_a_connection_that_outlives_its_certificate_answers_no_other_client(site
     assert [client.get(upstream.url).text for client in (changing, changing, bob)] == ["nobody", "nobody", "bob"]
 
 
-def test_requests_keys_the_content_of_a_certificate_and_not_its_path(nodes, pems, tmp_path):
-    with Site("requests", nodes) as site:
-        upstream = naming_upstream(site, pems)
-        got = []
-        for user in "ann", "bob", "ann":
-            with open(pems[user], "rb") as source:
-                (tmp_path / "client.pem").write_bytes(source.read())
-            bare = site.bare(verify=pems["server"], cert=str(tmp_path / "client.pem"))
-            got.append(site.client(bare=bare).get(upstream.url).text)
-        assert (got, upstream.count()) == (["ann", "bob", "ann"], 2)
+def test_requests_keys_the_content_of_a_certificate_and_not_its_path(sessions, pems, tmp_path):
+    upstream = naming_upstream(sessions, pems)
+    got = []
+    for user in "ann", "bob", "ann":
+        bare = sessions.bare(verify=pems["server"], cert=shutil.copy(pems[user], str(tmp_path / "client.pem")))
+        got.append(sessions.client(bare=bare).get(upstream.url).text)
+    assert (got, upstream.count()) == (["ann", "bob", "ann"], 2)
 
 
 @pytest.mark.filterwarnings("ignore:Unverified HTTPS")

@@ -13,10 +13,16 @@ EXTENSIONS = "http_version", "reason_phrase"
 
 
 def _parts_of(request: Any) -> set[str]:
-    stream = vars(request)["stream"]  # the attribute raises in a copy
+    return unsendable.parts(request.url, request.headers.multi_items(), has_body=_has_body(request))
+
+
+def _has_body(request: Any) -> bool:
+    """Return whether a request has a body to send, without using up its stream."""
+    stream = vars(request)["stream"]  # `request.stream` would raise in a guarded copy
     kind = type(stream).__name__
-    has_body = any(stream) if kind == "ByteStream" else kind != "UnattachedStream"  # pickle leaves that one
-    return unsendable.parts(request.url, request.headers.multi_items(), has_body=has_body)
+    if kind == "ByteStream":
+        return any(stream)
+    return kind != "UnattachedStream"  # an unpickled request has this placeholder
 
 
 def _request_fields(request: Any, _bodies: Bodies) -> Fields:

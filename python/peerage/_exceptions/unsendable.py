@@ -20,8 +20,9 @@ REFUSAL = (
     "Call the cached function again, or retry inside it"
 )
 DEFAULT_AGENTS = "python-httpx/", "python-httpx2/", "python-requests/", "Python-urllib/"
+# The names of two parts. Each other part is a header, and has that header's name.
 BODY = ":body"
-QUERY = ":query"  # any other part has the name of its header
+QUERY = ":query"
 LOST = "_peerage_lost"  # the attribute of a copy that lists the original's parts
 
 PartsOf = Callable[[Any], set[str]]

@@ -52,7 +52,7 @@ def shield(
     | `ignore_headers` | Patterns of further request headers that change no response. |
     | `ignore_cookies` | Patterns of further cookies that change no response. |
     | `max_body` | The size of the largest body that is stored, in bytes. |
-    | `identity` | A text that stands for the certificate and proxy of a transport, if those are hidden or change. |
+    | `identity` | A text that stands for a hidden certificate and proxy, or for a certificate that gets renewed. |
     """
     attach = _adapter_for(client)
     if SHIELDED in vars(client):

@@ -144,6 +144,7 @@ class _Transport:
         return self.route == route
 
     def read_route_anew(self) -> None:
+        """Update `route`. Each TLS context also notes whether its certificate has changed."""
         self.route = self._read_route()
 
     def _read_route(self) -> Route:

@@ -13,7 +13,7 @@ from ._routes import PoolHistory, Route, hidden_route, read_context, read_files,
 # A subclass of HTTPAdapter that defines no other method shows its whole route in the options of its pools.
 TRANSPARENT_METHODS = {"__init__", "init_poolmanager", "__getstate__", "__setstate__", "__annotate_func__"}
 UNKEYED_POOL_OPTIONS = {"maxsize", "block", "strict", "socket_options", "timeout", "retries", "blocksize"}
-POOLS_BY_TLS_SINCE = 0x023200  # earlier versions have one pool for an origin, whatever `cert` and `verify` say
+POOL_PER_CERT_SINCE = 0x023200  # earlier versions have one pool for an origin, whatever `cert` and `verify` say
 
 # The history belongs to a pool manager, because sessions that have one adapter also have its connections in common.
 _histories: weakref.WeakKeyDictionary[Any, PoolHistory] = weakref.WeakKeyDictionary()
@@ -27,8 +27,8 @@ class AdapterRoutes:
         self._adapter = adapter
         self._hidden = hidden_route(adapter)
         self._is_transparent = _is_transparent(type(adapter), requests.adapters.HTTPAdapter)
-        self._has_pools_by_tls = requests.__build__ >= POOLS_BY_TLS_SINCE
-        self._contexts: weakref.WeakSet[Any] = weakref.WeakSet()  # those that this session has read itself
+        self._has_pool_per_cert = requests.__build__ >= POOL_PER_CERT_SINCE
+        self._read_contexts: weakref.WeakSet[Any] = weakref.WeakSet()  # a session reads each context anew once
 
     def read(self, url: str, options: dict[str, Any], *, anew: bool = False) -> Route:
         """Return the route of a request. The certificate of a context is remembered, unless it is read `anew`."""
@@ -65,14 +65,18 @@ class AdapterRoutes:
         return self._with_tls(route, url, options, given.get("ssl_context"), anew=anew)
 
     def _with_tls(self, route: Route, url: str, options: dict[str, Any], own: Any, *, anew: bool) -> Route | None:
-        """Return the route with what TLS contexts add to it, or None if one hides that. `own` is the adapter's."""
-        has_files = bool(route.certificate)  # urllib3 loads them into the context, so no connection is without them
-        has_changed = self._has_pool_changed(url, options, route.certificate)
+        """Return the route with what the TLS contexts add to it, or None if a context can't be read.
+
+        `own` is the adapter's context, or None."""
+        # urllib3 loads a request's certificate files into the context before it connects. For such a request, it does
+        # not matter that the context was once empty.
+        has_files = bool(route.certificate)
+        has_changed = self._note_pool(url, options, route.certificate)
         for context in filter(None, (own, self._common_context(options))):
-            tls = read_context(context, anew=anew or context not in self._contexts)
+            tls = read_context(context, anew=anew or context not in self._read_contexts)
             if tls is None:
                 return None
-            self._contexts.add(context)
+            self._read_contexts.add(context)
             route = route._replace(certificate=route.certificate + tls.certificate, others=(*route.others, tls.checks))
             has_changed |= tls.had_another if has_files else tls.has_changed
         return route._replace(token=self._hidden.token) if has_changed else route
@@ -90,12 +94,12 @@ class AdapterRoutes:
         given: dict[str, Any] = manager.connection_pool_kw
         return given
 
-    def _has_pool_changed(self, url: str, options: dict[str, Any], certificate: bytes) -> bool:
-        """Note the settings of TLS for the request's pool, and return whether any pool has had others before."""
-        if self._has_pools_by_tls and not certificate:
+    def _note_pool(self, url: str, options: dict[str, Any], certificate: bytes) -> bool:
+        """Note the settings of TLS for the request's pool, and return whether those of any pool have changed."""
+        if self._has_pool_per_cert and not certificate:
             return False
         history = _histories.setdefault(self._adapter.poolmanager, PoolHistory())
-        if self._has_pools_by_tls:
+        if self._has_pool_per_cert:
             history.note(repr(options.get("cert")), certificate)
         else:
             history.note(target_of(url).origin, (certificate, bool(options.get("verify", True))))

@@ -57,8 +57,8 @@ class Tls(NamedTuple):
 
     certificate: bytes  # a digest
     checks: tuple[bool, bool]  # whether it verifies the chain, and the host's name
-    had_none: bool  # before its present certificate
-    had_another: bool
+    had_none: bool  # the context was seen without a certificate, before it got one
+    had_another: bool  # the context was seen with a different certificate
 
     @property
     def has_changed(self) -> bool:
@@ -73,6 +73,7 @@ class PoolHistory:
         self._settings: dict[Hashable, object] = {}
 
     def note(self, pool: Hashable, settings: object) -> None:
+        """Compare a request's settings with the first ones of its pool."""
         if self._settings.setdefault(pool, settings) != settings:
             self.has_changed = True
         for oldest in list(self._settings)[:-_POOLS_REMEMBERED]:
@@ -82,7 +83,7 @@ class PoolHistory:
 def read_files(*paths: Any) -> bytes | None:
     """Return the digest of a certificate and its private key, or None if they can't be read.
 
-    Their paths would not do, because two hosts may give one path to two users."""
+    The key has the content and not the path, because two hosts may give one path to two users."""
     digest = hashlib.sha256()
     try:
         for path in filter(None, paths):
@@ -115,9 +116,10 @@ def read_context(context: Any, *, anew: bool = False) -> Tls | None:
 
 
 def is_new_connection(connection: object) -> bool:
-    """Return whether no earlier response has come over this connection. An unknown one, such as None, is new.
+    """Return whether no earlier response has come over this connection, and remember the connection.
 
-    A new one may have got another certificate, which its context could lose again before the next miss."""
+    None counts as new. The caller then reads the route again: a context may have had another certificate only while
+    this connection was opened."""
     if connection in _connections:
         return False
     with ignoring(TypeError):
