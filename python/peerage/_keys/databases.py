@@ -8,11 +8,12 @@ from __future__ import annotations
 import functools
 import os
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import Any
 
 SCHEMAS = "schema_translate_map"
 ADDRESS = "_peerage_address"  # in the `__dict__` of an engine
+REPLICAS_MAX = 32
 
 Addresser = Callable[[Any], str]
 
@@ -55,16 +56,33 @@ def _of_plain_session(session: Any) -> str:
 
 def _of_session(session: Any) -> str:
     """Return the addresses of all binds of a session. One with its own `get_bind` may choose by the tenant."""
+    connections = getattr(session.get_transaction(), "_connections", {})  # by connection, and by its engine
     if type(session).get_bind.__module__ in ("sqlalchemy.orm.session", "sqlalchemy.ext.horizontal_shard"):
         binds = [session.bind, *vars(session).get("_ShardedSession__shards", {}).values()]
     else:
-        binds = [session.get_bind()]
+        binds = [_routed_bind(session, connections)]
     binds += (vars(session).get("binds") or vars(session).get("_Session__binds") or {}).values()
-    connections = getattr(session.get_transaction(), "_connections", None)  # by connection, and by its engine
     if connections:  # they may have other schemas than their engines
         binds = [connections.get(bind, (bind,))[0] for bind in binds]
     address = " ".join([_of_bind(bind) for bind in binds if bind is not None])
     return _with_schemas(address, getattr(session, "execution_options", None) or {})
+
+
+def _routed_bind(session: Any, connections: Container[Any]) -> Any:
+    """Return the bind that stands for those which a session's own `get_bind` chooses.
+
+    That method may take turns among replicas. So it is asked for whole rounds, which leaves it at the turn where it
+    was. The replica with the lowest address stands for all, but a connected one comes first: it may have schemas."""
+    first, bind = session.get_bind(), session.get_bind()
+    if bind is first:
+        return first
+    replicas = {_of_bind(first): first}
+    while (address := _of_bind(bind)) not in replicas and len(replicas) < REPLICAS_MAX:
+        replicas[address] = bind
+        bind = session.get_bind()
+    for _ in range(len(replicas) - 1):  # the repeated answer has begun a second round
+        session.get_bind()
+    return replicas[min(replicas, key=lambda address: (replicas[address] not in connections, address))]
 
 
 def _of_bind(bind: Any) -> str:

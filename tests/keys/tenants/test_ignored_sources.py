@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import itertools
 import sqlite3
 import threading
 import types
@@ -89,6 +90,36 @@ def test_other_ways_to_get_a_session_keep_databases_apart(cache, engines, form):
     for current.tenant in TENANTS * 2:
         assert get() == current.tenant
         scoped.remove()
+
+
+@pytest.mark.parametrize("count", [1, 2, 3, 4])
+@pytest.mark.parametrize("options", [{"ignore": ["db"]}, {"session": "db", "pickle": True}])
+def test_a_router_that_takes_turns_keeps_them_and_its_replicas_share_results(cache, tmp_path, count, options):
+    replicas = {
+        tenant: [sa.create_engine(f"sqlite:///{tmp_path}/{tenant}{n}", poolclass=sa.NullPool) for n in range(count)]
+        for tenant in TENANTS
+    }
+    turns, used = {tenant: itertools.cycle(engines) for tenant, engines in replicas.items()}, []
+    for engine in replicas["north"]:
+        sa.event.listen(engine, "before_cursor_execute", lambda connection, *_: used.append(connection.engine))
+
+    class RoundRobin(Session):
+        def get_bind(self, *_, **__):
+            return next(turns[self.info["tenant"]])
+
+    company = cache.cached(**options)(lambda db, pk: db.scalar(sa.select(sa.literal(db.info["tenant"]))))
+    for pk, tenant, _ in itertools.product(range(2 * count), TENANTS, range(3)):
+        with RoundRobin(info={"tenant": tenant}) as db:
+            assert company(db, pk) == tenant
+    assert used == 2 * replicas["north"]
+
+
+def test_a_router_that_never_repeats_itself_is_not_asked_forever(cache):
+    class Prolific(Session):
+        def get_bind(self, *_, **__):
+            return sa.create_engine("sqlite://")
+
+    assert cache.cached(ignore=["db"])(lambda db: 7)(Prolific()) == 7
 
 
 def test_async_sessions_keep_databases_apart(cache, engines):
