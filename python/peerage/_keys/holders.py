@@ -47,11 +47,6 @@ def _attributes_of(holder: object) -> dict[str, object]:
     return found
 
 
-def shape_of(holder: object) -> tuple[type, ...]:
-    """Return the classes of an object and of its attributes. One search serves all objects of a shape."""
-    return type(holder), *map(type, _attributes_of(holder).values())
-
-
 def paths_in(holder: object) -> set[str]:
     """Return the path of each attribute that uses a database, such as "repository.session"."""
     paths = set()

@@ -35,8 +35,7 @@ class Sources(dict[type, bytes | Reader]):
         self._holders = holders
         self._found_one = found_one
         self._seen: set[bytes] = set()  # the first two databases
-        self._shapes: set[tuple[type, ...]] = set()  # of the arguments that were searched for databases
-        self._paths: dict[type, set[str]] = {}  # what those searches have found
+        self._paths: dict[type, set[str]] = {}  # of the databases that were found in objects of each class
         self.has_changed = False  # a search has found a path that earlier keys of its class lack
 
     def text(self, value: object) -> bytes:
@@ -59,9 +58,8 @@ class Sources(dict[type, bytes | Reader]):
         return b""
 
     def search(self, value: object) -> None:
-        """Look for further databases in an argument. A hit does not, so an object's first miss must."""
-        cls: type = type(value)
-        if cls in self._paths and self._holders.shape_of(value) not in self._shapes:
+        """Look for further databases in an argument. A hit does not, so each miss must."""
+        if type(value) in self._paths:
             self.has_changed |= self._add_paths(value)
 
     def _search_first(self, value: object) -> bytes:
@@ -70,14 +68,13 @@ class Sources(dict[type, bytes | Reader]):
 
     def _add_paths(self, holder: object) -> bool:
         """Put the databases that this object holds into the keys of its class. Return whether a path is new."""
-        known = self._paths.get(type(holder), set())
-        paths = known | self._holders.paths_in(holder)
+        known = self._paths.get(type(holder))
+        paths = self._holders.paths_in(holder).union(known or ())
+        if paths == known:
+            return False
         self._paths[type(holder)] = paths
         self[type(holder)] = self._reader(self._holders.addresser_for(paths)) if paths else b""
-        if len(self._shapes) >= CLASSES_MAX:
-            self._shapes.clear()
-        self._shapes.add(self._holders.shape_of(holder))
-        return paths != known
+        return True
 
     def _reader(self, addresser: Addresser) -> Reader:
         texts = {"": b""}  # by address

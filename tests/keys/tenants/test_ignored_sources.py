@@ -170,13 +170,13 @@ class Repository:
 
 
 @pytest.mark.parametrize("form", ["self", "parameter", "many", "async"])
-@pytest.mark.parametrize("begins_empty", [False, True])
-def test_an_ignored_object_puts_the_databases_that_it_holds_into_the_key(cache, engines, form, begins_empty):
+@pytest.mark.parametrize("begins_without", ["", "repository", "session"])
+def test_an_ignored_object_puts_the_databases_that_it_holds_into_the_key(cache, engines, form, begins_without):
     runs = []
 
     def company(service):
         runs.append(service)
-        return service.repository and service.repository.db.scalar(NAME)
+        return service.repository and service.repository.db and service.repository.db.scalar(NAME)
 
     class Service:
         def __init__(self, repository):
@@ -201,8 +201,8 @@ def test_an_ignored_object_puts_the_databases_that_it_holds_into_the_key(cache, 
         "many": (lambda service, pk: service.many([pk])[pk], lambda: Service(None).many.invalidate([1])),
         "async": (lambda service, pk: asyncio.run(service.later(pk)), lambda: Service.later.invalidate(pk=1)),
     }[form]
-    if begins_empty:
-        get(Service(None), 0)
+    if begins_without:
+        get(Service(Repository(None) if begins_without == "session" else None), 0)
         runs.clear()
     for expected_runs in 2, 4:
         for tenant in TENANTS * 2:
