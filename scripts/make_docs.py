@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Makes the parts of the documents that are made from others:
 
-    docs/reference/api.md       from the docstrings of python/peerage
+    docs/reference/api.md       its headings, constructors, fields and exceptions, from python/peerage
     docs/reference/metrics-and-logs.md      its tables of statistics, from python/peerage/_node/help_texts.py
     docs/dev/STATISTICS.md  the same, for the statistics that only trace the engine
     docs/dev/PERFORMANCE.md     its tables, from docs/dev/figures.json
@@ -17,10 +17,9 @@ import inspect
 import re
 import sys
 import types
-import textwrap
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT / "python"))
@@ -35,24 +34,13 @@ from peerage.integrations import (  # noqa: E402
     asgi, cachelib, celery, channels, django, dogpile, fastapi, gunicorn, limits, responses, socketio, sqlalchemy,
 )  # fmt: skip
 
-OPENING = """# API reference
-
-All that an application can use, made from the docstrings by `scripts/make_docs.py`.
-Every time is a number of seconds, a `timedelta`, or a text such as `"10m"`. The
-examples take this for granted:
-
-```python
-import peerage
-
-peers = peerage.get_peers()
-```"""
 # These come first, because applications work with them. The rest is in alphabetical order.
 FIRST = (
     peerage.Cache, peerage.Options, peerage.Peers, peerage.Throttle, peerage.Turn, peerage.Counter,
     peerage.Bus, peerage.Presence, peerage.Holder,
     peerage.Here, peerage.Lease, peerage.Held, peerage.Once, peerage.Owned)  # fmt: skip
 METHODS = {**dict.fromkeys((*FIRST, peerage.Upstream), ()), peerage.Subscription: ("close",)}      # (): all
-# These functions of the module call the method of `Peers` that has their name. Its docstring stands at the function.
+# These functions of the module call the method of `Peers` that has their name. The function shows its signature.
 SHORTCUTS = ("bus", "cache", "counter", "cron", "every", "lease", "once", "owned", "presence", "throttle")
 METHODS[peerage.Peers] = tuple(name for name in vars(peerage.Peers) if name not in SHORTCUTS)
 CONSTRUCTED = (peerage.Peers, peerage.Tls, peerage.Loaded)       # by the application itself
@@ -69,66 +57,87 @@ MODULES = {
     django_dashboard: (django_dashboard.dashboard,),
     channels: (channels.PeerageChannelLayer,), socketio: (socketio.AsyncPeerageManager, socketio.PeerageManager),
 }  # fmt: skip
-# A guide has all that the docstrings of these modules say, so the reference links to it and does not repeat them.
-GUIDES = {
-    http: "shield/http-clients.md", metrics: "operate/monitor.md", sqlalchemy: "data/transactions-and-rows.md",
-    **dict.fromkeys((responses, fastapi), "frameworks/fastapi.md"),
-    **dict.fromkeys((dashboard, flask_dashboard, django_dashboard), "operate/monitor.md"),
-    **dict.fromkeys((gunicorn, asgi, celery, cachelib, dogpile, limits, channels, socketio), "frameworks/others.md"),
-}
-# A guide has the same example as the docstrings of these, so the reference links to it in place of theirs.
-EXAMPLES = {
-    peerage.Throttle: "shield/throttles.md", peerage.Cache: "data/invalidate.md",
-    peerage.Cache.cached: "reference/keys-and-values.md#ignoring-arguments",
-    peerage.Cache.cached_many: "shield/functions.md#lists-of-ids", peerage.Owned: "coordinate/owned-names.md",
-    **dict.fromkeys((peerage.Counter, peerage.Bus, peerage.Presence), "coordinate/messages-and-counters.md"),
-    **dict.fromkeys((peerage.Lease, peerage.Once, peerage.Peers.cron, peerage.Peers.every),
-                    "coordinate/locks-and-schedules.md"),
-}
 
 
 # -- docs/reference/api.md ------------------------------------------------------------------------------
 
 
-def reference() -> str:
-    public = {name: getattr(peerage, name) for name in (*peerage.__all__, "Turn") if not name.startswith("_")}
-    errors = [thing for thing in public.values() if inspect.isclass(thing) and issubclass(thing, Exception)]
-    classes = [thing for thing in public.values() if inspect.isclass(thing) and thing not in errors]
-    parts = [OPENING, "## The module"]
-    parts += [entry(f"peerage.{name}", vars(peerage.Peers)[name] if name in SHORTCUTS else thing)
-              for name, thing in public.items() if inspect.isfunction(thing)]
+HEADING = re.compile(r"^(###? .*)\n(?:\n(?:`peerage\.\w+\(.*\)`|Fields: .*)\n)?", re.MULTILINE)  # and its construction
+ERROR_ROW = re.compile(r"^\| `(\w+)` \| (.*?)(?: It is also an? `\w+`\.)? \|$", re.MULTILINE)
+PUBLIC = {name: getattr(peerage, name) for name in (*peerage.__all__, "Turn") if not name.startswith("_")}
+ERRORS = {name: cls for name, cls in PUBLIC.items() if inspect.isclass(cls) and issubclass(cls, Exception)}
+
+
+class Entry(NamedTuple):
+    """A heading of the reference, and the object that it describes."""
+
+    heading: str
+    thing: Any = None
+    construction: str = ""
+
+
+def reference(page: str) -> str:
+    """Return the page with its headings made anew. The text below each heading stays."""
+    opening, *parts = HEADING.split(page)
+    texts = dict(zip(names_of(parts[::2]), parts[1::2]))
+    entries = list(outline())
+    names = list(names_of(entry.heading for entry in entries))
+    require_texts(names, texts)
+    texts["Exceptions"] = with_errors(texts["Exceptions"])
+    return opening + "".join(f"{entry.heading}\n{entry.construction}{texts[name]}" for name, entry in zip(names, entries))
+
+
+def names_of(headings: Iterable[str]) -> Iterator[str]:
+    """Yield a name for each heading that is unique, and that outlasts a change of its signature."""
+    section = ""
+    for heading in headings:
+        name = re.split(r"[(`]", heading.lstrip("# `"))[0]
+        if heading.startswith("## "):
+            section = name
+        yield name if heading.startswith("## ") else f"{name} (in {section})"
+
+
+def require_texts(names: Iterable[str], texts: dict[str, str]) -> None:
+    """Raise LookupError unless there is a text for each of the names, and for no other."""
+    wanted = list(names)
+    faults = [f"write a text for {name}" for name in wanted if not texts.get(name, "").strip()]
+    faults += [f"remove the text for {name}, which is not public" for name in texts if name not in wanted]
+    if faults:
+        raise LookupError(f"docs/reference/api.md does not match the code: {'; '.join(faults)}")
+
+
+def outline() -> Iterator[Entry]:
+    """Yield the entries of the reference in their order."""
+    yield Entry("## The module")
+    for name, thing in PUBLIC.items():
+        if inspect.isfunction(thing):
+            yield entry(f"peerage.{name}", vars(peerage.Peers)[name] if name in SHORTCUTS else thing)
+    classes = [thing for name, thing in PUBLIC.items() if inspect.isclass(thing) and name not in ERRORS]
     for cls in sorted(classes, key=lambda cls: (FIRST.index(cls) if cls in FIRST else len(FIRST), cls.__name__)):
-        parts += [f"## {cls.__name__}", *construction(cls), shown_text_of(cls)]
-        parts += methods(cls, names=METHODS[cls]) if cls in METHODS else ()
+        yield Entry(f"## {cls.__name__}", cls, construction(cls))
+        yield from methods(cls, names=METHODS[cls]) if cls in METHODS else ()
         if cls is peerage.Peers:
-            parts += ["### The other methods\n" + ", ".join(f"`peers.{name}`" for name in SHORTCUTS)
-                      + " do for this node what the [functions of these names](#the-module) do."]
+            yield Entry("### The other methods")
         if cls is peerage.Cache:
-            parts += ["## Decorated functions", "A function that `cached` has decorated is called as before, and has "
-                      "these methods:", *methods(functions.Definition, "function", functions.METHODS)]  # fmt: skip
-    parts += ["## Exceptions", "| exception | meaning |\n|---|---|\n" + "\n".join(map(error, errors))]
+            yield Entry("## Decorated functions")
+            yield from methods(functions.Definition, "function", functions.METHODS)
+    yield Entry("## Exceptions")
     for module, things in MODULES.items():
-        opening = f"See [the guide](../{GUIDES[module]})." if module in GUIDES else text_of(module)
-        parts += [f"## {module.__name__}", opening, *(entry(thing.__name__, thing) for thing in things)]
-    return "\n\n".join(parts) + "\n"
+        yield Entry(f"## {module.__name__}", module)
+        yield from (entry(thing.__name__, thing) for thing in things)
 
 
-def construction(cls: type) -> Iterator[str]:
+def construction(cls: type) -> str:
     """How to make one, or what is in it."""
     fields = getattr(cls, "__match_args__", ())
     if hasattr(cls, "n_fields"):        # those of a native record that do not unpack stand there too
         fields = [name for name, member in vars(cls).items() if isinstance(member, types.MemberDescriptorType)]
     if cls in CONSTRUCTED:
-        yield f"`peerage.{cls.__name__}{parameters(cls)}`"
-    elif fields:
-        yield "Fields: " + ", ".join(f"`{name}`{field_text(getattr(cls, name).__doc__)}" for name in fields)
+        return f"\n`peerage.{cls.__name__}{parameters(cls)}`\n"
+    return "\nFields: " + ", ".join(f"`{name}`" for name in fields) + "\n" if fields else ""
 
 
-def field_text(doc: str | None) -> str:
-    return f" ({doc})" if doc and not doc.startswith("Alias for") else ""
-
-
-def methods(cls: type, called: str = "", names: Iterable[str] = ()) -> Iterator[str]:
+def methods(cls: type, called: str = "", names: Iterable[str] = ()) -> Iterator[Entry]:
     """The public methods and properties that the class defines, in their order. The async twin of a method stands
     with it."""
     for name in names or vars(cls):
@@ -140,9 +149,9 @@ def methods(cls: type, called: str = "", names: Iterable[str] = ()) -> Iterator[
             yield entry(f"{called or cls.__name__.lower()}.{name}", thing, twin)
 
 
-def entry(name: str, thing: Any, twin: str = "") -> str:
+def entry(name: str, thing: Any, twin: str = "") -> Entry:
     called = "" if isinstance(thing, property) or thing in HANDED_OUT else parameters(thing)
-    return f"### `{name}{called}`{twin}\n{shown_text_of(thing)}"
+    return Entry(f"### `{name}{called}`{twin}", thing)
 
 
 def parameters(thing: Any) -> str:
@@ -163,30 +172,18 @@ class Default:
         return "..." if type(self.value) is object else repr(self.value)
 
 
-def link_to_page(found: re.Match[str]) -> str:
-    """A link from the reference to a page, with that page's title."""
-    title = (ROOT / found[0]).read_text().partition("\n")[0].removeprefix("# ")
-    return f"[{title}](../{found[1]})"
+def with_errors(text: str) -> str:
+    """Return the text with the rows of its table made anew. The meaning of each exception stays."""
+    meanings = dict(ERROR_ROW.findall(text))
+    require_texts(ERRORS, meanings)
+    rows = (error(cls, meanings[name]) for name, cls in ERRORS.items())
+    return ERROR_ROW.sub(lambda _: next(rows), text)
 
 
-def text_of(thing: Any) -> str:
-    """A docstring as Markdown. Its indented blocks are Python, and documents that it names are links."""
-    text = re.sub(r"docs/(\w+/[\w-]+\.md)", link_to_page, inspect.cleandoc(thing.__doc__)) + "\n"
-    return re.sub(r"(?<=\n\n)((?:    .*\n|\n(?=    ))+)",
-                  lambda found: "```python\n" + textwrap.dedent(found[1]) + "```\n", text).strip()
-
-
-def shown_text_of(thing: Any) -> str:
-    """A docstring as the reference shows it: with a link in place of an example that a guide has too."""
-    if thing not in EXAMPLES:
-        return text_of(thing)
-    return re.sub(r"\n\n```python\n.*?```", f" See [an example](../{EXAMPLES[thing]}).", text_of(thing), flags=re.DOTALL)
-
-
-def error(cls: type) -> str:
+def error(cls: type, meaning: str) -> str:
     builtin = [base.__name__ for base in cls.__bases__ if base.__module__ == "builtins" and base is not Exception]
     also = f" It is also {'an' if builtin[0][0] in 'AEIOU' else 'a'} `{builtin[0]}`." if builtin else ""
-    return f"| `{cls.__name__}` | {' '.join(text_of(cls).split())}{also} |"
+    return f"| `{cls.__name__}` | {meaning}{also} |"
 
 
 # -- docs/reference/metrics-and-logs.md -----------------------------------------------------------------------------
@@ -250,7 +247,8 @@ def guides() -> dict[Path, str]:
 
 def made() -> dict[Path, str]:
     pages = {ROOT / "docs/reference/metrics-and-logs.md": False, ROOT / "docs/dev/STATISTICS.md": True}
-    return {ROOT / "docs/reference/api.md": reference(), **tables.pages(), **guides(),
+    api = ROOT / "docs/reference/api.md"
+    return {api: reference(api.read_text()), **tables.pages(), **guides(),
             **{page: statistics(page.read_text(), of_the_engine=which) for page, which in pages.items()}}
 
 

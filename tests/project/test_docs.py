@@ -1,18 +1,21 @@
 """Examples in the documents. Blocks of Python are run. In shell examples, all commands, files, options and
 make targets must exist."""
 
+import inspect
 import json
 import os
 import re
 import shlex
 import subprocess
 import sys
+import textwrap
 
 import faults
 import pytest
 from rig.manual import BLOCK, PAGES, ROOT, TUTORIAL, blocks, fastapi_project, rest_recipe
 
 EXAMPLE_PAGES = [page for page in PAGES if page != TUTORIAL]
+REFERENCE = ROOT / "docs/reference/api.md"
 
 # Runs the blocks of a page as one program, on the lines where they stand. Django takes its settings from there,
 # and the program is the application of the page's models.
@@ -61,13 +64,34 @@ def test_python_examples_run(page, tmp_path):
     assert done.returncode == 0, done.stderr
 
 
-def test_examples_of_docstrings_that_the_reference_leaves_out_run(tmp_path):
+def test_examples_of_docstrings_run(tmp_path):
     import make_docs
 
-    page, left_out = tmp_path / "modules.md", [*make_docs.EXAMPLES, *make_docs.GUIDES]
-    page.write_text("\n\n".join([make_docs.OPENING, *map(make_docs.text_of, left_out)]))
-    assert len(blocks(page, "python")) > len(left_out)
+    docs = [inspect.cleandoc(entry.thing.__doc__) + "\n" for entry in make_docs.outline() if entry.thing]
+    indented = [block for doc in docs for block in re.findall(r"(?<=\n\n)(?:    .*\n|\n(?=    ))+", doc)]
+    assert len(indented) > 30
+    sources = ["import peerage\npeers = peerage.get_peers()\n", *map(textwrap.dedent, indented)]
+    page = tmp_path / "docstrings.md"
+    page.write_text("".join(f"```python\n{source}```\n" for source in sources))
     test_python_examples_run(page, tmp_path)
+
+
+def test_the_reference_keeps_its_prose_and_takes_the_rest_from_the_code():
+    import make_docs
+
+    page = outdated = REFERENCE.read_text()
+    for made in ", window=60.0", " and `aget`", ", shared=True", ", `unreached`", " It is also an `OSError`.":
+        assert made in page
+        outdated = outdated.replace(made, "", 1)
+    assert make_docs.reference(outdated) == page
+
+
+@pytest.mark.parametrize("name, start", [("cache.decr", "### `"), ("FullError", "| `")])
+def test_a_name_without_text_and_a_text_without_name_are_reported(name, start):
+    import make_docs
+
+    with pytest.raises(LookupError, match=f"write a text for {name}.*; remove the text for gone"):
+        make_docs.reference(REFERENCE.read_text().replace(start + name, start + "gone"))
 
 
 def test_the_check_of_wheels_runs():
