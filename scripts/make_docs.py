@@ -79,12 +79,13 @@ class Entry(NamedTuple):
 def reference(page: str) -> str:
     """Return the page with its headings made anew. The text below each heading stays."""
     opening, *parts = HEADING.split(page)
-    texts = dict(zip(names_of(parts[::2]), parts[1::2]))
+    texts = dict(zip(names_of(parts[::2]), parts[1::2], strict=True))
     entries = list(outline())
     names = list(names_of(entry.heading for entry in entries))
     require_texts(names, texts)
     texts["Exceptions"] = with_errors(texts["Exceptions"])
-    return opening + "".join(f"{entry.heading}\n{entry.construction}{texts[name]}" for name, entry in zip(names, entries))
+    named = zip(names, entries, strict=True)
+    return opening + "".join(f"{entry.heading}\n{entry.construction}{texts[name]}" for name, entry in named)
 
 
 def names_of(headings: Iterable[str]) -> Iterator[str]:

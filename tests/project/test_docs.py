@@ -14,6 +14,8 @@ import faults
 import pytest
 from rig.manual import BLOCK, PAGES, ROOT, TUTORIAL, blocks, fastapi_project, rest_recipe
 
+import peerage
+
 EXAMPLE_PAGES = [page for page in PAGES if page != TUTORIAL]
 REFERENCE = ROOT / "docs/reference/api.md"
 
@@ -92,6 +94,19 @@ def test_a_name_without_text_and_a_text_without_name_are_reported(name, start):
 
     with pytest.raises(LookupError, match=f"write a text for {name}.*; remove the text for gone"):
         make_docs.reference(REFERENCE.read_text().replace(start + name, start + "gone"))
+
+
+def test_the_reference_lists_only_parameters_that_exist():
+    listed = set()
+    for entry in re.split(r"^(?=##)", REFERENCE.read_text(), flags=re.MULTILINE):
+        if found := re.match(r"### `.*\(.*|## \w+\n\n`peerage\..*|## Options", entry):
+            known = set(re.findall(r"\w+", found[0]))
+            if known & {"options", "Options"}:
+                known |= peerage.Options.__annotations__.keys()
+            names = set(re.findall(r"^- `(\w+)", entry, re.MULTILINE))
+            assert names <= known, f"{found[0]} has no {names - known}"
+            listed |= names
+    assert len(listed) > 60
 
 
 def test_the_check_of_wheels_runs():
