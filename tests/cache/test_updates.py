@@ -123,3 +123,28 @@ def test_more_keys_are_counted_than_changes_are_remembered(cache):
     for _ in range(2):
         cache.get_or_load("made", lambda: runs.append(1))
     assert len(runs) == 1
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("verb", ["incr", "decr", "aincr", "adecr"])
+def test_counting_a_dependent_result_names_that_cause(cache, verb):
+    def count(key, **options):
+        result = getattr(cache, verb)(key, **options)
+        return asyncio.run(result) if verb.startswith("a") else result
+
+    inner = cache.cached(lambda: 5)
+    cache.get_or_load("uses one", lambda: inner())
+    cache.get_or_load("declared", lambda: 5, dependent=True)
+    for key in "uses one", "declared":
+        with pytest.raises(peerage.NumberError, match=f"'{key}' is a dependent result.*dependent=False"):
+            count(key, initial=0)
+        assert cache.get(key) == 5
+
+    cache.get_or_load("text", lambda: str(inner()))
+    cache.set("largest", 2**63 - 1 if "incr" in verb else -(2**63))
+    for key in "text", "largest":
+        with pytest.raises(peerage.NumberError, match="not a whole number"):
+            count(key)
+
+    cache.get_or_load("plain", lambda: inner(), dependent=False)
+    assert count("plain") == (6 if "incr" in verb else 4)
