@@ -2,9 +2,10 @@
 
 import decimal
 
+import django
 import pytest
 from django.core.cache import cache as django_cache
-from django.db import DatabaseError, connection, models
+from django.db import DatabaseError, connection, models, router
 from django.test.utils import CaptureQueriesContext
 from django_rows import Book, Offer, Product, Row, Shop, django_rows, django_tables  # noqa: F401
 from rig import output_of
@@ -59,6 +60,38 @@ def test_a_save_that_would_overwrite_a_newer_value_raises(hit, model, only):
     assert rows.values_list("name", "price").get() == ("rye", 80)
     row.refresh_from_db()
     row.save()
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("options", [{}, {"fields": ["id", "price"]}, {"fields": ["price", "shop"]}])
+def test_a_refreshed_column_can_get_its_cached_value_again(hit, options):
+    row = hit(lambda: Product.objects.create(price=90))
+    rows = Product.objects.filter(pk=row.pk)
+    rows.update(price=80)
+    row.refresh_from_db(**options)
+    row.price = 90
+    with CaptureQueriesContext(connection) as queries:
+        row.save()
+    assert rows.get().price == 90
+    assert len(queries) == (2 if options else 1)
+
+
+@pytest.mark.parametrize("option", ["fields", "from_queryset"] if django.VERSION >= (5, 1) else ["fields"])
+def test_a_column_that_a_refresh_leaves_out_is_still_checked(hit, option):
+    row = hit(lambda: Product.objects.create(price=90))
+    Product.objects.filter(pk=row.pk).update(price=80)
+    row.refresh_from_db(**{option: ["id", "name"] if option == "fields" else Product.objects.only("name")})
+    with pytest.raises(DatabaseError, match="price"):
+        row.save()
+
+
+@pytest.mark.parametrize(("options", "expected"), [({}, 1), ({"using": None}, 1), ({"using": "default"}, 0)])
+def test_a_save_asks_the_router_as_often_as_without_a_cache(hit, monkeypatch, options, expected):
+    row = hit(Shop.objects.create)
+    asked = []
+    monkeypatch.setattr(router, "db_for_write", lambda model, **_: asked.append(model) or "default")
+    row.save(**options)
+    assert len(asked) == expected
 
 
 def test_the_rows_of_a_queryset_and_their_related_rows_are_checked(hit):

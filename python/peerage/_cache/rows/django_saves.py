@@ -2,7 +2,8 @@
 
 `save()` writes all columns. It can't be limited to the edited ones, because Django notes no assignments, and the
 caller may have assigned the very value that was cached. So a row is stored with a checksum of each column in its
-`_state`, and a `save()` without `update_fields` first reads the row again.
+`_state`, and a `save()` without `update_fields` first reads the row again. A column leaves that note once it is saved
+or refreshed.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 import contextvars
 import functools
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from django.db import DatabaseError, router
@@ -37,6 +38,7 @@ def watch() -> bool:
     with install("django.edits") as patch:
         patch.wrap(Model, "__getstate__", _noting)
         patch.wrap(Model, "save", _checking)
+        patch.wrap(Model, "refresh_from_db", _forgetting)
         is_installed = True
     return is_installed
 
@@ -87,32 +89,60 @@ def _plain(value: object) -> object:
 def _checking(save: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(save)
     def checked_save(row: Any, *args: Any, **kwargs: Any) -> Any:
-        if (note := getattr(row._state, NOTE, None)) is None:
+        if getattr(row._state, NOTE, None) is None:
             return save(row, *args, **kwargs)
-        names, packed = note
-        cached = dict(zip(names, struct.unpack(f"<{len(names)}I", packed), strict=True))
         options = dict(zip(("force_insert", "force_update", "using", "update_fields"), args, strict=False)) | kwargs
         if options.get("update_fields") is None and not options.get("force_insert"):
-            _check(row, cached, options.get("using"))
+            using = options.get("using")
+            if not using:
+                using = router.db_for_write(type(row), instance=row)
+                if len(args) <= 2:  # Django would ask the router again, and might get another database
+                    kwargs["using"] = using
+                _check(row, using)
+            elif using == row._state.db or using == router.db_for_write(type(row), instance=row):
+                _check(row, using)  # any other database gets a copy
         result = save(row, *args, **kwargs)
-        _forget(row, cached, options.get("update_fields"))
+        _forget(row, options.get("update_fields"))
         return result
 
     return checked_save
 
 
-def _check(row: Any, cached: dict[str, int], using: str | None) -> None:
+def _forgetting(refresh: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(refresh)
+    def refresh_noted(row: Any, *args: Any, **kwargs: Any) -> Any:
+        result = refresh(row, *args, **kwargs)
+        if getattr(row._state, NOTE, None) is not None:
+            options = dict(zip(("using", "fields", "from_queryset"), args, strict=False)) | kwargs
+            source = options.get("from_queryset")
+            if source is None or not source.all().query.deferred_loading[0]:  # otherwise it skips some columns
+                _forget(row, options.get("fields"))
+        return result
+
+    return refresh_noted
+
+
+def _note_of(row: Any) -> dict[str, int]:
+    """Return the checksums of the values that a row has from the cache, by the names of their columns."""
+    names, packed = getattr(row._state, NOTE, None) or ((), b"")
+    return dict(zip(names, struct.unpack(f"<{len(names)}I", packed), strict=True))
+
+
+def _key_of(row: Any) -> set[str]:
+    return {field.attname for field in getattr(row._meta, "pk_fields", [row._meta.pk])}
+
+
+def _check(row: Any, using: str) -> None:
     """Raise DatabaseError if the database no longer has a value that the row has from the cache."""
     cls = type(row)
     held = vars(row)
+    cached = _note_of(row)
     unedited = [
         name for name in _names_of(row._meta) if name in held and cached.get(name) == checksum(_plain(held[name]))
     ]
-    key = [field.attname for field in getattr(cls._meta, "pk_fields", [cls._meta.pk])]
-    database = router.db_for_write(cls, instance=row)
-    if not {*key} <= {*unedited} or using not in (None, database, row._state.db):  # it is saved as a copy
+    if not _key_of(row) <= {*unedited}:  # it is saved as a copy
         return
-    stored = cls._base_manager.using(using or database).filter(pk=row.pk).values(*unedited).first()
+    stored = cls._base_manager.using(using).filter(pk=row.pk).values(*unedited).first()
     if stored is None:
         raise DatabaseError(
             f"this {cls.__name__} is a cached result, and has been deleted since, so save() would bring it back; "
@@ -135,11 +165,13 @@ def _differs(row: Any, name: str, stored: object, cached: int) -> bool:
     return True
 
 
-def _forget(row: Any, cached: dict[str, int], update_fields: Any) -> None:
-    """Take the columns that a save has written out of the note."""
+def _forget(row: Any, fields: Iterable[str] | None) -> None:
+    """Take these fields out of the note, or all of them. The primary key stays while any other column does."""
     kept = {}
-    if update_fields is not None:
-        written = {row._meta.get_field(name).attname for name in update_fields}
-        kept = {name: number for name, number in cached.items() if name not in written}
+    if fields is not None:
+        named = {*fields}
+        columns = {field.attname for field in row._meta.concrete_fields if {field.name, field.attname} & named}
+        columns -= _key_of(row)
+        kept = {name: number for name, number in _note_of(row).items() if name not in columns}
     note = (tuple(kept), struct.pack(f"<{len(kept)}I", *kept.values()))
     setattr(row._state, NOTE, note if kept else None)
