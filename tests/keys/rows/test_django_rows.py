@@ -3,6 +3,7 @@
 import asyncio
 import dataclasses
 import functools
+import gc
 import threading
 
 import pytest
@@ -217,6 +218,7 @@ def test_other_objects_in_a_row_count_by_what_they_hold(cache, held):
 def test_a_row_with_something_unreadable_runs_uncached(cache, caplog, held, said):
     read, row = Reader(cache.cached), Product()
     row.held = held()
+    gc.collect()  # the finalizers of earlier tests would fail at the recursion limit
     assert [read(row), read(row), read.runs] == [100, 100, 2]
     [line] = caplog.messages
     assert "runs uncached" in line and said in line and "Pass its id" in line
