@@ -39,8 +39,8 @@ PyObject *probe(PyObject *module, PyObject *args)
 
     (void)module;
     peerage_options_default(&o);
-    if (!PyArg_ParseTuple(args, "ssppzsIL", &o.secret, &o.label, &o.encryption, &o.accepts_clear, &o.allow_cidr,
-                          &address, &timeout_ms, &offset_ms))
+    if (!PyArg_ParseTuple(args, "ssizsIL", &o.secret, &o.label, &o.encryption, &o.allow_cidr, &address,
+                          &timeout_ms, &offset_ms))
         return NULL;
     struct peerage_seen *seen = malloc(SEEN_ROOM * sizeof *seen);
     if (!seen)

@@ -276,7 +276,7 @@ int settings_read(struct settings *s, const struct peerage_options *o, char line
         return wrong(line, "PEER_SECRET: got %zu characters, takes 64 hex characters "
                      "(openssl rand -hex 32), or two while you change it: first old,new, then new,old",
                      strlen(o->secret));
-    s->seal.accepts_clear = s->encryption && o->accepts_clear;
+    s->seal.accepts_clear = o->encryption == PEERAGE_PREFER;
     s->sealed = true;
     return 0;
 }

@@ -111,7 +111,7 @@ void nodes_options(struct peerage_options *o)
 {
     make_run();
     peerage_options_default(o);
-    o->encryption = o->accepts_clear = 0;       /* many tests read or forge frames */
+    o->encryption = 0;      /* many tests read or forge frames */
     o->enabled = 1;
     o->secret = secret;
     o->label = label;

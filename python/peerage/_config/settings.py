@@ -265,6 +265,7 @@ SETTINGS = [
 ]
 SECRETS = {"secret", "secret_file", "redis_url", "arbiter"}   # keywords; never shown
 BY_KEYWORD = {setting.keyword: setting for setting in SETTINGS}
+NATIVE_ENCRYPTION = {False: 0, True: 1, "prefer": 2}     # as in peerage.h
 DEFAULTS = {"enable_peers": False, "encryption": "prefer", "load_threads": 32, "lease_ttl": 15.0}
 
 
@@ -342,7 +343,7 @@ def native_options(settings: Mapping[str, Any], observer: bool) -> dict[str, Any
         for s in SETTINGS if s.option and s.keyword in settings
     }
     options["observer"] = observer
-    options["accepts_clear"] = settings.get("encryption") == "prefer"
+    options["encryption"] = NATIVE_ENCRYPTION[settings.get("encryption", "prefer")]
     options["redis_authorities"] = authorities(options.get("redis_url") or "")
     return options
 

@@ -38,8 +38,8 @@ class Probed(NamedTuple):
 def probe(given: Mapping[str, Any], address: str, *, timeout_ms: int = PROBE_MS, clock_ms: int = 0) -> Probed:
     """How far a connection to the node at `address` gets. `given` are checked settings."""
     stage, error, allowed, node_id, ahead_ms, seen = _native.probe(
-        settings.show(given["secret"]), given.get("label", "default"), given["encryption"],
-        given["encryption"] == "prefer", given.get("allow_cidr"), address, timeout_ms, clock_ms,
+        settings.show(given["secret"]), given.get("label", "default"), settings.NATIVE_ENCRYPTION[given["encryption"]],
+        given.get("allow_cidr"), address, timeout_ms, clock_ms,
     )  # fmt: skip
     return Probed(stage, error, allowed, node_id, ahead_ms, None if seen is None else [Seen(*one) for one in seen])
 
