@@ -3,6 +3,7 @@
 import pytest
 
 import peerage
+from peerage._base import log_lines
 from peerage._cli.doctor import Doctor
 from peerage._config import environment, settings
 
@@ -73,6 +74,7 @@ def test_a_foreign_variable_is_an_error_only_with_the_layer_on(variable, value):
 def test_a_wrong_url_is_an_error_only_in_peer_redis_url():
     found, (warning,) = read(ON | {"REDIS_URL": "amqp://:hunter2@broker"})
     assert "redis_url" not in found and "hunter2" not in warning
+    assert "user:password@" in log_lines.redact(warning)  # the log leaves the URL's syntax whole
     with pytest.raises(peerage.SettingError, match=r"^PEER_REDIS_URL: "):
         read({"PEER_REDIS_URL": "amqp://broker"})
 

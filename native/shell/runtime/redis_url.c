@@ -7,8 +7,10 @@
 #include <string.h>
 #include <strings.h>
 
-#define TAKES "redis://[user:password@]host[:port][/db], rediss://..., valkey://... or unix:///path"
-#define TAKES_SENTINEL "redis+sentinel://[user:password@]host[:port][,host[:port]...]/service[/db]"
+/* The log redacts a login inside a URL, so it is named apart. */
+#define LOGIN ", with any user:password@ before the host"
+#define TAKES "redis://host[:port][/db], rediss://..., valkey://... or unix:///path" LOGIN
+#define TAKES_SENTINEL "redis+sentinel://host[:port][,host[:port]...]/service[/db]" LOGIN
 #define TAKES_OPTIONS "options as redis-py does, such as ?db=1&ssl_cert_reqs=required"
 
 /* Percent-decoded into `out`; a % without a code stays. `plus` is what a + stands for. False: too
