@@ -94,3 +94,28 @@ def test_a_cancelled_write_invalidates(nodes):
         until(lambda: upstream.count("POST"))
         writing.cancel()
         until(lambda: reader.get(upstream.url).text == "3")
+
+
+@pytest.mark.parametrize("written", ["/form", "/other"])
+def test_a_function_that_writes_to_a_path_which_it_has_read_is_reported(site, written, caplog):
+    upstream = site.upstream(lambda visit: (200, FRESH, "x"))
+    client = site.client()
+    cache = site.nodes[0].cache(f"{site.name}-outer", ttl=600)
+
+    def submit():
+        client.get(upstream.url + "/form")
+        client.request("POST", upstream.url + written)
+
+    submit.__qualname__ = f"{site.name}.submit"  # the nodes are shared, and each logs a name once
+    cached = cache.cached(submit)
+    cached(), cached(), cached()
+    lines = tuple(line for line in caplog.messages if "submit()" in line)
+    assert site.nodes[0].explain(cached).uncached == lines
+    if written == "/other":
+        assert (upstream.count("POST"), lines) == (1, ())
+    else:
+        [line] = lines
+        assert upstream.count("POST") == 3 and "shielded client" in line and "dependent=False" in line
+        loose = cache.cached(name="loose", dependent=False)(submit)
+        loose(), loose()
+        assert upstream.count("POST") == 4

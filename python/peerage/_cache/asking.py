@@ -15,7 +15,7 @@ from .._node.writes import ADD, TOUCH, Change, Item, Outcome, Place
 from .._node.writes import Report as Report
 from .._node.writes import Verb as Verb
 from .isolation import databases, own_invalidations
-from .dependent.runs import note_own_values
+from .dependent.runs import note_own_values, note_writes
 from .._native import (
     MISS, NO_WAIT, PASS, WHOLE_BYTES_MAX, ClosedError, Hit, Load, LoadTimeout, Manifest, TooBigError, collecting,
 )  # fmt: skip
@@ -170,9 +170,12 @@ async def _answer(client: _native.LoopClient, future: asyncio.Future[Any], answe
 # -- changes ------------------------------------------------------------------------------------
 
 
+ATOMIC = ADD, Verb.INCR, TOUCH, Verb.REPLACE
+
+
 def change(node: Node, *changes: Change, quiet: bool = False) -> Outcome:
     """Carry them out, one after the other. `quiet`: the report may leave out the addresses."""
-    if collecting.get() is not None:
+    if is_in_run := collecting.get() is not None:
         _tell_run(changes)
     done = Outcome()
     for one in changes:
@@ -189,6 +192,8 @@ def change(node: Node, *changes: Change, quiet: bool = False) -> Outcome:
                 one = greenlets.run_blocking(_pieces().write_large, node.native, one, done)
             for batch in one.batches(quiet):
                 done.append(native.change_many(*batch))
+    if is_in_run:
+        _tell_written(changes, done)
     node.note_write()
     return done
 
@@ -197,22 +202,30 @@ def _tell_run(changes: tuple[Change, ...]) -> None:
     note_own_values(key for one in changes if one.verb != TOUCH for key, _ in one.places)
 
 
+def _tell_written(changes: tuple[Change, ...], done: Outcome) -> None:
+    """Tell the run which names it has written. An atomic change always comes alone, and may have done nothing."""
+    if done and (not (is_atomic := changes[0].verb in ATOMIC) or done.applied):
+        note_writes([name for one in changes for name, _ in one.places], is_atomic=is_atomic)
+
+
 def add(node: Node, place: Place, item: Item) -> bool:
     """Store the item if its key has no value. This takes fewer steps than `change`, because an add that finds a value
     mostly sends no request."""
-    if collecting.get() is not None:
+    if is_in_run := collecting.get() is not None:
         note_own_values([place[0]])
     try:
         is_added = node.ready().change(place[0], place[1], ADD, 0, item, True)[0]
     except TooBigError:
         return change(node, Change(ADD, [place], [item])).applied
+    if is_in_run and is_added:
+        note_writes([place[0]], is_atomic=True)
     node.note_write()
     return bool(is_added)
 
 
 async def achange(node: Node, *changes: Change, quiet: bool = False) -> Outcome:
     """`change`, from an event loop."""
-    if collecting.get() is not None:
+    if is_in_run := collecting.get() is not None:
         _tell_run(changes)
     done = Outcome()
     for one in changes:
@@ -229,6 +242,8 @@ async def achange(node: Node, *changes: Change, quiet: bool = False) -> Outcome:
                 one = await asyncio.to_thread(_pieces().write_large, node.native, one, done)
             for batch in one.batches(quiet):
                 done.append(await _send(client, client.change_many, batch))
+    if is_in_run:
+        _tell_written(changes, done)
     node.note_write()
     return done
 

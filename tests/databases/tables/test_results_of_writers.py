@@ -156,3 +156,11 @@ def test_another_worker_and_a_guest_share_at_their_commits_with_redis(database, 
         until(lambda: all(reader(f"is_stored({line[6:-1]})") for line in lines))
         assert [reader(f"counted({line!r})") for line in lines] == [[[[0]], 0]] * 6
         assert [reader(line) for line in outdated] == [[[2 * number + 2]]] * 6
+
+
+def test_a_function_that_writes_a_table_which_it_reads_is_reported(shop):
+    shop = shop("django", "sqlite")
+    shop.define(f"@cached(ttl='1h', tables=True)\ndef bumping(): return ran([sql({SUM!r}), sql({BUMP!r})][0])")
+    assert [shop.ask("bumping()")[1] for _ in range(3)] == [1, 1, 1]
+    [line] = [line for line in shop.log.splitlines() if "bumping()" in line]
+    assert "writes to a table that it reads" in line and "skip_tables=" in line

@@ -6,7 +6,7 @@ Most runs use nothing, so a record costs little until something is added.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Set
+from collections.abc import Collection, Iterable, Set
 from typing import Any, ClassVar
 
 from ..._base.durations import FOREVER_MS, to_ttl_ms
@@ -14,6 +14,8 @@ from ..._native import OVERTAKEN, Collector, Node, collecting
 from ..._node.writes import Place
 from ..terms import Loaded, Terms
 from .headers import NO_HEADER, HeldHeader
+
+WRITES_MAX = 10_000  # a run that has written more names than this records no further writes
 
 
 class Run(Collector):
@@ -34,6 +36,9 @@ class Run(Collector):
     oldest_moment: int | None = None  # when the oldest data that it may have used was read (isolation/moments.py)
     refusal = ""  # why no run of this call can track what it uses
     has_unfollowed_reads = False  # it has read a table that its result does not follow
+    has_begun = False  # a lookup has begun, though it may have added no name yet
+    writes: Set[bytes] = frozenset()  # the keys, channels and tags with which it may have overtaken itself
+    overtakes_itself = False  # it, or an inner run, has invalidated a result that it uses
     lock_state: object = None  # see `note_own_result`
     replaces_hit = False  # it runs only because its caller's database locks forbid a shared result
     is_refused = False  # one of its `inputs` keeps its result from other callers
@@ -126,6 +131,7 @@ def enclosing() -> Run | None:
     if run is None or not run.is_open:
         return None
     run.begin()
+    run.has_begun = True
     return run
 
 
@@ -133,6 +139,18 @@ def note_input(used: object) -> None:
     """Tell the run that the caller works for, if there is one, of an input that its key may lack."""
     if (run := collecting.get()) is not None:
         run.note_input(used)
+
+
+def note_writes(names: Collection[bytes], *, is_atomic: bool = False) -> None:
+    """Tell the current run, and those around it, that it has invalidated or set these keys, channels or tags.
+
+    A run hears invalidations only from its first lookup on, so an earlier write can't overtake it. An atomic one can,
+    because its value can't be depended on for a while (`is_unsure` in native/core/cache/collector.h)."""
+    run = current()
+    while run is not None:
+        if (is_atomic or run.has_begun or run.is_used or run.terms.dependent) and len(run.writes) < WRITES_MAX:
+            vars(run).setdefault("writes", set()).update(names)
+        run = run.outer
 
 
 def is_private_for_locks() -> bool:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+import contextlib
+from collections.abc import Callable, Collection, Iterable
 
-from ..._native import PASS_TYPE, TOO_MANY, UNHEARD, WHOLE_BYTES_MAX, Node
+from ..._native import OVERTAKEN, PASS_TYPE, TOO_MANY, UNHEARD, WHOLE_BYTES_MAX, Collector, Node
 from ..._node.writes import Item, Place
 from ..terms import PASS_MS
 from . import inputs, threads
@@ -18,6 +19,14 @@ REASONS = {
     TOO_MANY: "it uses too many cached results. Their keys, channels and tags may be 32,768 in all",
 }
 TOO_LARGE = "a dependent result may take 8 MiB, and the ids of one list may use a million keys and tags in all"
+OWN_WRITE = (
+    "its own run invalidates, refreshes or sets a cached result that it uses, or writes to a path that it reads "
+    "through a shielded client. Do that outside of the function"
+)
+OWN_TABLE_WRITE = (
+    "its own run writes to a table that it reads, or invalidates a cached result that it uses. Do that outside of the "
+    "function. If the result does not depend on that table, name it in skip_tables="
+)
 OPT_OUT = "To store it all the same, pass dependent=False, and invalidate it yourself"
 
 Keep = Callable[[Run, Header], bool]
@@ -61,6 +70,8 @@ def seal(
         run.withhold()
     header = Header(*run.seal())
     refusal = _why_untracked(run, header, room)
+    if run.flaws & OVERTAKEN and not refusal:
+        _report_own_write(node, run, made, place)
     if header.names and not refusal:
         if keep is not None and keep(run, header):
             outer = None
@@ -72,6 +83,8 @@ def seal(
         outer.add_flaws(run.flaws)
         outer.refuse(run.refusal)
         outer.is_private |= run.is_private
+        if run.overtakes_itself:
+            outer.overtakes_itself = True
     if refusal:
         _refuse(run, made, refusal)
         return bool(items)
@@ -90,6 +103,43 @@ def _why_untracked(run: Run, header: Header, room: int) -> str:
     if reason and not run.terms.dependent:
         return f"{reason}. {OPT_OUT}"
     return reason
+
+
+def _report_own_write(node: Node, run: Run, made: Collection[list[Item]], place: Place) -> None:
+    """Log why an overtaken run is not stored, if it has written a name that it uses. Anything else is a race.
+
+    The run is not refused, because the next one may not write."""
+    written = _hashes_of(node, list(run.writes)) if run.writes else set()
+    if written and not written.isdisjoint(run.names()):
+        run.overtakes_itself = True
+    if not run.overtakes_itself:
+        return
+    tags = {item.tags for each in made for item in each if item.ttl_ms and item.value_type != PASS_TYPE}
+    if not tags:  # there is nothing to store
+        return
+    reason = OWN_TABLE_WRITE if run.terms.tables else OWN_WRITE
+    if not run.terms.dependent and written.isdisjoint(_names_of_call(node, place, tags)):
+        reason = f"{reason}. {OPT_OUT}"
+    run.terms.report(f"A result of {run.terms.name_with(run.function)} is not stored, because {reason}")
+
+
+def _hashes_of(node: Node, names: Iterable[bytes]) -> set[int]:
+    """Return the ledger's hashes of these names alone.
+
+    A collector adds wider names to each one. It adds the same ones to an unused name beside it, which shows them."""
+    with contextlib.closing(Collector(node)) as meant, contextlib.closing(Collector(node)) as unused:
+        for name in names:
+            meant.add_mark(name, b"")
+            unused.add_mark(name + b"\0", b"")
+        return meant.names() - unused.names()
+
+
+def _names_of_call(node: Node, place: Place, tags: Iterable[bytes]) -> set[int]:
+    """Return the hashes of the names that invalidate a call's own result, whether that is dependent or not."""
+    with contextlib.closing(Collector(node)) as own:
+        for each in tags:
+            own.add_call(node, *place, each, None, b"")
+        return own.names()
 
 
 def _hold_or_share(run: Run, header: Header, items: list[Item]) -> Header:
