@@ -257,6 +257,48 @@ def test_a_worker_that_inherits_an_edited_module_stores_nothing_for_the_new_code
         assert price_of_job(server)[0] == "newer"
 
 
+@pytest.mark.parametrize(
+    "hook",
+    [
+        "def on_starting(server): import helper",
+        "def when_ready(server): importlib.import_module('helper')",
+        "def pre_fork(server, worker): warm_up()\ndef warm_up(): import helper",
+    ],
+    ids=["on_starting", "when_ready", "pre_fork"],
+)
+@pytest.mark.parametrize("application", ["shop", "eager"])
+def test_a_module_that_a_hook_has_imported_stores_nothing_for_the_new_code(tmp_path, hook, application):
+    write(tmp_path, "hooks.py", text=f"import importlib\n{hook}")
+    write(tmp_path, "eager.py", text="import views\nfrom shop import wsgi")
+    with lazy_shop(tmp_path, GUNICORN + f"-c {tmp_path}/hooks.py {application}:wsgi") as server:
+        write(tmp_path, "helper.py", text="PRICE = 'newer'")
+        server.reload()
+        assert server.get("/")[0] == "old"
+        assert price_of_job(server)[0] == "newer"
+        assert "Restart the server" in server.log.read_text()
+
+
+@pytest.mark.parametrize(
+    ("hook", "application"),
+    [
+        ("def on_starting(server): import colorsys", "eager"),
+        ("def when_ready(server): server.log.info('ready')", "shop"),
+        ("from peerage.integrations.gunicorn import when_ready, worker_exit", "shop"),
+    ],
+    ids=["library", "log", "peerage"],
+)
+def test_a_server_with_harmless_hooks_shares_with_a_job_after_a_reload(tmp_path, hook, application):
+    write(tmp_path, "hooks.py", text=hook)
+    write(tmp_path, "eager.py", text="import helper, views\nfrom shop import wsgi")
+    with lazy_shop(tmp_path, GUNICORN + f"-c {tmp_path}/hooks.py {application}:wsgi") as server:
+        write(tmp_path, "helper.py", text="PRICE = 'newer'")
+        (tmp_path / "eager.py").touch()
+        time.sleep(0.1)
+        server.reload()
+        price = server.get("/")
+        assert price[0] == "newer" and price_of_job(server) == price
+
+
 def test_a_server_without_a_master_stores_nothing_for_code_that_it_lacks(tmp_path):
     with lazy_shop(tmp_path, "{python} -m uvicorn --interface wsgi --port {port} {site}:wsgi") as server:
         write(tmp_path, "helper.py", text="PRICE = 'newer'")

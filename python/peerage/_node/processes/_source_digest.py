@@ -33,6 +33,10 @@ log = logging.getLogger("peerage")
 SLOW_S = 2.0
 CLOCK_ERROR_S = 0.05  # between the start of a process and the time of a file
 WRAPPERS_MAX = 100
+OUTDATED = (
+    "This worker may run modules from before an edit in %s, so it shares no results with other hosts or commands. "
+    "Restart the server, because a reload keeps the modules that its master has imported"
+)
 
 
 class Reading(NamedTuple):
@@ -70,6 +74,8 @@ def _read(root: str, inherited: Reading | None) -> Reading:
         digest += f" over {inherited.digest}"
     elif since := _outdated_since(root):
         digest += f" over those of {since:.2f}"
+        if recognise().kind == "worker":
+            log.warning(OUTDATED, root)
     return Reading(os.getpid(), of_files, digest)
 
 

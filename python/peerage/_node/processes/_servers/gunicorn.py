@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import itertools
 import os
 import signal
 import sys
@@ -15,7 +16,7 @@ from typing import Any
 
 from .... import _native
 from ...._base.patches import failures, install
-from .._stacks import local
+from .._stacks import callers, local, place_of
 from .base import (
     Frames,
     Grace,
@@ -34,6 +35,8 @@ RUN = "gunicorn.app.base", "run"
 APP_LOAD_ERROR = 4  # if a worker exits with this status, so does its master
 PF_FORKNOEXEC = 0x40  # in the flags of /proc/PID/stat: the process was forked, and has executed no new program
 HEARTBEAT_FILE = "/wgunicorn-"  # in the path of the file that each worker touches for its master
+MASTER_HOOKS = "on_starting", "when_ready", "on_reload", "pre_fork", "child_exit", "nworkers_changed"
+LOGGING_NAMES = {"log", "debug", "info", "warning", "error", "pid"}  # as in `server.log.info("%d", worker.pid)`
 
 MARGIN_S_MAX = 5.0  # how long before gunicorn's timeout a heartbeat counts as overdue, at most
 TICK_S = 1.2  # workers with an event loop check once a second whether a heartbeat is due
@@ -138,11 +141,19 @@ class Gunicorn(ServerAdapter):
         return as_count(local(frames[RUN], "self", "cfg", "workers")) if RUN in frames else 0
 
     def inherited_modules(self, frames: Frames) -> set[str] | None:
-        """The master imports the workers' class after its configuration, whose own file it reads at each reload."""
+        """The master imports the workers' class after its configuration, whose own file it reads at each reload.
+
+        Its hooks run later, and nothing records what they import. With such a hook, the only modules that are surely
+        the worker's own are those of the import that is under way."""
         worker = self._find_worker(frames)
         if not worker or _setting(worker, "preload_app"):
             return None
-        return modules_until(type(worker).__module__) - {"__config__"}
+        if not any(_may_import(_setting(worker, name)) for name in MASTER_HOOKS):
+            return modules_until(type(worker).__module__) - {"__config__"}
+        since_fork = itertools.takewhile(lambda place: place != SPAWN_WORKER, map(place_of, callers(sys._getframe())))
+        importing = [module for module, function in since_fork if function == "<module>"]
+        before = modules_until(importing[-1]) if importing else set()
+        return (before or set(sys.modules)) - {"__config__", *importing}
 
     def halt(self, frames: Frames, error: Exception) -> None:
         worker = self._find_worker(frames)
@@ -213,6 +224,15 @@ class Gunicorn(ServerAdapter):
 
 def _setting(worker: Any, name: str) -> Any:
     return getattr(getattr(worker, "cfg", None), name, None)
+
+
+def _may_import(hook: object) -> bool:
+    """Return whether a hook may import the application's modules. It can't if it only logs, or is one of peerage."""
+    code = getattr(hook, "__code__", None)
+    if code is None:
+        return hook is not None
+    is_own = hook.__module__ == "peerage.integrations.gunicorn"
+    return not is_own and not LOGGING_NAMES.issuperset(code.co_names + code.co_freevars)
 
 
 def _read(path: str) -> bytes:
