@@ -5,12 +5,15 @@ import secrets
 import shutil
 import subprocess
 import sys
+import time
 
 import pytest
 from queues import application
 from restarting.web_servers import GUNICORN, KINDS, serving
-from rig import DEADLINE_S, output_of
+from rig import DEADLINE_S, output_of, until
 from rig.releases import LAST, PRESENT, built
+
+from peerage._node.processes._state.custody import JOURNAL_WHOLE
 
 STORE = "peers.start(); sessions.set('ann', 1); cache.get_or_load('price', lambda: 10)"
 READ = "peers.start(); [sessions.get('ann'), cache.get('price')]"
@@ -91,6 +94,101 @@ def test_a_fleet_on_other_ports_stays_separate(shell, home, base_port):
     assert "another address or PEER_PORT" in second.exit()[0]
     assert first.exit() == []
     assert once(shell, READ, **home) == [1, None]
+
+
+def blue_and_green(home, base_port):
+    """Return the settings of two groups of workers that form one fleet on two ports."""
+    ports = base_port, base_port + 8
+    both = home | {"PEERS": ",".join(f"127.0.0.1:{port}" for port in ports), "PEER_PORT_RANGE": 4}
+    return [both | {"PEER_PORT": port} for port in ports]
+
+
+@pytest.mark.parametrize("journal", ["true", pytest.param("false", marks=pytest.mark.slow)])
+def test_set_values_survive_blue_green_deploys_on_two_ports(shell, home, base_port, journal):
+    blue, green = blue_and_green(home | {"PEER_JOURNAL": journal}, base_port)
+    old = shell(**blue)
+    old(STORE + "; sessions.set('bob', 2)")
+    for settings in green, blue, green:
+        new = shell(**settings)
+        assert new(READ)[0] == 1
+        old.exit()
+        old = new
+    old("sessions.delete('bob')")
+    old.exit()
+    assert once(shell, "peers.start(); sessions.get_many(['ann', 'bob'])", **green) == {"ann": 1}
+
+
+@pytest.mark.slow
+def test_a_worker_that_has_taken_the_directory_over_keeps_its_journal_there(shell, home, base_port):
+    blue, green = blue_and_green(home, base_port)
+    old = shell(**blue)
+    old(STORE + "; sessions.set('bob', 2)")
+    new = shell(**green)
+    assert new(READ)[0] == 1
+    old.exit()
+    new("sessions.delete('bob')")
+    until(lambda: new("peers.stats()['journal_state']") == JOURNAL_WHOLE)
+    new.kill()
+    assert once(shell, "peers.start(); sessions.get_many(['ann', 'bob'])", **green) == {"ann": 1}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_reloaded", [False, True])
+@pytest.mark.parametrize("kind", ["gunicorn", "uvicorn"])
+def test_a_server_takes_the_directory_over_from_the_one_that_it_replaces(
+    kind, is_reloaded, tmp_path, base_port, secret
+):
+    common = {"XDG_STATE_HOME": tmp_path, "PEER_SECRET": secret, "PEER_LABEL": "shop", "PEER_TIMEOUT": 2}
+    of_blue, of_green = ({name: str(value) for name, value in one.items()} for one in blue_and_green(common, base_port))
+    with serving(KINDS[kind].command, **of_blue) as blue:
+        blue.fill(KEYS)
+        with serving(KINDS[kind].command, **of_green) as green:
+            assert green.check(KEYS) == (0, 0)
+            blue.stop()
+            if is_reloaded:
+                green.reload()
+            time.sleep(2)  # each worker looks at the directory once a second
+            green.stop()
+            green.start()
+            assert green.check(KEYS) == (0, 0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("journal", ["true", "false"])
+def test_a_separate_fleet_leaves_a_saved_cache_alone(shell, home, base_port, journal):
+    home = home | {"PEER_PORT_RANGE": 4, "PEER_JOURNAL": journal}
+    first = shell(**home)
+    first(STORE)
+    second = shell(PEER_PORT=base_port + 8, **home)
+    second("peers.start(); sessions.set('ann', 2)")
+    first.exit()
+    second.exit()
+    assert once(shell, READ, **home) == [1, None]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("journal", ["true", "false"])
+def test_running_workers_hand_their_set_values_to_those_without_a_declared_directory(shell, home, tmp_path, journal):
+    default = home | {"PEER_JOURNAL": journal}
+    old = shell(PEER_STATE_DIR=tmp_path / "old", **default)
+    old(STORE)
+    new = shell(**default)
+    assert new(READ)[0] == 1
+    old.exit()
+    new.exit()
+    assert once(shell, READ, **default)[0] == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("journal", ["true", "false"])
+def test_a_cache_that_was_saved_in_a_declared_directory_can_be_moved_to_the_default(shell, home, tmp_path, journal):
+    default = home | {"PEER_JOURNAL": journal}
+    once(shell, STORE, PEER_STATE_DIR=tmp_path / "old", **default)
+    assert once(shell, READ, **default) == [None, None]
+    (folder,) = (tmp_path / "home/.local/state/peerage").iterdir()
+    shutil.rmtree(folder)
+    shutil.move(tmp_path / "old", folder)
+    assert once(shell, READ, **default) == [1, None]
 
 
 @pytest.mark.parametrize("journal", ["true", "false"])

@@ -8,6 +8,7 @@ secret becomes a link to the same directory.
 Nobody has declared this directory, so it does less than PEER_STATE_DIR:
 
 - It does not make its users one host. Workers with another network, address or port stay out while it is in use.
+  They take it over if its users stop and leave no cache there, as after the handoff of a blue/green deploy.
 - Results count only for the server that has saved them. A server with a mistyped secret gets another directory, so the
   results in this one would miss its invalidations.
 """

@@ -66,6 +66,11 @@ class JournalFolder:
         return os.path.exists(self.path / "live")
 
     @property
+    def has_entries(self) -> bool:
+        """Whether a start would recover the files. It would not if their nodes have handed everything off."""
+        return self.has_files and any(self.path.glob("*.holder"))
+
+    @property
     def is_posted(self) -> bool:
         """Whether the folder has a sentinel that still counts."""
         return any(path.name.split(".")[2] == self._tag for path in self._files.sentinels())

@@ -4,7 +4,8 @@
     /tmp/peerage-UID/snapshots                         its files count while the server's master runs
 
 The first place has the journal. That is /tmp if a running server keeps its journal there already, as one that has begun
-with release 0.12.0 does: its set values would otherwise be lost at the reload that upgrades it.
+with release 0.12.0 does: its set values would otherwise be lost at the reload that upgrades it. The same holds
+for a server that has taken the default directory over.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from .._start_times import start_time
 from . import default_directory
 from .journal_folder import JournalFolder
 from .sites import ApplicationSite
-from .snapshot_files import SnapshotFiles
+from .snapshot_files import HOSTS, SPARES, SnapshotFiles
 
 log = logging.getLogger("peerage")
 
@@ -59,6 +60,7 @@ class Places:
         self._may_use_default = may_use_default
         self._is_chosen = False
         self._default: str | None = None
+        self._awaited: str | None = None  # the default directory, while this worker is kept out of it
         self._results_since = 0.0
         self._has_journal_in_tmp = False
 
@@ -86,6 +88,16 @@ class Places:
                 if not self._role.is_guest:
                     warn_once(NO_DIRECTORY.format(error))
         self._is_chosen = True
+
+    def take_over_default(self, *, has_journal: bool) -> None:
+        """Use the default directory from now on, if the workers that kept this one out have gone and left nothing."""
+        if self._awaited and self.site:
+            files = self._files(self._awaited)
+            with contextlib.suppress(OSError):  # the next call tries again
+                if self.site.take_over(lambda: self._vacate(files)):
+                    self._use_default(self._awaited, has_journal=has_journal)
+                    self._awaited = None
+                    log.info("This worker now uses %s, so a stop keeps its set values", files.folder)
 
     def discard_results_at_stop(self) -> None:
         """Free the default directory of results that no server will use. Call it after the node has closed."""
@@ -117,14 +129,26 @@ class Places:
         may_use = site.enter()
         self.site = site
         if not may_use:
-            raise OSError(f"workers with another address or PEER_PORT use {folder}")
+            self._awaited = None if self._role.is_guest else folder
+            raise OSError(f"workers with another address or PEER_PORT use {folder}, until they hand off to this one")
+        self._use_default(folder, has_journal=False)
+
+    def _use_default(self, folder: str, *, has_journal: bool) -> None:
+        """With `has_journal`, this node has opened the journal in /tmp already."""
         self._results_since = start_time(self._role.process.master_pid or os.getpid()) or time.time()
         self._discard_results(folder, self._results_since)
-        self._has_journal_in_tmp = JournalFolder(self._files(None), self.settings).is_posted
+        self._has_journal_in_tmp = has_journal or JournalFolder(self._files(None), self.settings).is_posted
         if self._has_journal_in_tmp and not self._role.is_guest:
             files = self._files(folder)
             files.remove(files.sentinels())  # a journal from before that server has missed its writes
         self._default = folder
+
+    def _vacate(self, files: SnapshotFiles) -> bool:
+        """Return whether stopped workers have left nothing for their next start, and void their journal if so."""
+        if files.pending() or files.find(HOSTS, SPARES) or JournalFolder(files, self.settings).has_entries:
+            return False
+        files.remove(files.sentinels())
+        return True
 
     def _may_make_default(self) -> bool:
         """Return whether this process serves. A command may have another user or home than the workers, and must not

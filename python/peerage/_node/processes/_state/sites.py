@@ -16,7 +16,7 @@ import fcntl
 import os
 import time
 import weakref
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -68,7 +68,7 @@ class ApplicationSite:
                 self._files.make_folder()
                 self._files.make_inside(self._folder)
             with self._folder_locked():
-                living = [SiteClaim(*path.name.split(".")) for path in self._paths() if _is_held(path)]
+                living = self._living()
                 self._is_in = self._may_use(living)
                 users = {claim.secret for claim in living if claim.use == "in"}
                 self.has_users = bool(users)
@@ -79,6 +79,22 @@ class ApplicationSite:
                 self.close_files()
                 raise
         return self._is_in
+
+    def take_over(self, vacate: Callable[[], bool]) -> bool:
+        """Enter the directory that this worker has left to others, and return whether it could. Raise OSError.
+
+        It follows a worker of its own application. Otherwise the others must have gone, and `vacate` must succeed."""
+        with self._folder_locked():
+            users = {claim.secret for claim in self._living() if claim.use == "in"}
+            may_use = not users.isdisjoint(self._secrets) if users else vacate()
+            if may_use:
+                self.close_files()
+                self._is_in = True
+                self._claim()
+        return may_use
+
+    def _living(self) -> list[SiteClaim]:
+        return [SiteClaim(*path.name.split(".")) for path in self._paths() if _is_held(path)]
 
     def _may_use(self, living: list[SiteClaim]) -> bool:
         if own := {claim.use for claim in living if claim.secret in self._secrets}:

@@ -235,6 +235,7 @@ class WarmRestart:
         with self._lock:
             if self._state is not State.STOPPED:
                 self._postpone_sigterm()
+                self._choice.take_over_default(has_journal=bool(self._journal))
             if self._state is not State.STOPPED and (places := self._places()):
                 self._roster.make()
                 self._keep_journal(places[0])
@@ -447,6 +448,7 @@ class WarmRestart:
                 self._life_signs.remove()
             if state is not State.STOPPED:
                 _fatal_sigterm.postpone_during(self._close_after_start)
+                self._choice.take_over_default(has_journal=bool(self._journal))
             if state is not State.STOPPED and self._host_files:
                 self._host_files.save_listed()
             places = []
