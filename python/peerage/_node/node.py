@@ -250,6 +250,8 @@ class Node:
         self._member_log = MemberLog(self.native)
         self._last_lines += self._member_log.close, self._status_log.look
         self._last_lines.append(functools.partial(drop_results, self.native, self.settings, self.role, self.stamps))
+        if not self.is_guest:
+            self._last_lines.append(self.stamps.withdraw_if_edited)
         if self._may_own:
             self._last_lines.append(functools.partial(saved_throttles.save, self.native, self.role))
             self._last_lines.append(functools.partial(saved_causes.save, self.native, self.role, self.figures.throttles))

@@ -5,7 +5,9 @@ import json
 import os
 import shutil
 import signal
+import sys
 import time
+from subprocess import PIPE
 
 import pytest
 from restarting.web_servers import GUNICORN, KINDS, serving
@@ -169,6 +171,79 @@ def test_a_page_lasts_until_its_template_is_edited(serve, tmp_path, source, opti
     write(tmp_path, "templates/page.html", text="new {{ run }}")
     reload(server)
     assert server.get().text.startswith("new")
+
+
+UP = 'urlpatterns += [django.urls.path("up", cache_page(600)(lambda request: django.http.HttpResponse()))]'
+RENDERING = """
+import pathlib, secrets, peerage
+
+@peerage.cache(ttl="1h").cached
+def render():
+    return pathlib.Path("templates/page.html").read_text().replace("{{ run }}", secrets.token_hex(4))
+
+def app(environ, start_response):
+    start_response("200 OK", [])
+    return [render().encode() if environ["PATH_INFO"] == "/" else b""]
+"""
+
+
+@pytest.mark.parametrize("is_deployed", [False, True], ids=["undone", "deployed"])
+@pytest.mark.parametrize(
+    ("source", "options"),
+    [(DJANGO, ""), (FASTAPI, "-k uvicorn_worker.UvicornWorker"), (RENDERING, "")],
+    ids=["django", "fastapi", "function"],
+)
+def test_what_was_made_of_an_edited_template_ends_with_its_rollback(serve, tmp_path, source, options, is_deployed):
+    for name, text in ("app.py", source), ("settings.py", SETTINGS), ("urls.py", URLS + UP):
+        write(tmp_path, name, text=text)
+    write(tmp_path, "templates/page.html", text="good {{ run }}")
+    server = serve(f"gunicorn -b 127.0.0.1:{{port}} {options} app:app", PEER_RELEASE=None, HOME=tmp_path)
+    until(lambda: try_fetch(server.port, "/up"))
+    write(tmp_path, "templates/page.html", text="bad {{ run }}")
+    assert until(lambda: (first := server.get().text) == server.get().text and first).startswith("bad")
+    if is_deployed:  # its workers serve no cached page
+        reload(server)
+        until(lambda: try_fetch(server.port, "/missing"))
+    write(tmp_path, "templates/page.html", text="good {{ run }}")
+    reload(server)
+    assert server.get().text.startswith("good")
+
+
+WITH_VERSION = """
+import secrets, peerage
+cache = peerage.cache(ttl="1h")
+
+@cache.cached
+def price():
+    import late
+    return [late.PRICE, secrets.token_hex(4)]
+
+@cache.cached(version=1)
+def report():
+    return secrets.token_hex(4)
+"""
+
+
+@pytest.mark.parametrize("touched", ["late.py", "shop.py", "unused.py"])
+def test_only_a_file_that_a_worker_may_have_loaded_late_ends_its_results(spawn, peer_env, tmp_path, touched):
+    def start():
+        program = "import sys, shop, peerage; peerage.get_peers().start()\nfor line in sys.stdin: print(eval(line))"
+        command = [sys.executable, "-u", "-c", program]
+        return spawn(command, env=peer_env(PEER_RELEASE=None), cwd=tmp_path, text=True, stdin=PIPE, stdout=PIPE)
+
+    def results(worker):
+        print("shop.price()\nshop.report()", file=worker.stdin, flush=True)
+        return [worker.stdout.readline() for _ in range(2)]
+
+    write(tmp_path, "shop.py", text=WITH_VERSION)
+    write(tmp_path, "late.py", "unused.py", text="PRICE = 1")
+    old = start()
+    before = results(old)
+    (tmp_path / touched).touch()
+    new = start()
+    assert results(new) == before
+    old.communicate()
+    assert [a == b for a, b in zip(results(new), before, strict=True)] == [touched != "late.py", True]
 
 
 LATE = """

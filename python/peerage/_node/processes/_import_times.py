@@ -34,6 +34,11 @@ class ImportTimes:
         return self._forked
 
 
+def process_start() -> float:
+    """Return about when this process was forked, or has started Python if that was later."""
+    return max(start_time(os.getpid()) or 0.0, _interpreter_start())
+
+
 def _interpreter_start() -> float:
     """Return about when Python has started, in this process or in the one that has forked it.
 

@@ -6,13 +6,11 @@ entries for the next worker, and no stamp shows the edit of a view, a helper or 
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Mapping
 from typing import Any
 
 from ... import _native
 from ..._config.settings import show
-from ..writes import Change
 from ._role import Role
 from ._stamps import Stamps
 
@@ -29,6 +27,4 @@ def drop_results(native: _native.Node, settings: Mapping[str, Any], role: Role, 
     if others:
         host = native.address().rpartition(":")[0] + ":"
     if others and all(member.guest or member.address.startswith(host) for member in others):
-        with contextlib.suppress(_native.Error):
-            for name in list(stamps.marks):
-                native.change(*Change.mark(name).single(quiet=True))
+        stamps.invalidate(stamps.marks)

@@ -6,7 +6,11 @@ The digest must describe the code that runs, although a deploy may replace the f
 2. A worker that its master has forked reads them again. If they have changed, it has old modules, but may load new ones
    and new templates. Its digest then differs from that of either release.
 3. So does the digest of a process that first reads the files after one of its modules was replaced. It may have
-   inherited that module from its master. Only this case uses the times of files.
+   inherited that module from its master.
+4. A worker may load a template or a module after its edit. So at its end, it looks for such files that have changed
+   during its life, and withdraws its results if there are any (`_stamps.py`).
+
+Only the last two cases use the times of files.
 """
 
 from __future__ import annotations
@@ -23,9 +27,9 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ._import_times import ImportTimes
+from ._import_times import ImportTimes, process_start
 from ._recognition import recognise
-from ._source_files import Origin, digest_of, root_of
+from ._source_files import Origin, digest_of, files_of, root_of
 from ._stacks import callers
 
 log = logging.getLogger("peerage")
@@ -45,6 +49,7 @@ class Reading(NamedTuple):
     pid: int
     of_files: bytes
     digest: str
+    imported: set[str]  # the files of the modules that it had by then
 
 
 _readings: dict[str, Reading] = {}  # by their roots
@@ -76,7 +81,23 @@ def _read(root: str, inherited: Reading | None) -> Reading:
         digest += f" over those of {since:.2f}"
         if recognise().kind == "worker":
             log.warning(OUTDATED, root)
-    return Reading(os.getpid(), of_files, digest)
+    return Reading(os.getpid(), of_files, digest, _imported_files())
+
+
+def may_have_loaded_edit(root: str) -> bool:
+    """Return whether a template, or a module imported after the reading, has changed in this process's life."""
+    late = _imported_files() - _readings[root].imported
+    paths = [path for path in files_of(root) if path in late or not path.endswith(".py")]
+    return bool(paths) and max(map(_changed_at, paths + _links_to(root))) > process_start() + CLOCK_ERROR_S
+
+
+def is_unchanged(root: str) -> bool:
+    """Return whether the files have the contents that this process has read."""
+    return digest_of(root) == _readings[root].of_files
+
+
+def roots() -> list[str]:
+    return list(_readings)
 
 
 def _outdated_since(root: str) -> float | None:
@@ -84,7 +105,7 @@ def _outdated_since(root: str) -> float | None:
 
     The workers that have inherited such a module get the same time, and no later server does."""
     times = ImportTimes()
-    links = [path for path in (root, *map(str, Path(root).parents)) if os.path.islink(path)]
+    links = _links_to(root)
     outdated = []
     for name, origin in _origins_of_modules():
         if _belongs_to(origin, root):
@@ -98,6 +119,14 @@ def _belongs_to(origin: Origin, root: str) -> bool:
     """Return whether a module lies below the root, and is no library in a virtual environment there."""
     is_below = origin.file == root or origin.file.startswith(os.path.join(root, ""))
     return is_below and (not origin.is_installed or root_of(origin) == root)
+
+
+def _links_to(root: str) -> list[str]:
+    return [path for path in (root, *map(str, Path(root).parents)) if os.path.islink(path)]
+
+
+def _imported_files() -> set[str]:
+    return {origin.file for _, origin in _origins_of_modules()}
 
 
 def _changed_at(path: str) -> float:

@@ -10,7 +10,7 @@ import contextlib
 import functools
 import os
 import sysconfig
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from hashlib import sha256
 from typing import NamedTuple
 
@@ -72,12 +72,16 @@ def root_of(origin: Origin) -> str:
 def digest_of(root: str) -> bytes:
     """Return a digest of the relative paths and the contents of the files that count."""
     total = sha256()
-    paths = [root] if os.path.isfile(root) else _walk(root, is_common=_is_common(root))
-    for path in paths:
+    for path in files_of(root):
         content = _read(path)
         total.update(b"%s\0%d\0" % (os.fsencode(path[len(root) :]), len(content)))
         total.update(content)
     return total.digest()
+
+
+def files_of(root: str) -> Iterable[str]:
+    """Return the paths of the files that count."""
+    return [root] if os.path.isfile(root) else _walk(root, is_common=_is_common(root))
 
 
 def _walk(folder: str, *, has_templates: bool = False, is_common: bool = False, links: int = 2) -> Iterator[str]:

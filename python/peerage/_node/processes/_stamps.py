@@ -3,12 +3,15 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import os
 from collections.abc import Callable
 from hashlib import blake2b
 from typing import Any
 
-from ..._native import Node
+from ..._native import Error, Node
+from ..writes import Change
 from . import _source_digest
 from ._source_files import Origin
 
@@ -36,7 +39,7 @@ class Stamps:
         Without PEER_RELEASE, the sources of the application at `origin` take its place, unless that is None."""
         self._descriptions[start] = cache, description, origin
         if start.endswith(b":"):  # a function's (native/core/store/marks.h)
-            self.marks.add(start[:-1].replace(b":", b","))
+            self.marks.add(_mark_of(start))
         of_framework = self.settings_of.get(cache, list)()
         if of_framework is None:
             return False
@@ -73,6 +76,26 @@ class Stamps:
         for start, (cache, description, origin) in self._descriptions.copy().items():
             self.define(cache, start, description, origin)
 
+    def withdraw_if_edited(self) -> None:
+        """Withdraw the results of this worker's sources, if it may have made some from an edited file. Call it before
+        the handoff, because a rollback would bring them into use again."""
+        roots = _source_digest.roots() if self._needs_sources else []
+        edited = list(filter(_source_digest.may_have_loaded_edit, roots))
+        if not edited:
+            return
+        starts = {start for start, (_, _, origin) in self._descriptions.copy().items() if origin}
+        if any(map(_source_digest.is_unchanged, edited)):  # the next workers have this digest, and may hold them by now
+            self.invalidate(self.marks - set(map(_mark_of, self._descriptions.keys() - starts)))
+        with contextlib.suppress(Error):
+            for start in starts:  # under another stamp, the store hides them
+                self._native.define(start, int.from_bytes(os.urandom(DIGEST_BYTES), "big"), True)
+
+    def invalidate(self, marks: set[bytes]) -> None:
+        """Drop the results and pages of these marks in the whole fleet, as far as that is possible."""
+        with contextlib.suppress(Error):
+            for name in list(marks):
+                self._native.change(*Change.mark(name).single(quiet=True))
+
     @property
     def _needs_sources(self) -> bool:
         return self._is_shared and not self._release
@@ -81,3 +104,7 @@ class Stamps:
         if self._needs_sources:
             for origin in _source_digest.origins_being_imported():
                 self.read_sources_at(origin)
+
+
+def _mark_of(start: bytes) -> bytes:
+    return start[:-1].replace(b":", b",")
