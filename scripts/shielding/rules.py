@@ -211,7 +211,7 @@ def waiting(key: Timeline) -> Cases:
         return
     for call in key.reads + key.refreshes:
         due = after(call.began) + key.function.timeout
-        for run in key.own_runs[call.name]:
+        for run in key.awaited_runs(call):
             if run.began <= after(due):
                 due = after(run.ended) + max(due - run.began, 0)
         if min(call.ended, key.history.ended) > after(due):

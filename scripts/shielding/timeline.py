@@ -110,6 +110,13 @@ class Timeline:
             return bool(self.own_runs[call.name])
         return any(run.worker == call.worker and call.began <= run.began <= moment <= run.ended for run in self.runs)
 
+    def awaited_runs(self, call: Call) -> list[Run]:
+        """Return the runs that `timeout` does not limit. A refresh for a tenant waits for its run, even with
+        `at_owner`. Such a run does not know its call, so it is taken to be its worker's next one."""
+        if not (self.function.at_owner and self.function.has_tenants and call.verb == "refresh"):
+            return self.own_runs[call.name]
+        return [run for run in self.runs if run.worker == call.worker and call.began <= run.began <= call.ended][:1]
+
     def has_removal(self, since: float, until: float) -> bool:
         return any(removal.overlaps(since, until) for removal in self.removals)
 

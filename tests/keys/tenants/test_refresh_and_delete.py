@@ -1,6 +1,8 @@
 """With `vary`, a refresh outdates the results of all variants, and a delete spares the set values of the others."""
 
 import asyncio
+import contextlib
+import time
 from contextvars import ContextVar
 
 import pytest
@@ -57,6 +59,35 @@ def test_an_async_refresh_runs_once_and_outdates_all_variants(shop, as_north):
     assert as_each(lambda: asyncio.run(price())) == [1, 2]
     assert asyncio.run(price.refresh()) == 3
     assert as_each(lambda: asyncio.run(price())) == [3, 4]
+
+
+upstream = {}
+
+
+@contextlib.contextmanager
+def as_tenant(name):
+    tenant.set(name)
+    yield
+
+
+def read_price():
+    time.sleep(upstream["delay"])
+    return upstream["price"]
+
+
+async def aread_price():
+    return await asyncio.to_thread(read_price)
+
+
+@pytest.mark.parametrize("read", [read_price, aread_price])
+def test_a_refresh_at_the_owner_that_outlasts_its_timeout_still_outdates_all_variants(shop, as_north, read):
+    price = shop.cached(at_owner=True, around=as_tenant, timeout=0.5, stale=60)(read)
+    finish = asyncio.run if read is aread_price else lambda result: result
+    upstream.update(price=10, delay=0)
+    assert as_each(lambda: finish(price())) == [10, 10]
+    upstream.update(price=20, delay=0.6)
+    assert finish(price.refresh()) == 20
+    assert as_each(lambda: shop.get(price.key())) == [20, None]
 
 
 @pytest.mark.parametrize(

@@ -136,16 +136,17 @@ class Invalidator:
         if begun:
             own_invalidations.end(begun)
 
-    async def end_refresh(self, caller: Caller, call: Call, key: Key, begun: float, *, is_kept: bool = True) -> None:
-        """Finish a refresh: drop the older copies of `key`, and the call's results under other versions.
-
-        Errors are ignored, because the caller has its result.
-        """
+    async def drop_older(self, caller: Caller, key: Key, begun: float, *, is_kept: bool) -> None:
+        """Drop the copies of `key` from before its refresh. Errors are ignored, because the caller has its result."""
         with contextlib.suppress(Error):
             if self._node.enabled:
                 await self.change(caller, [_renewal(key, begun)])
             elif self._node.has_redis and not is_kept:  # Redis may still have the older result
                 await self.change(caller, [Change(Verb.DELETE, [(key, key.channel)])])
+
+    async def end_refresh(self, caller: Caller, call: Call, key: Key) -> None:
+        """Finish a refresh by dropping the call's results under other versions. Errors are ignored here too."""
+        with contextlib.suppress(Error):
             # A key that varies is deleted by its channel, which may hold the new result.
             await self.change(
                 caller,

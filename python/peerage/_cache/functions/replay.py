@@ -37,6 +37,7 @@ class Replay:
         self._since = moments()
         self._result: Any = MISS
         self._may_repeat = may_repeat
+        work.is_awaited = True  # or a slow run would leave the rest of the group outdated
         function = work.function
 
         def run(*args: Any, **kwargs: Any) -> Any:

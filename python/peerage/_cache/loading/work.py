@@ -36,6 +36,7 @@ class Work(Judge):
         "tags",
         "place",
         "is_refresh",
+        "is_awaited",
         "is_private",
         "inputs",
         "is_result",
@@ -71,6 +72,7 @@ class Work(Judge):
         self.tags = tags
         self.place = place
         self.is_refresh = False
+        self.is_awaited = False  # its caller has more to do after the run, so it waits for that beyond its `timeout`
         self.has_raised = False
         self.is_refused = False  # its run has used an input that its key lacks, so no other caller may get the result
         self.is_for_others = False  # it runs at the owner, and has no caller of its own
