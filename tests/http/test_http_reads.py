@@ -165,7 +165,10 @@ def test_one_waiter_tries_again_and_the_others_share_its_failure(site, failure):
     clients = site.clients(6)
     clients[0].get(upstream.url, headers={"Cache-Control": "only-if-cached"})  # so all later loads are the response's
     with site.awaiting(5):
-        futures = [begin(client.get, upstream.url) for client in clients]
+        futures = []
+        for client in clients:
+            futures.append(begin(client.get, upstream.url, timeout=DEADLINE_S))
+            time.sleep(_store.PROGRESS_EVERY_S / 2)  # the one who tries again has less time left than later ones
     release.set()
     got = [future.result() for future in futures]
     assert upstream.count() <= 3
@@ -219,6 +222,18 @@ def test_a_waiter_who_takes_a_hanging_fetch_over_has_only_the_rest_of_its_timeou
     error = site.module.ConnectionError if sent and site.library == "requests" else site.module.ReadTimeout
     assert isinstance(outcome(second.get, upstream.url, timeout=2), error)
     assert time.monotonic() - began < 3.2
+
+
+def test_waiters_whose_time_is_over_send_no_requests_of_their_own(site):
+    release = threading.Event()
+    site.callback(release.set)
+    upstream = site.upstream(lambda visit: release.wait(DEADLINE_S) and None)
+    clients = site.clients(8)
+    first = begin(clients[0].get, upstream.url, timeout=2)
+    until(upstream.count)
+    futures = [first, *(begin(client.get, upstream.url, timeout=2) for client in clients[1:])]
+    assert all(isinstance(future.result(), site.module.ReadTimeout) for future in futures)
+    assert upstream.count() <= 4  # the first, its repeat, and any waiter that a busy machine has started late
 
 
 def test_a_304_has_no_body_even_if_it_says_that_it_is_chunked(site):

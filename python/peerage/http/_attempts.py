@@ -77,6 +77,12 @@ class Attempt:
                 await self.replace()
         return fetch
 
+    async def note_wait(self) -> None:
+        """Take the time for which others' fetches have been silent off the call's read timeout."""
+        waited_s = time.monotonic() - self._began_at
+        if waited_s > PROGRESS_EVERY_S and self._patience.wait_s:
+            self._call.waited_s = min(waited_s, await self._store.silence_s(self._name.key))
+
     async def close(self) -> None:
         """Drop the upstream's response, which its caller does not get."""
         await (self._call if self.fetch is None else self.fetch.body).close()
@@ -106,9 +112,7 @@ class Attempt:
         return fetch.entry
 
     async def _send(self, *, is_awaited: bool) -> StoringFetch:
-        waited_s = time.monotonic() - self._began_at
-        if waited_s > PROGRESS_EVERY_S and self._patience.wait_s:
-            self._call.waited_s = min(waited_s, await self._store.silence_s(self._name.key))
+        await self.note_wait()
         fetch = StoringFetch(self._call, self._limits, self._resource, self._name)
         await fetch.make_entry(self.old, self._note_progress if is_awaited else None)
         self.fetch = fetch

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import time
 from typing import Any, NamedTuple
 
 from . import _rules
@@ -43,12 +44,12 @@ class Failure(NamedTuple):
     text: str = SHARED_ERROR  # of that error. The library's own may have a URL or a header
 
     def concerns(self, call: Call, limits: Limits) -> bool:
-        """Return whether a waiter would have failed too. A more patient one may not, nor one with another throttle."""
+        """Return whether a waiter would have failed too. One with more time left may not, nor with another throttle."""
         if self.reason:
             return self.throttle in limits.names
         if self.read_timeout_s is None:
             return self.reply is not None
-        return self.read_timeout_s >= (call.read_timeout_s or math.inf)
+        return self.read_timeout_s >= (call.head_timeout_s or math.inf)
 
     def answer(self, call: Call, parameters: bytes) -> Answer:
         """Return a waiter's answer, or raise its library's error."""
@@ -78,7 +79,14 @@ def failure_of(fetch: Fetch, *, fits_key: bool) -> Failure:
         return Failure(name, fields) if fetch.is_whole else Failure()
     if fetch.fault is not Fault.UPSTREAM:
         return Failure()
-    return Failure(name, fields, read_timeout_s=float(fetch.call.head_timeout_s or math.inf))
+    return Failure(name, fields, read_timeout_s=float(_deciding_timeout_s(fetch) or math.inf))
+
+
+def _deciding_timeout_s(fetch: Fetch) -> float | None:
+    """Return the timeout with which a request has failed. If it has failed early, its shortening was not the cause."""
+    left_s = fetch.call.head_timeout_s
+    is_early = left_s and fetch.sent_at and time.time() - fetch.sent_at < left_s / 2
+    return fetch.call.read_timeout_s if is_early else left_s
 
 
 def _size_of(reply: Reply) -> int:

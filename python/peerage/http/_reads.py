@@ -102,9 +102,15 @@ class Read:
             self._origin.count_answer(found.tier)
             parameters = self._forwarded() + b"; collapsed" if found.tier == "load" else b"hit"
             return stored_answer(self._call, found.entry, parameters)
-        if failure is not None and failure.concerns(self._call, self._limits):
+        if failure is not None and await self._is_concerned_by(failure):
             return await self._shared_failure(failure)
         return await self._own_answer(await self._attempt.fetch_alone())
+
+    async def _is_concerned_by(self, failure: Failure) -> bool:
+        if failure.read_timeout_s is not None:
+            with ignoring(Error):
+                await self._attempt.note_wait()
+        return failure.concerns(self._call, self._limits)
 
     async def _take(self, step: Step, found: Found | None) -> Found | None:
         """Take a step, and return the entry that it leads to. This caller may have fetched on the way."""
