@@ -6,7 +6,9 @@ Classes are known by their package and name, so no library is imported.
 from __future__ import annotations
 
 import functools
+import inspect
 import os
+import re
 import secrets
 from collections.abc import Callable, Container
 from typing import Any
@@ -14,6 +16,12 @@ from typing import Any
 SCHEMAS = "schema_translate_map"
 ADDRESS = "_peerage_address"  # in the `__dict__` of an engine
 REPLICAS_MAX = 32
+# The drivers' arguments that choose a server, a database, a schema or a user
+CHOOSING = (
+    *("host", "hostaddr", "port", "unix_socket", "dsn", "service", "read_default_file"),
+    *("dbname", "database", "db", "options", "search_path", "init_command", "user", "role"),
+)
+PASSWORD = re.compile(r"(?<=:)[^:@/\s]*(?=@)|(?<=password=)[^\s&]*")  # in a `dsn`
 
 Addresser = Callable[[Any], str]
 
@@ -90,10 +98,23 @@ def _of_bind(bind: Any) -> str:
     if (address := vars(engine).get(ADDRESS)) is None:
         url = engine.url
         address = url.difference_update_query(["password"]).render_as_string(hide_password=True).partition("://")[2]
+        address += _of_connect_args(engine)
         if url.get_backend_name() == "sqlite" and url.database in (None, "", ":memory:"):
             address += vars(engine.pool).setdefault("_peerage_name", secrets.token_hex(8))
         vars(engine)[ADDRESS] = address
     return _with_schemas(address, bind.get_execution_options())
+
+
+def _of_connect_args(engine: Any) -> str:
+    """Return those of an engine's `connect_args` that choose its data. Only the closure of its creator has them."""
+    creator = getattr(engine.pool, "_creator", None)
+    if getattr(creator, "__module__", "") != "sqlalchemy.engine.create":  # the application's own
+        return ""
+    given = inspect.getclosurevars(creator).nonlocals.get("cparams", {})  # type: ignore[arg-type]
+    of_url = engine.dialect.create_connect_args(engine.url)[1]
+    given = {**given, **(given.get("server_settings") or {})}
+    chosen = [f" {name}={given[name]}" for name in CHOOSING if name in given and given[name] != of_url.get(name)]
+    return PASSWORD.sub("", "".join(chosen))
 
 
 def _with_schemas(address: str, options: Any) -> str:

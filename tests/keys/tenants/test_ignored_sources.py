@@ -146,6 +146,28 @@ def test_schemas_count_and_a_password_does_not(cache):
     assert function.key(Session(engine)) == function.key(Session(renewed)) != function.key(Session(translated))
 
 
+@pytest.mark.parametrize(
+    ("driver", "north", "south"),
+    [
+        ("postgresql+psycopg", {"dbname": "north"}, {"dbname": "south"}),
+        ("postgresql+psycopg", {"options": "-csearch_path=north"}, {}),
+        (
+            "postgresql+asyncpg",
+            {"server_settings": {"search_path": "north"}},
+            {"server_settings": {"search_path": "s"}},
+        ),
+    ],
+)
+def test_the_connect_args_that_choose_a_database_count(cache, driver, north, south):
+    def key(**connect_args):
+        return function.key(Session(sa.create_engine(f"{driver}://ann@127.0.0.1/shop", connect_args=connect_args)))
+
+    function = cache.cached(ignore=["db"])(lambda db: 1)
+    assert key(**north) == key(**north, password="word", ssl=object(), application_name="job") != key(**south)
+    assert key(server_settings={"application_name": "job"}) == key()
+    assert key(dsn="//ann:a@db/north") == key(dsn="//ann:b@db/north") != key(dsn="//ann:a@db/south")
+
+
 def test_an_omitted_session_means_the_only_database_of_the_process(cache, engines):
     company = cache.cached(ignore=["db"])(lambda db, pk: db.scalar(NAME))
     for tenant, found in ("north", "north"), ("south", None):
