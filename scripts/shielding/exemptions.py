@@ -91,7 +91,7 @@ def late_run_at_owner(key: Timeline, breach: Breach) -> bool:
 @exemption(
     ["One run", "Shielding", "Recovery"],
     "shield/functions.md",
-    "it cancels an async function, and drops the result of a synchronous one",
+    "peerage cancels an async function, and drops the result of a synchronous one",
 )
 def given_up(key: Timeline, breach: Breach) -> bool:
     run = breach.basis

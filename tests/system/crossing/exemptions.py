@@ -50,7 +50,7 @@ def old_worker_serves_one_request_at_a_time(fleet, request: Request) -> Request:
 @exemption(
     AVOIDED,
     "data/transactions-and-rows.md",
-    "After a write or a table lock, it runs in the caller's transaction, and raises",
+    "the function runs in the caller's transaction, and raises",
 )
 def around_must_not_close_a_writers_session(fleet, request: Request) -> Request:
     has_locked_all = request.caller == "has_locked" and fleet.configuration.driver == "sqlite"
