@@ -94,7 +94,7 @@ def tags_ignore_locks(fleet, reader: Outcome, writer: Outcome) -> bool:
     return fleet.configuration.following == "tags" and reader is not writer and reader.began < writer.ended
 
 
-@exemption(MAY_MISS, "data/transactions-and-rows.md", "or may lack a commit that has just happened")
+@exemption(MAY_MISS, "data/transactions-and-rows.md", "may lack a commit that has just happened")
 def function_ignores_locks(_fleet, reader: Outcome, writer: Outcome) -> bool:
     return reader.request.function == "ignoring_locks" and reader is not writer and reader.began < writer.ended
 
