@@ -18,8 +18,9 @@ ADDRESS = "_peerage_address"  # in the `__dict__` of an engine
 REPLICAS_MAX = 32
 # The drivers' arguments that choose a server, a database, a schema or a user
 CHOOSING = (
-    *("host", "hostaddr", "port", "unix_socket", "dsn", "service", "read_default_file"),
-    *("dbname", "database", "db", "options", "search_path", "init_command", "user", "role"),
+    *("host", "hostaddr", "server", "port", "unix_socket", "unix_sock", "dsn", "service", "service_name", "sid"),
+    *("read_default_file", "read_default_group", "dbname", "database", "db", "catalog", "schema"),
+    *("options", "search_path", "init_command", "user", "role"),
 )
 PASSWORD = re.compile(r"(?<=:)[^:@/\s]*(?=@)|(?<=password=)[^\s&]*")  # in a `dsn`
 
@@ -111,7 +112,9 @@ def _of_connect_args(engine: Any) -> str:
     if getattr(creator, "__module__", "") != "sqlalchemy.engine.create":  # the application's own
         return ""
     given = inspect.getclosurevars(creator).nonlocals.get("cparams", {})  # type: ignore[arg-type]
-    of_url = engine.dialect.create_connect_args(engine.url)[1]
+    url = engine.url  # its dialect could translate it, but may warn or log in while it does
+    of_url = {"host": url.host, "port": url.port, "user": url.username}
+    of_url |= dict.fromkeys(("dbname", "database", "db"), url.database) | dict(url.query)
     given = {**given, **(given.get("server_settings") or {})}
     chosen = [f" {name}={given[name]}" for name in CHOOSING if name in given and given[name] != of_url.get(name)]
     return PASSWORD.sub("", "".join(chosen))

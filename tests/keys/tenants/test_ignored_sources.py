@@ -7,6 +7,7 @@ import itertools
 import sqlite3
 import threading
 import types
+from unittest import mock
 
 import pytest
 import sqlalchemy as sa
@@ -166,6 +167,31 @@ def test_the_connect_args_that_choose_a_database_count(cache, driver, north, sou
     assert key(**north) == key(**north, password="word", ssl=object(), application_name="job") != key(**south)
     assert key(server_settings={"application_name": "job"}) == key()
     assert key(dsn="//ann:a@db/north") == key(dsn="//ann:b@db/north") != key(dsn="//ann:a@db/south")
+
+
+@pytest.mark.parametrize(
+    ("url", "name"),
+    [
+        ("oracle+oracledb://@", "service_name"),
+        ("oracle+oracledb://@", "sid"),
+        ("mssql+pymssql://", "server"),
+        ("postgresql+pg8000://ann@/shop", "unix_sock"),
+        ("mysql+pymysql://", "read_default_group"),
+    ],
+)
+def test_the_connect_args_of_other_drivers_count(cache, url, name):
+    driver = mock.MagicMock(paramstyle="named", version="9.9.9", __version__="9.9.9")
+    north, south = (sa.create_engine(url, module=driver, connect_args={name: tenant}) for tenant in TENANTS)
+    function = cache.cached(ignore=["db"])(lambda db: 1)
+    assert function.key(north) != function.key(south)
+
+
+@pytest.mark.filterwarnings("error")
+def test_a_dialect_is_not_asked_again_for_its_arguments(cache, tmp_path):
+    with pytest.warns(sa.exc.SAWarning):
+        north, south = (sa.create_engine(f"sqlite:///{tmp_path}/{tenant}?unknown=1") for tenant in TENANTS)
+    function = cache.cached(ignore=["db"])(lambda db: 1)
+    assert function.key(north) != function.key(south)
 
 
 def test_an_omitted_session_means_the_only_database_of_the_process(cache, engines):
