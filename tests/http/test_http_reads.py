@@ -236,6 +236,32 @@ def test_waiters_whose_time_is_over_send_no_requests_of_their_own(site):
     assert upstream.count() <= 4  # the first, its repeat, and any waiter that a busy machine has started late
 
 
+def test_waiters_with_time_left_share_one_further_fetch(site):
+    release = threading.Event()
+    site.callback(release.set)
+    upstream = site.upstream(lambda visit: release.wait(DEADLINE_S) and None)
+    futures = []
+    for client in [site.client() for _ in range(10)]:  # in one worker, the first waiter takes a fetch over
+        futures.append(begin(client.get, upstream.url, timeout=2.5))
+        time.sleep(0.2)
+    assert all(isinstance(future.result(), site.module.ReadTimeout) for future in futures)
+    assert upstream.count() <= 6  # three, unless a busy machine has changed the order of the waiters
+
+
+def test_a_waiter_with_time_left_does_not_share_the_timeout_of_a_shortened_fetch(site):
+    release = threading.Event()
+    site.callback(release.set)
+    upstream = site.upstream(
+        lambda visit: (200, FRESH, "x") if upstream.count() > 2 else release.wait(DEADLINE_S) and None
+    )
+    futures = []
+    for client, delay_s in [(site.client(), delay_s) for delay_s in (1.4, 0.5, 0)]:
+        futures.append(begin(client.get, upstream.url, timeout=2))
+        time.sleep(delay_s)
+    got = [future.result() for future in futures]
+    assert isinstance(got[0], site.module.ReadTimeout) and got[2].text == "x"
+
+
 def test_a_304_has_no_body_even_if_it_says_that_it_is_chunked(site):
     def answer(visit):
         if visit.headers["If-None-Match"]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import math
 import time
 from collections.abc import Callable
 
@@ -15,6 +17,8 @@ from ._resources import Name, Resource
 from ._store import PROGRESS_EVERY_S, UNLIMITED_WAIT_S, Found, Patience
 from ._storing import StoringFetch
 from ._throttling import Limits
+
+GIVE_WAY_S = 0.05  # the longest that a waiter lets those with more time left ask first
 
 
 class Attempt:
@@ -82,6 +86,16 @@ class Attempt:
         waited_s = time.monotonic() - self._began_at
         if waited_s > PROGRESS_EVERY_S and self._patience.wait_s:
             self._call.waited_s = min(waited_s, await self._store.silence_s(self._name.key))
+
+    async def give_way(self) -> None:
+        """Prepare to ask once more, after the waiters with more time left. So the next fetch outlasts the others."""
+        waited_s = self._call.waited_s
+        self._patience = self._patience._replace(waited_s=waited_s)
+        delay_s = GIVE_WAY_S * waited_s / (self._call.read_timeout_s or math.inf)
+        if self._call.is_async:
+            await asyncio.sleep(delay_s)
+        else:
+            time.sleep(delay_s)
 
     async def close(self) -> None:
         """Drop the upstream's response, which its caller does not get."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import abc
 import enum
 import errno
+import math
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, NamedTuple
 
@@ -16,6 +17,7 @@ from ._rules import Reply
 SHARED_ERROR = "another caller's request for the same response has failed"
 WAITED_TOO_LONG = "timed out while waiting for another caller's request for the same response"
 READ_TIMEOUT = "ReadTimeout"  # the name by which each library's `Errors` makes the error of a waiter's own timeout
+LEAST_SHARE = 1 / 20  # of its read timeout, which a request has however long its caller has waited
 _SHORTAGES = errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM
 _CAUSES_MAX = 8
 
@@ -81,7 +83,12 @@ class Call(abc.ABC):
     def head_timeout_s(self) -> float | None:
         """For how long `send` may wait for the response's headers."""
         timeout_s = self.read_timeout_s
-        return timeout_s and max(timeout_s - self.waited_s, timeout_s / 20)
+        return timeout_s and max(timeout_s - self.waited_s, timeout_s * LEAST_SHARE)
+
+    @property
+    def is_time_over(self) -> bool:
+        """Whether the read timeout has gone to the fetches of other callers."""
+        return self.waited_s >= (self.read_timeout_s or math.inf) * (1 - LEAST_SHARE)
 
     @property
     def body_timeout_s(self) -> float | None:

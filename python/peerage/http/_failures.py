@@ -49,7 +49,7 @@ class Failure(NamedTuple):
             return self.throttle in limits.names
         if self.read_timeout_s is None:
             return self.reply is not None
-        return self.read_timeout_s >= (call.head_timeout_s or math.inf)
+        return call.is_time_over or self.read_timeout_s >= (call.read_timeout_s or math.inf)
 
     def answer(self, call: Call, parameters: bytes) -> Answer:
         """Return a waiter's answer, or raise its library's error."""

@@ -85,8 +85,10 @@ class Read:
         headers = [header for header in reply.headers if header[0].lower() != b"content-length"]
         return entry._replace(reply=Reply(304, b"Not Modified", reply.version, headers))
 
-    async def _coalesced(self, found: Found | None) -> Answer:
-        """Return the best answer that is to be had with one fetch for all."""
+    async def _coalesced(self, found: Found | None, *, is_repeat: bool = False) -> Answer:
+        """Return the best answer that is to be had with one fetch for all.
+
+        The waiters who outlast a timeout share one further fetch. After that, each fetches for itself."""
         failure = None
         try:
             found = await self._take(self._step_for(found), found)
@@ -104,6 +106,9 @@ class Read:
             return stored_answer(self._call, found.entry, parameters)
         if failure is not None and await self._is_concerned_by(failure):
             return await self._shared_failure(failure)
+        if failure is not None and failure.read_timeout_s is not None and not is_repeat:
+            await self._attempt.give_way()
+            return await self._coalesced(found, is_repeat=True)
         return await self._own_answer(await self._attempt.fetch_alone())
 
     async def _is_concerned_by(self, failure: Failure) -> bool:

@@ -46,6 +46,7 @@ class Patience(NamedTuple):
 
     wait_s: float | None
     fetch_s: float
+    waited_s: float = 0.0  # the part of `wait_s` that has gone to earlier fetches
 
 
 class Store:
@@ -94,12 +95,12 @@ class Store:
 
         Raise LoadTimeout after this caller's timeout. Return None if it has none, and has waited for too long."""
         loading = Loading(functools.partial(_stored, produce), None, patience.fetch_s, label)
-        return await self._coalesce(key, key, loading, patience.wait_s)
+        return await self._coalesce(key, key, loading, patience)
 
     async def await_successor(self, key: bytes, entry: Entry, produce: Producer, patience: Patience) -> Found | None:
         """Return the successor of an entry. One caller runs `produce`, which must store it, and the others wait."""
         loading = Loading(functools.partial(_unstored, produce), None, patience.fetch_s)
-        return await self._coalesce(key, self._successor_key(key, entry), loading, patience.wait_s)
+        return await self._coalesce(key, self._successor_key(key, entry), loading, patience)
 
     async def try_successor(self, key: bytes, entry: Entry, produce: Producer, patience: Patience) -> Found | None:
         """Return the successor that `produce` makes and stores, or None if another caller revalidates the entry."""
@@ -109,9 +110,10 @@ class Store:
     def _successor_key(self, key: bytes, entry: Entry) -> bytes:
         return b"%ss%s%s" % (self._start_without_copies, key.removeprefix(self._start), entry.token.hex().encode())
 
-    async def _coalesce(self, key: bytes, flight: bytes, loading: Loading, wait_s: float | None) -> Found | None:
+    async def _coalesce(self, key: bytes, flight: bytes, loading: Loading, patience: Patience) -> Found | None:
+        wait_s = patience.wait_s
         timeout_s = UNLIMITED_WAIT_S if wait_s is None else wait_s + PROGRESS_EVERY_S
-        left_s = timeout_s
+        left_s = timeout_s - patience.waited_s
         while left_s > 0:
             with ignoring(LoadTimeout):
                 return _found(await self._results.load(flight, loading._replace(wait_s=left_s)))
