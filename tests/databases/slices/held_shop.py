@@ -10,8 +10,8 @@ from sqlalchemy.ext.compiler import compiles
 import peerage
 
 names, runs, requests = {}, [], []
-# With transactions=True or a session among the arguments, other checks would hide a missing rule.
-cache = peerage.cache("held", ttl="1h")
+# With transactions or a session among the arguments, other checks would hide a missing rule.
+cache = peerage.cache("held", ttl="1h", transactions=False)
 ALL_LINES = sa.literal_column("(SELECT sum(n) FROM line)")
 
 
