@@ -204,7 +204,7 @@ def tracked_files():
             check=True, text=True, stdout=subprocess.PIPE,
         ).stdout
         return [ROOT / name for name in listed.splitlines() if (ROOT / name).is_file()]
-    ignored = {".venv", "build", "dist", "__pycache__", ".pytest_cache"}
+    ignored = {".git", ".venv", "build", "dist", "__pycache__", ".pytest_cache"}
     return [p for p in ROOT.rglob("*") if p.is_file() and not ignored & set(p.relative_to(ROOT).parts)]
 
 

@@ -163,6 +163,7 @@ def test_the_connect_args_that_choose_a_database_count(cache, driver, north, sou
     def key(**connect_args):
         return function.key(Session(sa.create_engine(f"{driver}://ann@127.0.0.1/shop", connect_args=connect_args)))
 
+    pytest.importorskip(driver.partition("+")[2])
     function = cache.cached(ignore=["db"])(lambda db: 1)
     assert key(**north) == key(**north, password="word", ssl=object(), application_name="job") != key(**south)
     assert key(server_settings={"application_name": "job"}) == key()
