@@ -78,10 +78,10 @@ def _of_session(session: Any) -> str:
 
 
 def _routed_bind(session: Any, connections: Container[Any]) -> Any:
-    """Return the bind that stands for those which a session's own `get_bind` chooses.
+    """Return one bind that represents all replicas among which a session's own `get_bind` rotates.
 
-    That method may take turns among replicas. So it is asked for whole rounds, which leaves it at the turn where it
-    was. The replica with the lowest address stands for all, but a connected one comes first: it may have schemas."""
+    `get_bind` is called for whole cycles, so a round-robin router keeps its position. A connected replica is
+    preferred, because its connection may have schemas. Otherwise the replica with the lowest address is returned."""
     first, bind = session.get_bind(), session.get_bind()
     if bind is first:
         return first

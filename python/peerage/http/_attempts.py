@@ -82,13 +82,13 @@ class Attempt:
         return fetch
 
     async def note_wait(self) -> None:
-        """Take the time for which others' fetches have been silent off the call's read timeout."""
+        """Reduce the call's read timeout by the time for which other callers' fetches have received nothing."""
         waited_s = time.monotonic() - self._began_at
         if waited_s > PROGRESS_EVERY_S and self._patience.wait_s:
             self._call.waited_s = min(waited_s, await self._store.silence_s(self._name.key))
 
     async def give_way(self) -> None:
-        """Prepare to ask once more, after the waiters with more time left. So the next fetch outlasts the others."""
+        """Back off before asking again, so that the waiter with the most time left makes the next fetch."""
         waited_s = self._call.waited_s
         self._patience = self._patience._replace(waited_s=waited_s)
         delay_s = GIVE_WAY_S * waited_s / (self._call.read_timeout_s or math.inf)

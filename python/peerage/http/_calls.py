@@ -17,7 +17,7 @@ from ._rules import Reply
 SHARED_ERROR = "another caller's request for the same response has failed"
 WAITED_TOO_LONG = "timed out while waiting for another caller's request for the same response"
 READ_TIMEOUT = "ReadTimeout"  # the name by which each library's `Errors` makes the error of a waiter's own timeout
-LEAST_SHARE = 1 / 20  # of its read timeout, which a request has however long its caller has waited
+LEAST_SHARE = 1 / 20  # the part of its read timeout that a request gets even after a long wait
 _SHORTAGES = errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM
 _CAUSES_MAX = 8
 

@@ -44,7 +44,7 @@ class Failure(NamedTuple):
     text: str = SHARED_ERROR  # of that error. The library's own may have a URL or a header
 
     def concerns(self, call: Call, limits: Limits) -> bool:
-        """Return whether a waiter would have failed too. One with more time left may not, nor with another throttle."""
+        """Return whether a waiter would have failed too. With more time left or another throttle, it may not."""
         if self.reason:
             return self.throttle in limits.names
         if self.read_timeout_s is None:
@@ -83,7 +83,7 @@ def failure_of(fetch: Fetch, *, fits_key: bool) -> Failure:
 
 
 def _deciding_timeout_s(fetch: Fetch) -> float | None:
-    """Return the timeout with which a request has failed. If it has failed early, its shortening was not the cause."""
+    """Return the timeout to report for a failed request: the shortened one, or the whole one after an early error."""
     left_s = fetch.call.head_timeout_s
     is_early = left_s and fetch.sent_at and time.time() - fetch.sent_at < left_s / 2
     return fetch.call.read_timeout_s if is_early else left_s
