@@ -1,7 +1,7 @@
 """An application for every server, which a test can hold up in its boot or in a request.
 
 BOOT says where it reads the cache and waits for the file `booted`: at "import", or in the "startup" of its lifespan.
-A waiting worker makes the file `booting-PID`. With BOOT_RUNS_LOOP, the worker first runs its event loop briefly.
+A waiting worker makes the file `booting-PID`. With BOOT_RUNS_LOOP, the worker first runs its event loop for a while.
 A request or task makes the file `busy`, and never ends. LATE_SIGNAL reaches a worker as it exits.
 """
 
@@ -23,7 +23,7 @@ def boot(place):
     if os.environ.get("BOOT") == place:
         sessions.get("feature flags")
         if "BOOT_RUNS_LOOP" in os.environ:
-            asyncio.get_event_loop().run_until_complete(asyncio.sleep(0.1))
+            asyncio.get_event_loop().run_until_complete(asyncio.sleep(1.2))
         Path(f"booting-{os.getpid()}").touch()
         while not Path("booted").exists():
             time.sleep(0.05)

@@ -18,7 +18,8 @@ from ._stacks import package_of, place_of, search
 
 LOOP_WAIT_S = 5.0
 ACCEPTING = {location for server in SERVERS for location in server.accepting}
-LOADING = {"<module>", *(function for server in SERVERS for function in server.loading)}
+LOADERS = {function for server in SERVERS for function in server.loading}
+LOADING = {"<module>", *LOADERS}
 LIFESPAN = {coroutine for server in SERVERS for coroutine in server.lifespan}
 
 
@@ -51,7 +52,8 @@ def serving() -> Serving | None:
 
 def _of_stack(stack: list[FrameType]) -> Serving | None:
     inside = len(list(itertools.takewhile(lambda frame: place_of(frame) not in MARKERS, stack)))
-    if inside < len(stack):
+    # An import may run the server's own event loop, which the frames outside of the loader hold.
+    if inside < len(stack) and not any(frame.f_code.co_name in LOADERS for frame in stack[:inside]):
         for frame in stack[inside::-1]:
             if place_of(frame) in ACCEPTING:
                 return Serving()
