@@ -458,6 +458,12 @@ OTHERS = [
         "import asyncio\nfrom twisted.internet import defer, reactor\n"
         "reactor.running = True; del defer.Deferred.fromFuture",
     ),
+    (
+        "granian.shutdown",
+        "from peerage._node.processes import _exits\n"
+        "async def main(): _exits.before_loop_stops(print)\nasyncio.run(main())",
+        "import asyncio, granian.asgi; del granian.asgi.LifespanProtocol.shutdown",
+    ),
     # This process lacks the signal handlers of uWSGI.
     (
         "uwsgi.signals",

@@ -55,6 +55,9 @@ CATALOG = {
     "gevent.dependent_greenlets": Patch("lets greenlets work for the run that starts them", _INDEPENDENT),
     "granian.exit": Patch(_HANDS_OFF, _LIKE_A_CRASH),
     "granian.lifespan": Patch(_ENDS_RUNS_FIRST, _EARLY_LIFESPAN),
+    "granian.shutdown": Patch(
+        "ends owned names while the event loop still runs", "Owned names may not save their state when granian stops"
+    ),
     "gunicorn.heartbeat": Patch(
         "keeps a worker's heartbeat file open while it shuts down",
         "gunicorn may time a worker out before it has handed its entries off",

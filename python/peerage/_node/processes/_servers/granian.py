@@ -6,12 +6,14 @@ then lack their master's objects. On a free-threaded Python they are threads, so
 
 from __future__ import annotations
 
+import asyncio
 import functools
 import importlib
 import os
 import sys
 from collections.abc import Awaitable, Callable
 from types import FrameType
+from typing import Any
 
 from .... import _native
 from ...._base.patches import install
@@ -40,6 +42,8 @@ UNKNOWN_TIMEOUT = (
     "granian does not tell a spawned worker its kill timeout, so a scheduled run gets 30 s to finish. "
     "To change that, set --workers-kill-timeout or GRANIAN_WORKERS_KILL_TIMEOUT"
 )
+
+_ends: dict[asyncio.AbstractEventLoop, list[Callable[[], Any]]] = {}
 
 
 def _worker(frame: FrameType) -> ServerProcess:
@@ -113,6 +117,26 @@ class Granian(ServerAdapter):
     def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if "granian.asgi" in sys.modules:
             patch_lifespan("granian.lifespan", "granian.asgi:LifespanProtocol", "shutdown")
+
+    def before_loop_stops(self, end: Callable[[], Any]) -> None:
+        """granian stops its loop right after the lifespan, even if the application has refused that, as Django does."""
+        if "granian.asgi" in sys.modules:
+            _ends.setdefault(asyncio.get_running_loop(), []).append(end)
+            _patch_shutdown()
+
+
+@functools.cache
+def _patch_shutdown() -> None:
+    def after_ends(shut_down: Callable[[Any], Awaitable[None]]) -> Callable[[Any], Awaitable[None]]:
+        @functools.wraps(shut_down)
+        async def end_lifespan(lifespan: Any) -> None:
+            await shut_down(lifespan)
+            await asyncio.gather(*map(asyncio.to_thread, _ends.pop(asyncio.get_running_loop(), ())))
+
+        return end_lifespan
+
+    with install("granian.shutdown") as patch:
+        patch.wrap(sys.modules["granian.asgi"].LifespanProtocol, "shutdown", after_ends)
 
 
 @functools.cache
