@@ -5,6 +5,8 @@ The tests of a limit send 1,000 requests of one client to six nodes, and 100 of 
 
 import asyncio
 import os
+import subprocess
+import sys
 import time
 
 import peerage
@@ -201,6 +203,23 @@ def test_counts_from_before_the_start_are_sent_after_it(fleet, worker):
     assert late("state") == "new"       # counting starts nothing
     late("astart")
     until(lambda: first("counter_total", "hits", 3600, "durov") == 4)
+
+
+ADDS = "import peerage; hits = peerage.counter('hits', window=3600); hits.add('durov', 3); hits.add('durov')"
+
+
+def test_the_counts_of_a_script_reach_the_workers(fleet, peer_env):
+    [first] = fleet(1)
+    for _ in range(8):      # each ends right after its last add
+        subprocess.run([sys.executable, "-c", ADDS], env=peer_env(), check=True, timeout=60)
+    until(lambda: first("counter_total", "hits", 3600, "durov") == 32)
+
+
+@needs_redis
+def test_the_counts_of_a_script_reach_redis(redis, peer_env):
+    env = peer_env(ENABLE_PEERS="false", PEER_REDIS_URL=redis.url)
+    subprocess.run([sys.executable, "-c", ADDS], env=env, check=True, timeout=60)
+    assert [redis("GET", key) for key in redis.keys("*:counter:*")] == [b"4"]
 
 
 def test_a_node_that_leaves_sends_its_last_counts(fleet):

@@ -444,6 +444,22 @@ void counter_exchange_tick(struct node *n, uint64_t now_ms, uint64_t wall_ms, st
     plan(n);
 }
 
+void node_counter_hurry(struct node *n)
+{
+    n->counters->round_ms = 0;
+    plan(n);
+}
+
+bool node_counter_is_telling(const struct node *n)
+{
+    const struct counter_exchange *t = n->counters;
+    bool is_telling = t->changed || t->next < t->count || t->again;
+
+    for (unsigned i = 0; i < t->count; i++)
+        is_telling |= t->peers[i].call_id != 0;
+    return is_telling && round_due_ms(t) != NEVER_MS;
+}
+
 bool node_call_is_counter(uint64_t call_id) { return (call_id & CALL_KIND_MASK) == CALL_COUNTER; }
 
 void node_counter_reply(struct node *n, uint64_t call_id, const struct message *m,

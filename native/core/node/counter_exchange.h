@@ -54,6 +54,11 @@ bool node_call_is_counter(uint64_t call_id);
 void node_counter_reply(struct node *, uint64_t call_id, const struct message *, struct blob *value,
                         uint64_t now_ms, uint64_t wall_ms);
 
+/* For a node that is about to stop: begin the next round at once, and ask until each member has
+ * acknowledged what was counted, or has failed to. */
+void node_counter_hurry(struct node *);
+bool node_counter_is_telling(const struct node *);
+
 struct counter_table *node_counter_table(struct node *);    /* for snapshots */
 
 struct node_counter_stats {

@@ -136,7 +136,7 @@ static bool is_sending(struct loop *loop)
     struct peerage *p = loop->peerage;
 
     pthread_mutex_lock(&p->lock);
-    bool sends = p->outbox.count;
+    bool sends = p->outbox.count || node_counter_is_telling(p->node);
     pthread_mutex_unlock(&p->lock);
     return sends || server_is_writing(loop) || links_are_sending(loop) || !redis_has_left(loop->redis);
 }

@@ -67,7 +67,9 @@ class Counter:
         return f"<peerage.Counter {self.name!r} of {self.window} s>"
 
     def add(self, key: str | bytes, n: int = 1) -> int:
-        """Add `n`, and return the sum as this node knows it. It never waits."""
+        """Add `n`, and return the sum as this node knows it. It never waits, unless it has to start a script's node."""
+        if self._node.needs_caller_to_start():
+            return take(self._node, self._amount(key, n, None))[1]
         return self._node.native.counter_add(*self._amount(key, n, None))
 
     def take(self, key: str | bytes, limit: int, n: int = 1) -> Taken:

@@ -369,6 +369,13 @@ class Node:
             self.figures.unknown_server.look()
         return self._through_hub() if self.in_greenlets else self.native
 
+    def needs_caller_to_start(self) -> bool:
+        """Return whether this node has peers or Redis, but neither runs nor will be started by a server."""
+        if not self._has_thread or self.is_running:
+            return False
+        self._check_fork()
+        return not self._closed and self.role.would_be_script(self.settings.get("role"))
+
     def _through_hub(self) -> Any:
         """The same, for greenlets. gevent's hub is in the main thread; other threads may wait by themselves."""
         if not greenlets.in_main_hub():

@@ -32,6 +32,10 @@ class Role:
         """Whether this is a worker that a server shuts down."""
         return not self.is_guest and (self.process.kind == "worker" or bool(self.process.master_pid))
 
+    def would_be_script(self, setting: str | None) -> bool:
+        """Return whether no server runs this process, and nobody has asked for the role of a worker."""
+        return setting != "worker" and self._requested_pid != os.getpid() and recognise().kind == "other"
+
     def has_changed(self) -> bool:
         """Return whether a script has started its server since `decide`."""
         return self.process.kind != "worker" and recognise().kind not in ("other", self.process.kind)
