@@ -9,6 +9,8 @@ import time
 
 import peerage
 import pytest
+from peerage import _native
+from peerage._cache import asking, cache
 from rig import joined, until
 from rig.arbiters import SERVERS
 from threads import run_together
@@ -40,6 +42,53 @@ def test_a_code_of_ones_own_replaces_its_value(peers):
     assert codes.put(1, code="7:482913") == "7:482913"
     codes.put(2, code="7:482913")
     assert codes.take("7:482913") == 2 and codes.take("7:482913") is None
+
+
+@pytest.mark.parametrize("second_take_at", range(4))
+@pytest.mark.parametrize("put_ends_at", range(4))
+@pytest.mark.parametrize("put_begins_at", range(4))
+def test_a_put_between_the_steps_of_takes_gives_its_value_once(put_begins_at, put_ends_at, second_take_at, monkeypatch):
+    """The two writes of a `put`, and a second `take`, come before chosen steps of the first `take`."""
+    with peerage.Peers(enable_peers=False) as peers:
+        codes, writes, got, steps = peers.once("sms", ttl=60), [], [], []
+        codes.put("old", code="7")
+        with monkeypatch.context() as patch:
+            patch.setattr(cache, "change", lambda *args: writes.append(args) or asking.Outcome())
+            codes.put("new", code="7")
+        change = asking.change
+        events = [
+            (put_begins_at, lambda: change(*writes[0])),
+            (max(put_begins_at, put_ends_at), lambda: change(*writes[1])),
+            (second_take_at, lambda: got.append(codes.take("7"))),
+        ]
+
+        def run_events(step):
+            while due := [event for event in events if event[0] <= step]:
+                events.remove(due[0])
+                due[0][1]()
+
+        def after_events(function):
+            def step(*args, **kwargs):
+                run_events(len(steps))
+                steps.append(function)
+                return function(*args, **kwargs)
+
+            return step
+
+        for module, name in (cache, "lookup"), (cache, "change"), (cache, "invalidate"), (asking, "change"):
+            monkeypatch.setattr(module, name, after_events(getattr(module, name)))
+        got.append(codes.take("7"))
+        run_events(4)
+        got.append(codes.take("7"))
+    assert got.count("new") == 1 and got.count("old") <= 1
+
+
+def test_a_value_of_any_allowed_size_is_taken_once():
+    with peerage.Peers(enable_peers=False) as peers:
+        codes = peers.once("files", ttl=60)
+        for size in 0, *range(_native.WHOLE_BYTES_MAX - 12, _native.WHOLE_BYTES_MAX + 1), _native.VALUE_BYTES_MAX - 16:
+            codes.put(bytes(size), code="7")
+            assert len(codes.take("7")) == size and codes.take("7") is None
 
 
 def test_one_caller_is_the_first(peers):

@@ -11,6 +11,7 @@ from ..._config.environment import misspelling_of
 from ..._base.interruptions import expected
 from ..._native import SettingError, UnreachableError
 from ..._cache.cache import Cache
+from ..._cache.integration_api import replace
 from ..._node.node import Node
 from ._postgres_names import stored_label, stored_name
 from ._postgres_server import PostgresPool, PostgresServer
@@ -20,6 +21,7 @@ from .arbiter import RefusedError
 
 TIMEOUT_S = 5.0
 CONNECTIONS = 8     # of one store in one process
+SWAPS_MAX = 8
 T = TypeVar("T")
 
 
@@ -34,7 +36,9 @@ class Store(Protocol):
 
 
 class MembersStore:
-    """A value, and beside it a number that is 1. Its owner runs one change after the other, so one `decr` gives 0."""
+    """A value, and beside it a number that is 1. Its owner runs one change after the other, so one `decr` gives 0.
+
+    A `put` can come between the steps of a `take`. So that caller gets only a value that it has swapped for an empty one."""
 
     def __init__(self, node: Node) -> None:
         self._cache = Cache(node, "peerage once", None, (), False, {})
@@ -45,15 +49,19 @@ class MembersStore:
 
     def take(self, name: str) -> bytes | None:
         value: bytes | None = self._cache.get(name)
-        if value is None:
-            return None
         try:
-            is_first = self._cache.decr(f"left {name}") == 0
+            if not value or self._cache.decr(f"left {name}") != 0:
+                return None
         except KeyError:
             return None
-        if is_first:
-            self._cache.delete(name)
-        return value if is_first else None
+        for _ in range(SWAPS_MAX):
+            if len(value) > _native.WHOLE_BYTES_MAX:        # it is in pieces, which a swap can't compare
+                return value if self._cache.delete(name).existed else None
+            if replace(self._cache, name, b"", None, old=value):
+                return value
+            if not (value := self._cache.get(name)):
+                break
+        return None
 
     def first(self, name: str, ttl: float) -> bool:
         return self._cache.add(name, 1, ttl=ttl)
