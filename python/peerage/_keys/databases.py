@@ -8,7 +8,6 @@ from __future__ import annotations
 import functools
 import inspect
 import os
-import re
 import secrets
 from collections.abc import Callable, Container
 from typing import Any
@@ -22,7 +21,6 @@ CHOOSING = (
     *("read_default_file", "read_default_group", "dbname", "database", "db", "catalog", "schema"),
     *("options", "search_path", "init_command", "user", "role"),
 )
-PASSWORD = re.compile(r"(?<=:)[^:@/\s]*(?=@)|(?<=password=)[^\s&]*")  # in a `dsn`
 
 Addresser = Callable[[Any], str]
 
@@ -108,9 +106,11 @@ def _of_bind(bind: Any) -> str:
 
 def _of_connect_args(engine: Any) -> str:
     """Return those of an engine's `connect_args` that choose its data. Only the closure of its creator has them."""
+    from .creators import PASSWORD, digest_of
+
     creator = getattr(engine.pool, "_creator", None)
     if getattr(creator, "__module__", "") != "sqlalchemy.engine.create":  # the application's own
-        return ""
+        return f" creator={digest_of(creator)}"
     given = inspect.getclosurevars(creator).nonlocals.get("cparams", {})  # type: ignore[arg-type]
     url = engine.url  # its dialect could translate it, but may warn or log in while it does
     of_url = {"host": url.host, "port": url.port, "user": url.username}

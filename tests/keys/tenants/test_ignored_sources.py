@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import dataclasses
+import functools
 import itertools
 import sqlite3
 import threading
@@ -193,6 +194,51 @@ def test_a_dialect_is_not_asked_again_for_its_arguments(cache, tmp_path):
         north, south = (sa.create_engine(f"sqlite:///{tmp_path}/{tenant}?unknown=1") for tenant in TENANTS)
     function = cache.cached(ignore=["db"])(lambda db: 1)
     assert function.key(north) != function.key(south)
+
+
+def connect(database, password=None):
+    return sqlite3.connect(database)
+
+
+@dataclasses.dataclass(slots=True)
+class Tenant:
+    database: str
+    password: str
+
+    def connect(self):
+        return connect(self.database)
+
+
+def awaiting(tenant):
+    async def creator():
+        return tenant.connect()
+
+    return creator
+
+
+CREATORS = {
+    "closure": lambda name, password: {"creator": lambda: connect(name, password)},
+    "default": lambda name, password: {"creator": lambda name=name, password=password: connect(name)},
+    "partial": lambda name, password: {"creator": functools.partial(connect, name, password=password)},
+    "string": lambda name, password: {"creator": functools.partial(connect, f"//ann:{password}@db/{name}")},
+    "settings": lambda name, password: {"creator": functools.partial(connect, {"db": name, "password": password})},
+    "method": lambda name, password: {"creator": Tenant(name, password).connect},
+    "pool": lambda name, password: {"pool": sa.NullPool(lambda: connect(name))},
+    "async": lambda name, password: {"async_creator": awaiting(Tenant(name, password))},
+    "constant": lambda name, password: {
+        "creator": {"north": lambda: connect("north"), "south": lambda: connect("south")}[name]
+    },
+}
+
+
+@pytest.mark.parametrize("form", CREATORS)
+def test_what_an_own_creator_holds_counts_except_for_a_password(cache, form):
+    def key(name, password):
+        create = create_async_engine if form == "async" else sa.create_engine
+        return function.key(create("postgresql+psycopg://", **CREATORS[form](name, password)))
+
+    function = cache.cached(ignore=["db"])(lambda db: 1)
+    assert key("north", "old") == key("north", "new") != key("south", "new")
 
 
 def test_an_omitted_session_means_the_only_database_of_the_process(cache, engines):
