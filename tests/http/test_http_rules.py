@@ -6,7 +6,7 @@ import pytest
 from rig.seeds import seeds
 
 from peerage._cache.terms import new_hit
-from peerage.http import _entries, _keys, _routes, _rules
+from peerage.http import _batches, _entries, _keys, _routes, _rules
 from peerage.http._options import Options
 from peerage.http._rules import Lifetime, Reply, Step, Unstored
 
@@ -186,3 +186,18 @@ def test_no_header_raises_or_gives_an_impossible_lifetime(seed):
         assert 0 < _entries.entry_of(reply, lifetime).stored_s() <= _entries.STORED_S_MAX
         lifetimes += lifetime.fresh_s > 0
     assert lifetimes > 50
+
+
+@pytest.mark.parametrize(
+    ("target", "body", "paths"),
+    [
+        ("/?delete", b"<Delete><Object><Key>a/b</Key></Object><Object><Key/></Object></Delete>", {"/a/b"}),
+        ("/photos/?delete=&x-id=DeleteObjects", b"<Delete><Object><Key>a</Key></Object></Delete>", {"/photos/a"}),
+        ("/?undelete", b"<Delete><Object><Key>a</Key></Object></Delete>", set()),
+        ("/?delete=1", b'{"id": 7}', set()),
+        ("/?delete", b'<?xml version="1.0" encoding="unknown"?><Delete/>', set()),
+        ("/?delete", None, set()),
+    ],
+)
+def test_only_a_batch_of_deletes_lists_further_paths(target, body, paths):
+    assert _batches.listed_targets(f"https://s3{target}", body) == {("https://s3", path) for path in paths}

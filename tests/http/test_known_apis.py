@@ -160,3 +160,18 @@ def test_an_object_of_s3_is_fetched_once_until_it_is_written(process, recipes, m
         for _ in range(2):
             s3.get_object(**where)["Body"].read()
         assert server.count() == fetches
+
+
+def test_objects_of_s3_that_one_request_deletes_are_invalidated(process, monkeypatch):
+    boto3 = pytest.importorskip("boto3")
+    monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
+    server = process.named(lambda visit: (200, {}, "<DeleteResult/>"), ttl="10m")
+    keys = {"aws_access_key_id": "fake", "aws_secret_access_key": "fake"}
+    s3 = boto3.client("s3", endpoint_url=server.url, region_name="eu-west-1", **keys)
+    process.callback(s3.close)
+    deleted = ["1.jpg", "2026/café & 100%20+?.jpg"]
+    for fetches in 3, 5:
+        for key in 2 * [*deleted, "kept.jpg"]:
+            s3.get_object(Bucket="photos", Key=key)["Body"].read()
+        assert server.count() == fetches
+        s3.delete_objects(Bucket="photos", Delete={"Objects": [{"Key": key} for key in deleted]})

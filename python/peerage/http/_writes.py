@@ -8,6 +8,7 @@ from .._base.interruptions import expected
 from .._base.urls import Target
 from .._base.warn_once import warn_once
 from .._native import ClosedError, Error
+from ._batches import listed_targets
 from ._fetch import Fetch
 from ._keys import written_targets
 from ._responses import Answer
@@ -21,7 +22,9 @@ async def write(fetch: Fetch, stores: list[Store]) -> Answer:
 
     async def invalidate_paths(_error: Exception | None = None) -> None:
         if fetch.may_have_written:
-            await invalidate(stores, written_targets(fetch.call.url, fetch.headers), is_async=fetch.call.is_async)
+            call = fetch.call
+            targets = written_targets(call.url, fetch.headers) | listed_targets(call.url, call.body)
+            await invalidate(stores, targets, is_async=call.is_async)
 
     try:
         await fetch.run([])
