@@ -247,6 +247,7 @@ def test_an_error_made_with_a_number_reaches_its_caller(peers):
     (lambda c, p: c.cached("{x}", ignore=5), TypeError, "several parameters to ignore, .* one int"),
     (lambda c, p: c.cached("{x}")(5), TypeError, r"cached\(\) decorates a function, not int"),
     (lambda c, p: c.cached("{x}")(one)(ITSELF), TypeError, "'x' can't be part of a key: a list contains itself"),
+    (lambda c, p: p.on_members(asyncio.sleep), TypeError, "the callback is async"),
     (lambda c, p: p.on_members(5), TypeError, "a callback is a function .*, not int"),
     (lambda c, p: c.cached("{x", name="long" * 25_000)(one), ValueError, "a name of at most 255 bytes: 'longl"),
     (lambda c, p: c.cached("{" + "\n" * 100_000)(one), ValueError, r"key '{\\n"),

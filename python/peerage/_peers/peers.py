@@ -4,6 +4,7 @@ node, and says who the others are and who owns what."""
 from __future__ import annotations
 
 import atexit
+import inspect
 import sys
 from collections.abc import Callable, Mapping
 from datetime import tzinfo
@@ -349,6 +350,8 @@ class Peers:
     def on_members(self, callback: Callable[[list[Member]], Any]) -> Callable[[list[Member]], Any]:
         """Call a function with the list of live members whenever it changes. It runs on a thread of peerage."""
         checks.function("a callback is a function of the members", callback)
+        if inspect.iscoroutinefunction(callback):
+            raise TypeError("the callback is async, and a thread has no event loop to run it; pass a plain function")
         native = self._node.native
         self._node.on_members(lambda: callback(_members(native)))
         return callback
