@@ -14,11 +14,15 @@ import types
 from collections.abc import Iterator
 from enum import Enum
 from pathlib import PurePath
+from typing import Any
 from uuid import UUID
+
+from .holders import attributes_of, may_hold
 
 STEPS_MAX = 4  # enough for SQLAlchemy's wrapper of an `async_creator`, that creator, a tenant and its settings
 PASSWORD = re.compile(r"(?<=:)[^:@/\s]*(?=@)|(?<=password=)[^\s&]*")  # in a connection string
-_SECRET_NAME = re.compile("passw|secret|token", re.IGNORECASE)
+_SECRET_NAME = re.compile("(password|passwd|secret|token)$", re.IGNORECASE)
+_PLAIN = str, bytes, int, PurePath, UUID, Enum
 
 
 def digest_of(creator: object) -> str:
@@ -26,31 +30,35 @@ def digest_of(creator: object) -> str:
 
 
 def _values_in(value: object, steps: int) -> Iterator[str]:
-    if issubclass(type(value), (str, bytes, int, PurePath, UUID, Enum)):
+    if issubclass(type(value), _PLAIN):
         yield PASSWORD.sub("", repr(value))
     elif steps:
         for name, part in _parts_of(value).items():
-            if not (isinstance(name, str) and _SECRET_NAME.search(name)):
+            if not (type(name) is str and _SECRET_NAME.search(name)):
                 yield from _values_in(part, steps - 1)
 
 
-def _parts_of(value: object) -> dict[object, object]:
-    match value:
-        case types.FunctionType():
-            return _parts_of_function(value)
-        case types.MethodType():
-            return {"function": value.__func__, "object": value.__self__}
-        case functools.partial():
-            return {"function": value.func, **dict(enumerate(value.args)), **value.keywords}
-        case dict():
-            return dict(value)
-        case list() | tuple():
-            return dict(enumerate(value))
-        case type() | types.ModuleType() | types.BuiltinFunctionType():
-            return {"name": value.__name__}
-    # Private attributes are left out, because those of a connector or a pool differ between processes.
-    slots = {name: getattr(value, name, None) for name in getattr(type(value), "__slots__", ())}
-    return {name: part for name, part in (slots | getattr(value, "__dict__", {})).items() if not name.startswith("_")}
+def _parts_of(value: Any) -> dict[object, object]:
+    """Return what a value holds. It goes by `type`, because `isinstance` would evaluate a proxy."""
+    cls: type = type(value)
+    if cls is types.FunctionType:
+        return _parts_of_function(value)
+    if cls is types.MethodType:
+        return {"function": value.__func__, "object": value.__self__}
+    if issubclass(cls, functools.partial):
+        return {"function": value.func, **dict(enumerate(value.args)), **value.keywords}
+    if issubclass(cls, dict):
+        return dict(dict.items(value))
+    if issubclass(cls, (list, tuple)):
+        return dict(enumerate(value))
+    if issubclass(cls, (type, types.ModuleType, types.BuiltinFunctionType)):
+        return {"name": value.__name__}
+    parts: dict[object, object] = {"__class__": cls.__qualname__}
+    for name, part in attributes_of(value).items() if may_hold(cls) else ():
+        # The objects inside a connector or a pool, such as its threads, differ between processes.
+        if not name.startswith("_") or issubclass(type(part), _PLAIN):
+            parts[name] = part
+    return parts
 
 
 def _parts_of_function(function: types.FunctionType) -> dict[object, object]:

@@ -38,7 +38,7 @@ def _slots_of(cls: type) -> list[types.MemberDescriptorType]:
     return [member for member in members if type(member) is types.MemberDescriptorType]
 
 
-def _attributes_of(holder: object) -> dict[str, object]:
+def attributes_of(holder: object) -> dict[str, object]:
     cls: type = type(holder)
     found = dict(getattr(holder, "__dict__", ()))
     for slot in _slots_of(cls):
@@ -55,7 +55,7 @@ def paths_in(holder: object) -> set[str]:
     for _ in range(DEPTH):
         below = []
         for path, value in level:
-            for name, held in _attributes_of(value).items():
+            for name, held in attributes_of(value).items():
                 kind: type = type(held)
                 if addresser_of(kind):
                     paths.add(f"{path}{name}")

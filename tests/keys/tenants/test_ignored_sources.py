@@ -12,6 +12,7 @@ from unittest import mock
 
 import pytest
 import sqlalchemy as sa
+from django.utils.functional import SimpleLazyObject
 from rig.workers import until_waiting
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session, scoped_session
@@ -225,6 +226,12 @@ CREATORS = {
     "method": lambda name, password: {"creator": Tenant(name, password).connect},
     "pool": lambda name, password: {"pool": sa.NullPool(lambda: connect(name))},
     "async": lambda name, password: {"async_creator": awaiting(Tenant(name, password))},
+    "class": lambda name, password: {"creator": type(name, (Tenant,), {})("", password).connect},
+    "inherited": lambda name, password: {"creator": type("Shop", (Tenant,), {})(name, password).connect},
+    "private": lambda name, password: {"creator": functools.partial(connect, types.SimpleNamespace(_db=name))},
+    "secret_id": lambda name, password: {"creator": functools.partial(print, secret_id=name)},
+    "proxy": lambda name, password: {"creator": functools.partial(connect, name, LocalProxy(lambda: 1 / 0))},
+    "lazy": lambda name, password: {"creator": functools.partial(connect, name, SimpleLazyObject(lambda: 1 / 0))},
     "constant": lambda name, password: {
         "creator": {"north": lambda: connect("north"), "south": lambda: connect("south")}[name]
     },
