@@ -38,7 +38,7 @@ class Store(Protocol):
 class MembersStore:
     """A value, and beside it a number that is 1. Its owner runs one change after the other, so one `decr` gives 0.
 
-    A `put` can come between the steps of a `take`. So that caller gets only a value that it has swapped for an empty one."""
+    A `put` can come between the steps of a `take`. So that caller gets only a value that it has swapped for None."""
 
     def __init__(self, node: Node) -> None:
         self._cache = Cache(node, "peerage once", None, (), False, {})
@@ -50,16 +50,16 @@ class MembersStore:
     def take(self, name: str) -> bytes | None:
         value: bytes | None = self._cache.get(name)
         try:
-            if not value or self._cache.decr(f"left {name}") != 0:
+            if value is None or self._cache.decr(f"left {name}") != 0:
                 return None
         except KeyError:
             return None
         for _ in range(SWAPS_MAX):
             if len(value) > _native.WHOLE_BYTES_MAX:        # it is in pieces, which a swap can't compare
                 return value if self._cache.delete(name).existed else None
-            if replace(self._cache, name, b"", None, old=value):
+            if replace(self._cache, name, None, None, old=value):
                 return value
-            if not (value := self._cache.get(name)):
+            if (value := self._cache.get(name)) is None:
                 break
         return None
 
