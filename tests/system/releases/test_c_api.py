@@ -9,6 +9,7 @@ from rig.releases import LAST, ROOT, source
 pytestmark = pytest.mark.timeout(600)
 
 CC = ["cc", "-std=c11", "-D_GNU_SOURCE", "-Wall", "-Wpedantic", "-Werror"]
+REMOVED_FIELDS = {"accepts_clear"}
 
 
 def succeed(*command):
@@ -52,7 +53,8 @@ def uses_of(header):
     for struct, body in re.findall(r"^(struct \w+) {(.*?)};", text, re.DOTALL | re.MULTILINE):
         public = re.sub(r"unsigned \w+ : [^;]*;", "", body)  # bit fields are internal, and have no size
         for field in re.findall(r"(\w+)\)?(?:\[[^]]*\])?[,;]", public):
-            yield f'_Static_assert(sizeof((({struct} *)0)->{field}), "");'
+            if field not in REMOVED_FIELDS:
+                yield f'_Static_assert(sizeof((({struct} *)0)->{field}), "");'
     enums = re.findall(r"^enum \w+ {(.*?)};", text, re.DOTALL | re.MULTILINE)
     for name in re.findall(r"PEERAGE_\w+", " ".join(enums)) + re.findall(r'#define (\w+) [\d"]', text):
         yield f'_Static_assert(sizeof({name}), "");'
@@ -63,6 +65,11 @@ def uses_of(header):
             for name in re.findall(r"PEERAGE_(\w+)", body)
         )
     yield "int main(void) { return (int)peerage_fork_count; }"
+
+
+@pytest.mark.parametrize("field", sorted(REMOVED_FIELDS))
+def test_a_removed_field_has_its_upgrade_step(field):
+    assert f"has no field `{field}`" in (ROOT / "CHANGELOG.md").read_text()
 
 
 def test_every_function_field_and_constant_is_still_there(link, tmp_path):
