@@ -22,7 +22,10 @@ pytestmark = pytest.mark.timeout(600)
 
 PROMPT = "<prompt>\n"
 # What differs from run to run: process ids, addresses, durations, sizes, and counts of entries and sampled runs.
-VARYING = re.compile(r"(?<=worker )\d+|[\d.]+:\d+|\b[\d.]+ (?:ms|s|min|KiB)\b|\d+(?= entries| runs\.)")
+# So does the break-even hit rate, which is a ratio of two durations.
+VARYING = re.compile(
+    r"(?<=worker )\d+|[\d.]+:\d+|\b[\d.]+ (?:ms|s|min|KiB)\b|\d+(?= entries| runs\.)|(?<=at )\d(?= % hits)"
+)
 
 
 class Step(NamedTuple):
