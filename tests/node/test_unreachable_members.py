@@ -127,3 +127,14 @@ def test_a_stall_a_lost_host_a_crash_and_a_deploy_bring_no_such_warning(site):
     first("idle.set(), peers.close()")
     time.sleep(13)
     assert not any(FAILING in worker.log.read_text() for worker in (first, second, third, fourth))
+
+
+def test_a_trial_during_which_its_own_worker_has_stalled_does_not_count(site):
+    first, _ = site.start_both()
+    site.hosts.filter(1, 'input iifname "wire" meta l4proto tcp drop')
+    time.sleep(6.5)  # one trial has failed, and the next is under way
+    with stalled([first]):
+        time.sleep(8)
+        site.hosts.mend(1)
+    time.sleep(4)
+    assert FAILING not in first.log.read_text()

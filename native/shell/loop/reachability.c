@@ -10,7 +10,7 @@
 #define UNREACHABLE_MS 10000u
 #define TRIAL_MS DIAL_MS_MAX
 #define TRIAL_TRIPS 5u          /* round trips: three for the connection, and two for the padded request */
-#define FAILED_TRIALS_MIN 2u    /* one may fail because this node has stalled */
+#define FAILED_TRIALS_MIN 2u    /* one may fail because this node has stalled briefly */
 #define PADDING_BYTES 10000u    /* more than a jumbo frame */
 
 static struct member_list *members_of(const struct peerage *p) { return cache_view(node_cache(p->node))->list; }
@@ -47,8 +47,14 @@ static void end_trial(struct trial *trial, enum reach_fault fault)
     trial->loop = NULL;
     pthread_mutex_lock(&p->lock);
     struct listed_member *m = find_member(p, &trial->addr, trial->node_id);
-    if (m && m->health.reach.has_trial)
-        judge_member(m, fault, clock_now_ms());
+    uint64_t now_ms = clock_now_ms();
+    if (m && m->health.reach.has_trial) {
+        struct member_reach *reach = &m->health.reach;
+        if (fault != REACH_FINE && now_ms >= trial->due_ms + TRIAL_MS)      /* this node has stalled, so it begins anew */
+            *reach = (struct member_reach){.failing_since_ms = now_ms, .passed_ms = reach->passed_ms, .fault = reach->fault};
+        else
+            judge_member(m, fault, now_ms);
+    }
     pthread_mutex_unlock(&p->lock);
 }
 
