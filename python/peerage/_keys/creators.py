@@ -17,7 +17,7 @@ from pathlib import PurePath
 from typing import Any
 from uuid import UUID
 
-from .holders import attributes_of, may_hold
+from .attributes import attributes_of, may_hold
 
 STEPS_MAX = 4  # enough for SQLAlchemy's wrapper of an `async_creator`, that creator, a tenant and its settings
 PASSWORD = re.compile(r"(?<=:)[^:@/\s]*(?=@)|(?<=password=)[^\s&]*")  # in a connection string
@@ -40,7 +40,7 @@ def _values_in(value: object, steps: int) -> Iterator[str]:
 
 def _parts_of(value: Any) -> dict[object, object]:
     """Return what a value holds. It goes by `type`, because `isinstance` would evaluate a proxy."""
-    cls: type = type(value)
+    cls: Any = type(value)
     if cls is types.FunctionType:
         return _parts_of_function(value)
     if cls is types.MethodType:

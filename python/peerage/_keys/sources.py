@@ -29,10 +29,11 @@ class Sources(dict[type, bytes | Reader]):
     argument. native/binding/call_key.c uses it too, so a hit takes a step in Python only for a database."""
 
     def __init__(self, found_one: Callable[[], None]) -> None:
-        from . import holders  # only a function that ignores an argument needs it
+        from . import attributes, holders  # only a function that ignores an argument needs them
 
         super().__init__()
         self._holders = holders
+        self._may_hold = attributes.may_hold
         self._found_one = found_one
         self._seen: set[bytes] = set()  # the first two databases
         self._paths: dict[type, set[str]] = {}  # of the databases that were found in objects of each class
@@ -53,7 +54,7 @@ class Sources(dict[type, bytes | Reader]):
             return self._only_database
         if addresser := addresser_of(cls):
             return self._reader(addresser)
-        if self._holders.may_hold(cls):
+        if self._may_hold(cls):
             return self._search_first
         return b""
 
