@@ -54,9 +54,9 @@ bool node_call_is_counter(uint64_t call_id);
 void node_counter_reply(struct node *, uint64_t call_id, const struct message *, struct blob *value,
                         uint64_t now_ms, uint64_t wall_ms);
 
-/* For a node that is about to stop: begin the next round at once, and ask until each member has
- * acknowledged what was counted, or has failed to. */
+/* Begin the next round at once. A node calls this when it is about to stop. */
 void node_counter_hurry(struct node *);
+/* Return whether counts are still unsent, or a member's acknowledgement is still awaited. */
 bool node_counter_is_telling(const struct node *);
 
 struct counter_table *node_counter_table(struct node *);    /* for snapshots */

@@ -50,7 +50,8 @@ static void end_trial(struct trial *trial, enum reach_fault fault)
     uint64_t now_ms = clock_now_ms();
     if (m && m->health.reach.has_trial) {
         struct member_reach *reach = &m->health.reach;
-        if (fault != REACH_FINE && now_ms >= trial->due_ms + TRIAL_MS)      /* this node has stalled, so it begins anew */
+        /* A trial that ends so late shows a stall of this node, so the count of failures starts again. */
+        if (fault != REACH_FINE && now_ms >= trial->due_ms + TRIAL_MS)
             *reach = (struct member_reach){.failing_since_ms = now_ms, .passed_ms = reach->passed_ms, .fault = reach->fault};
         else
             judge_member(m, fault, now_ms);

@@ -1,7 +1,7 @@
-"""Tells engines apart whose `creator` is the application's own, so that their URLs may not name their databases.
+"""Makes a digest of the function that an application has given SQLAlchemy as an engine's `creator`.
 
-Which database such a function connects to can't be known without calling it. So it counts by its code, and by the texts
-and numbers that it holds. A value that chooses no database at worst keeps two engines from sharing results.
+The URL of such an engine may not name its database. So the digest covers the function's code, and the texts and
+integers that the function holds. A value that chooses no database at worst keeps two engines from sharing results.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def _values_in(value: object, steps: int) -> Iterator[str]:
 
 
 def _parts_of(value: Any) -> dict[object, object]:
-    """Return what a value holds. It goes by `type`, because `isinstance` would evaluate a proxy."""
+    """Return what a value holds. The checks use `type`, because `isinstance` would evaluate a proxy."""
     cls: Any = type(value)
     if cls is types.FunctionType:
         return _parts_of_function(value)

@@ -1,4 +1,4 @@
-"""Finds the paths that a write changes beside its own, if its body lists them, as that of S3's DeleteObjects does."""
+"""Finds the paths of the objects that a DeleteObjects request of S3 lists in its body."""
 
 from __future__ import annotations
 

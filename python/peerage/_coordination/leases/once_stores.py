@@ -38,7 +38,7 @@ class Store(Protocol):
 class MembersStore:
     """A value, and beside it a number that is 1. Its owner runs one change after the other, so one `decr` gives 0.
 
-    A `put` can come between the steps of a `take`. So that caller gets only a value that it has swapped for None."""
+    A `put` can come between the steps of a `take`. So `take` returns only a value that it has swapped for None."""
 
     def __init__(self, node: Node) -> None:
         self._cache = Cache(node, "peerage once", None, (), False, {})

@@ -52,7 +52,7 @@ def serving() -> Serving | None:
 
 def _of_stack(stack: list[FrameType]) -> Serving | None:
     inside = len(list(itertools.takewhile(lambda frame: place_of(frame) not in MARKERS, stack)))
-    # An import may run the server's own event loop, which the frames outside of the loader hold.
+    # The application may run the server's event loop during its import, although the worker does not serve yet.
     if inside < len(stack) and not any(frame.f_code.co_name in LOADERS for frame in stack[:inside]):
         for frame in stack[inside::-1]:
             if place_of(frame) in ACCEPTING:

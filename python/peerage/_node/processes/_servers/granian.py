@@ -119,7 +119,7 @@ class Granian(ServerAdapter):
             patch_lifespan("granian.lifespan", "granian.asgi:LifespanProtocol", "shutdown")
 
     def before_loop_stops(self, end: Callable[[], Any]) -> None:
-        """granian stops its loop right after the lifespan, even if the application has refused that, as Django does."""
+        """Call `end` after the lifespan's shutdown, which granian reaches even if the application has no lifespan."""
         if "granian.asgi" in sys.modules:
             _ends.setdefault(asyncio.get_running_loop(), []).append(end)
             _patch_shutdown()
