@@ -32,6 +32,8 @@ def lowered(headers):
         {"x-rate-limit-remaining": "0", "x-rate-limit-reset": "{unix}"},
         {"ratelimit-remaining": "0", "ratelimit-reset": "360"},
         {"ratelimit": '"r=0, day";r=7;t=9000, "hour";r=0;t=360, "second";r=0;t=1'},
+        {"ratelimit": 'day;a=7;w=9000, "hour";a=0;w=360;pk=:c2hvcHM/w=:;c=2'},
+        {"x-ratelimit-remaining-project-tokens": "0", "x-ratelimit-reset-project-tokens": "6m0s"},
         {"ratelimit": "limit=100, remaining=0, reset=360"},
         {
             "x-ratelimit-remaining-requests": "59",

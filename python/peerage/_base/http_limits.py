@@ -14,7 +14,7 @@ _COUNTS_AND_RESETS = (
     ("ratelimit-remaining", "ratelimit-reset"),  # GitLab, and the IETF's early drafts
     *(
         (f"x-ratelimit-remaining-{unit}", f"x-ratelimit-reset-{unit}")  # OpenAI
-        for unit in ("requests", "tokens")
+        for unit in ("requests", "tokens", "project-tokens")
     ),
     *(
         (f"anthropic-ratelimit-{unit}-remaining", f"anthropic-ratelimit-{unit}-reset")
@@ -22,7 +22,7 @@ _COUNTS_AND_RESETS = (
     ),
 )
 _QUOTED = re.compile(r'"[^"]*"')
-_PARAMETER = re.compile(r"\b(r|t|remaining|reset)=([^\s,;]+)")
+_PARAMETER = re.compile(r"(?<![^\s,;])([a-z]+)=([^\s,;]+)")
 _NONE_LEFT = re.compile(r"-[0-9]+(\.[0-9]*)?|0+(\.0*)?")
 
 
@@ -58,9 +58,9 @@ def text_of(headers: Headers, name: str) -> str:
 
 
 def _windows_of_ietf(text: str) -> list[Window]:
-    """Read `"day";r=0;t=30, "hour";r=5;t=9`, or the earlier form `limit=100, remaining=0, reset=30`."""
+    """Read `day;a=0;w=30, hour;a=5;w=9`. Earlier drafts have `"day";r=0;t=30`, or `remaining=0, reset=30`."""
     text = _QUOTED.sub("", text)
     whole = dict(_PARAMETER.findall(text))
     items = [dict(_PARAMETER.findall(item)) for item in text.split(",")]
-    windows = [Window(item.get("r", ""), item.get("t", "")) for item in items]
+    windows = [Window(item.get(count, ""), item.get(reset, "")) for item in items for count, reset in ("aw", "rt")]
     return [*windows, Window(whole.get("remaining", ""), whole.get("reset", ""))]
