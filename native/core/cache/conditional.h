@@ -1,0 +1,35 @@
+/* Conditional loads: "give me the key's value, unless it is still this one".
+ *
+ * A caller that judges a value's age itself, as an HTTP cache does, ends each value with a random *token*. Its question
+ * names the token of the value that it has found outdated. Any other value is a hit. Otherwise the question is a refresh,
+ * except that all callers with the same token share one load, also one that has begun.
+ *
+ * The load replaces the value at the replicas and at its callers. Other nodes keep their copies, which their callers find
+ * outdated too, unless a renewal follows (refreshes.h).
+ *
+ * The answer can still be the refused value. An owner of release 0.13.0 ignores the token, a manifest lacks it, and a
+ * flight that was already looking for any value may find that one.
+ */
+#ifndef PEERAGE_CACHE_CONDITIONAL_H
+#define PEERAGE_CACHE_CONDITIONAL_H
+
+#include "core/base/bytes.h"
+
+#define TOKEN_BYTES 8u
+
+/* Return the token of a value, or 0 if the value is too short for one. */
+static inline uint64_t conditional_token_of(struct span value)
+{
+    if (value.bytes < TOKEN_BYTES)
+        return 0;
+    struct reader r = reader_of(span_of(value.at + value.bytes - TOKEN_BYTES, TOKEN_BYTES));
+    return take_u64(&r);
+}
+
+/* Return whether a value is no answer to a question that names this token. A token of 0 refuses nothing. */
+static inline bool conditional_refuses(uint64_t refused_token, struct span value)
+{
+    return refused_token && refused_token == conditional_token_of(value);
+}
+
+#endif
