@@ -2,9 +2,9 @@
 # Real clients of search engines, S3 and logins must get no outdated response. See scripts/suites.sh.
 # starts its own fleet
 set -euo pipefail
-# Without its lower bound, pip would take an s3fs of 2020 in order to keep the newest boto3.
-"$PYTHON" -m pip install pytest-timeout awscrt boto3 elasticsearch 'pyjwt[crypto]' qdrant-client requests \
-    's3fs>=2024.1'
+"$PYTHON" -m pip install pytest-timeout awscrt elasticsearch 'pyjwt[crypto]' qdrant-client requests s3fs
+# s3fs lags behind the newest botocore, so it chooses that version, and boto3 takes the same.
+"$PYTHON" -m pip install "boto3==$("$PYTHON" -c 'import botocore; print(botocore.__version__)')"
 
 if command -v minio >/dev/null; then
     :
