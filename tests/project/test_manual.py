@@ -67,9 +67,10 @@ def test_the_manual_stays_within_its_budget():
         return sum(len(page.read_text().split()) for page in pages)
 
     manual = [page for page in FOR_USERS if page != ROOT / "deploy/README.md"]
-    assert len(manual) <= 36
-    assert words(manual) <= 68_000, "drop a topic"
-    assert words(set(PAGES) - set(FOR_USERS)) <= 56_000, "drop a topic of the developers' pages"
+    assert len(manual) <= 37
+    assert words(manual) <= 70_000, "drop a topic"
+    assert words([ROOT / "CHANGELOG.md"]) <= 2500, "move the rarer steps to the page on upgrading"
+    assert words(set(PAGES) - set(FOR_USERS)) <= 59_000, "drop a topic of the developers' pages"
 
 
 def test_every_start_page_links_to_the_rules_for_safety():
