@@ -89,7 +89,7 @@ def test_the_page_follows_an_incident(site, open_page, tmp_path, width):
     with visiting(open_page, site, width) as page:
         page.locator("#functions tr.row", has_text=site.origin.url).get_by_text(re.compile(r"\d %$")).first.wait_for()
         site.is_down = True
-        await_line(page, f"^{site.origin.url} fails in .* last with HTTP 5xx")
+        await_line(page, f"^{site.origin.url} fails in .* last with HTTP 5..")
         page.screenshot(path=tmp_path / "outage.png", full_page=True)
         site.is_down = False
         await_line(page, WELL)

@@ -262,11 +262,9 @@ def test_a_generation_of_an_older_release_ends_with_a_write_below_it_and_with_it
         old.post("/list")
 
 
-@pytest.mark.parametrize(("status", "name"), [(500, "HTTP 5xx"), (429, "HTTP 429")])
+@pytest.mark.parametrize("status", [500, 429])
 @pytest.mark.parametrize("order", list(itertools.permutations(BOTH_RELEASES)), ids="-".join)
-def test_a_shared_failure_crosses_the_releases_and_both_monitors_name_it(
-    worker, upstream, peer_env, order, status, name
-):
+def test_a_shared_failure_crosses_the_releases_and_both_monitors_name_it(worker, upstream, peer_env, order, status):
     """The first waiter tries once more, and all others get its failure, also through an owner of the other release."""
     of_callers, of_owners = order
     workers = settled(started([worker(releases.python(each, WORKER[-1])) for each in [of_callers, of_owners] * 2]))
@@ -287,6 +285,7 @@ def test_a_shared_failure_crosses_the_releases_and_both_monitors_name_it(
         shown = json.loads(subprocess.run([*top, "top", "--json"], env=peer_env(), stdout=subprocess.PIPE).stdout)
         return [row["failure"]["exception"] for row in shown["usage"] if row["failure"]]
 
+    name = "HTTP 5xx" if status == 500 and of_callers == releases.LAST else f"HTTP {status}"
     for release in BOTH_RELEASES:
         assert until(lambda release=release: failures_shown_by(release)) == [name]
 

@@ -43,7 +43,7 @@ def peak_of(function, *arguments):
 def test_the_check_of_a_post_takes_a_small_multiple_of_its_body(shape, is_packed):
     body = BODIES[shape]
     call = post(gzip.compress(body), (b"content-encoding", b"gzip")) if is_packed else post(body)
-    may_write, peak = peak_of(hidden_writes.may_write, call)
+    may_write, peak = peak_of(hidden_writes.why_may_write, call)
     assert not may_write
     assert peak < 7 * len(body) + 50_000
 
@@ -52,7 +52,7 @@ def test_the_check_of_a_post_takes_a_small_multiple_of_its_body(shape, is_packed
     "body", [rb'{"query": "\u006dutation { a }"}', b"%5Fmethod=PUT", '{"query": "mutation { a }"}'.encode("utf-16")]
 )
 def test_a_write_is_found_however_its_letters_are_encoded(body):
-    assert hidden_writes.may_write(post(body))
+    assert hidden_writes.why_may_write(post(body))
 
 
 def test_a_form_is_read_as_the_standard_library_reads_it():

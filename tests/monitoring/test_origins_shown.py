@@ -203,7 +203,7 @@ def test_all_monitors_show_the_hit_rate_and_the_reason(worker_here, origin, comm
 
 
 @pytest.mark.parametrize(
-    ("kind", "failure", "advice"), [("down", "HTTP 5xx", "Check that upstream"), ("limited", "HTTP 429", "a throttle")]
+    ("kind", "failure", "advice"), [("down", "HTTP 503", "Check that upstream"), ("limited", "HTTP 429", "a throttle")]
 )
 def test_the_top_line_names_an_origin_that_fails(peers, origin, kind, failure, advice):
     read(peers, origin, kind)
@@ -223,7 +223,7 @@ def test_an_open_breaker_names_the_status_and_the_origin(peers, origin):
 
 
 @pytest.mark.parametrize(
-    ("kind", "token", "failure"), [("down", "", "HTTP 5xx"), ("limited", "", "HTTP 429"), ("limited", "a", "HTTP 429")]
+    ("kind", "token", "failure"), [("down", "", "HTTP 503"), ("limited", "", "HTTP 429"), ("limited", "a", "HTTP 429")]
 )
 def test_a_refused_origin_is_named_once_and_its_failure_keeps_its_time(peers, origin, kind, token, failure):
     throttle = peers.throttle(origin, failures=1, rest="1h")

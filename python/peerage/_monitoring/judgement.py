@@ -163,7 +163,7 @@ def _is_shut_out(function: Row, throttles: Sequence[throttle_rows.Row]) -> bool:
     if any(row["name"] == function["name"] for row in blocked):
         return True
     failure = function["failure"]
-    is_of_pause = failure is not None and failure["exception"] in (origins.TOO_MANY_REQUESTS, refusals.EXCEPTION)
+    is_of_pause = origins.is_limit(failure) or refusals.is_refusal(failure)
     return is_of_pause and any(row["part_of"] == function["name"] for row in blocked)
 
 

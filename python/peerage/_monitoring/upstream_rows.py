@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypedDict
 
+from .._node.diagnosis.upstreams import naming
 from .._node.figures import Name
 from . import throttle_rows, throttle_text
 from .usage_text import part
@@ -41,20 +42,12 @@ def merge(
     for origin, records in sorted(by_origin.items()):
         caches = {record["cache"] for record in records}
         counts = [
-            count for (cache, name), count in calls.items() if cache in caches and _naming(name, by_origin) == origin
+            count for (cache, name), count in calls.items() if cache in caches and naming(name, by_origin) == origin
         ]
         given = {record.get("throttle") for record in records}
-        own = [row for row in throttles if row["name"] in given or _naming(row["name"], by_origin) == origin]
+        own = [row for row in throttles if row["name"] in given or naming(row["name"], by_origin) == origin]
         rows.append(_sum_up(origin, counts, own, is_called=any(record["is_called"] for record in records)))
     return rows
-
-
-def _naming(origin: str, names: Mapping[str, Any]) -> str | None:
-    """Return the name that covers an origin: its own, or else the longest one with a wildcard."""
-    scheme, _, rest = origin.partition("://")
-    labels = rest.split(".")
-    wildcards = (f"{scheme}://*.{'.'.join(labels[at:])}" for at in range(1, len(labels)))
-    return next((name for name in (origin, *wildcards) if name in names), None)
 
 
 def _sum_up(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import NamedTuple
 
 from .._base.http_caching import Directives
@@ -11,6 +12,7 @@ from .._native import bypassing
 from .._node.node import Node
 from ._caching import contradictions, inflated_bodies
 from ._caching.invalidation import Fleets
+from ._caching.origin_counts import Origin
 from ._caching.reads import Read
 from ._caching.resources import Resource
 from ._caching.store import nodes_with_stores
@@ -28,6 +30,8 @@ MAY_READ = "GET", "HEAD", "POST"
 SAFE_METHODS = "GET", "HEAD", "OPTIONS", "TRACE"
 NOTABLE_HEADERS = {b"cache-control", b"authorization", *CONDITIONS, *cache_rules.PASSING_HEADERS}
 
+_UNCOUNTED = contextlib.nullcontext()
+
 
 class Cover(NamedTuple):
     """All that applies to one request: its client's shield, then that of its named origin. It has at least one.
@@ -44,29 +48,29 @@ class Cover(NamedTuple):
             unshared_origins.note_authorization(call)
         shield = self.shields[0] if self.shields[0].stores else self.shields[-1]
         if not shield.stores:
-            send = self._forward if call.method in SAFE_METHODS else self._write
-            return await send(call, bypassed("uncached"))
+            return await self._send(call, bypassed("uncached"), None)
         resource = shield.resource_of(call) if call.method in MAY_READ else None
         if resource is None and call.method == "POST" and shield is not self.shields[-1] and self.shields[-1].stores:
             shield = self.shields[-1]
             resource = shield.resource_of(call)
         if resource is None:
-            send = self._forward if call.method in SAFE_METHODS else self._write
-            return await send(call, UNCACHED_METHOD)
+            origin = shield.counts_of(target_of(call.url).origin)
+            return await origin.counted(call, self._send(call, UNCACHED_METHOD, origin), UNCACHED_METHOD)
+        origin = resource.origin
         asked = directives(call.headers) if b"cache-control" in notable and shield.options.obeys_callers else {}
         reason = _why_passed(call, resource, notable, asked)
         name = None if reason else await shield.name_of(call, resource)
         if name is None:
-            if b"only-if-cached" in asked:
-                return not_cached_answer(call)
-            return await self._heeded(await self._forward(call, bypassed(reason or "unavailable")), call, resource)
+            status = bypassed(reason or "unavailable")
+            answering = _not_cached(call) if b"only-if-cached" in asked else self._forward(call, status, origin)
+            return await self._heeded(await origin.counted(call, answering, status), call, resource)
         if not asked and notable.isdisjoint(CONDITIONS):
             found = resource.store.find_here(name)
             if found is not None and found.entry.is_fresh and not found.entry.goes_early:
-                resource.origin.count_answer(found.tier)
+                origin.count_hit()
                 return stored_answer(call, inflated_bodies.for_caller(found.entry, call, resource), HIT)
         read = Read(resource, call, name, self._limits_of(call, resource.origin_name), asked)
-        return await self._heeded(await read.answer(), call, resource)
+        return await self._heeded(await origin.counted(call, read.answer()), call, resource)
 
     def fleets_of(self, url: str) -> Fleets:
         """Return where a write to a URL invalidates. A client without a cache belongs to the fleet of its throttle."""
@@ -89,12 +93,14 @@ class Cover(NamedTuple):
                     turns[throttle.name] = Turn(throttle, call, shield.options)
         return Limits(list(turns.values()))
 
-    async def _write(self, call: Call, status: CacheStatus) -> Answer:
-        fleets = self.fleets_of(call.url)
+    async def _send(self, call: Call, status: CacheStatus, origin: Origin | None) -> Answer:
+        """Send a request that is no read. A client without a cache has no `origin` that counts it."""
+        fleets = None if call.method in SAFE_METHODS else self.fleets_of(call.url)
         if not fleets:
-            return await self._forward(call, status)
+            return await self._forward(call, status, origin)
         fetch = Fetch(call, self._limits_of(call), is_write=True)
-        await write(fetch, fleets)
+        with _UNCOUNTED if origin is None else origin.sending(fetch):
+            await write(fetch, fleets)
         return fetch.answer(status)
 
     async def _heeded(self, answer: Answer, call: Call, resource: Resource) -> Answer:
@@ -103,10 +109,15 @@ class Cover(NamedTuple):
             await contradictions.heed(answer, resource, call, self.fleets_of(call.url))
         return answer
 
-    async def _forward(self, call: Call, status: CacheStatus) -> Answer:
+    async def _forward(self, call: Call, status: CacheStatus, origin: Origin | None) -> Answer:
         fetch = Fetch(call, self._limits_of(call))
-        await fetch.run([])
+        with _UNCOUNTED if origin is None else origin.sending(fetch):
+            await fetch.run([])
         return fetch.answer(status)
+
+
+async def _not_cached(call: Call) -> Answer:
+    return not_cached_answer(call)
 
 
 def _why_passed(call: Call, resource: Resource, notable: set[bytes], asked: Directives) -> str:

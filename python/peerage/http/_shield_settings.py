@@ -12,7 +12,7 @@ from .._base.warn_once import warn_once
 from .._cache.cache import Cache
 from .._native import Error
 from .._throttles._throttle import Throttle
-from ._caching.origin_counts import origin_named
+from ._caching.origin_counts import Origin, origin_named
 from ._caching.resources import Resource
 from ._caching.store import Name, SlowFleetError, Store
 from ._keys import hidden_writes
@@ -40,12 +40,17 @@ class Shield:
         self.stores = {} if cache is None else {each: Store(cache, is_async=each) for each in (False, True)}
         self.resource_at = functools.lru_cache(URLS_REMEMBERED)(self._make_resource)
         self._search_at = functools.lru_cache(URLS_REMEMBERED)(self._make_search)
+        self.counts_of = functools.lru_cache(URLS_REMEMBERED)(self._find_counts)
         self._throttle = throttle
+
+    def _find_counts(self, origin: str) -> Origin:
+        store = self.stores[False]
+        return origin_named(store.node, store.names, origin)
 
     def _make_resource(self, url: str, is_async: bool) -> Resource:
         store = self.stores[is_async]
         target = target_of(url)
-        origin = origin_named(store.node, store.names, target.origin)
+        origin = self.counts_of(target.origin)
         terms = self.options.terms_of(target.path)
         if hidden_writes.url_may_write(url):
             terms = terms._replace(ttl_s=0)
@@ -73,8 +78,10 @@ class Shield:
     def _terms_by_patterns(self, call: Call) -> PathTerms | None:
         """Return the terms of a POST that a pattern declares a read."""
         target = target_of(call.url)
-        if self.options.patterns.first_fitting("POST", target.path) is None:
-            self.options.patterns.note_unfitted_post(target.path)
+        patterns = self.options.patterns
+        pattern = patterns.first_fitting("POST", target.path)
+        if pattern is None:
+            patterns.note_unfitted_post(target.path)
             return None
         if hidden_writes.names_its_operation(call):
             warn_once(
@@ -82,7 +89,9 @@ class Shield:
                 "may write, so it is not cached. Pass a function as ttl= that tells the reads"
             )
             return None
-        return None if hidden_writes.may_write(call) else self.options.terms_of(target.path, "POST")
+        safeguard = hidden_writes.why_may_write(call)
+        patterns.note_fitted_post(pattern, safeguard)
+        return None if safeguard else self.options.terms_of(target.path, "POST")
 
     def _terms_by_function(self, call: Call) -> PathTerms | None:
         options = self.options

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 from ..._native import Node
 from ..told_stats import read
 from . import refusals
-from .origins import FailedResponse
 from .usage import Usage, shown
 
 if TYPE_CHECKING:
@@ -99,8 +98,8 @@ def _is_served(native: Node, key: bytes, stale: StaleResult) -> bool:
     return age_ms is None or now - age_ms / 1000 < (stale.stored_at + stale.failed_at) / 2
 
 
-def _name_of(kind: type[BaseException]) -> str:
-    if issubclass(kind, FailedResponse):
-        return kind.label
+def _name_of(kind: type[BaseException] | str) -> str:
+    if isinstance(kind, str):
+        return kind
     name = f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.")
     return shown(name[-NAME_LENGTH_MAX:].encode(errors="replace").decode())

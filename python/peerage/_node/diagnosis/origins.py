@@ -15,8 +15,15 @@ if TYPE_CHECKING:
     from .rows import RecentFailure, WorkerRow
 
 DETAIL = "detail: "  # begins the note of a response that was not stored
-FAILURE = "failure"
 TOO_MANY_REQUESTS = "HTTP 429"
+_AS_LIMIT = " (a rate limit)"
+
+# The reasons that are no `detail` of `Cache-Status`.
+FAILURE = "failure"
+MISS = "miss"
+STALE = "outdated"
+CACHE_CONTROL = "cache-control"
+UPLOAD = "upload"
 
 # Why a response is not stored, by the `detail` of its `Cache-Status`. Each text continues the words "Most responses".
 UNSTORED = {
@@ -48,24 +55,14 @@ _CAUSES = {
 }
 
 
-class FailedResponse(Exception):
-    """Stands for a kind of response, where a function has the class of its exception. The monitors show its `label`."""
-
-    label: str
-
-
-class ServerError(FailedResponse):
-    label = "HTTP 5xx"
+def name_of_limit(status: str) -> str:
+    """Return the name of a failure that is a rate limit, from that of its status, such as "HTTP 403"."""
+    return status if status == TOO_MANY_REQUESTS else status + _AS_LIMIT
 
 
-class TooManyRequests(FailedResponse):
-    label = TOO_MANY_REQUESTS
-
-
-class DeclaredFailure(FailedResponse):
-    """Stands for a response that the option `failed` has named."""
-
-    label = "a declared failure"
+def is_limit(failure: RecentFailure | None) -> bool:
+    """Return whether this failure is a rate limit of the upstream."""
+    return failure is not None and failure["exception"].endswith((TOO_MANY_REQUESTS, _AS_LIMIT))
 
 
 def count_unstored(row: WorkerRow) -> dict[str, int]:
@@ -100,6 +97,6 @@ def explain_cause(cause: str, total: WorkerRow) -> str:
 
 def failure_advice(failure: RecentFailure | None) -> str:
     """Return what to do about an origin that fails."""
-    if failure and failure["exception"] == TOO_MANY_REQUESTS:
+    if is_limit(failure):
         return "The upstream asks for fewer requests: give the client a throttle, or lower that throttle's rate"
     return "Check that upstream, and the network to it"

@@ -6,6 +6,7 @@ An origin that was named and never called is often misspelt, or is called by a l
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Container
 
 
 @dataclasses.dataclass
@@ -19,6 +20,14 @@ class NamedUpstream:
 
 
 named: dict[str, NamedUpstream] = {}  # by origin
+
+
+def naming(origin: str, names: Container[str]) -> str | None:
+    """Return the name that covers an origin: its own, or else the longest one with a wildcard."""
+    scheme, _, rest = origin.partition("://")
+    labels = rest.split(".")
+    wildcards = (f"{scheme}://*.{'.'.join(labels[at:])}" for at in range(1, len(labels)))
+    return next((name for name in (origin, *wildcards) if name in names), None)
 
 
 def rows() -> list[dict[str, object]]:

@@ -91,7 +91,7 @@ class Usage:
                  "runs", "failed", "seconds", "longest", "running", "label", "about", "uncached", "tally", "notes",
                  "observer", "is_dependent", "ignore_locks", "tables", "slices", "unfollowed", "costs", "queries",
                  "waited", "awaited_runs", "kept_answers", "last_failure", "last_success", "stale_results",
-                 "last_fault", "last_refusal", "fails_by_raising", "__weakref__")  # fmt: skip
+                 "last_fault", "last_refusal", "__weakref__")  # fmt: skip
 
     def __init__(self, names: Names, function: str = "") -> None:
         self.names, self.function = names, shown(function)
@@ -103,11 +103,10 @@ class Usage:
         self.waited = 0
         self.awaited_runs = 0       # the runs with `at_owner` in this process whose result a caller has waited for
         self.kept_answers = 0       # the answers of that tier that were expected exceptions, kept by `negative_ttl`
-        self.last_failure: tuple[type[BaseException], float] | None = None      # its class and its time
-        self.last_fault: tuple[type[BaseException], float] | None = None        # the last failure that was no refusal
+        self.last_failure: tuple[type[BaseException] | str, float] | None = None        # its class and its time
+        self.last_fault: tuple[type[BaseException] | str, float] | None = None      # the last failure that was no refusal
         self.last_refusal: float | None = None      # when a throttle last refused a run
         self.last_success: float | None = None      # when the last run without a failure began
-        self.fails_by_raising = True        # if not, the caller judges each run, and sets `last_success`
         self.stale_results: dict[bytes, StaleResult] = {}       # by key, the latest failure last
         self.quick: list[CachedFunction[..., Any]] = []       # they count the hits that take no step in Python
         self.runs = self.failed = 0
@@ -168,12 +167,12 @@ class Usage:
         self.waited -= 1
         self.answers["load"] -= 1
 
-    def count_failed_run(self, kind: type[BaseException], at: float) -> None:
-        """Count a run that has failed with this class of exception, at a time of `time.monotonic`."""
+    def count_failed_run(self, kind: type[BaseException] | str, at: float) -> None:
+        """Count a run that has failed with this class of exception or this status, at a time of `time.monotonic`."""
         self.failed += 1
         from ..._errors.throttled import ThrottledError
 
-        if issubclass(kind, ThrottledError):
+        if isinstance(kind, type) and issubclass(kind, ThrottledError):
             self.last_refusal = at
         else:
             self.last_fault = kind, at
@@ -260,7 +259,7 @@ class Run:
                 kind = error = trace = None
             elif isinstance(error, Exception) or outcome is Outcome.ABORT:
                 usage.count_failed_run(type(error), self.since + took)
-        if error is None and usage.fails_by_raising:
+        if error is None:
             usage.last_success = self.since
         if self._span is not None:
             self._span.__exit__(kind, error, trace)

@@ -1,32 +1,40 @@
-"""Counts the reads of each origin for the monitors, and logs why an origin gets no hits.
+"""Counts the requests to each origin for the monitors, in this process alone and without a lock.
 
-Nothing here keeps or shows a path, a query or the value of a header.
+Each request passes either `count_hit` or `counted`, exactly once. Each fetch runs inside `sending`, also one that no
+caller waits for. Nothing here keeps or shows a path, a query or the value of a header.
 """
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import logging
 import time
 import weakref
+from collections.abc import Awaitable
+from typing import Any
 
-from ..._base.http_headers import Headers
+from ..._base.interruptions import is_interruption
 from ..._keys.key_values import escaped
 from ..._keys.keys import Names
-from ..._node.diagnosis.origins import DETAIL
+from ..._node.diagnosis import origins, traffic, upstreams
 from ..._node.diagnosis.rows import OTHER_ORIGINS
-from ..._node.diagnosis.usage import LABEL_BYTES_MAX, Usage, shown
+from ..._node.diagnosis.traffic import Traffic
+from ..._node.diagnosis.usage import LABEL_BYTES_MAX, shown
 from ..._node.node import Node
-from .._keys.request_keys import CREDENTIAL_HEADERS
-from .._model.cache_rules import Unstored
-from .._options.ttl_patterns import Patterns
+from ..._node.tracing import trace_run
+from .._model.cache_status import CacheStatus
+from .._model.calls import Call, Errors, Fault
+from .._sending.answers import Answer
+from .._sending.fetch import Fetch
+from .miss_hints import Hints
 
-ORIGINS_MAX = 100  # of one node
-LIFELESS_MIN = 5  # so many responses without a lifetime, and none with one, get a line in the log
-UNFITTED_MIN = 20  # so many unstored responses, while no pattern of `ttl` has ever fitted, get a line
-VALUES_MIN = 20  # so many values of a header in the misses of one URL get a line
-URLS_MAX = 32  # of one origin, whose misses are compared
-HEADERS_MAX = 64  # of one URL
+ORIGINS_MAX = 100  # of one node, beside those that `upstream` has named
 STALE_LOG_EVERY_S = 60.0
+
+# The reasons whose `detail` means something else for a request that passes the cache by than for a response.
+_OF_BYPASS = {"no-store": origins.CACHE_CONTROL, "stream": origins.UPLOAD}
+_OF_FORWARD = {"request": origins.CACHE_CONTROL, "uri-miss": origins.MISS, "stale": origins.STALE}
 
 log = logging.getLogger("peerage")
 
@@ -38,83 +46,55 @@ class Origin:
 
     def __init__(self, node: Node, names: Names, name: str) -> None:
         self.name = shown(name)
-        self.usage = Usage(names, name)
-        self.usage.fails_by_raising = False
+        self.usage = Traffic(names, name)
         room = LABEL_BYTES_MAX - len(names.prefix) - 2
         if room > 0:
             self.usage.tally += b"/" + escaped(name)[:room]
         self.label = self.usage.owner_label  # under which a key's owner counts its entry and its misses
+        self.hints = Hints(self.usage)
         node.figures.watch(self.usage)
-        self._has_stated_lifetime = False
-        self._lifeless = 0
-        self._unfitted = 0
-        self._values_by_url: dict[int, dict[bytes, set[int]]] = {}  # all as hashes
         self._stale_logged_at = -STALE_LOG_EVERY_S
 
-    def count_answer(self, tier: str) -> None:
-        """Count a read that another caller's response has answered, from a store or from the tier "load"."""
-        self.usage.answers[tier] += 1
-        if tier == "load":
-            self.usage.waited += 1
+    def count_hit(self) -> None:
+        """Count a request that a stored response has answered."""
+        self.usage.answers["local"] += 1
 
-    def count_own_answer(self) -> None:
-        self.usage.answers["load"] += 1
+    async def counted(self, call: Call, answering: Awaitable[Answer], bypass: CacheStatus | None = None) -> Answer:
+        """Await the answer to a request, and count it. `bypass` says why the request passes the cache by, if so."""
+        try:
+            answer = await answering
+        except BaseException as error:
+            if not call.has_reached_hook:
+                has_failed = isinstance(error, Exception) and not is_interruption(error)
+                outcome = traffic.FAILED if has_failed else traffic.CANCELLED
+                reason = _reason_of(bypass) if bypass else origins.FAILURE if has_failed else origins.MISS
+                self.usage.count_request(outcome, reason, has_raised=True)
+            raise
+        if not call.has_reached_hook:
+            self._count_answer(answer)
+        return answer
 
-    def count_error(self) -> None:
-        self.usage.errors += 1
+    def _count_answer(self, answer: Answer) -> None:
+        status = answer.status
+        if status.is_hit:
+            self.count_hit()
+        elif not status.forward:
+            self.usage.count_request(traffic.REFUSED, status.detail)
+        elif status.detail == "stale-if-error":
+            self.usage.count_request(traffic.HIDDEN, origins.FAILURE)
+        elif answer.has_failed:
+            is_passed = status.forward in ("bypass", "method")
+            self.usage.count_request(traffic.FAILED, _reason_of(status) if is_passed else origins.FAILURE)
+        elif status.is_collapsed:
+            self.usage.count_wait()
+        else:
+            reason = _reason_of(status)
+            self.usage.count_request(traffic.ANSWERED, reason)
+            self.hints.note_reason(reason)
 
-    def count_failed_fetch(self, kind: type[BaseException]) -> None:
-        self.usage.count_failed_run(kind, time.monotonic())
-
-    def count_good_fetch(self) -> None:
-        self.usage.last_success = time.monotonic()
-
-    def note_stored(self) -> None:
-        self._has_stated_lifetime = True
-
-    def note_unstored(self, why: Unstored, patterns: Patterns) -> None:
-        self.usage.note(DETAIL + why.value)
-        if self.name == OTHER_ORIGINS:
-            return
-        if not patterns.listed:
-            if why is Unstored.NO_LIFETIME and not self._has_stated_lifetime:
-                self._note_lifeless()
-        elif not patterns.has_fitted and why in (Unstored.NO_LIFETIME, Unstored.NO_STORE, Unstored.PRIVATE):
-            self._note_unfitted()
-
-    def _note_unfitted(self) -> None:
-        self._unfitted += 1
-        if self._unfitted % UNFITTED_MIN == 0:
-            self.usage.report(
-                f"No pattern of ttl has fitted a request to {self.name}, so its responses are not shared. A pattern "
-                "must fit the whole path, including the part that a base URL gives"
-            )
-
-    def _note_lifeless(self) -> None:
-        self._lifeless += 1
-        if self._lifeless % LIFELESS_MIN == 0:
-            self.usage.report(
-                f"No response of {self.name} has stated a lifetime, so none is shared. Give the paths that may be "
-                'cached a lifetime, as in ttl={"/feeds/*": "1m"}'
-            )
-
-    def note_new_key(self, url: str, keyed: Headers) -> None:
-        """Note that a response was stored under a new key, and name a header that keeps making such keys."""
-        if hash(url) not in self._values_by_url and len(self._values_by_url) >= URLS_MAX:
-            for oldest in list(self._values_by_url)[:1]:
-                self._values_by_url.pop(oldest, None)
-        values_by_name = self._values_by_url.setdefault(hash(url), {})
-        for name, value in keyed:
-            if name in CREDENTIAL_HEADERS or (name not in values_by_name and len(values_by_name) >= HEADERS_MAX):
-                continue
-            values = values_by_name.setdefault(name, set())
-            values.add(hash(value))
-            if len(values) >= VALUES_MIN:
-                values.clear()
-                self.usage.report(
-                    f"Requests to {self.name} keep missing, because their header {name.decode('latin-1')} differs. If "
-                    "it names no user and changes no response, put it into ignore_headers"
-                )
+    def sending(self, fetch: Fetch, *, is_traced: bool = False) -> Sending:
+        """Return the block in which a fetch runs. At its end, the fetch must know whether it has failed."""
+        return Sending(self.usage, fetch, trace_run(self.usage) if is_traced else None)
 
     def note_hidden_failure(self, key: bytes, age_s: float, failure: str) -> None:
         """Note that a caller gets a stale response, because a fetch has failed in this way."""
@@ -125,10 +105,72 @@ class Origin:
             log.warning("A request to %s has failed with %s, so its callers get a stale response", self.name, failure)
 
 
+class Sending:
+    """One fetch, for `with`. The monitors look at those that run, so that a hang shows before its timeout."""
+
+    __slots__ = ("_fetch", "_span", "_usage", "since")
+
+    def __init__(self, usage: Traffic, fetch: Fetch, span: contextlib.AbstractContextManager[Any] | None) -> None:
+        self._usage = usage
+        self._fetch = fetch
+        self._span = span
+        self.since = time.monotonic()
+
+    @property
+    def unanswered_s(self) -> float:
+        """For how long the upstream has had the request and has sent no content. A throttle's queue does not count."""
+        fetch = self._fetch
+        if fetch.sent_at is None or fetch.error is not None:
+            return 0.0
+        if fetch.reply is not None and (fetch.body.bytes_ahead or not fetch.is_flowing):
+            return 0.0
+        return max(time.time() - fetch.sent_at, 0.0)
+
+    def __enter__(self) -> None:
+        self._usage.fetches.add(self)
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: Any) -> None:
+        self._usage.fetches.discard(self)
+        if not self._fetch.call.has_reached_hook:
+            self._count(is_abandoned=error is not None)
+        if self._span is not None:
+            self._span.__exit__(kind, error, trace)
+
+    def _count(self, *, is_abandoned: bool) -> None:
+        usage = self._usage
+        fetch = self._fetch
+        if is_abandoned:
+            usage.count_abandoned_fetch(self.since, self.unanswered_s, is_sent=fetch.sent_at is not None)
+        elif fetch.has_failed:
+            usage.count_failed_fetch(self.since, _failure_of(fetch), is_sent=fetch.sent_at is not None)
+        else:
+            usage.count_good_fetch(self.since)
+            if fetch.body.is_followed:
+                fetch.body.on_end(functools.partial(_count_break, usage, fetch.call.errors))
+
+
+async def _count_break(usage: Traffic, errors: Errors, error: Exception | None) -> None:
+    """Count a failure if the upstream has broken off a stream. Its request was counted when the stream began."""
+    if error is not None and not is_interruption(error) and errors.fault_of(error) is Fault.UPSTREAM:
+        usage.count_failed_run(type(error), time.monotonic())
+
+
+def _failure_of(fetch: Fetch) -> type[BaseException] | str:
+    if (error := fetch.refusal or fetch.error) is not None:
+        return type(error)
+    return origins.name_of_limit(fetch.failure_name()) if fetch.is_limited else fetch.failure_name()
+
+
+def _reason_of(status: CacheStatus) -> str:
+    """Return why a request was sent to the upstream, as a key of `origins.REASONS`."""
+    if status.forward == "bypass":
+        return _OF_BYPASS.get(status.detail, status.detail)
+    return status.detail or _OF_FORWARD[status.forward]
+
+
 def origin_named(node: Node, names: Names, name: str) -> Origin:
-    """Return the counts of an origin. Beyond ORIGINS_MAX, the later origins of a cache share theirs."""
-    origins = _of_nodes.setdefault(node, {})
-    if (names.prefix, name) not in origins and len(origins) >= ORIGINS_MAX:
-        name = OTHER_ORIGINS
-    known = origins.get((names.prefix, name))
-    return known or origins.setdefault((names.prefix, name), Origin(node, names, name))
+    """Return the counts of an origin. Beyond ORIGINS_MAX, it shares those of its wildcard, or of all others."""
+    known = _of_nodes.setdefault(node, {})
+    if (names.prefix, name) not in known and len(known) >= ORIGINS_MAX:
+        name = upstreams.naming(name, upstreams.named) or OTHER_ORIGINS
+    return known.get((names.prefix, name)) or known.setdefault((names.prefix, name), Origin(node, names, name))

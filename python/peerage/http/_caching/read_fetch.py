@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 
 from ..._base.http_headers import CONDITIONS, Headers, value_of
-from ..._node.diagnosis.origins import DeclaredFailure, ServerError, TooManyRequests
 from .._keys import unshared_origins
 from .._model import cache_rules, signing_keys
 from .._model.bodies import Progress
@@ -46,21 +45,19 @@ class ReadFetch(Fetch):
         may_add_conditions = not self._has_own_conditions and self.call.method != "POST"  # that would get a 412
         if old is not None and is_conditional and may_add_conditions:
             conditions = cache_rules.conditions_for(old.reply)
-        with origin.usage.run():
+        with origin.sending(self, is_traced=True):
             await self.run(conditions, on_progress)
-        verdict = self._ask_failed()
-        self._is_declared = bool(verdict)
+            verdict = self._ask_failed()
+            self._is_declared = bool(verdict)
         if self.reply is None or self.has_failed:
             self._unstored = Unstored.STATUS if self.error is None else Unstored.INCOMPLETE
             if self._is_declared:
                 self._unstored = Unstored.FAILED
-            origin.count_failed_fetch(self._class_of_failure())
             return
-        origin.count_good_fetch()
         if verdict is None:
             self._unstored = Unstored.FAILED
             self.entry = UNSHARED if self.reply.status >= 400 else None  # a 403 still ends the stale response
-            origin.note_unstored(self._unstored, self._resource.options.patterns)
+            origin.hints.note_unstored(self._unstored, self._resource.options.patterns)
             return
         if old is not None and conditions and self.reply.status == 304:
             if not cache_rules.confirms(self.headers, old.reply):
@@ -71,11 +68,11 @@ class ReadFetch(Fetch):
         else:
             self._judge(self.reply, self.headers)
         if self._unstored is not None:
-            origin.note_unstored(self._unstored, self._resource.options.patterns)
+            origin.hints.note_unstored(self._unstored, self._resource.options.patterns)
             return
-        origin.note_stored()
+        origin.hints.note_stored()
         if old is None:
-            origin.note_new_key(self.call.url, self._name.headers)
+            origin.hints.note_new_key(self.call.url, self._name.headers)
 
     def _ask_failed(self) -> bool | None:
         """Return whether the option `failed` names the response, or None if its function has raised."""
@@ -162,15 +159,6 @@ class ReadFetch(Fetch):
     def fits_key(self) -> bool:
         """Return whether the outcome of this fetch is that of any request with its key."""
         return self._is_as_keyed() and not cache_rules.varies_beyond_key(self.headers, self._resource.keys.is_unkeyed)
-
-    def _class_of_failure(self) -> type[BaseException]:
-        error = self.refusal or self.error
-        if error is not None:
-            return type(error)
-        assert self.reply is not None
-        if self._is_declared:
-            return DeclaredFailure
-        return TooManyRequests if self.is_limited or self.reply.status < 500 else ServerError
 
     def answer(self, status: CacheStatus) -> Answer:
         """Return the caller's response. Its `Cache-Status` also says whether it was stored, or why not."""

@@ -48,7 +48,6 @@ class Read:
         except GeneratorExit:
             raise
         except BaseException:
-            self._origin.count_error()
             await self._offer.close()
             raise
 
@@ -59,13 +58,13 @@ class Read:
         found = await self._store.find(self._name, self._call)
         step = self._step_for(found)
         if found is not None and step is Step.HIT and (entry := self._as_conditions_ask(found.entry, has_conditions)):
-            self._origin.count_answer(found.tier)
             return stored_answer(self._call, entry, HIT)
         if b"only-if-cached" in self._asked:
             return not_cached_answer(self._call)
         if has_conditions and not self._refuses(found and found.entry):
             fetch = Fetch(self._call, self._limits)  # the caller keeps a copy of its own, so its 304 is for it alone
-            await fetch.run([])
+            with self._origin.sending(fetch):
+                await fetch.run([])
             return fetch.answer(bypassed("conditional"))
         return await self._coalesced(found)
 
@@ -105,7 +104,6 @@ class Read:
         if self._offer.fetch is not None:
             return await self._own_answer(self._offer.fetch)
         if failure is None and found is not None and found.entry.is_servable:
-            self._origin.count_answer(found.tier)
             status = CacheStatus(forward=self._why_forwarded(), is_collapsed=True) if found.tier == "load" else HIT
             return stored_answer(self._call, found.entry, status)
         if failure is not None and await self._is_concerned_by(failure):
@@ -173,7 +171,6 @@ class Read:
             answer = await self._stale_answer(fetch.failure_name())
         if answer is None:
             answer = fetch.answer(CacheStatus(forward=self._why_forwarded()))
-        self._origin.count_own_answer()
         return answer
 
     async def _shared_failure(self, failure: Failure) -> Answer:
@@ -181,7 +178,6 @@ class Read:
         if answer is None:
             status = CacheStatus(forward=self._why_forwarded(), is_collapsed=True, detail=Unstored.STATUS.value)
             answer = failure.answer(self._call, status)
-        self._origin.count_own_answer()
         return answer
 
     async def _stale_answer(self, failure: str) -> Answer | None:

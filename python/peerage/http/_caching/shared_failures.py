@@ -59,7 +59,7 @@ class Failure(NamedTuple):
             raise call.errors.make(call, self.name, self.text)
         if self.reason:
             return refused_answer(call, Reply(*self.reply), self.reason)
-        answer = made_answer(call, Reply(*self.reply), status)
+        answer = made_answer(call, Reply(*self.reply), status)._replace(has_failed=True)
         if self.read_timeout_s is None:
             return answer
         return answer._replace(error=call.errors.make(call, self.name, self.text))

@@ -44,27 +44,29 @@ def is_action_of_aws(call: Call) -> bool:
 
 def url_may_write(url: str) -> bool:
     """Return whether a URL's query has a GraphQL mutation, an `Action` of AWS or another method."""
-    return _states_a_write(_fields_in(url))
+    return bool(_stated_write(_fields_in(url)))
 
 
-def may_write(call: Call) -> bool:
-    """Return whether a POST's body or query may be a GraphQL mutation, or has an `Action` of AWS or another method."""
+def why_may_write(call: Call) -> str:
+    """Return why a POST may write, whichever pattern fits it, or "" if it shows no sign of that."""
     in_url = _fields_in(call.url)
-    if _states_a_write(in_url):
-        return True
+    if why := _stated_write(in_url):
+        return why
     is_graphql = "graphql" in target_of(call.url).path.lower()
     kind = value_of(call.headers, b"content-type").lower()
     if call.body is None:
-        return is_graphql or any(word in kind for word in (b"/json", b"graphql", b"multipart"))
+        may_hide_one = is_graphql or any(word in kind for word in (b"/json", b"graphql", b"multipart"))
+        return "the body is a stream, which can't be checked" if may_hide_one else ""
     try:
         body = content_codings.decoded(call.body, call.headers)
     except expected(ValueError):
-        return True
+        return "the body can't be decompressed"
     if b"multipart" in kind and (is_graphql or b'name="operations"' in body or b'name="_method"' in body):
-        return True
+        return "the body is a multipart form with a GraphQL operation or a _method"
     if not is_graphql and _FIELDS.isdisjoint(in_url) and not _has_sign_of_write(body):
-        return False  # parsing JSON of many tiny lists would take twenty times its size
-    return any(_may_write(in_url | fields, is_graphql=is_graphql) for fields in _operations_in(body))
+        return ""  # parsing JSON of many tiny lists would take twenty times its size
+    whys = (_why_may_write(in_url | fields, is_graphql=is_graphql) for fields in _operations_in(body))
+    return next(filter(None, whys), "")
 
 
 def _has_sign_of_write(body: bytes) -> bool:
@@ -79,8 +81,14 @@ def _is_action(fields: dict[str, Any]) -> bool:
     return "Action" in fields and "Version" in fields
 
 
-def _states_a_write(in_url: dict[str, str]) -> bool:
-    return _is_action(in_url) or "_method" in in_url or _has_mutation(in_url.get("query", ""))
+def _stated_write(fields: dict[str, Any]) -> str:
+    if _is_action(fields):
+        return "the request names an Action of AWS"
+    if "_method" in fields:  # Rails and Laravel take that for the method
+        return "the request has a field _method"
+    document = fields.get("query")
+    is_mutation = isinstance(document, str) and _has_mutation(document)
+    return "the request has a GraphQL mutation or subscription" if is_mutation else ""
 
 
 def _operations_in(body: bytes) -> list[dict[str, Any]]:
@@ -93,13 +101,13 @@ def _operations_in(body: bytes) -> list[dict[str, Any]]:
         return [form, as_document] if form.keys() - {"Version"} else [as_document]
 
 
-def _may_write(fields: dict[str, Any], *, is_graphql: bool) -> bool:
-    if _is_action(fields) or "_method" in fields:  # Rails and Laravel take that for the method
-        return True
+def _why_may_write(fields: dict[str, Any], *, is_graphql: bool) -> str:
     document = fields.get("query")
-    if document and isinstance(document, str):
-        return _has_mutation(document)
-    return is_graphql or not _OF_PERSISTED_QUERIES.isdisjoint(fields)  # only the server knows a persisted query
+    if (why := _stated_write(fields)) or (document and isinstance(document, str)):
+        return why
+    if is_graphql or not _OF_PERSISTED_QUERIES.isdisjoint(fields):
+        return "the request may be a persisted query of GraphQL, whose text only the server knows"
+    return ""
 
 
 def _has_mutation(document: str) -> bool:

@@ -110,6 +110,11 @@ class Call(abc.ABC):
         return self.head_timeout_s if self.has_awaited_fetch and self.reads_all() else self.read_timeout_s
 
     @property
+    def has_reached_hook(self) -> bool:
+        """Whether `send` has led to a hook, which has covered and counted the request as a call of its own."""
+        return False
+
+    @property
     def can_flow(self) -> bool:
         """Whether we can follow the body while its caller reads it, so that we learn of its end."""
         return self.can_read_ahead

@@ -10,7 +10,7 @@ from ..._base import checks, durations
 from ..._base.warn_once import warn_once
 from .path_patterns import checked_path, fits
 
-UNFITTED_POSTS_MIN = 20
+UNCACHED_POSTS_MIN = 20  # so many POSTs that a pattern should perhaps have made reads get a line in the log
 _METHOD = re.compile(r"([A-Za-z]+) +(?=[/*])")
 
 
@@ -20,6 +20,10 @@ class Pattern(NamedTuple):
     method: str
     path: str
     ttl_s: float | None
+
+    @property
+    def shown(self) -> str:
+        return checks.shown(f"{self.method} {self.path}")
 
     def fits(self, method: str, path: str) -> bool:
         return method == self.method and fits(self.path, path)
@@ -31,12 +35,16 @@ class Patterns:
     def __init__(self, ttl: object) -> None:
         self.listed: list[Pattern] = []
         self.has_fitted = False  # any of them, any request so far
-        self._unfitted_posts = 0
         if isinstance(ttl, Mapping):
             for text, duration in ttl.items():
                 self._add(_parsed(text, duration))
         elif ttl is not None:
             self._add(Pattern("GET", "*", durations.duration("ttl", ttl)))
+        # The patterns of POSTs that have fitted no request, and those that have yielded no read, with their requests.
+        self._unfitting = {each for each in self.listed if each.method == "POST" and each.ttl_s}
+        self._overruled = dict.fromkeys(self._unfitting, 0)
+        self._posts = 0  # that no pattern has fitted
+        self._posts_for_gets = 0  # those of them whose path a pattern of GETs fits
 
     def _add(self, pattern: Pattern) -> None:
         path = pattern.path if pattern.path.startswith("/") else "/" + pattern.path
@@ -56,15 +64,36 @@ class Patterns:
         return None
 
     def note_unfitted_post(self, path: str) -> None:
-        """Log that the method may be missing, if only POSTs ever ask for the path of a pattern."""
+        """Log that a pattern of POSTs fits none, or that the method may be missing in another."""
+        if self._unfitting:
+            self._posts += 1
+            if self._posts == UNCACHED_POSTS_MIN:
+                for pattern in list(self._unfitting):
+                    warn_once(
+                        f"The pattern {pattern.shown} of ttl has fitted none of {UNCACHED_POSTS_MIN} POSTs, so they "
+                        "count as writes. A pattern must fit the whole path, including the part that a base URL gives"
+                    )
         if not self.has_fitted and any(
             each.ttl_s and each.path != "*" and each.fits("GET", path) for each in self.listed
         ):
-            self._unfitted_posts += 1
-            if self._unfitted_posts == UNFITTED_POSTS_MIN:
+            self._posts_for_gets += 1
+            if self._posts_for_gets == UNCACHED_POSTS_MIN:
                 warn_once(
                     "A pattern of ttl has fitted only POSTs, which count as writes. If they only read, put the method "
                     'before the path, as in "POST /search"'
+                )
+
+    def note_fitted_post(self, pattern: Pattern, safeguard: str) -> None:
+        """Log a pattern that has made no POST a read. `safeguard` says why this one may write, or is empty."""
+        self._unfitting.discard(pattern)
+        if not safeguard:
+            self._overruled.pop(pattern, None)
+        elif (count := self._overruled.get(pattern)) is not None:
+            self._overruled[pattern] = count + 1
+            if count + 1 == UNCACHED_POSTS_MIN:
+                warn_once(
+                    f"The pattern {pattern.shown} of ttl fits only POSTs that may write, so none is cached: "
+                    f"{safeguard}. Pass a function as ttl= that tells the reads"
                 )
 
 

@@ -18,6 +18,7 @@ class Answer(NamedTuple):
     status: CacheStatus
     is_own: bool = False  # it is the response that the call's `send` has got, and `Cache-Status` is all that we add
     error: Exception | None = None  # of a response that peerage has made: reading its body raises this
+    has_failed: bool = False  # it is a failure of the upstream, which no stale response hides
 
     @property
     def cache_status(self) -> str:
@@ -25,9 +26,9 @@ class Answer(NamedTuple):
         return header_value(self.status).decode()
 
 
-def own_answer(reply: Reply, status: CacheStatus) -> Answer:
+def own_answer(reply: Reply, status: CacheStatus, *, has_failed: bool) -> Answer:
     """Return the answer for the caller who has sent the request."""
-    return Answer(_with_headers(reply, (HEADER, header_value(status))), status, True)
+    return Answer(_with_headers(reply, (HEADER, header_value(status))), status, True, None, has_failed)
 
 
 def made_answer(call: Call, reply: Reply, status: CacheStatus) -> Answer:

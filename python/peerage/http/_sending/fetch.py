@@ -225,4 +225,4 @@ class Fetch:
         if self.reply is None:
             assert self.error is not None
             raise self.error
-        return own_answer(self.reply, status)
+        return own_answer(self.reply, status, has_failed=self.has_failed)

@@ -1,0 +1,86 @@
+"""Logs why an origin gets no hits, once that has happened often enough.
+
+Nothing here keeps or shows a path, a query or the value of a header.
+"""
+
+from __future__ import annotations
+
+from ..._base.http_headers import Headers
+from ..._node.diagnosis import origins
+from ..._node.diagnosis.rows import OTHER_ORIGINS
+from ..._node.diagnosis.traffic import Traffic
+from .._keys.request_keys import CREDENTIAL_HEADERS
+from .._model.cache_rules import Unstored
+from .._options.ttl_patterns import Patterns
+
+LIFELESS_MIN = 5  # so many responses without a lifetime, and none with one, get a line in the log
+UNFITTED_MIN = 20  # so many unstored responses, while no pattern of `ttl` has ever fitted, get a line
+PASSED_MIN = 20  # so many reads that their caller keeps from the cache, without any hit, get a line
+VALUES_MIN = 20  # so many values of a header in the misses of one URL get a line
+URLS_MAX = 32  # of one origin, whose misses are compared
+HEADERS_MAX = 64  # of one URL
+
+
+class Hints:
+    """What the log needs to know about the misses of one origin."""
+
+    def __init__(self, usage: Traffic) -> None:
+        self.usage = usage
+        self.name = usage.function
+        self._has_stated_lifetime = False
+        self._lifeless = 0
+        self._unfitted = 0
+        self._passed = {origins.CACHE_CONTROL: 0}
+        self._values_by_url: dict[int, dict[bytes, set[int]]] = {}  # all as hashes
+
+    def note_reason(self, reason: str) -> None:
+        """Note why a request that the upstream has answered was no hit."""
+        if reason in self._passed:
+            self._passed[reason] += 1
+
+    def note_stored(self) -> None:
+        self._has_stated_lifetime = True
+
+    def note_unstored(self, why: Unstored, patterns: Patterns) -> None:
+        self.usage.note(origins.DETAIL + why.value)
+        if self.name == OTHER_ORIGINS:
+            return
+        if not patterns.listed:
+            if why is Unstored.NO_LIFETIME and not self._has_stated_lifetime:
+                self._note_lifeless()
+        elif not patterns.has_fitted and why in (Unstored.NO_LIFETIME, Unstored.NO_STORE, Unstored.PRIVATE):
+            self._note_unfitted()
+
+    def _note_unfitted(self) -> None:
+        self._unfitted += 1
+        if self._unfitted % UNFITTED_MIN == 0:
+            self.usage.report(
+                f"No pattern of ttl has fitted a request to {self.name}, so its responses are not shared. A pattern "
+                "must fit the whole path, including the part that a base URL gives"
+            )
+
+    def _note_lifeless(self) -> None:
+        self._lifeless += 1
+        if self._lifeless % LIFELESS_MIN == 0:
+            self.usage.report(
+                f"No response of {self.name} has stated a lifetime, so none is shared. Give the paths that may be "
+                'cached a lifetime, as in ttl={"/feeds/*": "1m"}'
+            )
+
+    def note_new_key(self, url: str, keyed: Headers) -> None:
+        """Note that a response was stored under a new key, and name a header that keeps making such keys."""
+        if hash(url) not in self._values_by_url and len(self._values_by_url) >= URLS_MAX:
+            for oldest in list(self._values_by_url)[:1]:
+                self._values_by_url.pop(oldest, None)
+        values_by_name = self._values_by_url.setdefault(hash(url), {})
+        for name, value in keyed:
+            if name in CREDENTIAL_HEADERS or (name not in values_by_name and len(values_by_name) >= HEADERS_MAX):
+                continue
+            values = values_by_name.setdefault(name, set())
+            values.add(hash(value))
+            if len(values) >= VALUES_MIN:
+                values.clear()
+                self.usage.report(
+                    f"Requests to {self.name} keep missing, because their header {name.decode('latin-1')} differs. If "
+                    "it names no user and changes no response, put it into ignore_headers"
+                )
