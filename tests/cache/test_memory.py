@@ -13,7 +13,8 @@ def test_memory_of_expired_entries_goes_back_to_the_system(worker):
     for node, was, most in zip(nodes, before, full):
         assert most["resident"] > was["resident"] + 15 * MB
         until(lambda: node("memory")["entries"] == 0, 40)
-        until(lambda: node("memory")["resident"] < was["resident"] + 6 * MB, 25)
+        # Memory is given back in steps of 4 MiB, so up to one step stays, beside the store's grown tables.
+        until(lambda: node("memory")["resident"] < was["resident"] + 8 * MB, 25)
 
 
 def test_cancelled_sets_leak_no_memory(worker):
