@@ -1,4 +1,4 @@
-"""Under a row lock, a function with `around` returns a row. An edit of that row raises, since nobody saves it."""
+"""Under a row lock, a function with `around` returns a row. Nobody saves its edit, so the commit raises."""
 # database: postgresql
 
 import contextlib
@@ -17,8 +17,9 @@ def bill(number: int):
 db.get(Bill, 1, with_for_update=True)
 row = bill(1)
 print(row.total)
+row.total = 0
 try:
-    row.total = 0
+    db.commit()
 except DetachedInstanceError:
     print("the edit is refused")
-db.commit()
+db.rollback()

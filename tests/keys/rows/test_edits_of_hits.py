@@ -65,10 +65,21 @@ def hit(request, peers, db):
         lambda author: setattr(author.posts[0], "author_id", None),
     ],
 )
-def test_an_edit_that_no_session_would_save_raises(hit, edit):
+def test_an_edit_that_no_session_would_save_raises_at_the_commit(hit, db, edit):
+    edit(hit)
+    with db.begin_nested():
+        db.add(Post(id=3))
     with pytest.raises(DetachedInstanceError, match="session="):
-        edit(hit)
-    assert (hit.name, len(hit.posts)) == ("old", 1)
+        db.commit()
+    db.rollback()
+    db.commit()
+
+
+@pytest.mark.parametrize("attach", [Session.add, Session.merge])
+def test_an_edit_before_add_or_merge_is_saved(hit, db, attach):
+    hit.name = "new"
+    attach(db, hit)
+    assert read(db, "select name from author") == ("new",)
 
 
 @pytest.mark.parametrize("attach", [lambda db, row: db.add(row) or row, Session.merge])

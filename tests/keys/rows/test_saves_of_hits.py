@@ -54,7 +54,7 @@ def test_a_save_that_would_overwrite_a_newer_value_raises(hit, model, only):
     row = hit(lambda: rows.only(*only).get() if only else rows.get())
     rows.update(price=80)
     row.name = "rye"
-    with pytest.raises(DatabaseError, match=r"newer value of price; .*update_fields="):
+    with pytest.raises(DatabaseError, match="newer change of price; the result is invalidated"):
         row.save()
     row.save(update_fields=["name"])
     assert rows.values_list("name", "price").get() == ("rye", 80)
@@ -115,7 +115,7 @@ def test_a_deleted_row_comes_back_only_on_purpose(hit):
 def test_edits_are_saved_if_nothing_else_is_newer(hit):
     row = hit(lambda: Product.objects.create(weight="1.5", details={"sizes": [1]}, photo="a.png"))
     rows = Product.objects.filter(pk=row.pk)
-    rows.update(price=80)
+    rows.update(name="newer")
     assert row.photo.name == "a.png"
     row.details["sizes"].append(2)
     row.price = 70

@@ -43,7 +43,7 @@ from ..loading.single import warn_of_loop
 from ..loading.spared import find_spared, find_stale
 from ..loading.steps import UNCOUNTED, Step, Steps
 from ..loading.work import NOTHING, Work
-from ..terms import Item, Loaded, Request, Terms
+from ..terms import DATABASE_LIBRARIES, Item, Loaded, Request, Terms
 
 RUN_IDS_MAX = 10_000  # an owner remembers a bounded number of permits
 WAITED_IDS_MAX = 1024  # their owners say four times a second that each load goes on
@@ -362,6 +362,13 @@ class Batch:
         native = self._node.native
         terms = self._terms
         tags = self._call.tags
+        run = self._attempt.record
+        if run is not None and terms.pickle and not sys.modules.keys().isdisjoint(DATABASE_LIBRARIES):
+            packed = []
+            for id_ in ids:
+                run.note_packing(self._call.place(id_))
+                packed.append(terms.items(native, made[id_], tags(id_))[0])
+            return packed
         if not self._call.has_tags and (items := terms.plain_items(native, [made[id_] for id_ in ids])) is not None:
             return items
         return [terms.items(native, made[id_], tags(id_))[0] for id_ in ids]

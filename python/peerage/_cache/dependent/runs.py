@@ -7,13 +7,16 @@ Most runs use nothing, so a record costs little until something is added.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Set
-from typing import Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from ..._base.durations import FOREVER_MS, to_ttl_ms
 from ..._native import OVERTAKEN, Collector, Node, collecting
 from ..._node.writes import Place
 from ..terms import Loaded, Terms
 from .headers import NO_HEADER, HeldHeader
+
+if TYPE_CHECKING:
+    from ..row_port import Holder
 
 WRITES_MAX = 10_000  # a run that has written more names than this records no further writes
 
@@ -43,6 +46,7 @@ class Run(Collector):
     replaces_hit = False  # it runs only because its caller's database locks forbid a shared result
     is_refused = False  # one of its `inputs` keeps its result from other callers
     is_sealed = False  # the run around it has heard of its result
+    packed: tuple[Holder, ...] = ()  # the result that is being packed, for its rows (rows/holders.py)
     header = NO_HEADER  # the one with which its result is shared
     held: HeldHeader | None = None  # the header of a dependent result, for the commit that may share it
 
@@ -59,6 +63,10 @@ class Run(Collector):
     def follows_all_reads(self) -> bool:
         """Whether the result depends on each table that the run's own queries have read."""
         return self.tables is not None and not self.has_unfollowed_reads
+
+    def note_packing(self, place: Place) -> None:
+        """Say which result is packed next."""
+        self.packed = ((self.terms.names.prefix, bytes(place[0]), bytes(place[1])),)
 
     def note_own_result(self, lock_state: object, moment: int, *, has_unfollowed_reads: bool) -> None:
         """Note an inner result that is only for transactions in this state (_databases/locks/own_results.py).

@@ -13,6 +13,7 @@ from sqlalchemy.orm.base import ATTR_WAS_SET
 from sqlalchemy.util import concurrency
 
 from ..._base.interruptions import ignoring
+from . import notes
 from .lost_columns import lacking_columns
 
 BATCH_ROWS = 500
@@ -26,6 +27,8 @@ def load_stored(name: str, value: object, state: Any, _passive: object) -> objec
     attributes = sys._getframe(2).f_locals.get("dict_", state.dict)
     attributes[name] = value
     if attributes is state.dict:
+        if notes.is_cached(state, name):
+            notes.note_values(state, [name])
         state.manager.dispatch.refresh(state, None, {name})  # a mutable value begins to report its edits
     return ATTR_WAS_SET
 

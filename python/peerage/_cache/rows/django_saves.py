@@ -1,32 +1,33 @@
-"""Makes `save()` of a cached row of Django raise if it would put a cached value over a newer one.
+"""Makes the write of a cached row of Django raise if it would lose a newer value.
 
-`save()` writes all columns. It can't be limited to the edited ones, because Django notes no assignments, and the
-caller may have assigned the very value that was cached. So a row is stored with a checksum of each column in its
-`_state`, and a `save()` without `update_fields` first reads the row again. A column leaves that note once it is saved
-or refreshed.
+A write of a number, a boolean, JSON or an array first reads what the database has. A `save()` without `update_fields`
+writes the unedited columns too, so it reads those as well. It can't be limited to the edited ones, because the caller
+may have assigned the very value that was cached. Whether such a write passes or fails, it invalidates the results that
+hold its row. Like flushes.py, the check takes no lock.
 """
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import functools
-import struct
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterator
 from typing import Any
 
 from django.db import DatabaseError, router
-from django.db.models import Model
-from django.db.models.fields.files import FieldFile
+from django.db.models import JSONField, Model, QuerySet
 from django.db.utils import DJANGO_VERSION_PICKLE_KEY
 
 from ..._base.greenlets import restore
-from ..._base.interruptions import ignoring
 from ..._base.patches import install
 from ..._errors.errors import UnstorableError
-from .checksums import checksum
+from .. import row_port
+from . import django_notes as notes
+from . import holders
+from .checksums import is_computed
 from .storing import UNGUARDED
 
-NOTE = "peerage_cached"  # the attribute of `_state`. It has the names of the columns, and their packed checksums
+BATCH_ROWS = 400  # of one query. SQLite takes 999 parameters
 
 _is_storing = contextvars.ContextVar("peerage.storing", default=False)
 
@@ -38,6 +39,7 @@ def watch() -> bool:
     with install("django.edits") as patch:
         patch.wrap(Model, "__getstate__", _noting)
         patch.wrap(Model, "save", _checking)
+        patch.wrap(QuerySet, "bulk_update", _checking_many, takes=("objs", "fields"))
         patch.wrap(Model, "refresh_from_db", _forgetting)
         is_installed = True
     return is_installed
@@ -61,117 +63,159 @@ def _noting(get_state: Callable[[Any], dict[str, Any]]) -> Callable[[Any], dict[
     def get_noted_state(row: Any) -> dict[str, Any]:
         pickled = get_state(row)  # it has a copy of `_state`
         if _is_storing.get() and not row._state.adding:
-            names = _names_of(row._meta)
-            held = vars(row)
-            checksums = [checksum(_plain(held[name])) if name in held else 0 for name in names]
-            setattr(pickled["_state"], NOTE, (names, struct.pack(f"<{len(names)}I", *checksums)))
+            notes.note(row, pickled["_state"])
+        elif notes.lacks_holders(row):  # the application's own copy must always open
+            setattr(pickled["_state"], notes.HOLDERS, ())
         return pickled
 
     return get_noted_state
-
-
-@functools.lru_cache(maxsize=1024)
-def _names_of(meta: Any) -> tuple[str, ...]:
-    """Return the columns that `save()` writes as the row has them. All rows of a pickle share this tuple."""
-    return tuple(
-        field.attname
-        for field in meta.concrete_fields
-        if not (getattr(field, "auto_now", False) or getattr(field, "generated", False))
-    )
-
-
-def _plain(value: object) -> object:
-    if isinstance(value, FieldFile):  # the row has held the name until the field was read
-        return value.name
-    return value
-
-
-def _checking(save: Callable[..., Any]) -> Callable[..., Any]:
-    @functools.wraps(save)
-    def checked_save(row: Any, *args: Any, **kwargs: Any) -> Any:
-        if getattr(row._state, NOTE, None) is None:
-            return save(row, *args, **kwargs)
-        options = dict(zip(("force_insert", "force_update", "using", "update_fields"), args, strict=False)) | kwargs
-        if options.get("update_fields") is None and not options.get("force_insert"):
-            using = options.get("using")
-            if not using:
-                using = router.db_for_write(type(row), instance=row)
-                if len(args) <= 2:  # Django would ask the router again, and might get another database
-                    kwargs["using"] = using
-                _check(row, using)
-            elif using == row._state.db or using == router.db_for_write(type(row), instance=row):
-                _check(row, using)  # any other database gets a copy
-        result = save(row, *args, **kwargs)
-        _forget(row, options.get("update_fields"))
-        return result
-
-    return checked_save
 
 
 def _forgetting(refresh: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(refresh)
     def refresh_noted(row: Any, *args: Any, **kwargs: Any) -> Any:
         result = refresh(row, *args, **kwargs)
-        if getattr(row._state, NOTE, None) is not None:
+        if notes.has_checksums(row):
             options = dict(zip(("using", "fields", "from_queryset"), args, strict=False)) | kwargs
             source = options.get("from_queryset")
             if source is None or not source.all().query.deferred_loading[0]:  # otherwise it skips some columns
-                _forget(row, options.get("fields"))
+                notes.forget(row, options.get("fields"))
         return result
 
     return refresh_noted
 
 
-def _note_of(row: Any) -> dict[str, int]:
-    """Return the checksums of the values that a row has from the cache, by the names of their columns."""
-    names, packed = getattr(row._state, NOTE, None) or ((), b"")
-    return dict(zip(names, struct.unpack(f"<{len(names)}I", packed), strict=True))
+# -- writing ---------------------------------------------------------------------------------------------
 
 
-def _key_of(row: Any) -> set[str]:
-    return {field.attname for field in getattr(row._meta, "pk_fields", [row._meta.pk])}
+def _checking(save: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(save)
+    def checked_save(row: Any, *args: Any, **kwargs: Any) -> Any:
+        if not _is_in_a_result(row):
+            return save(row, *args, **kwargs)
+        if isinstance(kwargs.get("update_fields"), Iterator):
+            kwargs["update_fields"] = list(kwargs["update_fields"])
+        options = dict(zip(("force_insert", "force_update", "using", "update_fields"), args, strict=False)) | kwargs
+        fields = options.get("update_fields")
+        is_checked = not options.get("force_insert") and _is_checked(row, fields)
+        with _invalidating([row] if is_checked else []):
+            if is_checked and notes.has_checksums(row):
+                using = options.get("using")
+                if not using:
+                    using = router.db_for_write(type(row), instance=row)
+                    if len(args) <= 2:  # Django would ask the router again, and might get another database
+                        kwargs["using"] = using
+                    _check([row], using, fields)
+                elif using == row._state.db or using == router.db_for_write(type(row), instance=row):
+                    _check([row], using, fields)  # any other database gets a copy
+            result = save(row, *args, **kwargs)
+        notes.forget(row, fields)
+        return result
+
+    return checked_save
 
 
-def _check(row: Any, using: str) -> None:
-    """Raise DatabaseError if the database no longer has a value that the row has from the cache."""
-    cls = type(row)
-    held = vars(row)
-    cached = _note_of(row)
-    unedited = [
-        name for name in _names_of(row._meta) if name in held and cached.get(name) == checksum(_plain(held[name]))
-    ]
-    if not _key_of(row) <= {*unedited}:  # it is saved as a copy
-        return
-    stored = cls._base_manager.using(using).filter(pk=row.pk).values(*unedited).first()
-    if stored is None:
-        raise DatabaseError(
-            f"this {cls.__name__} is a cached result, and has been deleted since, so save() would bring it back; "
-            "if that is meant, pass force_insert=True"
-        )
-    if newer := [name for name in unedited if _differs(row, name, stored[name], cached[name])]:
-        raise DatabaseError(
-            f"this {cls.__name__} is a cached result, and save() would overwrite a newer value of {', '.join(newer)}; "
-            "name the edited fields in update_fields=, or call refresh_from_db() before the edit"
-        )
+def _checking_many(update: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(update)
+    def checked_update(queryset: Any, objs: Any, fields: Any, *args: Any, **kwargs: Any) -> Any:
+        objs = tuple(objs)
+        if not (fields and (cached := [row for row in objs if isinstance(row, Model) and _is_in_a_result(row)])):
+            return update(queryset, objs, fields, *args, **kwargs)
+        fields = list(fields)
+        checked = [row for row in cached if _is_checked(row, fields)]
+        using = queryset._db or router.db_for_write(queryset.model, **queryset._hints)
+        with _invalidating(checked):
+            for at in range(0, len(checked), BATCH_ROWS):
+                _check(checked[at : at + BATCH_ROWS], using, fields)
+            result = update(queryset.using(using), objs, fields, *args, **kwargs)
+        for row in cached:
+            notes.forget(row, fields)
+        return result
+
+    return checked_update
 
 
-def _differs(row: Any, name: str, stored: object, cached: int) -> bool:
-    """Return whether the database has another value. A row that was just created may spell the same one otherwise."""
-    if checksum(stored) == cached:
+def _is_in_a_result(row: Any) -> bool:
+    return bool(notes.holders_of(row)) or notes.has_checksums(row)
+
+
+def _is_checked(row: Any, fields: Collection[str] | None) -> bool:
+    """Return whether a write of these fields, or of all, may put values that build on the cache over the row."""
+    if row.pk is None:
         return False
+    return fields is None or any(_has_computed_value(row, name) for name in notes.columns_of(row, fields))
+
+
+def _has_computed_value(row: Any, name: str) -> bool:
     field = row._meta.get_field(name)
-    with ignoring(Exception):
-        return bool(field.get_prep_value(getattr(row, name)) != field.get_prep_value(stored))
-    return True
+    value = vars(row).get(name)
+    if field.is_relation or field.primary_key or value is None or hasattr(value, "resolve_expression"):
+        return False
+    return is_computed(value) or isinstance(field, JSONField)
 
 
-def _forget(row: Any, fields: Iterable[str] | None) -> None:
-    """Take these fields out of the note, or all of them. The primary key stays while any other column does."""
-    kept = {}
-    if fields is not None:
-        named = {*fields}
-        columns = {field.attname for field in row._meta.concrete_fields if {field.name, field.attname} & named}
-        columns -= _key_of(row)
-        kept = {name: number for name, number in _note_of(row).items() if name not in columns}
-    note = (tuple(kept), struct.pack(f"<{len(kept)}I", *kept.values()))
-    setattr(row._state, NOTE, note if kept else None)
+def _names_to_check(row: Any, fields: Collection[str] | None) -> dict[str, int]:
+    """Return the cached checksum of each column that the write builds on, or writes back."""
+    cached = notes.checksums_of(row)
+    if not all(notes.is_unedited(row, name, cached.get(name)) for name in notes.key_of(row)):  # it is saved as a copy
+        return {}
+    written = notes.names_of(row._meta) if fields is None else notes.columns_of(row, fields)
+    return {
+        name: cached[name]
+        for name in written
+        if name in cached
+        if _has_computed_value(row, name) or (fields is None and notes.is_unedited(row, name, cached[name]))
+    }
+
+
+def _check(rows: list[Any], using: str, fields: Collection[str] | None) -> None:
+    """Raise DatabaseError if the database no longer has a cached value that the write of these rows depends on."""
+    checks = [(row, cached) for row in rows if (cached := _names_to_check(row, fields))]
+    if not checks:
+        return
+    cls = type(checks[0][0])
+    names = {name for _, cached in checks for name in cached}
+    query = cls._base_manager.using(using).filter(pk__in=[row.pk for row, _ in checks]).order_by()
+    found = {values["pk"]: values for values in query.values("pk", *names)}
+    for row, cached in checks:
+        stored = found.get(row.pk) or query.filter(pk=row.pk).values(*names).first()  # its key may be spelled otherwise
+        if stored is None:
+            raise DatabaseError(
+                f"this {cls.__name__} is a cached result, and has been deleted since; the result is invalidated, so "
+                "call its function again, or bring the row back with save(force_insert=True)"
+            )
+        if newer := [name for name, number in cached.items() if notes.differs(row, name, stored[name], number)]:
+            raise DatabaseError(
+                f"this {cls.__name__} is a cached result, and its write would undo a newer change of "
+                f"{', '.join(newer)}; the result is invalidated, so call its function and edit again, or cache it with "
+                "tables=True"
+            )
+
+
+@contextlib.contextmanager
+def _invalidating(rows: list[Any]) -> Iterator[None]:
+    """Invalidate the holders of these rows after the block, because an autocommitted write gets no repeat."""
+    try:
+        yield
+    finally:
+        for row in filter(notes.lacks_holders, rows):
+            _watch_unpickling()
+            holders.outdated_classes.add(type(row))
+        row_port.caches.invalidate(holder for row in rows for holder in notes.holders_of(row))
+
+
+@functools.cache
+def _watch_unpickling() -> None:
+    """Make the rows of 0.13.0 misses once their class is outdated. Until one is, no hit pays for this."""
+    with install("django.edits") as patch:
+        patch.wrap(Model, "__setstate__", _refusing_outdated)
+
+
+def _refusing_outdated(set_state: Callable[[Any, Any], None]) -> Callable[[Any, Any], None]:
+    @functools.wraps(set_state)
+    def set_current_state(row: Any, pickled: Any) -> None:
+        set_state(row, pickled)
+        if notes.lacks_holders(row):
+            holders.refuse_if_outdated(type(row))
+
+    return set_current_state

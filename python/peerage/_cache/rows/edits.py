@@ -1,91 +1,89 @@
-"""Makes an edit of a hit's row raise if no session would save it, although the row of the miss belonged to one.
+"""Makes a commit raise if it would have saved an edit after a miss, but the row of the hit belongs to no session.
 
-Such a row is stored with a note in the `info` of its state. When it is unpickled, its state gets a guard in place of
-`_modified_event`, which SQLAlchemy calls before each change. No other row pays for that.
+When such a row is unpickled, its state gets a guard in place of `_modified_event`, which SQLAlchemy calls before each
+change. No other row pays for that. The guard lists the edit where the commit will find it:
+
+1. with the sessions among the call's ignored arguments, because another thread may commit those;
+2. or else with the caller's request, or outside of one with its context. Any commit there raises.
+
+Adding or merging the row settles its edit. So does a close or rollback, which would have discarded it after a miss.
 """
 
 from __future__ import annotations
 
-import contextlib
+import contextvars
 import functools
 import sys
+import threading
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
-from sqlalchemy.orm import ColumnProperty, InstanceState, RelationshipProperty, persistence
+from sqlalchemy.orm import Session
 from sqlalchemy.orm.exc import DetachedInstanceError
+from sqlalchemy.orm.session import _new_sessionid
 
-from ..._base.patches import install
-from . import outdated
+from ..._keys.holders import users_in
+from ..._keys.sources import Given, last_given
+from .. import row_port
+from .notes import FUNCTION, info_of
 
-NOTE = "peerage.function"  # its value names the function that has returned the row
+# In the `__dict__` of a state, this is its open edit. In that of a session or request, it is the list of their edits.
+KEY = "_peerage_edits"
+LISTED_MAX = 100  # a list keeps only its newest edits, since a program that edits rows for display may never commit
 
-
-@contextlib.contextmanager
-def noted(states: list[Any], function_name: str) -> Iterator[None]:
-    """Give these rows their notes while they are pickled. Only a row of a session gets that of this module."""
-    earlier = [{name: state.info[name] for name in (NOTE, outdated.NOTE) if name in state.info} for state in states]
-    try:
-        for state in states:
-            state.info[outdated.NOTE] = outdated.checksums_of(state)
-            if state.session is not None:
-                state.info[NOTE] = function_name
-        yield
-    finally:
-        for state, notes in zip(states, earlier, strict=True):  # the row of an inner hit keeps its own
-            state.info.pop(NOTE, None)
-            state.info.pop(outdated.NOTE, None)
-            state.info.update(notes)
+_of_context: contextvars.ContextVar[tuple[Edit, ...]] = contextvars.ContextVar("peerage.edits", default=())
 
 
-def guard_attached(rows: list[Any], function_name: str) -> None:
-    """Give the note and the guard to the rows of a run whose session is about to be closed."""
-    for state in (row._sa_instance_state for row in rows):
-        if state.session is not None:
-            state.info[NOTE] = function_name
-            _guard(state)
+class Edit:
+    """Stands for the changes of one detached row, until a session takes or discards them."""
+
+    def __init__(self, row: Any) -> None:
+        self._row = row  # None once it is settled
+        self.number = _new_sessionid()  # sessions that are made later have greater ones
+
+    def is_open(self) -> bool:
+        return self._row is not None and self._row._sa_instance_state.detached
+
+    def settle(self) -> Any:
+        """Close the edit. Return its row's state if the edit was still unsaved, and otherwise None."""
+        row, self._row = self._row, None
+        if row is None:
+            return None
+        state = row._sa_instance_state
+        vars(state).pop(KEY, None)
+        return state if state.detached and state.modified else None
 
 
-@functools.cache
-def watch() -> bool:
-    """Guard the edits of each cached row that this process unpickles from now on. Return False if the patch fails."""
-    is_installed = False
-    with install("sqlalchemy.edits") as patch:
-        patch.wrap(InstanceState, "__setstate__", _guarding)
-        patch.wrap(
-            persistence, "_collect_update_commands", outdated.sending_assignments, takes=("table", "states_to_update")
-        )
-        for kind in ColumnProperty, RelationshipProperty:
-            patch.wrap(kind, "merge", outdated.merging_edits, takes=("session", "source_state", "source_dict"))
-        is_installed = True
-    return is_installed
+# -- the guard -------------------------------------------------------------------------------------------
 
 
-def _guarding(set_state: Callable[..., None]) -> Callable[..., None]:
+def guarding(set_state: Callable[..., None]) -> Callable[..., None]:
     @functools.wraps(set_state)
     def set_and_guard(state: Any, pickled: Any) -> None:
         set_state(state, pickled)
-        _guard(state)
+        if FUNCTION in pickled.get("info", ()):
+            state._modified_event = functools.partial(_before_edit, weakref.ref(state), last_given.get())
 
     return set_and_guard
 
 
-def _guard(state: Any) -> None:
-    if NOTE in vars(state).get("info", ()):
-        state._modified_event = functools.partial(_before_edit, weakref.ref(state))
+def guard_attached(rows: list[Any], function_name: str) -> None:
+    """Give the note and the guard to the rows of a run whose own session is about to be closed."""
+    for state in (row._sa_instance_state for row in rows):
+        if state.session is not None:
+            state.info[FUNCTION] = function_name
+            state._modified_event = functools.partial(_before_edit, weakref.ref(state), None)
 
 
-def _before_edit(reference: Any, *args: Any, **kwargs: Any) -> None:
+def _before_edit(reference: Any, given: Given | None, /, *args: Any, **kwargs: Any) -> None:
     state = reference()
     if not state.detached:  # the application has added it to a session, or made it transient
-        state.info.pop(NOTE, None)
+        state.info.pop(FUNCTION, None)
         vars(state).pop("_modified_event", None)
-    elif not _follows_other_row():
-        raise DetachedInstanceError(
-            f"this {state.class_.__name__} is a cached result of {state.info.get(NOTE)}, and belongs to no session, so "
-            "the edit would not be saved; name the session with session=, or add the row to a session first"
-        )
+    elif KEY not in vars(state) and not _follows_other_row():
+        # An event loop unpickles the answer of another worker outside of its caller's context.
+        _list_edit(state, _sessions_of(state, given) or _sessions_of(state, last_given.get()))
     type(state)._modified_event(state, *args, **kwargs)
 
 
@@ -97,3 +95,88 @@ def _follows_other_row() -> bool:
             return True
         frame = frame.f_back
     return False
+
+
+def _sessions_of(state: Any, given: Given | None) -> list[Any]:
+    """Return the sessions among these arguments, if they were given to the function that has returned this row."""
+    if given is None or given[0] != info_of(state).get(FUNCTION):
+        return []
+    users = [user for reference in given[1].values() for user in users_in(reference())]
+    sessions = [getattr(user, "sync_session", user) for user in users]
+    return [session for session in sessions if isinstance(session, Session)]
+
+
+def _list_edit(state: Any, sessions: list[Any]) -> None:
+    owners = sessions
+    if not owners and (request := row_port.caches.present_request()) is not None:
+        owners = [request]
+    if not owners and type(threading.current_thread()).__module__.startswith("anyio."):
+        # This thread has a copy of the request's context, so a dependency's commit would not find the edit.
+        raise _error_for(state, "add the row to a session first, or add the middleware Transactions")
+    edit = vars(state)[KEY] = Edit(state.obj())
+    for owner in owners:
+        vars(owner)[KEY] = _with(edit, vars(owner).get(KEY, ()))
+    if not owners:
+        _of_context.set(_with(edit, _of_context.get()))
+
+
+def _with(edit: Edit, listed: tuple[Edit, ...]) -> tuple[Edit, ...]:
+    if len(listed) >= LISTED_MAX:
+        listed = tuple(filter(Edit.is_open, listed))[-LISTED_MAX // 2 :]
+    return (*listed, edit)
+
+
+def _error_for(state: Any, cure: str) -> DetachedInstanceError:
+    return DetachedInstanceError(
+        f"this {state.class_.__name__} is a cached result of {state.info.get(FUNCTION)}, and belongs to no session, so "
+        f"its edit would not be saved; name the session with session=, or {cure}"
+    )
+
+
+# -- the end of an edit ----------------------------------------------------------------------------------
+
+
+def note_merge(state: Any) -> None:
+    if (edit := vars(state).get(KEY)) is not None:
+        edit.settle()
+
+
+def _edits_of_caller() -> tuple[Edit, ...]:
+    request = row_port.caches.present_request()
+    of_request: tuple[Edit, ...] = () if request is None else vars(request).get(KEY, ())
+    return _of_context.get() + of_request
+
+
+def refusing_unsaved(commit: Callable[..., None]) -> Callable[..., None]:
+    """Wrap the commit of a session's transaction. That of a savepoint or flush ends no edit."""
+
+    @functools.wraps(commit)
+    def commit_transaction(transaction: Any, *args: Any, **kwargs: Any) -> None:
+        if transaction._parent is None and (edits := vars(transaction.session).pop(KEY, ()) + _edits_of_caller()):
+            unsaved = [state for edit in edits if (state := edit.settle()) is not None]
+            if unsaved:
+                raise _error_for(unsaved[0], "add the row to a session before the commit")
+        commit(transaction, *args, **kwargs)
+
+    return commit_transaction
+
+
+def discarding(end: Callable[..., None]) -> Callable[..., None]:
+    """Wrap a method that discards the edits of a session, of its transaction, or of a scoped session."""
+
+    @functools.wraps(end)
+    def discard_edits(ending: Any, *args: Any, **kwargs: Any) -> Any:
+        if getattr(ending, "_parent", None) is None:
+            _discard(vars(ending).get("session", ending))
+        return end(ending, *args, **kwargs)
+
+    return discard_edits
+
+
+def _discard(session: Any) -> None:
+    for edit in vars(session).pop(KEY, ()):
+        edit.settle()
+    for edit in _edits_of_caller():
+        # A session that was made after the edit can't have held its row. A scoped one stands for all that it makes.
+        if not isinstance(session, Session) or session.hash_key < edit.number:
+            edit.settle()

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from sqlalchemy.orm import Session
 
-from . import renewal
+from . import holders, hooks, notes, renewal
 from .search import rows_in
 
 
@@ -40,15 +40,29 @@ def prepare(value: Any, session: Session | None) -> Joining | None:
         state = row._sa_instance_state
         if state.modified or state.expired:  # it was stored by `set`, or by an earlier release
             return None
+        if notes.HOLDERS not in notes.info_of(state) and not _note_plain_row(state):
+            return None
         if (found := session.identity_map.get(state.key)) is not None:
             if not _can_replace(found, row, session):
                 return None
+            notes.add_holders(found._sa_instance_state, state)
             own[id(row)] = row, found
     if _has_deleted(session, rows) or len({row._sa_instance_state.key for row in rows}) < len(rows):
         return None
     if own:
         return _with_own_rows(value, rows, own)
     return Joining(value, rows)
+
+
+def _note_plain_row(state: Any) -> bool:
+    """Give its notes to a row that `set` or 0.13.0 has stored. Return False if it must not be served."""
+    if state.class_ in holders.outdated_classes or not hooks.watch():
+        return False
+    if state.class_ not in holders.classes_without_holders:  # it is a set value, which no write may delete
+        state.info[notes.HOLDERS] = ()
+    notes.watch_class(state.class_)
+    notes.note_values(state)
+    return True
 
 
 def _restore_collections(state: Any) -> None:

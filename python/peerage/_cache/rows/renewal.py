@@ -34,12 +34,6 @@ def arm(state: Any) -> None:
     state.runid = vars(state)[KEY] = _Renewal(state, names)
 
 
-def is_renewed(state: Any, name: str) -> bool:
-    """Return whether a query has replaced the cached value of a joined row's column."""
-    renewal = vars(state).get(KEY)
-    return renewal is not None and not renewal.is_pending(name)
-
-
 def _watch(state: Any) -> list[str]:
     """Listen to the refreshes of a row's class, and return the columns that a query can renew."""
     mapper = state.mapper
@@ -92,9 +86,6 @@ class _Renewal:
             self._queries.add(query)
             self._take(state)
         return True
-
-    def is_pending(self, name: str) -> bool:
-        return name in self._pending
 
     def _take(self, state: Any) -> None:
         """Take the unedited columns away. An edited row keeps its version, so that its flush notices a conflict."""

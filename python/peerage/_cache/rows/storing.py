@@ -60,13 +60,12 @@ def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callab
         if flaw := _flaw_of(state, named):
             raise UnstorableError(f"it holds a {state.class_.__name__} {flaw}")
     if saved := [state for state in states if state.key is not None]:
-        from . import edits
+        from . import hooks, notes
 
-        if not edits.watch():
+        if not hooks.watch():
             raise UnstorableError(UNGUARDED)
-        if named is None:
-            with edits.noted(saved, function_name):
-                pickled = _pickle_completed(states, pickle_again)
+        with notes.noted(saved, None if named else function_name):
+            pickled = pickle_again() if named else _pickle_completed(states, pickle_again)
     if states:
         return _check_of({state.class_ for state in states}) + pickled
     return pickled
@@ -159,13 +158,14 @@ def columns_of(cls: type) -> str:
 def _check_of(classes: set[type]) -> bytes:
     """Return the beginning of a pickle that does the following, and leaves both the stack and the memo empty:
 
-        getattr(peerage.shapes, "check_columns", len)((User, "id,name", Team, "id"))
+        getattr(peerage.shapes, "check_columns", len)((User, "id,name", Team, "id", object, ""))
 
-    So a release without that function still reads the rest."""
+    So a release without that function still reads the rest. The last pair says that the rows name their holders."""
     module = _global("peerage", "shapes")
     check = _call(_global("builtins", "getattr"), module, _text("check_columns"), _global("builtins", "len"))
     listed = [_global(cls.__module__, cls.__qualname__) + _text(columns_of(cls)) for cls in classes]
-    return pickle.PROTO + b"\4" + _text(FORMAT) + pickle.POP + _call(check, _tuple(*sorted(listed))) + pickle.POP
+    pairs = _tuple(*sorted(listed), _global("builtins", "object"), _text(""))
+    return pickle.PROTO + b"\4" + _text(FORMAT) + pickle.POP + _call(check, pairs) + pickle.POP
 
 
 def _text(text: str) -> bytes:

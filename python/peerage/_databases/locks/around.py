@@ -137,12 +137,13 @@ class _SeparateRun:
         return result
 
     def _guard_rows_in(self, result: Any) -> None:
-        """Make edits of the result's rows raise. Call it before the close, because that detaches the rows."""
+        """Make unsaved edits of the result's rows raise. Call it before the close, because that detaches the rows."""
         if self._job.terms.pickle:
             with ignoring(Exception):  # storing the result reports that it can't be pickled
                 if rows := rows_in(result):
-                    from ..._cache.rows import edits
+                    from ..._cache.rows import edits, hooks
 
+                    hooks.watch()
                     edits.guard_attached(rows, self._job.terms.function_name)
 
     def _call(self) -> Any:

@@ -1,0 +1,22 @@
+"""Names what `rows/` needs from the rest of this package. It can't import that, because `terms.py` imports `rows/`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Protocol
+
+Holder = tuple[bytes, bytes, bytes]  # a result that holds a row: the prefix of its cache, its key and its channel
+
+
+class Caches(Protocol):
+    def invalidate(self, holders: Iterable[Holder]) -> None:
+        """Delete these results now, and again when the caller's transactions end. A failure is logged."""
+
+    async def ainvalidate(self, holders: Iterable[Holder]) -> None:
+        """Do what `invalidate` does, from an event loop."""
+
+    def present_request(self) -> object | None:
+        """Return an object that all threads and tasks of the caller's request share, or None outside of a request."""
+
+
+caches: Caches  # row_invalidation.py sets it

@@ -1,0 +1,33 @@
+"""Installs the wrappers through which edits.py, flushes.py and merges.py see the rows of SQLAlchemy."""
+
+from __future__ import annotations
+
+import functools
+
+from sqlalchemy import orm
+from sqlalchemy.orm import attributes, persistence, unitofwork
+
+from ..._base.patches import install
+from . import edits, flushes, merges
+
+
+@functools.cache
+def watch() -> bool:
+    """Guard the edits of each cached row that this process unpickles from now on. Return False if the patch fails."""
+    is_installed = False
+    with install("sqlalchemy.edits") as patch:
+        patch.wrap(orm.InstanceState, "__setstate__", edits.guarding)
+        patch.wrap(orm.SessionTransaction, "commit", edits.refusing_unsaved)
+        patch.wrap(orm.SessionTransaction, "rollback", edits.discarding)
+        for name in "rollback", "expunge_all":  # each way to close a session calls the latter
+            patch.wrap(orm.Session, name, edits.discarding)
+        for name in "rollback", "close", "remove":
+            patch.wrap(orm.scoped_session, name, edits.discarding)
+        collection = vars(attributes).get("CollectionAttributeImpl") or vars(attributes)["_CollectionAttributeImpl"]
+        patch.wrap(collection, "set", flushes.noting_assignment, takes=("state", "dict_"))
+        patch.wrap(persistence, "_collect_update_commands", flushes.checking, takes=("table", "states_to_update"))
+        patch.wrap(unitofwork.UOWTransaction, "execute", flushes.invalidating)
+        for kind in orm.ColumnProperty, orm.RelationshipProperty:
+            patch.wrap(kind, "merge", merges.merging_edits, takes=("session", "source_state", "source_dict"))
+        is_installed = True
+    return is_installed
