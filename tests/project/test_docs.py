@@ -43,13 +43,13 @@ for page, line, source in json.load(sys.stdin):
 # Commands that are not part of the project.
 FOREIGN = {
     ".", "apt-get", "awk", "cat", "cd", "curl", "docker", "docker-compose", "echo", "git", "gunicorn",
-    "ip", "journalctl", "kubectl", "make", "nft", "openssl", "pip", "pytest", "python", "python3",
+    "ip", "journalctl", "kill", "kubectl", "make", "mkdir", "nft", "openssl", "pip", "pytest", "python", "python3",
     "ssh", "sudo", "systemctl", "ufw", "usermod", "uvicorn", "pwd", "wait",
 }
 
 
 def test_every_code_block_names_its_language():
-    known = {"", "python", "sh", "c", "yaml", "ini", "nginx", "json", "text", "diff"}
+    known = {"", "python", "sh", "c", "yaml", "ini", "nginx", "json", "text", "toml", "diff"}
     for page in PAGES:
         assert page.read_text().count("```") % 2 == 0, page
         for match in BLOCK.finditer(page.read_text()):

@@ -13,6 +13,7 @@
     peerage invalidate-tables [TABLE...]    invalidate the results that have read these tables, or any table
     peerage throttle [NAME]      list the throttles, or report on one
     peerage throttle NAME pause DURATION    let no caller enter it; `resume` ends a pause
+    peerage upstreams [--draft]  list the observed routes of HTTP requests, or draft a file for PEER_UPSTREAMS
     peerage owner CHANNEL        print the owner and the backup of a channel
     peerage doctor               find out why nodes do not find each other, and how to fix it
     peerage migrate              convert the values that earlier releases stored in Redis
@@ -45,7 +46,7 @@ from .._cache import explain as explaining
 from .._monitoring import replica_health
 from . import redis_values
 from .._config import env_file, environment
-from . import clearing, explaining as explain_command, patterns, tables as tables_command, throttling
+from . import clearing, explaining as explain_command, patterns, tables as tables_command, throttling, upstreams as upstreams_command
 from .output import escape_what_the_locale_lacks, print_json, print_table, say
 from .._base.log_lines import printable
 from .._native import Error, SettingError
@@ -391,6 +392,17 @@ def throttle(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         peers.close(0)
 
 
+def upstreams(options: argparse.Namespace, env: Mapping[str, str]) -> int:
+    peers = join_or_stand_in(env)
+    try:
+        if not others(peers) and not peers._node.works_on_snapshots:
+            return nobody(options.json)
+        upstreams_command.show(peers._node, options)
+    finally:
+        peers.close(0)
+    return WELL
+
+
 def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     try:
         from .top import Top
@@ -491,6 +503,7 @@ def parser() -> argparse.ArgumentParser:
         ("delete-pattern", by_pattern, asking, "delete the keys of a cache that match a pattern, on all workers"),
         ("invalidate-tables", invalidate_tables, asking, "invalidate the results that have read these tables"),
         ("throttle", throttle, asking, "list the throttles, report on one, pause it or resume it"),
+        ("upstreams", upstreams, asking, "list the routes of the HTTP requests that the program was observed to send"),
         ("owner", owner, asking, "print the owner and the backup of a channel"),
         ("hold", hold.run, hold.options(), "keep the workers' connections to other servers while they restart"),
         ("doctor", doctor, asking, "find out why nodes do not find each other, and how to fix it"),
@@ -506,6 +519,8 @@ def parser() -> argparse.ArgumentParser:
             tables_command.add_arguments(command)
         if run is throttle:
             throttling.add_arguments(command)
+        if run is upstreams:
+            upstreams_command.add_arguments(command)
         if name == "migrate":
             command.add_argument("--trust-unsealed", action="store_true",
                                  help="also values stored without PEER_ENCRYPTION, whose writer can't be verified")

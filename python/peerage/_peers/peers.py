@@ -437,6 +437,10 @@ def _answer(node: Node, question: str) -> bytes | None:
         from .._cache.listing import counts
 
         return counts.answer(node, rest)
+    if what == "routes":
+        from .._cache.http_routes import fleet_table
+
+        return fleet_table.answer()
     if what not in ("cache", "key"):
         return node.figures.answer(question)
     from .._cache import typed_keys

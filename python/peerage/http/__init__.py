@@ -7,6 +7,8 @@
 Each entry of this map imports only those below it, and pyproject.toml has that contract. A folder's `__init__.py` lists
 its files.
 
+- `_file/`: the file of `PEER_UPSTREAMS`, whose tables are calls of `upstream`
+- `_observing/`: counts the requests of a program by route
 - `_shield.py` and `_upstreams.py`: the public calls that cover requests, which check their arguments
 - `_dropping.py`: the public call that removes responses
 - `_scopes/`: for `shield` only: a scope around one client's transport

@@ -39,6 +39,8 @@ class _Named(NamedTuple):
 
 scope: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("peerage.http.scope", default=None)
 
+before_naming: list[Callable[[str], None]] = []  # each gets an origin that is about to be named, and may refuse it
+
 _named: dict[str, _Named] = {}  # by origin, which may have a wildcard
 _lock = threading.Lock()
 
@@ -59,6 +61,8 @@ def _forget_hosts() -> None:
 
 
 def add(record: NamedUpstream, shield: Shield) -> None:
+    for check in before_naming:
+        check(record.origin)
     with _lock:
         if record.origin in _named:
             raise ValueError(

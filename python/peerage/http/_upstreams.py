@@ -90,7 +90,7 @@ def upstream(
 
     `shield` explains the other parameters.
     """
-    name = _checked_origin(origin)
+    name = checked_origin(origin)
     patterns: list[throttle_patterns.ThrottlePattern] = []
     if isinstance(throttle, Mapping):
         throttle, patterns = throttle_patterns.split(throttle)
@@ -117,7 +117,8 @@ def upstream(
     return Upstream(record)
 
 
-def _checked_origin(origin: object) -> str:
+def checked_origin(origin: object) -> str:
+    """Return an origin in its one spelling, or raise TypeError or ValueError."""
     if not isinstance(origin, str):
         raise TypeError(f'origin: a str such as "https://api.example.com", not {checks.kind(origin)}')
     scheme, host, port, _ = split_url(origin)

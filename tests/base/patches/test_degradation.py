@@ -427,7 +427,19 @@ runs = itertools.count()
 count = peerage.cache().cached(name="count", dependent=True)(lambda: next(runs))
 assert count() != count()"""
 NAMES_UPSTREAM = "import peerage.http; peerage.http.upstream('https://api.example.test')"
+# It observes without the hooks below, which the same change would break.
+OBSERVES = "from peerage.http._observing import hooks; hooks._hooks.ALL = (); hooks.switch(is_on=True)"
 OTHERS = [
+    ("aiohttp.observing", OBSERVES, "import aiohttp; del aiohttp.ClientMiddlewareType"),
+    ("httpcore.observing", OBSERVES, "import httpcore; httpcore.ConnectionPool.handle_request = None"),
+    ("httpcore2.observing", OBSERVES, "import httpcore2; httpcore2.ConnectionPool.handle_request = None"),
+    ("python.urllib_observing", OBSERVES, "import urllib.request as u; del u.AbstractHTTPHandler.do_open"),
+    ("urllib3.observing", OBSERVES, "import urllib3; del urllib3.HTTPConnectionPool._make_request"),
+    (
+        "tornado.workers",
+        "from peerage.http._file import joining; joining.plan()",
+        "import tornado.httpserver; tornado.httpserver.HTTPServer.add_sockets = None",
+    ),
     ("aiohttp.requests", NAMES_UPSTREAM, "import aiohttp; del aiohttp.ClientSession._request"),
     ("botocore.signatures", NAMES_UPSTREAM, "import botocore.auth; botocore.auth.SigV4Auth.add_auth = None"),
     ("httpcore.requests", NAMES_UPSTREAM, "import httpcore; httpcore.AsyncConnectionPool.aclose = None"),

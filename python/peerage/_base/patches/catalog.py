@@ -27,13 +27,16 @@ _UNDATED_REQUESTS = _UNDATED.format("an ignored argument or an object with __cac
 _UNDATED_ROWS = _UNDATED.format("an ignored row or a row with __cache_key__")
 
 _UNCOVERED = "The requests of {} are neither cached nor throttled"
+_UNOBSERVED = "`peerage upstreams` does not show the requests of {}"
 
+_COUNTS = "counts the requests of {} for `peerage upstreams`"
 _COVERS = "passes the requests of {} through upstream() and shield()"
 _ENDS_RUNS_FIRST = "lets scheduled runs finish before the application's lifespan ends"
 _HANDS_OFF = "hands a worker's entries off before it ends"
 _FINDS_MODELS = "finds the models that have __cache_key__"
 
 CATALOG = {
+    "aiohttp.observing": Patch(_COUNTS.format("aiohttp"), _UNOBSERVED.format("aiohttp")),
     "aiohttp.requests": Patch(_COVERS.format("aiohttp"), _UNCOVERED.format("aiohttp") + ". Use aiohttp 3.12 or newer"),
     "botocore.signatures": Patch("notes who has signed each request", "Signed requests share no responses"),
     "celery.exit": Patch("lets a process of the pool leave before it ends", _LIKE_A_CRASH),
@@ -72,7 +75,9 @@ CATALOG = {
         "starts and closes the nodes with the lifespan of a uvicorn worker",
         "The worker joins and leaves as it does without the hooks",
     ),
+    "httpcore.observing": Patch(_COUNTS.format("httpx"), _UNOBSERVED.format("httpx")),
     "httpcore.requests": Patch(_COVERS.format("httpx"), _UNCOVERED.format("httpx") + ". Use httpx 0.25.2 or newer"),
+    "httpcore2.observing": Patch(_COUNTS.format("httpx2"), _UNOBSERVED.format("httpx2")),
     "httpcore2.requests": Patch(_COVERS.format("httpx2"), _UNCOVERED.format("httpx2")),
     "hypercorn.lifespan": Patch(_ENDS_RUNS_FIRST, _EARLY_LIFESPAN),
     "multiprocessing.exit": Patch(_HANDS_OFF, _LIKE_A_CRASH),
@@ -98,6 +103,7 @@ CATALOG = {
         "A client with a TLS context shares its responses with no other client",
     ),
     "python.urllib": Patch(_COVERS.format("urllib"), _UNCOVERED.format("urllib")),
+    "python.urllib_observing": Patch(_COUNTS.format("urllib"), _UNOBSERVED.format("urllib")),
     "sqlalchemy.edits": Patch("sees to it that an edit of a cached row is saved, or raises", _NO_ROWS),
     "sqlalchemy.expiry": Patch(
         "tells a column that a row has lost from one that its query has not selected",
@@ -114,6 +120,10 @@ CATALOG = {
     "sqlalchemy.slices": Patch("finds the rows that each compiled statement reads or writes", _NO_SLICES),
     "sqlalchemy.tables": Patch("watches the tables of each statement, and of a session's objects", _NO_TABLES),
     "sqlalchemy.transactions": Patch("watches the statements and transactions of engines and sessions", _UNCACHED),
+    "tornado.workers": Patch(
+        "lets each worker join before it serves", "Its processes are guests, unless PEER_ROLE=worker is set"
+    ),
+    "urllib3.observing": Patch(_COUNTS.format("urllib3 and requests"), _UNOBSERVED.format("urllib3 and requests")),
     "urllib3.requests": Patch(
         _COVERS.format("urllib3 and requests"),
         _UNCOVERED.format("urllib3 and requests") + ". Use urllib3 1.26 or newer",

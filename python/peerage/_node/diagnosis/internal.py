@@ -5,6 +5,7 @@ CACHES = frozenset(
     {
         "peerage.paths",
         "peerage.polls",
+        "peerage.routes",
         "peerage.versions",
         "peerage leases",
         "peerage once",

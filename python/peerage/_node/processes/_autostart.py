@@ -69,7 +69,7 @@ class Autostart:
         if has_jobs:
             _exits.expect_jobs()
         server = embedding_server()
-        if (self._watcher and not self._is_joining) or (server and not server.has_threads()):
+        if (self._watcher and not self._is_joining) or (server and not server.has_threads()) or _is_before_server():
             return
         process = recognise()
         if server and not server.allows_autostart(process):
@@ -145,6 +145,11 @@ class Autostart:
                 if self._watcher is token:
                     self._watcher = None
                 self._is_joining = False
+
+
+def _is_before_server() -> bool:
+    """Return whether an embedded Python still runs its `sitecustomize`. uWSGI may fork before we know it as such."""
+    return not sys.orig_argv and getattr(getattr(sys.modules.get("site"), "__spec__", None), "_initializing", False)
 
 
 def _say_is_worker(master_pid: int) -> None:

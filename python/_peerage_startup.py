@@ -1,0 +1,159 @@
+"""Runs at Python's start if PEER_UPSTREAMS is set, by way of `peerage.pth`. `peerage/http/_file` does the rest.
+
+Every child process inherits that variable, and importing peerage takes a hundred times as long as this module. So it
+lies outside of the package, and imports the package only after the program has imported an HTTP library.
+
+The first process checks the file, and leaves its text in the environment. Each of its descendants can fall back on that
+text, whether it was forked or executed.
+"""
+
+from __future__ import annotations
+
+import _thread
+import os
+import sys
+
+TYPE_CHECKING = False  # importing `typing` would take longer than all the rest
+if TYPE_CHECKING:
+    from importlib.machinery import ModuleSpec
+    from types import ModuleType
+    from typing import Any, NoReturn
+
+VARIABLE = "PEER_UPSTREAMS"
+OBSERVE = "observe"
+CHECKED = b"_PEERAGE_CHECKED_UPSTREAMS"  # the file's path, a line break, and its text
+WRONG_FILE = 2  # the exit status
+
+COVERED = "aiohttp", "botocore.auth", "httpcore", "httpcore2", "urllib.request", "urllib3"
+UNCOVERED = {
+    "curl_cffi": "curl_cffi",
+    "grpc": "gRPC",
+    "httplib2": "httplib2",
+    "pycurl": "pycurl",
+    "tornado.simple_httpclient": "Tornado",
+    "twisted.web.client": "Twisted",
+}
+_AWAITED = {*COVERED, *UNCOVERED, "peerage.http", "tornado.httpserver"}
+
+
+def begin() -> None:
+    """Check the file unless an ancestor has, and wait for the first HTTP library."""
+    source = os.environ[VARIABLE].strip()
+    if not source or _Finder.source:  # a virtual environment runs its .pth files twice
+        return
+    if source.lower() == OBSERVE:
+        source = OBSERVE
+        first_text = "observe = true"
+    else:
+        source = os.path.abspath(os.path.expanduser(source))
+        os.environ[VARIABLE] = source  # the program may change its directory before it starts a worker
+        first_text = _first_text(source)
+    _Finder.source = source
+    _Finder.first_text = first_text
+    sys.meta_path.insert(0, _Finder)
+    if not _AWAITED.isdisjoint(sys.modules):
+        _load()
+
+
+def _first_text(path: str) -> str:
+    start = os.fsencode(path) + b"\n"
+    if not os.environb.get(CHECKED, b"").startswith(start):
+        os.environb[CHECKED] = start + _check_in_child(path)
+    return os.environb[CHECKED].removeprefix(start).decode()
+
+
+def _check_in_child(path: str) -> bytes:
+    """Return the text of a right file, or end the process. Python would print an exception, and run the program."""
+    reader, writer = os.pipe()
+    child = os.fork()
+    if not child:
+        _check(path, writer)
+    os.close(writer)
+    with open(reader, "rb") as pipe:
+        answer = pipe.read()
+    try:
+        os.waitpid(child, 0)
+    except ChildProcessError:  # SIGCHLD is ignored
+        pass
+    if not answer:
+        os._exit(WRONG_FILE)
+    return answer[1:]
+
+
+def _check(path: str, writer: int) -> NoReturn:
+    """Write "+" and the file's text to the pipe, or print what is wrong."""
+    try:
+        from peerage.http._file import applying
+
+        text = applying.check(path)
+        with open(writer, "wb") as pipe:
+            pipe.write(b"+" + text.encode())
+    except BaseException as error:
+        print(f"peerage: {error}", file=sys.stderr, flush=True)
+    finally:
+        os._exit(0)
+
+
+def _load() -> None:
+    if _Finder.is_done:
+        return
+    _Finder.is_done = True
+    try:
+        from peerage.http._file import applying
+
+        applying.load(None if _Finder.source == OBSERVE else _Finder.source, _Finder.first_text)
+    except Exception as error:  # the program's own import must not fail
+        print(f"peerage: {VARIABLE} has no effect in the process {os.getpid()}: {error}", file=sys.stderr)
+
+
+class _Finder:
+    """Lets the other finders find an awaited module, and wraps its loader. Those of tracers may ask it again."""
+
+    source = ""
+    first_text = ""
+    is_done = False
+    _searches: set[tuple[int, str]] = set()  # by thread
+
+    @classmethod
+    def find_spec(cls, name: str, _path: object = None, _target: object = None, /) -> ModuleSpec | None:
+        if cls.is_done or name not in _AWAITED or (search := (_thread.get_ident(), name)) in cls._searches:
+            return None
+        import importlib.util
+
+        cls._searches.add(search)
+        try:
+            spec: Any = importlib.util.find_spec(name)
+        finally:
+            cls._searches.discard(search)
+        if spec is not None and hasattr(spec.loader, "exec_module"):
+            spec.loader = _Loader(spec.loader)
+        found: ModuleSpec | None = spec
+        return found
+
+
+class _Loader:
+    """Stands in for a module's loader until the module is executed."""
+
+    _running: set[str] = set()  # aiohttp imports urllib.request, and can't be patched while it is half imported
+
+    def __init__(self, loader: Any) -> None:
+        self._loader = loader
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._loader, name)
+
+    def exec_module(self, module: ModuleType) -> None:
+        spec: Any = module.__spec__
+        if spec.loader is self:
+            spec.loader = self._loader
+            module.__loader__ = self._loader
+        self._running.add(spec.name)
+        try:
+            self._loader.exec_module(module)
+        except BaseException:
+            sys.modules.pop(spec.name, None)  # as Python is about to. The program may go on with another library
+            raise
+        finally:
+            self._running.discard(spec.name)
+            if not self._running:
+                _load()

@@ -1,0 +1,71 @@
+"""`peerage upstreams`: shows what the program calls, as a table or as the draft of a file for PEER_UPSTREAMS."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Iterator
+from typing import Any
+
+from .._cache.http_routes import fleet_table
+from .._cache.http_routes.table import OTHER_ORIGINS
+from .._node.node import Node
+from .output import print_json, print_table, say
+
+HEADS = "ORIGIN", "METHOD", "PATH", "REQUESTS", "REPEATS", "FAILURES", "SECONDS", "IN_REPEATS", "OBSTACLES"
+NOTHING = (
+    "No request has been observed. Start the program with PEER_UPSTREAMS=observe, or put `observe = true` at the top "
+    "of its file"
+)
+PREAMBLE = """\
+## This file changes nothing until you remove the first # from a table, and add options below that table.
+## A repeat does not prove that a response may be reused: polls, tokens, nonces and alerts repeat too.
+## So give a lifetime only to paths that never write, and whose responses may be that old.
+## In a pattern, * also matches a slash. docs/shield/unedited-programs.md explains the options."""
+
+Route = dict[str, Any]
+
+
+def add_arguments(command: argparse.ArgumentParser) -> None:
+    command.add_argument("--draft", action="store_true", help="print a file for PEER_UPSTREAMS, with all in comments")
+
+
+def show(node: Node, options: argparse.Namespace) -> None:
+    table = fleet_table.read(node)
+    routes = [
+        {"origin": origin, "method": method, "path": path, **row.described()}
+        for origin, method, path, row in table.routes()
+    ]
+    routes.sort(key=lambda route: (-route["repeat_seconds"], -route["seconds"]))
+    clients = sorted(table.uncovered_clients)
+    notes = [] if routes else [NOTHING]
+    if clients:
+        notes.append(f"peerage neither sees nor shields these clients, which the program imports: {', '.join(clients)}")
+    draft = "\n".join(_draft(routes, notes))
+    if options.json:
+        print_json({"routes": routes, "uncovered_clients": clients} | ({"draft": draft} if options.draft else {}))
+    elif options.draft:
+        print(draft)
+    else:
+        if routes:
+            print_table(HEADS, list(map(_cells, routes)))
+        for note in notes:
+            say(note)
+
+
+def _cells(route: Route) -> list[str]:
+    counts = [str(route[name]) for name in ("origin", "method", "path", "requests", "repeats", "failures")]
+    return [*counts, f"{route['seconds']:.2f}", f"{route['repeat_seconds']:.2f}", ", ".join(route["obstacles"])]
+
+
+def _draft(routes: list[Route], notes: list[str]) -> Iterator[str]:
+    """Yield the lines of a draft. Only a table's head has a single #, so all else stays a comment without it."""
+    yield PREAMBLE
+    yield from (f"## {note}." for note in notes)
+    yield "\n# observe = true"
+    for origin in dict.fromkeys(route["origin"] for route in routes):
+        yield "\n## Other origins and routes" if origin == OTHER_ORIGINS else f'\n# ["{origin}"]'
+        for route in routes:
+            if route["origin"] == origin:
+                counts = ", ".join(f"{name} {route[name]}" for name in ("requests", "repeats", "failures"))
+                obstacles = "".join(f"; {obstacle}" for obstacle in route["obstacles"])
+                yield f"## {route['method']} {route['path']}: {counts}{obstacles}"

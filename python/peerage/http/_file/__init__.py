@@ -1,0 +1,6 @@
+"""The file of PEER_UPSTREAMS, for a program that never names peerage. `python/_peerage_startup.py` calls this folder.
+
+- `tables.py`: reads the file, and turns each table into the arguments of `upstream`
+- `applying.py`: makes those calls, again after a fork, and falls back if an edit is wrong
+- `joining.py`: lets the program's workers join before their first request
+"""

@@ -1,0 +1,154 @@
+"""Reads the file of upstreams, and turns each of its tables into the arguments of `upstream`.
+
+No message quotes a line or a wrong origin, because either may have a password."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import os
+import pkgutil
+import re
+import runpy
+import sys
+from typing import Any, NamedTuple
+
+from ..._base import checks
+from ..._base.interruptions import expected
+from ..._base.suggestions import advice
+from ..._peers.default import get_peers
+from .._upstreams import checked_origin, upstream
+
+if sys.version_info >= (3, 11):
+    import tomllib
+else:
+    import tomli as tomllib
+
+BYTES_MAX = 65_536  # the text must fit into an environment variable
+OPTIONS = [name for name in inspect.signature(upstream).parameters if name != "origin"]
+EXAMPLE = '["https://api.example.com"]'
+
+_TAKE_FUNCTIONS = "ttl", "throttle", "failed", "cost", "used"
+_FUNCTION = re.compile(r"([^\W\d][\w.]*):([^\W\d]\w*)")
+_LINE = re.compile(r"at line (\d+)")
+# TOML's errors don't say what to do. Each of these patterns is searched in the wrong line.
+_FIXES = {
+    r"[\u2018-\u201f\u00ab\u00bb]": "use straight quotes",
+    r"[\u00a0\u200b\u202f\u3000\ufeff]": "the line has an invisible character, such as a no-break space",
+    r"^\s*\[+\s*\w+://": f"put the origin between quotes, as in {EXAMPLE}",
+    r"(^|[{,.])\s*[/*]": 'put a pattern between quotes, as in {"/items/*" = "1m"}',
+    r"=\s*(True|False)\b": "write true and false in lower case",
+    r"=\s*None\b": 'write "none" in quotes',
+    r"=\s*[\d.]+\s*[a-z/]": 'put a duration or a rate between quotes, as in "1m"',
+    r"""^\s*\w+\s*:|[{,]\s*["'][^"']*["']\s*:""": "write = between a name and its value",
+    r"[{,]\s*$": "keep a table in braces on one line",
+}
+
+
+class WrongFileError(ValueError):
+    """Says where the file is wrong, and why."""
+
+
+class Tables(NamedTuple):
+    """The content of a file."""
+
+    observes: bool
+    options: dict[str, dict[str, Any]]  # as the file has them, by the checked origin
+
+
+def read(path: str) -> str:
+    try:
+        with open(path, encoding="utf-8-sig") as file:
+            text = file.read(BYTES_MAX + 1)
+    except OSError as error:
+        raise WrongFileError(f'{error.strerror}. PEER_UPSTREAMS takes the path of a TOML file, or "observe"') from None
+    except UnicodeDecodeError as error:
+        line = error.object[: error.start].count(b"\n") + 1
+        raise WrongFileError(f"line {line} is not UTF-8; save the file as UTF-8") from None
+    if len(text.encode()) > BYTES_MAX:
+        raise WrongFileError(f"the file has more than {BYTES_MAX} bytes; name subdomains with a wildcard")
+    return text
+
+
+def parse(text: str) -> Tables:
+    """Return the tables of a text. `upstream` checks the values of their options."""
+    try:
+        tables = tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        raise WrongFileError(f"{error}{_fix_for(error, text)}") from None
+    observes = tables.pop("observe", False)
+    if not isinstance(observes, bool):
+        raise WrongFileError("observe: true or false, without quotes")
+    by_origin: dict[str, dict[str, Any]] = {}
+    for number, (name, options) in enumerate(tables.items(), 1):
+        origin = _origin_of(number, name, options)
+        if origin in by_origin:
+            first = list(by_origin).index(origin) + 1
+            raise WrongFileError(f"the tables {first} and {number} both name {origin}; put its options into one")
+        by_origin[origin] = options
+    return Tables(observes, by_origin)
+
+
+def arguments_of(options: dict[str, Any], folder: str) -> dict[str, Any]:
+    """Return the arguments of `upstream` for a table, or raise ValueError or TypeError. The file is in `folder`."""
+    arguments = {}
+    for name, value in options.items():
+        if name == "observe":
+            raise ValueError("observe holds for all origins; move it above the first table")
+        if name not in OPTIONS:
+            raise ValueError(f"unknown option {checks.shown(name)}{advice(name, OPTIONS, 'the options')}")
+        arguments[name] = _with_none(value)
+        if isinstance(arguments[name], str):
+            if name == "cache":
+                arguments[name] = get_peers().cache(value)
+            elif name in _TAKE_FUNCTIONS and (function := _FUNCTION.fullmatch(value)):
+                arguments[name] = _find(name, function[1], function[2], folder)
+            elif name in _TAKE_FUNCTIONS and name != "ttl":
+                table = "a table such as {concurrency = 8}, or " if name == "throttle" else ""
+                raise ValueError(f'{name}: {table}a function as "module:name", not {checks.shown(value)}')
+    return arguments
+
+
+def _fix_for(error: Exception, text: str) -> str:
+    place = _LINE.search(str(error))
+    line = text.split("\n")[int(place[1]) - 1] if place else ""
+    if str(error).startswith("Cannot"):  # it is valid in itself, and repeats another
+        return "; name each origin and each option once"
+    return next((f"; {fix}" for pattern, fix in _FIXES.items() if re.search(pattern, line)), "")
+
+
+def _origin_of(number: int, name: str, options: object) -> str:
+    if isinstance(options, list) and "://" in name:
+        raise WrongFileError(f"table {number}: put its origin between single brackets, as in {EXAMPLE}")
+    if name in OPTIONS or not isinstance(options, dict):
+        hint = "" if name in OPTIONS else advice(name, ["observe"], "the options that may stand there")
+        raise WrongFileError(f"{checks.shown(name)} stands outside of an origin's table, such as {EXAMPLE}{hint}")
+    try:
+        return checked_origin(name)
+    except ValueError as error:
+        raise WrongFileError(f"table {number}: {error}") from None
+
+
+def _with_none(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _with_none(each) for name, each in value.items()}
+    return None if isinstance(value, str) and value.lower() == "none" else value
+
+
+def _find(option: str, module: str, name: str, folder: str) -> Any:
+    """Return a function of the module beside the file, or else of an installed one."""
+    beside = os.path.join(folder, f"{module}.py")
+    try:
+        if os.path.isfile(beside):
+            return _names_in(beside, os.stat(beside).st_mtime_ns)[name]
+        return pkgutil.resolve_name(f"{module}:{name}")
+    except expected(Exception) as error:
+        raise ValueError(
+            f"{option}: can't load {module}:{name} ({type(error).__name__}: {error}); define {name} in {beside}"
+        ) from None
+
+
+@functools.lru_cache
+def _names_in(path: str, _modified_ns: int) -> dict[str, Any]:
+    """Run a module without importing it, so that it takes the place of none of the program's modules."""
+    return runpy.run_path(path)

@@ -1,0 +1,175 @@
+"""A wrapper for each library, which reports each request and passes everything on as it is.
+
+They wrap the same methods as `_hooks`, from outside, so they also see hits. They make no `Call`, because its route
+alone would take more than the tenth of a request's CPU time that observing may cost.
+"""
+
+from __future__ import annotations
+
+import functools
+import operator
+import sys
+from collections.abc import Callable
+from time import perf_counter
+from typing import Any, NamedTuple
+
+from ..._base import patches
+from ..._base.after_import import after_import
+from ..._base.interruptions import expected
+from ..._base.urls import split_url
+from ..._base.warn_once import warn_once
+from ..._peers.default import get_peers
+from .. import _hooks
+from .._hooks.httpx_bodies import bytes_of
+from .._hooks.urllib import _url_of
+from .._model.calls import encoded, whole_body
+from .observer import Observer, Outcome, OutcomeOf, Request
+from .obstacles import OF_RESPONSES
+
+Method = Callable[..., Any]
+RequestOf = Callable[..., Request]  # gets the arguments of the wrapped method
+
+
+class Hook(NamedTuple):
+    patch: str  # its name in the catalog
+    apply: Callable[[Any, patches.Changes, Observer], None]
+
+
+def switch(*, is_on: bool) -> None:
+    """Begin or end observing in this process. The wrappers stay once they are installed."""
+    if is_on or _observer.cache_info().currsize:
+        _observer().is_on = is_on
+
+
+@functools.cache
+def _observer() -> Observer:
+    observer = Observer(get_peers()._node)
+    _hooks.install(_hooks.ALL)  # first, so that a later call of `upstream` changes no count
+    for name in _HOOKS:
+        after_import(name, functools.partial(_install, name, observer))
+    return observer
+
+
+def _install(name: str, observer: Observer) -> None:
+    hook = _HOOKS[name]
+    if hook.patch not in patches.installed:
+        with patches.install(hook.patch) as patch:
+            hook.apply(sys.modules[name], patch, observer)
+
+
+def _observed(send: Method, observer: Observer, request_of: RequestOf, outcome_of: OutcomeOf) -> Method:
+    def observed(*arguments: Any, **options: Any) -> Any:
+        response = None
+        began = perf_counter()
+        try:
+            response = send(*arguments, **options)
+            return response
+        finally:
+            try:
+                observer.note(request_of(*arguments, **options), outcome_of, response, perf_counter() - began)
+            except expected(Exception) as error:
+                _warn(error)
+
+    return functools.wraps(send)(observed)
+
+
+def _observed_async(send: Method, observer: Observer, request_of: RequestOf, outcome_of: OutcomeOf) -> Method:
+    async def observed(*arguments: Any, **options: Any) -> Any:
+        response = None
+        began = perf_counter()
+        try:
+            response = await send(*arguments, **options)
+            return response
+        finally:
+            try:
+                observer.note(request_of(*arguments, **options), outcome_of, response, perf_counter() - began)
+            except expected(Exception) as error:
+                _warn(error)
+
+    return functools.wraps(send)(observed)
+
+
+def _warn(error: Exception) -> None:
+    """Name only the class, since the text may quote the request."""
+    warn_once(f"Some requests are not observed, because reading them has raised {type(error).__name__}")
+
+
+def _hook_httpcore(core: Any, patch: patches.Changes, observer: Observer) -> None:
+    patch.wrap(core.ConnectionPool, "handle_request", lambda send: _observed(send, observer, _of_httpcore, _raw))
+    patch.wrap(
+        core.AsyncConnectionPool,
+        "handle_async_request",
+        lambda send: _observed_async(send, observer, _of_httpcore, _raw),
+    )
+
+
+def _of_httpcore(_pool: Any, request: Any) -> Request:
+    url = request.url
+    place = url.scheme.decode(), url.host.decode("latin-1"), url.port, url.target.decode("latin-1")
+    return place, request.method.decode("latin-1"), tuple(request.headers), bytes_of(request.stream)
+
+
+def _hook_urllib3(module: Any, patch: patches.Changes, observer: Observer) -> None:
+    patch.wrap(
+        module.HTTPConnectionPool, "_make_request", lambda send: _observed(send, observer, _of_urllib3, _decoded)
+    )
+
+
+def _of_urllib3(pool: Any, conn: Any, method: str, url: str, *_: Any, **options: Any) -> Request:
+    place = (pool.scheme, pool.host, pool.port, url) if url.startswith("/") else split_url(url)
+    return place, method, tuple((options.get("headers") or {}).items()), whole_body(options.get("body"))
+
+
+def _hook_urllib(module: Any, patch: patches.Changes, observer: Observer) -> None:
+    patch.wrap(module.AbstractHTTPHandler, "do_open", lambda send: _observed(send, observer, _of_urllib, _decoded))
+
+
+def _of_urllib(_handler: Any, http_class: Any, req: Any, **_: Any) -> Request:
+    return split_url(_url_of(req)), req.get_method(), tuple(req.header_items()), whole_body(req.data)
+
+
+def _hook_aiohttp(module: Any, patch: patches.Changes, observer: Observer) -> None:
+    """Add a middleware, which sees each step of a redirect."""
+    operator.attrgetter("ClientMiddlewareType")(module)  # so that an older version fails here, and not in a request
+
+    def of_aiohttp(request: Any, _handler: Method) -> Request:
+        url = request.url
+        body = request.body
+        if isinstance(body, module.BytesPayload):
+            body = body._value
+        place = url.scheme, url.raw_host, url.port, url.raw_path_qs
+        return place, request.method, tuple(request.headers.items()), whole_body(body)
+
+    outcome_of = operator.attrgetter("status", "raw_headers")
+    middleware = _observed_async(lambda request, handler: handler(request), observer, of_aiohttp, outcome_of)
+
+    def adding_middleware(send: Method) -> Method:
+        async def request(session: Any, *arguments: Any, **options: Any) -> Any:
+            own = options.get("middlewares")
+            own = session._middlewares if own is None else own
+            options["middlewares"] = *(own or ()), middleware
+            return await send(session, *arguments, **options)
+
+        return functools.wraps(send)(request)
+
+    patch.wrap(module.ClientSession, "_request", adding_middleware)
+
+
+def _raw(response: Any) -> Outcome:
+    return response.status, response.headers
+
+
+def _decoded(response: Any) -> Outcome:
+    """Return the outcome of a response of urllib3 or `http.client`."""
+    headers = response.headers
+    get_all = getattr(headers, "getlist", None) or headers.get_all
+    return response.status, [(name, encoded(value)) for name in OF_RESPONSES for value in get_all(name.decode()) or ()]
+
+
+_HOOKS = {
+    "aiohttp": Hook("aiohttp.observing", _hook_aiohttp),
+    "httpcore": Hook("httpcore.observing", _hook_httpcore),
+    "httpcore2": Hook("httpcore2.observing", _hook_httpcore),
+    "urllib.request": Hook("python.urllib_observing", _hook_urllib),
+    "urllib3": Hook("urllib3.observing", _hook_urllib3),
+}
