@@ -69,7 +69,7 @@ def source_of(page, upstream, *words):
     file = ROOT / page
     sources = [file.read_text()] if file.suffix == ".py" else [source for _, source in blocks(file, "python")]
     chosen = [source for source in sources if not words or any(word in source for word in words)]
-    return re.sub(r"https://(slow\.example|api\.openai\.com)", upstream.url, "\n".join(chosen))
+    return re.sub(r"https://(slow\.example|api\.openai\.com)|http://127.0.0.1:8100", upstream.url, "\n".join(chosen))
 
 
 def forget_upstreams():
@@ -117,7 +117,7 @@ def client_for(upstream, hangs):
 
 
 def view(example, upstream, hangs):
-    app = example("docs/start/shield-an-upstream.md", "flask", hangs=hangs).app
+    app = example("docs/start/shield-an-upstream.md", "flask", "limits = ", hangs=hangs).app
 
     def get(number):
         response = app.test_client().get(f"/feeds/{number}")
@@ -130,7 +130,7 @@ def view(example, upstream, hangs):
 
 
 def titles(example, upstream, hangs):
-    return example("docs/start/shield-an-upstream.md", "flask", "def titles", hangs=hangs).titles
+    return example("docs/start/shield-an-upstream.md", "flask", "limits = ", "def titles", hangs=hangs).titles
 
 
 def http_page(example, upstream, hangs):
@@ -237,7 +237,7 @@ def test_an_expired_feed_is_revalidated(make, upstream):
 
 def test_a_throttled_error_reaches_the_visitor_as_a_503(example, monkeypatch):
     monkeypatch.setattr("ftplib.FTP", lambda *_, **__: pytest.fail("a refused call has connected"))
-    module = example("docs/start/shield-an-upstream.md", "flask", "def titles", "ftplib", "errorhandler")
+    module = example("docs/start/shield-an-upstream.md", "flask", "limits = ", "def titles", "ftplib", "errorhandler")
     module.app.get("/archive/<folder>")(module.listing)
     module.archive.pause(600)
     response = module.app.test_client().get("/archive/1")
@@ -287,9 +287,8 @@ def test_the_sdk_waits_out_a_429(example, upstream):
 
 
 def test_the_first_application_shares_its_fetches_and_its_slots_among_workers(serve, upstream, tmp_path):
-    (tmp_path / "app.py").write_text(source_of("docs/start/shield-an-upstream.md", upstream, "flask"))
-    [(_, commands)] = blocks(ROOT / "docs/start/shield-an-upstream.md", "sh")
-    server = serve(commands.splitlines()[-1] + " --bind 127.0.0.1:{port}")
+    (tmp_path / "app.py").write_text(source_of("docs/start/shield-an-upstream.md", upstream, "flask", "limits = "))
+    server = serve("gunicorn --workers 4 --threads 16 app:app --bind 127.0.0.1:{port}")
     server.await_page("/feeds/0")
     with ThreadPoolExecutor(20) as threads:
         assert {answer.status for answer in threads.map(server.get, ["/feeds/0"] * 200)} == {200}
