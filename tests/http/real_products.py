@@ -67,12 +67,12 @@ class Devpi:
 
     def answer(self, path):
         name = path.split("/")[2]
-        links = [f"{name}-1.0.tar.gz"] if name else self.projects
+        links = [f"{name}-1.0.tar.gz#sha256={'0' * 64}"] if name else self.projects
         return {"Content-Type": "text/html"}, "".join(f'<a href="{link}">{link}</a>' for link in links)
 
     def prepare(self, folder, port, origin):
         """Without `--no-root-pypi`, it would also mirror the public index."""
-        subprocess.run([BIN / "devpi-init", "--no-root-pypi", "--serverdir", folder / "index"], check=True)
+        subprocess.run([BIN / "devpi-init", "--no-root-pypi", "--serverdir", folder / "index"], check=True, capture_output=True)
         return [BIN / "devpi-server", "--serverdir", "index", "--host", "127.0.0.1", "--port", port, "--threads", 4]
 
     def set_up(self, port, origin):
@@ -119,7 +119,7 @@ class Installation(contextlib.ExitStack):
         return sum(member.get("role") == "worker" for member in members)
 
     def visit(self, rounds=ROUNDS):
-        answers = [fetch(self.port, page) for page in self.product.pages * rounds]
+        answers = [fetch(self.port, page, {"Host": "product.test"}) for page in self.product.pages * rounds]
         return [(answer.status, answer.body) for answer in answers]
 
 

@@ -34,6 +34,7 @@ MISTAKES = [
     (HEAD + 'ttl = {/a = "1m"}', "put a pattern between quotes"),
     (HEAD + 'ttl = {"/a": "1m"}', "write = between a name and its value"),
     (HEAD + "force = True", "write true and false in lower case"),
+    ("```toml\n" + HEAD + "```", "line 1, column 1); remove the fences of Markdown"),
     ("[https://api.example.test]", "line 1, column 7); put the origin between quotes"),
     ('[["https://api.example.test"]]', "table 1: put its origin between single brackets"),
     ('ttl = {"/a" = "1m"}\n' + HEAD, "'ttl' stands outside of an origin's table"),

@@ -66,7 +66,7 @@ class File:
             try:
                 arguments = tables.arguments_of(options, os.path.dirname(self._path))
                 self._handles[origin] = upstream(origin, **arguments)
-            except expected(TypeError, ValueError) as error:
+            except expected(Exception) as error:
                 raise WrongFileError(f'["{origin}"]: {error}') from None
         hooks.switch(is_on=content.observes)
         self._text = text

@@ -35,6 +35,8 @@ _LINE = re.compile(r"at line (\d+)")
 _FIXES = {
     r"[\u2018-\u201f\u00ab\u00bb]": "use straight quotes",
     r"[\u00a0\u200b\u202f\u3000\ufeff]": "the line has an invisible character, such as a no-break space",
+    r"^\s*```": "remove the fences of Markdown",
+    r"^\s*(//|;)": "begin a comment with #",
     r"^\s*\[+\s*\w+://": f"put the origin between quotes, as in {EXAMPLE}",
     r"(^|[{,.])\s*[/*]": 'put a pattern between quotes, as in {"/items/*" = "1m"}',
     r"=\s*(True|False)\b": "write true and false in lower case",
