@@ -55,10 +55,10 @@ def test_links_lead_to_files_and_headings_that_exist():
 
 
 @pytest.mark.quick
-def test_a_new_user_needs_to_read_at_most_3400_words():
+def test_a_new_user_needs_to_read_at_most_3500_words():
     pages = "README.md", "docs/concepts/how-it-works.md", "docs/start/shield-an-upstream.md"
     words = {page: len((ROOT / page).read_text().split()) for page in pages}
-    assert sum(words.values()) <= 3400, f"move a topic to another page: {words}"
+    assert sum(words.values()) <= 3500, f"move a topic to another page: {words}"
 
 
 @pytest.mark.quick

@@ -125,6 +125,18 @@ def test_the_first_example_asks_once_for_each_embedding_and_summary(apis):
     assert [path for _, path, _ in model.visits] == ["/v1/embeddings", "/v1/responses"] * 2
 
 
+def test_the_file_shields_a_program_that_never_names_peerage(apis, tmp_path):
+    model = apis["embed"]
+    [(_, text)] = blocks(ROOT / "README.md", "toml")
+    file = tmp_path / "upstreams.toml"
+    file.write_text(text.replace("https://api.openai.com", model.url))
+    program = """import openai
+for text in "aba": print(openai.OpenAI(api_key="fake").embeddings.create(model="m", input=text).data[0].embedding)"""
+    env = changed(os.environ, OPENAI_BASE_URL=f"{model.url}/v1", PEER_UPSTREAMS=str(file))
+    assert output_of("-c", program, env=env) == "[0.5]\n" * 3
+    assert model.count("POST") == 2
+
+
 def test_the_django_site_survives_a_404_a_hang_and_a_429(apis, start):
     site = start()
     for view, api in apis.items():
