@@ -23,7 +23,7 @@ from ..loading.callers import Caller
 from ..terms import Terms
 from .arguments import Readings
 from .twins import Twins
-from .version_lists import Versions, mark_of
+from .version_lists import Versions, is_by_tag, mark_of
 
 
 class Invalidator:
@@ -66,8 +66,8 @@ class Invalidator:
         versions = self._under(others)
         if any(model.has_related_fields for _, model in self._record_rows(calls)):  # their fields may have no key
             versions += [(signature.by_identity(), names) for signature, names in versions]
-        found = [signature.key_of(*call, names) for signature, names in versions for call in calls]
-        return list({key.channel if key.varies else key: key for key in found}.values())
+        found = [_key_of(signature, call, names) for signature, names in versions for call in calls]
+        return list({_deleted_by(key): key for key in found}.values())
 
     def _under(self, others: Iterable[bytes]) -> list[tuple[Signature, Names]]:
         """Return the signature and the names of this version of the function, and of those with these prefixes."""
@@ -147,13 +147,13 @@ class Invalidator:
     async def end_refresh(self, caller: Caller, call: Call, key: Key) -> None:
         """Finish a refresh by dropping the call's results under other versions. Errors are ignored here too."""
         with contextlib.suppress(Error):
-            # A key that varies is deleted by its channel, which may hold the new result.
+            # A key that varies is deleted by its group, which may hold the new result.
             await self.change(
                 caller,
                 deletions.of_keys(
                     outdated
                     for outdated in await self._outdated_by_refresh(caller, call)
-                    if (outdated.channel != key.channel if key.varies else outdated != key)
+                    if _deleted_by(outdated) != _deleted_by(key)
                 ),
             )
 
@@ -180,6 +180,20 @@ class Invalidator:
         if not self._terms.transactions:
             return contextlib.nullcontext()
         return databases.load().own_deletes(self._node.native, self._terms, call.key)
+
+
+def _key_of(signature: Signature, call: Arguments, names: Names) -> Key:
+    """Return the key that deletes a call. If the results of this version lack the tag of its group, they all go."""
+    key = signature.key_of(*call, names)
+    if key.varies and key.group:
+        prefix = b":".join(key.split(b":")[:2])
+        if not is_by_tag(prefix):
+            [key.group] = mark_of(prefix).places
+    return key
+
+
+def _deleted_by(key: Key) -> object:
+    return deletions.group_of(key) if key.varies else key
 
 
 def _renewal(key: Key, begun: float) -> Change:
