@@ -371,6 +371,7 @@ static PyMethodDef methods[] = {
 
 static PyMemberDef members[] = {
     {"flaws", T_UINT, offsetof(struct collector_object, collector.flaws), READONLY, NULL},
+    {"has_used_stale", T_BOOL, offsetof(struct collector_object, collector.has_used_stale), READONLY, NULL},
     {NULL, 0, 0, 0, NULL},
 };
 
@@ -393,6 +394,7 @@ int collector_type_add(PyObject *module)
            PyModule_AddIntConstant(module, "OVERTAKEN", FLAW_OVERTAKEN) < 0 ||
            PyModule_AddIntConstant(module, "UNHEARD", FLAW_UNHEARD) < 0 ||
            PyModule_AddIntConstant(module, "TOO_MANY", FLAW_TOO_MANY) < 0 ||
+           PyModule_AddIntConstant(module, "STALE_LIFE_MS", STALE_LIFE_MS) < 0 ||
            PyModule_AddIntConstant(module, "USES_TYPE_AT", USES_TYPE_AT) < 0 ? -1 : 0;
 }
 

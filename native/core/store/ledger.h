@@ -29,7 +29,8 @@
  *      a new *epoch*, in which no older result is valid.
  *
  * W may also be a set that R's maker has heard, but whose value was out of reach, so that the inner result was loaded.
- *  10. R then expires as soon as that result, or the repair begins a new epoch (replication/blind_loads.c).
+ *  10. R then expires as soon as that result, or the repair begins a new epoch (replication/blind_loads.c). If R keeps
+ *      its own ttl, it expires early only if that load came during its run.
  *
  * R may have *widened* a source: in place of its many narrow names, R has a few wide ones, of which W invalidates one
  * too, and not before the narrow ones. But the maker may have heard a later write of that wide name before W. Then R's

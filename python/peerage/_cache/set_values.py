@@ -4,7 +4,7 @@ A commit repeats its invalidations, but a value that was set in between, such as
 a process has set no value that an invalidation could cover, the repeat is exact. Otherwise
 
 - a key is deleted again only if it has a loaded value, or is being loaded;
-- a tag, a channel or the whole cache gives way to all results of the cache's functions.
+- a tag, a channel or the whole cache gives way to all results of the cache's functions and loaders.
 """
 
 from __future__ import annotations
@@ -12,7 +12,9 @@ from __future__ import annotations
 import functools
 import re
 
-from .._keys.keys import MARKS
+from .._keys.key_values import escaped
+from .._keys.keys import LOADED_TAG, MARKS
+from .._keys.variants import GROUP_TAG
 from .._native import MISS, NO_WAIT, READING_NO_VALUE, SKIP_LOADS, STALE, Node
 from .._node.writes import DELETE, Change, Place
 
@@ -41,11 +43,14 @@ class SetValues:
         [(name, channel)] = change.places
         if name.startswith((self._prefix + b":", self._prefix + b",")):  # the variants of a call, or a whole function
             return [change]
+        if channel == MARKS and name.partition(b"/")[2].startswith(escaped(GROUP_TAG)):  # only results have hidden tags
+            return [change]
         if channel == MARKS and name != self._prefix and not self.have_tags:
             return [change]
         if name.startswith(self._prefix + b"="):  # a raw key of all tenants, whose own keys are unknown
             return []
-        return [Change.mark(prefix.replace(b":", b",")) for prefix in sorted(self.functions)]
+        of_functions = [prefix.replace(b":", b",") for prefix in sorted(self.functions)]
+        return [Change.mark(name) for name in (self._prefix + b"/" + escaped(LOADED_TAG), *of_functions)]
 
 
 def may_have_one(key: bytes) -> bool:

@@ -36,8 +36,8 @@ class Options(TypedDict, total=False):
     - `pickle`: share objects of any class. All nodes must trust each other.
     - `readonly`: callers may get the same object, also in other threads, and must not change it. A local hit then costs
       the same for a value of any size.
-    - `dependent`: by default, a result is invalidated whenever a cached result that it has used is, and expires no later.
-      False turns that off. True also treats the results that have used none as dependent.
+    - `dependent`: by default, a result is invalidated whenever a cached result that it has used is. False turns that
+      off. True also lets it expire no later than those, and treats the results that have used none as dependent.
     - `tables`: a result is invalidated when the application commits a write to a table that its run has read. It implies
       `dependent`, and needs a `ttl` and a watched database.
     - `skip_tables`: names or patterns such as "workout_*" of tables that `tables` leaves to your own invalidations.

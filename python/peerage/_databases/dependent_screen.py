@@ -9,6 +9,7 @@ from .._node.writes import Place
 from .locks import announcements
 from .locks.calls import locks_of, tables_in
 from .locks.waivers import is_waived
+from .transactions import queryless
 from .transactions.callers import invalidators, tables_of_next_flush, written_tables
 
 
@@ -17,6 +18,7 @@ class DependentScreen:
 
     def __init__(self, node: Node, calls: Calls, outer: Run | None) -> None:
         self._node = node
+        self._terms = calls.terms
         self._has_invalidated = bool(invalidators(calls.terms, is_dependent=True))
         self._changed = written_tables() | tables_of_next_flush()
         self._doubt: announcements.Doubt | None = None  # says whether the caller's locks forbid a result's tables
@@ -26,9 +28,10 @@ class DependentScreen:
         self.is_needed = bool(self._has_invalidated or self._changed or self._doubt)
 
     def allows(self, place: Place, origin: bytes) -> bool:
+        header = header_of(origin)
         if self._has_invalidated:
-            return False
-        if not (tables := tables_in(header_of(origin))):
+            return queryless.is_queryless(self._node, self._terms) and queryless.uses_only_queryless(self._node, header)
+        if not (tables := tables_in(header)):
             return True
         if self._doubt is not None and self._doubt(tables):
             return False

@@ -155,6 +155,10 @@ class Driver(NamedTuple):
             return bool(self.connection.info.transaction_status != LIBPQ_IDLE)
         return None
 
+    def may_hold_locks(self) -> bool:
+        """Return False if the connection is known to be outside of a transaction."""
+        return self.is_inside() is not False
+
     def is_pipelined(self) -> bool:
         """Return whether psycopg sends statements without waiting for their outcomes."""
         return bool(getattr(getattr(self.connection, "pgconn", None), "pipeline_status", 0))

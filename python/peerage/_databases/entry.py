@@ -13,7 +13,7 @@ from . import libraries
 from .ages import argument_ages
 from .ages.argument_ages import Inputs as Inputs
 from .isolation import DatabaseIsolation
-from .transactions import callers
+from .transactions import callers, unseen_effects
 
 if TYPE_CHECKING:
     from .sqlalchemy.visits import Visit as Visit
@@ -51,6 +51,7 @@ class Databases:
     inputs_as_old_as = staticmethod(Inputs.as_old_as)
     open_transactions = staticmethod(callers.all_open)
     invalidators = staticmethod(callers.invalidators)
+    has_effects = staticmethod(unseen_effects.has_effects)
 
     def sees_uncommitted(self, terms: Terms) -> bool:
         return any(transaction.has_changes() for transaction in callers.current(terms.transactions))

@@ -32,6 +32,7 @@ from .ages.overtaken import Overtaken, may_keep
 from .dependent_screen import DependentScreen
 from .locks.calls import CallerLocks, locks_of
 from .locks.witnesses import Ask
+from .transactions import queryless
 from .transactions.callers import invalidators, tables_of_next_flush, written_tables
 
 if TYPE_CHECKING:
@@ -68,9 +69,19 @@ class DatabaseIsolation(Isolation):
                 if not calls.at_owner:  # no query at the owner flushes the caller's session
                     self._unflushed = tables_of_next_flush()
                 self._locks = locks_of(node, calls, outer)
-        elif has_detour() and (screen := DependentScreen(node, calls, outer)).is_needed:
+        if has_detour() and self._may_screen() and (screen := DependentScreen(node, calls, outer)).is_needed:
             self._screen = screen
             self.doubts_dependent_results = True
+
+    def _may_screen(self) -> bool:
+        """Return whether the caller's transactions judge each stored result by what it has used, once it has come.
+
+        That is so unless the function is declared as dependent, and is bypassed or has a `restriction`."""
+        if not self._terms.dependent:
+            return True
+        if self._terms.tables or self._written or self._unflushed or self._locks:
+            return False
+        return queryless.is_queryless(self._node, self._terms)
 
     def _renew_watcher(self) -> None:
         if watches_queries(self._terms):
@@ -144,7 +155,7 @@ class DatabaseIsolation(Isolation):
 
     def _bypasses_all(self) -> bool:
         """Return whether the results are dependent, and so may have used one that the caller's transaction bypasses."""
-        return self._terms.dependent and bool(self._written or invalidators(self._terms))
+        return self._terms.dependent and not self._screen and bool(self._written or invalidators(self._terms))
 
     def would_hold(self, key: Hashable) -> bool:
         # The watcher comes first here, because it also notes which transactions will hold the result.
@@ -181,6 +192,13 @@ class DatabaseIsolation(Isolation):
     def _has_used_own_result(self) -> bool:
         """Return whether the run has used an inner result that is only for the holders of the caller's locks."""
         return bool(self._locks and self._run and self._run.lock_state)
+
+    def has_to_ask(self) -> bool:
+        return bool(self._watcher and self._watcher.seemingly_clean())
+
+    async def ask_connections(self, *, is_async: bool) -> None:
+        for transaction in self._watcher.seemingly_clean() if self._watcher else ():
+            await transaction.ask_for_effects(is_async=is_async)
 
     def may_hold(self) -> bool:
         return bool(self._ages or self._terms.dependent or (self._watcher and self._watcher.may_hold()))

@@ -126,12 +126,6 @@ def test_an_invalidation_during_the_run_keeps_the_result_from_being_stored(cache
     assert [outer(), outer()] == [10, 11]
 
 
-def test_a_result_expires_with_what_it_has_used(cache):
-    inner, _ = through(cache, "cached", "inner", lambda: 1, ttl=5)
-    outer, _ = through(cache, "cached", "outer", inner)
-    assert outer.lookup().ttl_ms < 6000 and outer.lookup().ttl_ms < 6000
-
-
 def test_a_result_that_cannot_be_tracked_names_the_option_that_stores_it(peers, cache, caplog):
     runs = []
     inner, _ = through(peers.cache("sessions", copies=False), "cached", "inner", lambda: 1)

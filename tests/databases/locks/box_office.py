@@ -39,7 +39,7 @@ if "wait_callback" in OPTIONS:
 logging.basicConfig(stream=sys.stderr, level="WARNING")
 orm = importlib.import_module("office_django" if os.environ["TEST_LIBRARY"] == "django" else "office_sqlalchemy")
 sql, transaction, autocommit = orm.sql, orm.transaction, orm.autocommit
-peers, runs, invalidate = peerage.get_peers(), [], Site.invalidate
+peers, runs, invalidate, invalidate_early = peerage.get_peers(), [], Site.invalidate, Site.invalidate_early
 broken_rules.take_out(os.environ.get("TEST_WITHOUT_RULE"))
 
 
@@ -103,18 +103,24 @@ def sell_seats(concert, lock, seed, sellers, sales):
                         raise
 
     Site.invalidate = invalidate_late
+    # A visitor may undo the invalidation before a commit, so the rules must hold without it.
+    Site.invalidate_early = lambda *arguments: draw.random() < 0.5 and invalidate_early(*arguments)
     orm.concurrently([seller] * sellers)
 
 
 @contextlib.contextmanager
-def invalidations_held():
-    """Let the commits of the block return while their invalidations are still on their way."""
+def invalidations_held(*, keeps_early=False):
+    """Let the commits of the block return while their invalidations are still on their way.
+
+    Without `keeps_early`, it is as if a visitor had stored each old result again just before the commit."""
     held = []
+    if not keeps_early:
+        Site.invalidate_early = lambda *_: None
     Site.invalidate = lambda *arguments: held.append(arguments)
     try:
         yield
     finally:
-        Site.invalidate = invalidate
+        Site.invalidate, Site.invalidate_early = invalidate, invalidate_early
         for arguments in held:
             invalidate(*arguments)
 

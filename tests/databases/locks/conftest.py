@@ -14,7 +14,7 @@ from rig.workers import started
 OFFICE = [sys.executable, "-c", "import box_office; box_office.orm.run(box_office.serve)"]
 CELERY = [sys.executable, "-m", "celery", "-A", "office_tasks", "worker", "-c1", "--without-mingle", "--without-gossip"]
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
-SPARE_TABLES = 24  # an announcement lasts ten seconds, so each check takes tables of its own
+SPARE_TABLES = 32  # an announcement lasts ten seconds, so each check takes tables of its own
 
 
 def connect(kind, where):

@@ -67,6 +67,25 @@ def raised(function, *arguments):
 # -- on each database ------------------------------------------------------------------------------------
 
 
+def job_of_a_commit_gets_the_new_result():
+    ways = [(transaction, "{}"), (autocommit, "BEGIN;{};COMMIT")]
+    for block, statements in ways + [(autocommit, "SAVEPOINT s;{};RELEASE s")] * (orm.KIND == "sqlite"):
+        table, other = Spare(), Spare()
+        with invalidations_held(keeps_early=True):
+            with block() as db:
+                for text in statements.format(table.bump).split(";"):
+                    sql(db, text)
+            assert counted(alone, query, table.read) == (alone(sql, table.read), 1), statements
+            assert counted(alone, query, other.read)[1] == 0
+
+
+def write_in_autocommit_invalidates_only_afterwards():
+    table = Spare()
+    with invalidations_held(keeps_early=True), autocommit() as db:
+        sql(db, table.bump)
+        assert counted(alone, query, table.read)[1] == 0
+
+
 def each_way_to_commit_announces():
     ways = [
         (transaction, "{}"),
@@ -233,6 +252,31 @@ def run_that_locks_is_not_stored():
 
     assert [counted(alone, around)[1] for _ in range(3)] == [1, 1, 1]
     alone(plain)
+
+
+def lock_counts_only_while_its_transaction_is_open():
+    @orm.cached()
+    def inner(db, text):
+        return sql(db, text)
+
+    def own_transaction(db, text):
+        return ran(alone(sql, text))
+
+    def own_transaction_around(db, text):
+        return ran(alone(inner, text))
+
+    ending, lasting = [LOCK], []
+    if orm.KIND == "postgresql":
+        ending.append("SELECT count(pg_advisory_xact_lock(7))")
+        lasting += ["SELECT pg_try_advisory_lock(7) AND pg_advisory_unlock(7)", "LOCK TABLE spare0"]
+    else:
+        lasting.append("SELECT GET_LOCK('a', 1) + RELEASE_LOCK('a') > 0")
+    for function in own_transaction, own_transaction_around:
+        for has_tables in False, True:
+            cached = orm.cached(name=f"{function.__name__} {has_tables}", tables=has_tables)(function)
+            for text in ending + lasting:
+                cached(None, text)
+                assert counted(cached, None, text)[1] == (text in lasting), (function, has_tables, text)
 
 
 def holder_keeps_stale_results_and_cached_errors():

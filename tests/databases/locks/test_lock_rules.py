@@ -8,6 +8,8 @@ from rig.workers import Failed
 
 ANYWHERE = [
     "each_way_to_commit_announces",
+    "job_of_a_commit_gets_the_new_result",
+    "write_in_autocommit_invalidates_only_afterwards",
     "each_lock_doubts_only_announced_tables",
     "import_reuses_its_own_result",
     "later_write_drops_what_is_unfollowed",
@@ -22,6 +24,7 @@ ANYWHERE = [
 ON_SERVERS = [
     "serializable_reads_for_itself",
     "run_that_locks_is_not_stored",
+    "lock_counts_only_while_its_transaction_is_open",
     "lock_concerns_only_its_own_request",
     "holder_keeps_stale_results_and_cached_errors",
 ]

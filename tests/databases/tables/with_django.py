@@ -64,6 +64,20 @@ def autocommit(text):
     return sql(text)
 
 
+def by_cursor(method, n, *, is_debug=False):
+    """Add a row to `other` by a method of Django's cursor that passes its execute wrappers by."""
+    connection.force_debug_cursor = is_debug
+    with connection.cursor() as cursor:
+        if method == "copy":
+            with cursor.copy("COPY other FROM STDIN") as copy:
+                copy.write_row([n, n])
+        elif method == "callproc":
+            cursor.callproc("add_other", [n])
+        else:
+            cursor.executescript(f"INSERT INTO other VALUES ({n}, {n});")
+    connection.force_debug_cursor = False
+
+
 def driver():
     connection.ensure_connection()
     return connection.connection

@@ -7,6 +7,8 @@ import pytest
 from rig import output_of
 from shop_functions import make_shop, shop  # noqa: F401
 
+import peerage
+
 
 @pytest.fixture
 def cache(peers, label):
@@ -50,6 +52,43 @@ def test_an_invalidation_is_repeated_for_a_result_and_its_callers(shop, cache, k
         invalidate()
         assert (shop.elsewhere(total), total()) == (10, 12)
     assert shop.elsewhere(total) == total() == price() == 12
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("how", ["tag", "channel", "clear"])
+@pytest.mark.parametrize("vary", [(), str])
+def test_a_repeat_that_spares_set_values_reaches_the_results_of_loaders(shop, peers, label, how, vary):
+    cache = peers.cache(label, vary=vary)
+    cache.set("banner", "Sale", tags=["banners"])
+
+    def price():
+        return cache.get_or_load("price", lambda: peerage.Loaded(shop.read(1), tags=["prices"]), channel="prices")
+
+    total = peers.cache("totals", vary=vary).cached(name="total")(lambda: price())
+    with shop.transaction():
+        shop.change(1, 11)
+        cache.clear() if how == "clear" else getattr(cache, f"invalidate_{how}")("prices")
+        cache.set("banner", "Sold out", tags=["banners"])
+        assert shop.elsewhere(total) == 10
+    assert (total(), price(), cache.get("banner")) == (11, 11, "Sold out")
+
+
+@pytest.mark.quick
+def test_the_hidden_tag_of_a_loader_takes_no_room_from_its_own(cache):
+    cache.get_or_load("key", lambda: peerage.Loaded(1, tags=list("abcdefg")))
+    assert cache.get("key") == 1
+
+
+@pytest.mark.quick
+def test_a_repeat_reaches_a_call_with_a_channel_and_vary(shop, peers, label):
+    cache = peers.cache(label, vary=str)
+    price = cache.cached(name="price", channel="shop")(lambda pk: shop.read(pk))
+    cache.set("cart", "tea", channel="shop", tags=["carts"]), price(2)
+    with shop.transaction():
+        shop.change(1, 11)
+        price.invalidate(1)
+        assert shop.elsewhere(price, 1) == 10
+    assert (price(1), price(2), cache.get("cart", channel="shop"), shop.runs) == (11, 20, "tea", [2, 1, 1])
 
 
 @pytest.mark.quick

@@ -361,6 +361,7 @@ def test_a_list_that_runs_uncached_keeps_to_its_limit(shop, way, monkeypatch):
     @shop.cached_many(name="squares")
     def squares(numbers):
         sizes.append(len(numbers))
+        shop.sql("SELECT 1")
         return {number: peerage.Loaded(number**2, shared=way != "unshared") for number in numbers}
 
     squares(range(0, 11, 2))

@@ -79,6 +79,66 @@ def test_a_result_without_queries_is_remembered_until_it_is_invalidated(shop, is
 
 
 @pytest.mark.quick
+@pytest.mark.parametrize("kind", ["plain", "list", "async", "outer", "dependent"])
+def test_a_function_that_has_never_queried_is_bypassed_only_if_it_is_invalidated(shop, kind):
+    logins = []
+
+    def log_in(*_):
+        logins.append(1)
+        return len(logins)
+
+    async def alog_in():
+        return log_in()
+
+    async def await_token():
+        return await awaited()
+
+    options = {"name": "token", "tags": ["tokens"]}
+    if kind == "list":
+        many = shop.cached_many(**options)(lambda pks: {1: log_in()})
+        token = lambda: many([1])[1]  # noqa: E731
+    elif kind == "async":
+        awaited, token = shop.cached(**options)(alog_in), async_to_sync(await_token)
+    elif kind == "plain":
+        token = shop.cached(**options)(lambda: log_in())
+    else:
+        inner = shop.cached(name="inner")(lambda: "secret")
+        token = shop.cached(**options, dependent=kind == "dependent" or None)(lambda: log_in(inner()))
+    token()
+    for price in 11, 12:
+        with shop.transaction():
+            shop.change(1, price)
+            shop.price.invalidate(1)
+            assert (token(), shop.price(1)) == (1, price)
+    with shop.transaction():
+        shop.sell()
+        shop.invalidate_tag("tokens")
+        assert (shop.elsewhere(token), token()) == (2, 3)
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("dependent", [None, True])
+def test_a_function_that_has_never_queried_is_bypassed_with_an_inner_one_that_has(shop, dependent):
+    middle = shop.cached(name="middle")(lambda: shop.price(2))
+    doubled = shop.cached(name="doubled", dependent=dependent)(lambda: 2 * middle())
+    assert (shop.price(2), doubled()) == (20, 40)
+    with shop.transaction(commits=False):
+        shop.change(2, 21)
+        shop.price.invalidate(1)
+        assert (doubled(), shop.elsewhere(doubled)) == (42, 40)
+
+
+@pytest.mark.quick
+def test_a_function_that_has_queried_once_is_bypassed(shop):
+    price = shop.cached(name="rarely")(lambda pk: pk and shop.read(pk))
+    assert (price(0), price(2), price(0)) == (0, 20, 0)
+    with shop.transaction(commits=False):
+        shop.change(2, 21)
+        shop.price.invalidate(1)
+        assert price(2) == 21
+
+
+@pytest.mark.quick
 def test_a_clear_lets_the_transaction_keep_its_later_results(shop):
     with shop.transaction():
         shop.clear()

@@ -350,6 +350,8 @@ class Batch:
                 items = self._pack(ids, made)
         else:
             items = self._pack(ids, made)
+        if ids and attempt.has_to_ask():
+            await attempt.ask_connections()
         if attempt.has_to_hold():
             by_id = {id_: [item] for id_, item in zip(ids, items, strict=True)}
             attempt.hold(by_id)

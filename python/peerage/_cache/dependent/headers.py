@@ -24,10 +24,10 @@ class Header(NamedTuple):
     """
 
     names: bytes = b""
-    ttl_ms: int | None = None  # the shortest ttl that is left of any result that the run has used
+    ttl_ms: int | None = None  # the longest ttl that the used results allow
 
     def limit(self, ttl_ms: int, stale_ms: int = 0) -> int:
-        """Return a result's ttl, shortened so that it outlives no result that it has used."""
+        """Return a result's ttl, shortened to what the used results allow."""
         if self.ttl_ms == EXPIRED_MS and not stale_ms:
             return 0
         if self.ttl_ms is not None and (self.ttl_ms < ttl_ms or ttl_ms == FOREVER_MS):

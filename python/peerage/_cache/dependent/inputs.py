@@ -65,9 +65,13 @@ def responses_in(given: Any) -> list[tuple[Any, object]]:
     `given` has the function and its arguments. A loader has no arguments, so what it closes over counts."""
     if not (classes := responses.classes()):
         return []
+    return [(value, responses.state_of(value)) for value in handed_over(given) if issubclass(type(value), classes)]
+
+
+def handed_over(given: Any) -> list[Any]:
+    """Return the arguments of a call, or what its loader closes over."""
     function, args, kwargs = given
-    values = [*args, *kwargs.values()] or _held_by(function)
-    return [(value, responses.state_of(value)) for value in values if issubclass(type(value), classes)]
+    return [*args, *kwargs.values()] or _held_by(function)
 
 
 def _held_by(loader: object) -> list[object]:

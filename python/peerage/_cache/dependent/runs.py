@@ -6,7 +6,7 @@ Most runs use nothing, so a record costs little until something is added.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Set
+from collections.abc import Callable, Collection, Iterable, Set
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from ..._base.durations import FOREVER_MS, to_ttl_ms
@@ -34,6 +34,7 @@ class Run(Collector):
     function: object = None  # for the log, once it has ended
     outer: Run | None = None  # the run around this one, until this one ends
     inputs: Set[object] = frozenset()  # what it has used besides arguments and results (inputs.py)
+    locks: Set[Callable[[], bool]] = frozenset()  # each says whether a transaction still holds a lock that it took
     tables: Any = None  # with `tables=True`, the tables that it has read (`Reads` in _databases/tables/run_reads.py)
     is_private = False  # it has used data that only its caller may see
     oldest_moment: int | None = None  # when the oldest data that it may have used was read (isolation/moments.py)
@@ -58,6 +59,10 @@ class Run(Collector):
     def note_input(self, used: object) -> None:
         """Note an input that the run's key may lack. Several threads may work for one run."""
         vars(self).setdefault("inputs", set()).add(used)
+
+    def holds_lock(self) -> bool:
+        """Return whether a database lock that the run has taken is still held, so that a hit would skip it."""
+        return any(is_held() for is_held in list(self.locks))
 
     @property
     def follows_all_reads(self) -> bool:
@@ -147,6 +152,14 @@ def note_input(used: object) -> None:
     """Tell the run that the caller works for, if there is one, of an input that its key may lack."""
     if (run := collecting.get()) is not None:
         run.note_input(used)
+
+
+def note_lock(is_held: Callable[[], bool]) -> None:
+    """Tell the current run, and those around it, that it takes a lock which lasts until its transaction ends."""
+    run = collecting.get()
+    while run is not None:
+        vars(run).setdefault("locks", set()).add(is_held)
+        run = run.outer
 
 
 def note_writes(names: Collection[bytes], *, is_atomic: bool = False) -> None:

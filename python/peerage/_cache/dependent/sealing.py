@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Collection, Iterable
 
-from ..._native import OVERTAKEN, PASS_TYPE, TOO_MANY, UNHEARD, WHOLE_BYTES_MAX, Collector, Node
+from ..._base.durations import FOREVER_MS
+from ..._native import OVERTAKEN, PASS_TYPE, STALE_LIFE_MS, TOO_MANY, UNHEARD, WHOLE_BYTES_MAX, Collector, Node
 from ..._node.writes import Item, Place
 from ..terms import PASS_MS
 from . import inputs, threads
@@ -36,7 +37,8 @@ def refuse_inputs(run: Run, made: Collection[list[Item]]) -> None:
     """Take the results out of `made` if an input of the run makes them its caller's alone.
 
     Call it before a transaction gets the results, because its commit would share them."""
-    if refusal := inputs.refusal_for(run.terms, run.inputs):
+    used = {*run.inputs, inputs.Input.LOCK} if run.holds_lock() else run.inputs
+    if refusal := inputs.refusal_for(run.terms, used):
         run.is_refused = True
         _refuse(run, made, refusal)
 
@@ -68,7 +70,8 @@ def seal(
     run.fit(max(room, 0))
     if run.oldest_moment is not None and run.invalidated_since(run.oldest_moment):
         run.withhold()
-    header = Header(*run.seal())
+    names, used_ttl_ms = run.seal()
+    header = Header(names, _ttl_limit(run, used_ttl_ms, items))
     refusal = _why_untracked(run, header, room)
     if run.flaws & OVERTAKEN and not refusal:
         _report_own_write(node, run, made, place)
@@ -93,6 +96,16 @@ def seal(
         for each in made:
             each[:] = map(header.wrap, each)
     return bool(header.names) or (bool(items) and all(item.value_type == PASS_TYPE for item in items))
+
+
+def _ttl_limit(run: Run, used_ttl_ms: int | None, items: list[Item]) -> int | None:
+    """Return the longest ttl that the run's results may have, or None. `used_ttl_ms` is the shortest that it has used.
+
+    A result keeps its own ttl, unless its function is declared as dependent, or it has used one that is stale or is
+    not stored. A result without a ttl has none to keep."""
+    if not used_ttl_ms or run.terms.dependent or any(item.ttl_ms == FOREVER_MS for item in items):
+        return used_ttl_ms
+    return min(used_ttl_ms, STALE_LIFE_MS) if run.has_used_stale else None
 
 
 def _why_untracked(run: Run, header: Header, room: int) -> str:

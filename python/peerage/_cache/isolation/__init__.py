@@ -2,6 +2,7 @@
 
     interface.py            what a miss asks about its caller's transactions, with its records in calls.py
     databases.py            loads `_databases` when a program first needs it
+    plain_connections.py    finds the connections that a function gets without an ORM
     moments.py              points in time that can be compared with invalidations
     own_invalidations.py    the invalidations that the caller has made itself
 

@@ -9,7 +9,7 @@ result. With a transaction, or with arguments that may be outdated, a miss has t
    If only the answer shows that a result is dependent, `allows` decides (_cache/loading/screen.py).
 3. It runs the `bypassed` keys itself, and nobody waits for that. They are those left by step 2, and those that its
    transaction has invalidated. For the others, it asks the node as usual.
-4. The function runs inside `watching`.
+4. The function runs inside `watching`. Then `ask_connections` finds the writes and locks that only the database knows.
 5. `hold` withholds a result that was made of uncommitted rows, or of data from before an invalidation. Its load passes
    to the next caller. A commit shares a result of the first kind, and a rollback drops it. With `tables=True`, it
    also withholds the result of a run that is SERIALIZABLE.
@@ -63,6 +63,13 @@ class Isolation:
     def wants_results(self) -> bool:
         """Return whether `hold` needs the results of a run that has no load."""
         return False
+
+    def has_to_ask(self) -> bool:
+        """Return False after a run if `ask_connections` has nothing to do."""
+        return False
+
+    async def ask_connections(self, *, is_async: bool) -> None:
+        """Ask each transaction that the run has used, and that seems to have written nothing, whether that is so."""
 
     def may_hold(self) -> bool:
         """Return False after a run if `hold` has nothing to do, unless the run has used cached results."""

@@ -8,10 +8,11 @@ ordinary `on_commit` hooks, which `captureOnCommitCallbacks` counts and runs.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import threading
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
@@ -28,11 +29,12 @@ from ..._native import collecting
 from ..._node.diagnosis.usage import begin_overhead, end_overhead
 from ..drivers import Driver, LostConnection, is_snapshot, level_of_psycopg, text_of
 from ..listeners import guarded
-from ..sql.facts import SqlFacts, facts_of
+from ..sql.facts import OPAQUE_SCRIPT, OPAQUE_WRITE, SqlFacts, facts_of
+from ..transactions import unseen_effects
 from ..transactions.callers import keep_from_new_threads
 from ..transactions.invalidations import PastInvalidation, repeat
 from ..transactions.transaction import Transaction, entered, note_lock, note_query, watchers
-from . import LIBRARY
+from . import LIBRARY, cursor_methods
 
 if TYPE_CHECKING:
     from .tables import WatchedConnection
@@ -74,6 +76,7 @@ class _Atomic(Transaction):
         self._depth = depth
         self._thread = threading.get_ident()
         self._block = connection.atomic_blocks[depth] if depth else None
+        self.changes_before = unseen_effects.count_changes(connection.connection)
 
     def is_open(self) -> bool:
         connection = self._connection()
@@ -231,6 +234,7 @@ class _ConnectionWatch:
                 connection, "set_autocommit", lambda switch: functools.partial(self._autocommit_by, connection, switch)
             )
             patch.replace(connection, "wrap_database_errors", _WatchedErrors(connection, self._note_error))
+            cursor_methods.watch_debug_cursor(patch, _opaque_write)
             # Insert at the front, because Django's `execute_wrapper` removes the last entry when its block ends.
             connection.execute_wrappers.insert(0, self)
             _note_autocommit(connection)
@@ -291,7 +295,7 @@ class _ConnectionWatch:
         if tables is None or connection.connection is None:
             return
         if not connection.autocommit:
-            tables.announce()  # MySQL and SQLite commit when autocommit is turned on
+            tables.before_commit()  # MySQL and SQLite commit when autocommit is turned on
 
     @guarded
     def _after_switch(self, connection: BaseDatabaseWrapper) -> None:
@@ -323,7 +327,7 @@ class _ConnectionWatch:
         is_known = True
         try:
             if commits and self._tables is not None and not connection.in_atomic_block:
-                self._tables.announce()
+                self._tables.before_commit()
             ending, is_sent = self._before_end(connection), True
             end(*args, **kwargs)
             has_succeeded = True
@@ -412,6 +416,24 @@ class _ConnectionWatch:
                 guarded(transaction.note_failed_statement)()
             raise
 
+    @contextlib.contextmanager
+    def opaque_write(self, connection: BaseDatabaseWrapper, facts: SqlFacts) -> Iterator[None]:
+        """Count the block as a statement that may write any table."""
+        transaction = self._note_statement(connection, facts)
+        tables = self.tables_of(connection)
+        error = None
+        try:
+            if tables is not None:
+                tables.before(connection, facts, transaction)
+            yield
+        except BaseException as raised:
+            error = raised
+            self._note_error()
+            raise
+        finally:
+            if tables is not None:
+                tables.after(connection, facts, transaction, error)
+
     @guarded
     def tables_of(self, connection: BaseDatabaseWrapper) -> WatchedConnection | None:
         if self._tables is None and LIBRARY.tables is not None:
@@ -420,9 +442,10 @@ class _ConnectionWatch:
 
     @guarded
     def _note_statement(self, connection: BaseDatabaseWrapper, sql: SqlFacts) -> _Atomic | None:
+        transaction = self.transaction(connection)
         if sql.lock:
-            note_lock(sql)
-        if (transaction := self.transaction(connection)) is None:
+            note_lock(sql.lock, transaction or driver_of(connection))
+        if transaction is None:
             note_query(None)
             return None
         if not transaction.has_statement:  # the database takes its snapshot at the first statement, and not at BEGIN
@@ -447,6 +470,12 @@ def tables_of(connection: BaseDatabaseWrapper) -> WatchedConnection | None:
     """Return the record of a connection's tables, or None if they are not watched."""
     watch = _watch_of(connection)
     return watch.tables_of(connection) if watch else None
+
+
+def _opaque_write(connection: BaseDatabaseWrapper, method: str) -> contextlib.AbstractContextManager[None]:
+    if (watch := _watch_of(connection)) is None:
+        return contextlib.nullcontext()
+    return watch.opaque_write(connection, OPAQUE_SCRIPT if method == "executescript" else OPAQUE_WRITE)
 
 
 def _begin_watch(connection: BaseDatabaseWrapper) -> _ConnectionWatch | None:
@@ -509,4 +538,5 @@ def _enter_listed() -> None:
 keep_from_new_threads()
 with install("django.transactions", fall_back=LIBRARY.turn_cache_off) as _patch:
     _patch.connect(connection_created, _on_connect)
+    cursor_methods.watch(_patch, _opaque_write)
 enter_open()

@@ -18,7 +18,8 @@ sql/locks.py says what takes a lock, and `connection.py` follows that for each c
 4. A SERIALIZABLE transaction uses no result with `tables=True`, because the database must see its reads. It stores none
    either: a session that is made on demand does not exist yet when a hit spares its first query. SQLite is exempt,
    because it tracks no reads.
-5. A run with `tables=True` that takes a lock is not stored, because a hit would skip the lock.
+5. A run that still holds a lock of its own when it ends is not stored, because a hit would skip that lock. A lock that
+   may outlast its transaction counts as held.
 6. A later write of its transaction drops a held result that has read something unfollowed (`Transaction.keep`).
 7. A holder reuses what it has computed itself, until it next locks, updates or deletes, or a statement fails. Only then
    can it have waited for another transaction (`own_results.py`).

@@ -120,6 +120,9 @@ class SqlFacts:
 
 
 NO_STATEMENT = SqlFacts("")
+# These stand for calls whose SQL is not read. The first may write any table, and the second also the schema.
+OPAQUE_WRITE = SqlFacts("EXECUTE")
+OPAQUE_SCRIPT = SqlFacts("EXECUTE; COMMIT")
 
 _records: dict[str, SqlFacts] = {}
 _bytes = 0

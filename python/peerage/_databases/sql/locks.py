@@ -16,13 +16,17 @@ class Lock(enum.IntEnum):
     # It locks as a side effect: it updates or deletes, skips a duplicate, or is SQLite's BEGIN IMMEDIATE, which some
     # sites send for every transaction.
     IMPLICIT = 2
-    EXPLICIT = 3  # it has a clause such as FOR UPDATE, is a LOCK, or takes an advisory lock
+    EXPLICIT = 3  # it has a clause such as FOR UPDATE, or takes an advisory lock until its transaction ends
+    LASTING = 4  # it is a LOCK, or takes an advisory lock for its connection. Such a lock may outlast the transaction
 
 
 _EXPLICIT = re.compile(
-    r"\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b|\block\s+(?:in\s+share|tables?)\b"
-    r"|(?:\A|;|\b(?:begin|loop)\b)\s*lock\b"
-    r"|\b(?:pg_(?:try_)?advisory_(?:xact_)?lock(?:_shared)?|get_lock)[\"`]?\s*\("
+    r"\bfor\s+(?:no\s+key\s+|key\s+)?(?:update|share)\b|\block\s+in\s+share\b"
+    r"|\bpg_(?:try_)?advisory_xact_lock(?:_shared)?\"?\s*\("
+)
+_LASTING = re.compile(
+    r"\block\s+tables?\b|(?:\A|;|\b(?:begin|loop)\b)\s*lock\b"
+    r"|\b(?:pg_(?:try_)?advisory_lock(?:_shared)?|get_lock)[\"`]?\s*\("
 )
 _IMPLICIT = re.compile(r"\bbegin\s+(?:immediate|exclusive)\b|\bon\s+conflict\b|\binsert\s+(?:\w+\s+)?ignore\b")
 # Of PostgreSQL's modes, only ACCESS EXCLUSIVE keeps readers out, and it is the default.
@@ -46,6 +50,8 @@ def lock_of(text: str, database: str = "") -> Lock:
 
 def lock_in(code: str) -> Lock:
     """Do the same for a text that the lexer has read already."""
+    if _LASTING.search(code):
+        return Lock.LASTING
     if _EXPLICIT.search(code):
         return Lock.EXPLICIT
     if _IMPLICIT.search(code):

@@ -1,7 +1,7 @@
 """Reports SQLAlchemy's transactions, plain and async.
 
 A session gets a `Tracked` at its first use, before it has a connection. That object then also tracks the session's
-first connection. Each further connection, and a connection without a session, gets a `Tracked` of its own.
+first connection. Each further connection, and a connection without a session, gets a `Tracked` of its own at `begin`.
 
 Statements are seen through the events of dialects, because listening to the events of connections slows every statement
 down. No event marks the end of the real COMMIT or ROLLBACK: the engine's event comes before it, and the session's event
@@ -32,6 +32,7 @@ from ..._node.diagnosis.usage import begin_overhead, end_overhead
 from ..drivers import Driver, Fate, is_snapshot, text_of
 from ..listeners import calling, guarded
 from ..sql.facts import facts_of
+from ..transactions import unseen_effects
 from ..transactions.callers import followed, keep_from_new_threads
 from ..transactions.held_results import HeldResult
 from ..transactions.invalidations import PastInvalidation
@@ -62,6 +63,8 @@ class Tracked(Transaction):
     library = LIBRARY.name
     sessions_in = staticmethod(sessions.sessions_in)
     is_async = False
+    is_unused = False  # `Connection.begin` has made it, and no statement has followed
+    _unseen_tables: frozenset[str] = frozenset()  # those that were invalidated before its session had a connection
     _has_autocommit_on: bool | None = None
     # `keep` stores its last check of unflushed changes here, so that all results of one run can share it. The pair has
     # that run's serial number, and the function that tells whether the changes still stand. That reference is weak,
@@ -86,8 +89,12 @@ class Tracked(Transaction):
         """Tie this record to the present transaction of a connection."""
         self.root, record.transaction, dialect = weakref.ref(connection.get_transaction()), self, connection.dialect
         self.is_async = dialect.is_async
+        if dialect.name == "sqlite":
+            self.changes_before = unseen_effects.count_changes(connection.connection.driver_connection)
         if not _has_wrapped_ends(dialect) and "sqlalchemy.transactions" not in failures:
             _wrap_ends(dialect)
+        if self._unseen_tables:
+            self.note_unseen_writes(self._unseen_tables)
 
     def leave_session(self) -> None:
         """End this record because the session's transaction has ended, unless it joined an outer one that goes on."""
@@ -142,6 +149,14 @@ class Tracked(Transaction):
         is_inside = driver_of(connection).is_inside()
         return not (record_of(connection).has_own_begin if is_inside is None else is_inside)
 
+    async def _probe(self, driver: Driver, *, is_async: bool) -> bool:
+        if self.is_async and is_async:
+            return await greenlet_spawn(unseen_effects.probe, driver)
+        return await super()._probe(driver, is_async=is_async)
+
+    def may_hold_locks(self) -> bool:
+        return self.is_open() and not self._autocommits()
+
     def note_write(self) -> None:
         if self.writes or not self._autocommits():
             super().note_write()
@@ -154,7 +169,9 @@ class Tracked(Transaction):
 
     def note_unseen_writes(self, names: frozenset[str], /) -> None:
         connection = self._connection()
-        if connection and not self._autocommits() and (tables := tables_of(connection, record_of(connection))):
+        if self.root is None:
+            self._unseen_tables |= names
+        elif connection and not self._autocommits() and (tables := tables_of(connection, record_of(connection))):
             tables.note_unseen(names, self)
 
     def snapshot(self) -> Moments | None:
@@ -257,6 +274,15 @@ class _Idle(Tracked):
 # -- connections -----------------------------------------------------------------------------------------
 
 
+@guarded
+def _on_begin(connection: Connection, /, *_: object, **__: object) -> None:
+    """Track a transaction before its first statement, because the application may write on the driver's cursor."""
+    begun = Tracked()
+    begun.is_unused = True
+    begun.connect(connection, record_of(connection))
+    begun.enter()
+
+
 def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext | None) -> None:
     if (context := rest[-1]) is None:
         return note_query(None)
@@ -270,8 +296,6 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
         sql = facts_of(given)
     else:
         sql = facts_of(text_of(given, connection.connection.driver_connection))
-    if sql.lock:
-        note_lock(sql)
     record.has_own_begin |= sql.begins
     if connection.get_transaction() is None:
         transaction = None
@@ -281,9 +305,12 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
         if transaction is None or not transaction.is_open():
             transaction = Tracked()
             transaction.connect(connection, record)
+        transaction.is_unused = False
         if record.level is None and followed and watchers.get() and not transaction.reads_snapshot:
             ask_for_level(connection, record)
         transaction.note_statement(sql)
+    if sql.lock:
+        note_lock(sql.lock, transaction or driver_of(connection))
     if LIBRARY.tables is not None and (tables := record.tables or tables_of(connection, record)) is not None:
         tables.follow(context, sql, transaction)
     elif LIBRARY.tables is not None:
@@ -375,7 +402,7 @@ def _end_by(
             _note_recovery(connection)
         if (record := _existing_record(connection)) is not None:
             if is_commit and record.tables is not None:
-                record.tables.announce()
+                record.tables.before_commit()
             ending = record.transaction and _before_end(record.transaction, is_commit)
         is_sent = True
         end(connection, *args, **kwargs)
@@ -473,6 +500,8 @@ def _on_session_connect(session: Session, transaction: SessionTransaction, conne
     other = record.transaction
     if own is None or own is other:
         return
+    if other is not None and other.is_unused and not (other.invalidations or other.writes):
+        other.end()  # usually the session itself has called `begin`
     if other is None or not other.is_open():
         other = own if own.root is None else Tracked()
         other.connect(connection, record)
@@ -560,3 +589,6 @@ LISTENERS: list[tuple[type[Engine | Session], str, Callable[..., None]]] = [
 keep_from_new_threads()
 for _listener in LISTENERS:
     _listen(*_listener)
+with install("sqlalchemy.transactions", fall_back=LIBRARY.turn_cache_off) as _patch:
+    for _name in "begin", "begin_twophase":  # a listener of their events would slow every statement down
+        _patch.wrap(Connection, _name, calling(after=_on_begin))

@@ -13,6 +13,9 @@ that begins later reads the new rows, unless it reads an older snapshot, a sessi
 earlier. The load times of those are known (ages/), and such a result goes to its own caller alone. If the writer dies
 before step 2, the other workers invalidate all tables.
 
+A job that the transaction has queued in a table may start between steps 1 and 2. So the writer also invalidates before
+step 1. That is no guarantee, because another caller may store an old result again before the commit.
+
 A result that was computed in a writing transaction is shared only at the commit (`writers.py`). Some results can become
 outdated without any write, and these only get a warning: `unfollowed.py` and `clock.py` find runs that use other caches
 or the present time, and `middleware.py` finds requests that can't see their own writes.

@@ -35,10 +35,10 @@ from ..catalog.touched_tables import ALL, ANYTHING, CATALOG, NOTHING, REDEFINITI
 from ..drivers import Cursor, Driver, Fate, LostConnection
 from ..listeners import guarded
 from ..locks.connection import ConnectionLocks
-from ..sql.facts import NO_STATEMENT, SqlFacts, facts_of
+from ..sql.facts import NO_STATEMENT, OPAQUE_SCRIPT, OPAQUE_WRITE, SqlFacts, facts_of
 from ..sql.locks import Lock
 from ..sql.statement_kinds import Kind, temporary_ddl_in
-from ..transactions.transaction import Transaction
+from ..transactions.transaction import Transaction, note_lock
 from . import recurring_ddl, run_reads
 from .invalidation import NO_WRITES, Writes
 
@@ -49,6 +49,10 @@ POLL_S = 0.005  # how often a waiting thread checks whether another one has fini
 _WITHOUT_CATALOG = {
     Kind.DYNAMIC: ANYTHING._replace(cause="a statement is a TRUNCATE or an EXECUTE"),
     Kind.DEFINITION: REDEFINITION,
+}
+_OPAQUE = {
+    OPAQUE_WRITE: ANYTHING._replace(cause="a cursor's copy or callproc may write any table"),
+    OPAQUE_SCRIPT: REDEFINITION._replace(cause="a cursor's executescript may write any table"),
 }
 _MYSQL = "mysql", "mariadb"
 _SHADOWING = REDEFINITION._replace(cause="a temporary table has the name of another table. Rename it")
@@ -132,7 +136,10 @@ class Connection(Generic[Handle]):
         if transaction is not self._checked:
             self.check_level(connection, transaction)
         if needs_after and self.writes.tables and self._may_commit(connection, sql):
-            self.announce()
+            if self._commits_earlier_writes(connection, sql):
+                self.before_commit()
+            else:
+                self.announce()
         return needs_after
 
     def _note_tables(self, connection: Handle, sql: SqlFacts, transaction: Transaction | None) -> bool:
@@ -184,6 +191,8 @@ class Connection(Generic[Handle]):
                 reads = None
             if reads is not None:
                 reads.note_effects(touched)
+                if touched.lock > sql.lock:  # a view or routine takes it
+                    note_lock(touched.lock, transaction or self.driver(connection))
                 if touched.reads_catalog or sql.shows_catalog:
                     self._tell_of_catalog(reads, transaction)
             if touched.reads:
@@ -221,7 +230,7 @@ class Connection(Generic[Handle]):
         self, connection: Handle, sql: SqlFacts, transaction: Transaction | None, *, has_run: bool = False
     ) -> Touched:
         """Return the tables of a statement, and read the catalog first if that is due."""
-        touched = self._look_up_tables(connection, sql, transaction, has_run=has_run)
+        touched = _OPAQUE.get(sql) or self._look_up_tables(connection, sql, transaction, has_run=has_run)
         if touched is not _PUT_OFF and ALL not in touched.writes and sql.changes_catalog:
             return touched._replace(writes=touched.writes | {CATALOG})
         return touched
@@ -406,7 +415,7 @@ class Connection(Generic[Handle]):
         locks = self._locks
         if last.lock and greenlets.are_used():
             locks.note_driver(self.driver(connection).connection)
-        if (last.lock is Lock.EXPLICIT or locks.has_table_lock) and self.driver(connection).database in _MYSQL:
+        if (last.lock >= Lock.EXPLICIT or locks.has_table_lock) and self.driver(connection).database in _MYSQL:
             locks.note_mysql_statement(sql)
         if last.lock is not Lock.INSERT and locks.note_setting(sql):
             self.check_level(connection, transaction)
@@ -429,8 +438,34 @@ class Connection(Generic[Handle]):
             return False
         if self.autocommits(connection) or sql.may_commit or sql.may_commit_implicitly:
             return True
-        # If a savepoint has begun the transaction, SQLite commits at its RELEASE.
+        return self._is_last_release(connection, sql)
+
+    def _is_last_release(self, connection: Handle, sql: SqlFacts) -> bool:
+        """Return whether SQLite may commit at this statement, because a savepoint has begun the transaction."""
         return self._begun is None and sql.first_word == "release" and self.driver(connection).database == "sqlite"
+
+    @guarded
+    def _commits_earlier_writes(self, connection: Handle, sql: SqlFacts) -> bool:
+        """Return whether a statement may commit, and writes nothing itself. Its own rows would be unknown so far."""
+        if self._last.writes or self._last is _PUT_OFF:
+            return False
+        if sql.may_commit or sql.ends_by_commit or self._is_last_release(connection, sql):
+            return True
+        return sql.may_commit_implicitly and self.driver(connection).database in _MYSQL
+
+    @guarded
+    def before_commit(self) -> None:
+        """Announce and invalidate the written tables. Call it before a commit, and skip that if this raises.
+
+        The invalidation is for a job that the transaction has queued, which may start before the commit returns."""
+        if self.writes.tables:
+            self.announce()
+            site = self.database.site
+            try:
+                self.wait_under_locks(functools.partial(site.invalidate_early, self._writes_to(self.writes.tables)))
+            except BaseException:
+                site.announcements.end(self)
+                raise
 
     @guarded
     def announce(self) -> None:
@@ -539,15 +574,15 @@ class Connection(Generic[Handle]):
 
     def _invalidate(self, tables: frozenset[str]) -> None:
         if tables:
-            if tables is self.writes.tables:
-                writes = self.writes
-            else:
-                writes = self.writes._replace(tables=tables)
-            if self.slices is not None:
-                writes = writes._replace(slices=self.slices.names())
             site = self.database.site
-            self.wait_for(site.announcements.until_done(tables, functools.partial(site.invalidate, writes)))
-            self.database.site.node.note_table_write()
+            invalidate = functools.partial(site.invalidate, self._writes_to(tables))
+            self.wait_for(site.announcements.until_done(tables, invalidate))
+            site.node.note_table_write()
+
+    def _writes_to(self, tables: frozenset[str]) -> Writes:
+        """Return the transaction's writes to these tables, with their rows as far as those are known."""
+        slices = None if self.slices is None else self.slices.names()
+        return Writes(tables, self.writes.redefines, self.writes.known_at, slices)
 
 
 def _foreign_commit() -> Touched:

@@ -174,8 +174,7 @@ class Site:
     def invalidate(self, writes: Writes) -> bool:
         """Invalidate tables after their commit, and block until that is confirmed. Return False if it has failed."""
         try:
-            if writes.slices and self.slices is not None:
-                writes = writes._replace(slices=self.slices.affordable(writes.slices))
+            writes = self._affordable(writes)
             if self.slices is not None:
                 self.slices.count_wide(writes)
             if writes.has_changes:
@@ -195,6 +194,18 @@ class Site:
             self.invalidate_soon(writes)
             raise
         return True
+
+    def invalidate_early(self, writes: Writes) -> None:
+        """Invalidate tables before their commit, and block until that is confirmed. The schema is still the old one."""
+        writes = self._affordable(writes._replace(redefines=False))
+        with contextlib.suppress(Error):  # the invalidation after the commit will fail too, and logs that
+            if writes.has_changes:
+                send(self.sender, writes)
+
+    def _affordable(self, writes: Writes) -> Writes:
+        if writes.slices and self.slices is not None:
+            return writes._replace(slices=self.slices.affordable(writes.slices))
+        return writes
 
     def invalidate_soon(self, writes: Writes) -> None:
         """Invalidate tables within a second, and don't wait."""

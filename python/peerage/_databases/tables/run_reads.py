@@ -10,7 +10,6 @@ import weakref
 from collections.abc import Iterable
 
 from ..._base.patches import failures, install
-from ..._cache.dependent.inputs import Input
 from ..._cache.dependent.runs import Run
 from ..._cache.isolation.moments import Moments
 from ..._cache.terms import DATABASE_LIBRARIES
@@ -22,7 +21,6 @@ from ..catalog.touched_tables import ALL, CATALOG, HIDDEN, Touched
 from ..catalog.typed_names import matcher_of
 from ..listeners import guarded
 from ..sql.facts import SqlFacts
-from ..sql.locks import Lock
 from ..sql.names import names_for
 from . import middleware, sampling, skipping, unfollowed
 from .invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, name_of, sites
@@ -168,9 +166,7 @@ class Reads:
         self.add(frozenset(), since)
 
     def note_effects(self, touched: Touched) -> None:
-        """Record what a statement writes, locks and skips, and whether a view of it reads the clock."""
-        if touched.lock is Lock.EXPLICIT:
-            self.run.note_input(Input.LOCK)
+        """Record what a statement writes and skips, and whether a view of it reads the clock."""
         self.run.has_unfollowed_reads |= touched.skips
         self._written |= touched.writes
         if touched.hides_clock and self.unfollowed.clock is not None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import weakref
-from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 
 from ..._base.greenlets import restore
 from ..._cache.isolation.calls import ERROR, Calls, Made, Share, Sharer
@@ -13,6 +13,7 @@ from ..._native import PASS_TYPE, Hit, Node
 from ..._node.writes import Place
 from .. import libraries
 from ..ages.withheld_results import REPORTED_CALLS
+from . import queryless
 from .callers import all_open
 from .held_results import HeldResult
 from .invalidations import places_of
@@ -22,6 +23,7 @@ from .transaction import Reads, Transaction, invalidating, latest, numbers, watc
 class Watcher:
     _mine: Sequence[Transaction] = ()  # the caller's transactions that the cache follows
     _refreshing: Sequence[Transaction] = ()
+    _used: frozenset[Transaction] = frozenset()  # those that the run has queried, or whose objects it has used
     _has_queried = False
     _has_used_objects = False
     is_dependent = False  # the run has used cached results
@@ -82,14 +84,18 @@ class Watcher:
         invalidators = [each for each in self._mine if each.bypasses_anything]
         if not invalidators:
             return ()
-        if self._runs_everything():
-            self._holders.update(invalidators)
-            return list(keys)
-        return [key for key in keys if self._is_off(key, invalidators)]
+        if not self._runs_everything():
+            return [key for key in keys if self._is_off(key, invalidators, Transaction.runs_itself)]
+        if queryless.is_queryless(self._node, self._terms):
+            return [key for key in keys if self._is_off(key, invalidators, Transaction.has_invalidated)]
+        self._holders.update(invalidators)
+        return list(keys)
 
-    def _is_off(self, key: Hashable, invalidators: list[Transaction]) -> bool:
+    def _is_off(
+        self, key: Hashable, invalidators: list[Transaction], bypasses: Callable[[Transaction, list[Place]], bool]
+    ) -> bool:
         places = places_of(self._terms, self._calls.places[key], self._calls.tagged(key))
-        self._holders.update(found := [each for each in invalidators if each.runs_itself(places)])
+        self._holders.update(found := [each for each in invalidators if bypasses(each, places)])
         return bool(found)
 
     def would_hold(self, key: Hashable) -> bool:
@@ -140,10 +146,14 @@ class Watcher:
         for each in self._refreshing:
             each.refreshes -= 1
         restore(self._token)
+        queryless.note_run(self._node, self._terms, has_queried=self._has_queried or self._has_used_objects)
 
     def note_query(self, transaction: Transaction | None) -> None:
         self._has_queried = True
-        if transaction is None or transaction in self._read:
+        if transaction is None or transaction in self._used:
+            return
+        self._used |= {transaction}
+        if transaction in self._read:
             return
         # If watching has only just begun, assume that the transaction is older than the run, and has written.
         if self._is_first_watch:
@@ -161,6 +171,7 @@ class Watcher:
         """Add reads that the run has made without a query: through a kept result, or through a session's objects."""
         self._has_queried |= has_queried
         self._has_used_objects |= has_used_objects
+        self._used = self._used.union(reads)
         self._read = reads | self._read
 
     # -- after the run -------------------------------------------------------------------------------
@@ -176,6 +187,15 @@ class Watcher:
                 ) or ():
                     if transaction.last_statement > self._number:
                         self.note_query(transaction)
+
+    def seemingly_clean(self) -> list[Transaction]:
+        """Return the open transactions that the run has used, and in which no write was seen."""
+        followed = self._terms.transactions
+        return [
+            each
+            for each in self._used
+            if each.library in followed and each.isolates and each.is_open() and not each.has_written()
+        ]
 
     def oldest_moment(self) -> int | None:
         """Return when the oldest snapshot or session began that the run has read, or None if none predates the run."""
@@ -235,7 +255,7 @@ class Watcher:
                 kept.append(key)
                 all_outdated |= outdated
                 if kind not in (None, PASS_TYPE) and not self._is_void_refresh(place, items[0]):
-                    if outdated or self._calls.is_refresh:
+                    if outdated or self._calls.is_refresh or self._may_skip_lock(writers):
                         share = None
                     else:
                         share = sharer(key)
@@ -243,6 +263,13 @@ class Watcher:
         if all_outdated:
             self._count_unshared(all_outdated - self._holders)
         return kept
+
+    def _may_skip_lock(self, writers: set[Transaction]) -> bool:
+        """Return whether the run may have taken a lock that peerage has not seen, and log that."""
+        if not any(each.has_unseen_effects for each in writers):
+            return False
+        self._terms.report_unseen_effects(self._calls.given[0])
+        return True
 
     def _is_void_refresh(self, place: Place, item: Item) -> bool:
         """Return whether a refresh has failed, or was invalidated during its run. Its end would renew a kept result."""
@@ -279,10 +306,6 @@ class Watcher:
         """Return whether somebody else has invalidated the call since the reader's rows were loaded."""
         if since is None:
             return False
-        if (
-            since is reader.began
-            and reader.invalidated
-            and any(name in reader.invalidated for name, _ in places_of(self._terms, place, tags))
-        ):
+        if since is reader.began and reader.invalidated and reader.has_invalidated(places_of(self._terms, place, tags)):
             since = since | reader.sole_invalidator_until
         return self._node.invalidated_since(*place, tags, since.get(weakref.ref(self._node), 0), load_id)

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..._base import greenlets
 from ..._base.interruptions import INTERRUPTIONS
+from ..._cache.dependent import runs
 from ..._cache.dependent.inputs import Input
-from ..._cache.dependent.runs import note_input
 from ..._cache.isolation import databases, own_invalidations
 from ..._cache.isolation.moments import Moments, moments
 from ..._native import Error, collecting
@@ -23,6 +23,7 @@ from ..drivers import Driver, Fate
 from ..sql.facts import SqlFacts
 from ..sql.locks import Lock
 from ..sql.transaction_effects import CHANGE_ROWS, READ, WRITE, Effect
+from . import unseen_effects
 from .invalidations import EVERYTHING, PastInvalidation, repeat
 
 if TYPE_CHECKING:
@@ -101,6 +102,9 @@ class Transaction:
     unshared_runs = 0  # counts the runs whose results it has kept from others before it has written
     setbacks = 0  # counts the failed statements, and the rollbacks to a savepoint
     has_locked_in_greenlet = False  # under gevent, one of its statements has locked or written
+    has_unseen_effects = False  # the database has reported a write or lock that no seen statement explains
+    changes_before = 0  # with SQLite, the rows that its connection had changed when it began
+    _has_locked = False  # a seen statement has locked or written, even if a rollback to a savepoint has undone that
     _has_changed_rows = False
     _has_unreleased_changes = False  # it has changed rows since its last RELEASE
     _fate = Fate.INTACT  # what the last database error has done to the transaction's writes
@@ -138,6 +142,9 @@ class Transaction:
 
     def driver(self) -> Driver | None:
         return None
+
+    def may_hold_locks(self) -> bool:
+        return self.is_open()
 
     def is_in_reach(self) -> bool:
         """Return whether the calling thread or task can send its queries through this transaction."""
@@ -226,8 +233,25 @@ class Transaction:
             self._apply(*found)
         if self.writes:
             self.last_statement = latest.statement = next(numbers)
-        if (self.writes or sql.lock) and self.isolates and greenlets.are_used():
-            self.has_locked_in_greenlet = True
+        if self.writes or sql.lock:
+            self._has_locked = True
+            if self.isolates and greenlets.are_used():
+                self.has_locked_in_greenlet = True
+
+    async def ask_for_effects(self, *, is_async: bool) -> None:
+        """Ask the connection whether it has written or locked. Either counts as a write."""
+        if (driver := self.driver()) is None:
+            return
+        if unseen_effects.needs_probe(driver):
+            has_effects = await self._probe(driver, is_async=is_async)
+        else:
+            has_effects = unseen_effects.has_changed_rows(driver, self.changes_before)
+        if has_effects:
+            self.has_unseen_effects = not self._has_locked
+            self.note_write()
+
+    async def _probe(self, driver: Driver, *, is_async: bool) -> bool:
+        return await unseen_effects.probe_blocking(driver, is_async=is_async)
 
     def note_write(self) -> None:
         self.writes += 1
@@ -350,6 +374,10 @@ class Transaction:
         """Whether the transaction has turned the cache off for all calls."""
         return EVERYTHING in self._off or self.refreshes > 0
 
+    def has_invalidated(self, places: list[Place]) -> bool:
+        """Return whether the transaction has invalidated one of a call's keys and tags."""
+        return any(name in self.invalidated for name, _ in places)
+
     def runs_itself(self, places: list[Place]) -> bool:
         """Return whether a call with these keys and tags must run its function, and not use a shared result."""
         return self.runs_everything or (any(name in self._off for name, _ in places) and self.has_changes())
@@ -442,10 +470,14 @@ class Transaction:
 Reads = dict[Transaction, Moments | None]
 
 
-def note_lock(sql: SqlFacts) -> None:
-    """Tell the running cached function if a statement takes a lock, which a hit would skip."""
-    if sql.lock is Lock.EXPLICIT:
-        note_input(Input.LOCK)
+def note_lock(lock: Lock, holder: Transaction | Driver) -> None:
+    """Tell the running cached functions if a statement takes a lock, which a hit would skip.
+
+    `holder` is the statement's transaction, or its connection if the library knows no transaction."""
+    if lock is Lock.LASTING:
+        runs.note_input(Input.LOCK)
+    elif lock is Lock.EXPLICIT:
+        runs.note_lock(holder.may_hold_locks)
 
 
 def note_query(transaction: Transaction | None) -> None:
