@@ -9,11 +9,15 @@ set -euo pipefail
 
 root=$PWD
 cd "$WORK"
-"$PYTHON" -m pip install asyncpg psycopg2-binary 'psycopg[binary]'
+"$PYTHON" -m pip install aiosqlite asyncpg psycopg2-binary 'psycopg[binary]'
 
 random_programs()
 {
     PYTHONPATH=$root/tests/support "$PYTHON" "$root/tests/keys/rows/random_sessions.py" "${PEERAGE_TEST_SEEDS:-20}"
+    for kind in plain async; do
+        ENABLE_PEERS=false "$PYTHON" "$root/tests/keys/rows/random_writes.py" "$kind" "sqlite:///$WORK/writes.db" \
+            0 "${PEERAGE_TEST_SEEDS:-20}"
+    done
 }
 
 if [ -z "${VERSION:-}" ]; then

@@ -70,7 +70,7 @@ def test_a_stored_row_reaches_the_check_of_its_columns(monkeypatch):
     checked = []
     monkeypatch.setattr(peerage.shapes, "check_columns", checked.append)
     pickle.loads(storing._check_of({int}) + pickle.NONE + pickle.STOP)
-    assert checked == [(int, "", object, "")]
+    assert checked == [(int, "", None, "")]
 
 
 def test_the_packer_knows_the_module_of_our_rows_of_columns():

@@ -1,10 +1,15 @@
 """An edit of a cached row of SQLAlchemy is saved, or raises."""
 
+import contextvars
+
+import anyio
 import pytest
 import sqlalchemy as sa
 from sqlalchemy import orm
 from sqlalchemy.orm import Mapped, Session, mapped_column
 from sqlalchemy.orm.exc import DetachedInstanceError, StaleDataError
+
+from peerage._databases.ages.requests import RequestAge
 
 pytestmark = pytest.mark.quick
 
@@ -26,6 +31,22 @@ class Post(Base):
     id: Mapped[int] = mapped_column(primary_key=True)
     author_id: Mapped[int | None] = mapped_column(sa.ForeignKey("author.id"))
     author: Mapped[Author] = orm.relationship(back_populates="posts")
+
+
+class Draft(Base):
+    __tablename__ = "draft"
+    id: Mapped[int] = mapped_column(primary_key=True)
+    kind: Mapped[str]
+    text: Mapped[str] = mapped_column(default="old")
+    version: Mapped[int] = mapped_column()
+    __mapper_args__ = {"version_id_col": version, "polymorphic_on": "kind", "polymorphic_identity": "draft"}
+
+
+class Letter(Draft):
+    __tablename__ = "letter"
+    id: Mapped[int] = mapped_column(sa.ForeignKey("draft.id"), primary_key=True)
+    pages: Mapped[int] = mapped_column(default=1)
+    __mapper_args__ = {"polymorphic_identity": "letter"}
 
 
 @pytest.fixture
@@ -200,3 +221,157 @@ def test_merge_raises_if_it_would_drop_a_newer_related_row(hit, db):
     with pytest.raises(StaleDataError, match="newer change of posts"):
         db.merge(hit)
     assert read(db, "select count(author_id) from post") == (2,)
+
+
+# -- whose commit raises ---------------------------------------------------------------------------------
+
+
+def in_other_context(function, *args):
+    return contextvars.copy_context().run(function, *args)
+
+
+class Repository:
+    def __init__(self, session):
+        self.session = session
+
+
+@pytest.mark.parametrize("given", [lambda db: db, Repository])
+def test_only_the_ignored_session_raises_in_whichever_context_it_commits(peers, db, given):
+    find = peers.cache("c", pickle=True).cached(ignore=["source"])(lambda source: db.get(Author, 1))
+    source = given(db)
+    find(source)
+    author = in_other_context(find, source)
+    in_other_context(setattr, author, "name", "new")
+    with Session(db.bind) as other:
+        other.commit()
+    with pytest.raises(DetachedInstanceError):
+        in_other_context(db.commit)
+
+
+def test_an_edit_reaches_each_commit_of_its_request_and_none_of_the_next(hit, db):
+    with RequestAge():
+        in_other_context(setattr, hit, "name", "new")
+        with pytest.raises(DetachedInstanceError):
+            in_other_context(db.commit)
+        hit.name = "shown"
+    db.commit()
+
+
+def test_an_edit_raises_at_once_in_a_thread_whose_commit_could_not_find_it(hit):
+    with pytest.raises(DetachedInstanceError, match="middleware Transactions"):
+        anyio.run(anyio.to_thread.run_sync, setattr, hit, "name", "new")
+    assert hit.name == "old"
+
+
+@pytest.mark.parametrize("end", ["close", "rollback", "expunge_all"])
+def test_a_discarded_edit_fails_no_later_commit(hit, db, end):
+    hit.name = "shown"
+    getattr(db, end)()
+    assert read(db, "select name from author") == ("old",)
+
+
+def test_the_close_of_a_later_session_discards_no_edit(hit, db):
+    hit.name = "new"
+    Session(db.bind).close()
+    with pytest.raises(DetachedInstanceError):
+        db.commit()
+
+
+# -- checked writes --------------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def find(peers, db):
+    """find(cls) -> its first row, through a function with `session=`. The session is emptied before."""
+    cached = peers.cache("c", pickle=True).cached(session="db")(
+        lambda db, name: db.get(Base.registry._class_registry[name], 1)
+    )
+    db.add(Letter(id=1))
+    db.commit()
+
+    def get(cls):
+        db.close()
+        return cached(db, cls.__name__)
+
+    return get
+
+
+def add_page(row):
+    row.pages += 1
+
+
+@pytest.mark.parametrize(
+    "cls, statement, edit",
+    [
+        (Letter, "update letter set pages = 5", add_page),
+        (Letter, "update draft set version = 7", lambda row: setattr(row, "text", "new")),
+        (Author, "insert into post values (2, 1)", lambda row: row.posts.clear()),
+        (Author, """update author set details = '{"a": 1}'""", lambda row: setattr(row, "details", "text")),
+    ],
+)
+def test_a_conflict_raises_and_the_retry_is_saved(find, db, cls, statement, edit):
+    find(cls)
+    write(db, statement)
+    edit(find(cls))
+    with pytest.raises(StaleDataError):
+        db.commit()
+    edit(find(cls))
+    db.commit()
+
+
+@pytest.mark.parametrize("attach", [Session.add, Session.merge])
+def test_a_checked_write_of_a_deleted_row_raises(hit, db, attach):
+    write(db, "delete from author")
+    hit.details = {"a": 1}
+    with pytest.raises(StaleDataError, match="its deletion"):
+        attach(db, hit)
+        db.flush()
+
+
+def test_a_written_column_is_not_checked_again(find, db):
+    find(Letter)
+    selects = []
+    sa.event.listen(db.bind, "before_cursor_execute", lambda *given: selects.append(given[2].startswith("SELECT")))
+    letter = find(Letter)
+    for _ in range(2):
+        add_page(letter)
+        db.flush()
+    assert selects.count(True) == 1
+
+
+def test_a_write_of_the_sessions_own_row_invalidates_the_result_that_has_its_twin(peers, db):
+    find = peers.cache("c", pickle=True).cached(session="db")(lambda db: db.get(Author, 1))
+    find(db)
+    db.close()
+    own = db.get(Author, 1)
+    assert find(db) is own
+    own.details = {"a": 1}
+    db.commit()
+    db.close()
+    assert find(db).details == {"a": 1}
+
+
+def test_a_set_row_is_written_unchecked_and_stays(peers, db):
+    cache = peers.cache("c", pickle=True)
+    cache.set("author", db.get(Author, 1))
+    write(db, """update author set details = '{"a": 1}'""")
+    cache.get_or_load("author", list, session=db).details = {}
+    assert read(db, "select details from author") == ("{}",) and cache.get("author").id == 1
+
+
+@pytest.mark.parametrize("has_session", [True])
+def test_a_merge_into_another_database_raises_for_other_values_and_its_retry_copies_the_row(peers, db, has_session):
+    @peers.cache("c", pickle=True).cached(ignore=["db"])
+    def find(db):
+        row = db.get(Post, 1)
+        return row if has_session else db.close() or row
+
+    find(db)
+    Base.metadata.create_all(engine := sa.create_engine("sqlite://"))
+    with Session(engine) as other:
+        write(other, "insert into post values (1, null)")
+        with pytest.raises(StaleDataError, match="another database's value of author_id"):
+            other.merge(find(db))
+        other.merge(find(db))
+        assert read(other, "select author_id from post") == (1,)
+    engine.dispose()

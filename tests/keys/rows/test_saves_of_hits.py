@@ -178,3 +178,44 @@ else:
 
 def test_a_process_that_has_stored_no_row_checks_too(tmp_path):
     assert [output_of("-c", READER, str(tmp_path), step).strip() for step in ("store", "save")] == ["", "refused"]
+
+
+@pytest.mark.quick
+def test_bulk_update_checks_all_rows_with_one_query(hit):
+    shops = Shop.objects.filter(pk__in=[Shop.objects.create().pk for _ in range(3)])
+    rows = hit(lambda: list(shops.all()))
+    for row in rows:
+        row.rate += 1
+    shops.filter(pk=rows[2].pk).update(rate=5)
+    with pytest.raises(DatabaseError, match="rate"), CaptureQueriesContext(connection) as queries:
+        Shop.objects.bulk_update(rows, ["rate"])
+    assert len(queries) == 1 and sorted(shops.values_list("rate", flat=True)) == [1, 1, 5]
+
+
+@pytest.mark.quick
+def test_a_column_that_the_database_spells_otherwise_is_no_conflict(hit):
+    row = hit(lambda: Product.objects.create(weight=decimal.Decimal(5), price="7"))
+    row.weight += 1
+    row.price = 8
+    row.save(update_fields=iter(["weight", "price"]))
+    assert Product.objects.values_list("weight", "price").get(pk=row.pk) == (6, 8)
+
+
+@pytest.mark.quick
+def test_set_raises_if_it_would_drop_a_newer_member_and_its_retry_is_saved(cache):
+    shop = Shop.objects.create()
+    Product.objects.create(shop=shop, name="old")
+    find = cache.cached(pickle=True)(lambda: Shop.objects.prefetch_related("product_set").get(pk=shop.pk))
+    find()
+    Product.objects.create(shop=shop, name="newer")
+
+    def drop_old():
+        products = find().product_set
+        products.set([product for product in products.all() if product.name != "old"])
+
+    with pytest.raises(DatabaseError, match="related Product"):
+        drop_old()
+    drop_old()
+    find()
+    drop_old()
+    assert [product.name for product in find().product_set.all()] == ["newer"]

@@ -1,7 +1,7 @@
 """Records what a row of Django has from the cache, in attributes of its `_state`.
 
 Django notes no assignments, so a row is stored with a checksum of each column. A column leaves that note once it is
-saved or refreshed. A row whose tables are all followed has no note, and is saved as any row.
+saved or refreshed. A row whose tables are all tracked has no note, and is saved as any row.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from .checksums import CONTAINERS, checksum, fingerprint, matches
 CHECKSUMS = "peerage_cached"  # the names of the columns, and their packed checksums. Release 0.13.0 has only this one
 FINGERPRINTS = "peerage_fingerprints"  # by name, of the columns that the database may spell otherwise
 HOLDERS = "peerage_holders"  # the row of the miss has it too
+_IS_SAVED = "peerage_saved"
 
 _RESPELLED = float, decimal.Decimal, *CONTAINERS
 
@@ -28,7 +29,7 @@ _RESPELLED = float, decimal.Decimal, *CONTAINERS
 def note(row: Any, stored_state: Any) -> None:
     """Put the notes of a row into the copy of its `_state` that is pickled."""
     held_by = holders_of(row)
-    if not (held_by or has_checksums(row)) and holders.follows_tables():
+    if not (held_by or has_checksums(row)) and holders.tracks_tables():
         return
     names = names_of(row._meta)
     held = vars(row)
@@ -36,8 +37,13 @@ def note(row: Any, stored_state: Any) -> None:
     notes = vars(stored_state)
     notes[CHECKSUMS] = names, struct.pack(f"<{len(names)}I", *checksums)
     notes[HOLDERS] = vars(row._state)[HOLDERS] = holders.with_packed(held_by)
-    if respelled := {name: fingerprint(held[name]) for name in names if isinstance(held.get(name), _RESPELLED)}:
-        notes[FINGERPRINTS] = respelled
+    if notes.pop(_IS_SAVED, False):
+        notes[FINGERPRINTS] = {name: fingerprint(held[name]) for name in names if isinstance(held.get(name), _RESPELLED)}
+
+
+def note_save_in_run(row: Any) -> None:
+    """Note that a cached function has saved a row, which so has the application's spelling of its values."""
+    setattr(row._state, _IS_SAVED, True)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -60,13 +66,18 @@ def holders_of(row: Any) -> holders.Holders:
     return getattr(row._state, HOLDERS, ())
 
 
+def is_of_hit(row: Any) -> bool:
+    """Return whether a row was unpickled with a note, even if all its columns have left that since."""
+    return hasattr(row._state, CHECKSUMS)
+
+
 def has_checksums(row: Any) -> bool:
     return getattr(row._state, CHECKSUMS, None) is not None
 
 
 def lacks_holders(row: Any) -> bool:
     """Return whether 0.13.0 has stored this row."""
-    return has_checksums(row) and not hasattr(row._state, HOLDERS)
+    return is_of_hit(row) and not hasattr(row._state, HOLDERS)
 
 
 def checksums_of(row: Any) -> dict[str, int]:

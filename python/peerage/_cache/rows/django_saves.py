@@ -1,26 +1,29 @@
 """Makes the write of a cached row of Django raise if it would lose a newer value.
 
-A write of a number, a boolean, JSON or an array first reads what the database has. A `save()` without `update_fields`
-writes the unedited columns too, so it reads those as well. It can't be limited to the edited ones, because the caller
-may have assigned the very value that was cached. Whether such a write passes or fails, it invalidates the results that
-hold its row. Like flushes.py, the check takes no lock.
+A write of a number, a boolean, JSON, an array or a whole prefetched collection first reads what the database has. A
+`save()` without `update_fields` writes the unedited columns too, so it reads those as well. It can't be limited to the
+edited ones, because the caller may have assigned the very value that was cached. Whether such a write passes or fails,
+it invalidates the results that hold its row. As in flushes.py, the check takes no lock.
 """
 
 from __future__ import annotations
 
 import contextlib
 import contextvars
+import copy
 import functools
 from collections.abc import Callable, Collection, Iterator
 from typing import Any
 
 from django.db import DatabaseError, router
 from django.db.models import JSONField, Model, QuerySet
+from django.db.models.fields.related_descriptors import ReverseManyToOneDescriptor
 from django.db.utils import DJANGO_VERSION_PICKLE_KEY
 
 from ..._base.greenlets import restore
 from ..._base.patches import install
 from ..._errors.errors import UnstorableError
+from ..._native import collecting
 from .. import row_port
 from . import django_notes as notes
 from . import holders
@@ -40,6 +43,7 @@ def watch() -> bool:
         patch.wrap(Model, "__getstate__", _noting)
         patch.wrap(Model, "save", _checking)
         patch.wrap(QuerySet, "bulk_update", _checking_many, takes=("objs", "fields"))
+        patch.wrap(ReverseManyToOneDescriptor, "__get__", _checking_collections)  # also that of many-to-many relations
         patch.wrap(Model, "refresh_from_db", _forgetting)
         is_installed = True
     return is_installed
@@ -91,6 +95,8 @@ def _forgetting(refresh: Callable[..., Any]) -> Callable[..., Any]:
 def _checking(save: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(save)
     def checked_save(row: Any, *args: Any, **kwargs: Any) -> Any:
+        if collecting.get() is not None:
+            notes.note_save_in_run(row)
         if not _is_in_a_result(row):
             return save(row, *args, **kwargs)
         if isinstance(kwargs.get("update_fields"), Iterator):
@@ -135,8 +141,34 @@ def _checking_many(update: Callable[..., Any]) -> Callable[..., Any]:
     return checked_update
 
 
+def _checking_collections(get: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap the access to a related manager. Django makes a class for each relation, so its object gets the check."""
+
+    @functools.wraps(get)
+    def get_manager(descriptor: Any, row: Any, *args: Any, **kwargs: Any) -> Any:
+        manager = get(descriptor, row, *args, **kwargs)
+        if getattr(row, "_prefetched_objects_cache", None) and _is_in_a_result(row) and hasattr(manager, "set"):
+            manager.set = functools.partial(_set_collection, copy.copy(manager), row)  # the copy avoids a cycle
+            manager.set.alters_data = True  # so that no template calls it
+        return manager
+
+    return get_manager
+
+
+def _set_collection(manager: Any, row: Any, /, *args: Any, **kwargs: Any) -> None:
+    """Replace the members of a relation. If they were prefetched, the database must still have those."""
+    members = manager.get_queryset()
+    is_prefetched = members._result_cache is not None
+    with _invalidating([row] if is_prefetched else []):
+        if is_prefetched and notes.is_of_hit(row):
+            stored = members.using(router.db_for_write(manager.model, instance=row)).values_list("pk", flat=True)
+            if {*stored} != {member.pk for member in members}:
+                raise _conflict(row, f"its related {manager.model.__name__} rows")
+        manager.set(*args, **kwargs)
+
+
 def _is_in_a_result(row: Any) -> bool:
-    return bool(notes.holders_of(row)) or notes.has_checksums(row)
+    return bool(notes.holders_of(row)) or notes.is_of_hit(row)
 
 
 def _is_checked(row: Any, fields: Collection[str] | None) -> bool:
@@ -185,11 +217,14 @@ def _check(rows: list[Any], using: str, fields: Collection[str] | None) -> None:
                 "call its function again, or bring the row back with save(force_insert=True)"
             )
         if newer := [name for name, number in cached.items() if notes.differs(row, name, stored[name], number)]:
-            raise DatabaseError(
-                f"this {cls.__name__} is a cached result, and its write would undo a newer change of "
-                f"{', '.join(newer)}; the result is invalidated, so call its function and edit again, or cache it with "
-                "tables=True"
-            )
+            raise _conflict(row, ", ".join(newer))
+
+
+def _conflict(row: Any, changed: str) -> DatabaseError:
+    return DatabaseError(
+        f"this {type(row).__name__} is a cached result, and its write would undo a newer change of {changed}; the "
+        "result is invalidated, so call its function and edit again, or cache it with tables=True"
+    )
 
 
 @contextlib.contextmanager

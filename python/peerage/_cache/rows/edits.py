@@ -126,10 +126,10 @@ def _with(edit: Edit, listed: tuple[Edit, ...]) -> tuple[Edit, ...]:
     return (*listed, edit)
 
 
-def _error_for(state: Any, cure: str) -> DetachedInstanceError:
+def _error_for(state: Any, fix: str) -> DetachedInstanceError:
     return DetachedInstanceError(
         f"this {state.class_.__name__} is a cached result of {state.info.get(FUNCTION)}, and belongs to no session, so "
-        f"its edit would not be saved; name the session with session=, or {cure}"
+        f"its edit would not be saved; name the session with session=, or {fix}"
     )
 
 

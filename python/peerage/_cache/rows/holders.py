@@ -36,7 +36,7 @@ def joined(first: Holders, second: Holders) -> Holders:
     return both
 
 
-def follows_tables() -> bool:
+def tracks_tables() -> bool:
     """Return whether each write to a table that the caller's run has read invalidates its result."""
     return bool(getattr(collecting.get(), "follows_all_reads", False))
 

@@ -13,7 +13,7 @@ from typing import Any, NoReturn
 
 from sqlalchemy import Column
 from sqlalchemy.orm import ColumnProperty, attributes
-from sqlalchemy.orm.base import PassiveFlag
+from sqlalchemy.orm.base import NO_RAISE, PASSIVE_OFF
 
 from ..._keys.databases import address_of
 from . import conflicts, edits, notes
@@ -89,4 +89,4 @@ def _saved_members(state: Any, name: str) -> set[object]:
 
 
 def _loaded_history(state: Any, name: str) -> Any:
-    return attributes.get_history(state.obj(), name, PassiveFlag.PASSIVE_MERGE)
+    return attributes.get_history(state.obj(), name, PASSIVE_OFF | NO_RAISE)  # as `merge` loads it

@@ -1,6 +1,6 @@
 """Records what a row of SQLAlchemy has from the cache.
 
-A stored row has its notes in the `info` of its state. A row whose tables are all followed has only an empty list of
+A stored row has its notes in the `info` of its state. A row whose tables are all tracked has only an empty list of
 holders there, and is saved as any row. An attribute stops counting as cached once it is written, expired or reloaded.
 """
 
@@ -24,7 +24,7 @@ from .checksums import CONTAINERS, checksum, fingerprint, is_computed, matches
 # The keys in `info`. Release 0.13.0 writes and reads the first two.
 FUNCTION = "peerage.function"  # names the function, if the row of the miss had a session, and that of a hit has none
 CHECKSUMS = "peerage.cached"  # of each column that can be edited in place, of which SQLAlchemy may not hear
-FINGERPRINTS = "peerage.fingerprints"  # of those among them whose writes are checked
+FINGERPRINTS = "peerage.fingerprints"  # of those among them that the database may spell otherwise
 HOLDERS = "peerage.holders"
 DATABASES = "peerage.databases"  # the checksums of the addresses from which the row may have come
 OF_VALUES = CHECKSUMS, FINGERPRINTS, DATABASES
@@ -46,14 +46,14 @@ def noted(states: list[Any], function_name: str | None) -> Iterator[None]:
 
     Afterwards the rows keep only their new holder, and the row of an inner hit its own notes."""
     earlier = [dict(state.info) for state in states]
-    is_followed = holders.follows_tables()
+    is_tracked = holders.tracks_tables()
     databases: dict[Any, tuple[int, ...]] = {}  # by session
     try:
         for state in states:
             info = state.info
             session = state.session
             held_by = holders_of(state)
-            if held_by or CHECKSUMS in info or not is_followed:
+            if held_by or CHECKSUMS in info or not is_tracked:
                 held_by = vars(state)[_ADDED_HOLDERS] = holders.with_packed(held_by)
                 note_values(state)
                 if session not in databases:
@@ -81,11 +81,12 @@ def note_values(state: Any, names: Collection[str] | None = None) -> None:
     info = state.info
     columns = state.mapper.column_attrs
     checksums = dict(info.get(CHECKSUMS, ()))
+    is_inserted = "insert_order" in vars(state)  # a query has not given it the database's spelling
     for name, value in state.dict.items():
-        if type(value) in ATOMS or name in checksums or name not in columns or (names and name not in names):
+        if type(value) in ATOMS or name not in columns or name in checksums or (names and name not in names):
             continue
         checksums[name] = checksum(value)
-        if isinstance(value, CONTAINERS) or _is_json(columns[name]):
+        if is_inserted and (isinstance(value, CONTAINERS) or _is_json(columns[name])):
             info[FINGERPRINTS] = info.get(FINGERPRINTS, {}) | {name: fingerprint(value)}
     info[CHECKSUMS] = checksums
 

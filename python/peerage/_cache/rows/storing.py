@@ -158,14 +158,12 @@ def columns_of(cls: type) -> str:
 def _check_of(classes: set[type]) -> bytes:
     """Return the beginning of a pickle that does the following, and leaves both the stack and the memo empty:
 
-        getattr(peerage.shapes, "check_columns", len)((User, "id,name", Team, "id", object, ""))
+        peerage.shapes.check_columns((User, "id,name", Team, "id", None, ""))
 
-    So a release without that function still reads the rest. The last pair says that the rows name their holders."""
-    module = _global("peerage", "shapes")
-    check = _call(_global("builtins", "getattr"), module, _text("check_columns"), _global("builtins", "len"))
+    The last pair says that the rows name their holders. Release 0.13.0 takes it for a class without columns."""
     listed = [_global(cls.__module__, cls.__qualname__) + _text(columns_of(cls)) for cls in classes]
-    pairs = _tuple(*sorted(listed), _global("builtins", "object"), _text(""))
-    return pickle.PROTO + b"\4" + _text(FORMAT) + pickle.POP + _call(check, pairs) + pickle.POP
+    check = _call(_global("peerage.shapes", "check_columns"), _tuple(*sorted(listed), pickle.NONE, _text("")))
+    return pickle.PROTO + b"\4" + _text(FORMAT) + pickle.POP + check + pickle.POP
 
 
 def _text(text: str) -> bytes:

@@ -1,0 +1,123 @@
+"""A row that the last release has stored is written by the present rules, and the reverse loses none of its checks."""
+
+import pytest
+from rig.releases import LAST, PRESENT
+
+pytestmark = pytest.mark.timeout(600)
+
+SQLALCHEMY = """
+import os, peerage, sqlalchemy as sa
+from sqlalchemy import orm
+
+class Product(orm.declarative_base()):
+    __tablename__ = "product"
+    id, name, price = sa.Column(sa.Integer, primary_key=True), sa.Column(sa.String), sa.Column(sa.Integer)
+
+engine, cache = sa.create_engine(f"sqlite:///{os.environ['DATABASE']}"), peerage.cache(ttl="1h", pickle=True)
+conflict = orm.exc.StaleDataError
+way = os.environ["WAY"]
+options = {"session": "db"} if way == "joined" else {}
+inner = cache.cached(name="inner", ignore=["db"], **options)(lambda db: db.get(Product, 1))
+outer = cache.cached(name="outer", ignore=["db"], dependent=False, **options)(lambda db: inner(db))
+
+def sql(statement):
+    with engine.begin() as db:
+        result = db.exec_driver_sql(statement)
+        return result.returns_rows and result.one()
+
+def create():
+    Product.metadata.create_all(engine)
+
+def price():
+    with orm.Session(engine) as db:
+        return outer(db).price
+
+def edit(name, change):
+    with orm.Session(engine) as db, db.begin():
+        row = outer(db)
+        row = db.merge(row, load=False) if way == "merged" else db.add(row) or row
+        setattr(row, name, change(getattr(row, name)))
+"""
+
+DJANGO = """
+import copy, os, django, django.conf, peerage
+database = {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["DATABASE"]}
+django.conf.settings.configure(DATABASES={"default": database})
+django.setup()
+from django.db import DatabaseError as conflict, connection, models
+
+class Product(models.Model):
+    name, price = models.TextField(), models.IntegerField()
+    class Meta:
+        app_label, db_table = "shop", "product"
+
+django.apps.apps.get_model = django.apps.apps.get_registered_model
+cache = peerage.cache(ttl="1h", pickle=True)
+inner = cache.cached(name="inner")(lambda: Product.objects.get())
+outer = cache.cached(name="outer", dependent=False)(lambda: inner())
+
+def sql(statement):
+    return connection.cursor().execute(statement).fetchone()
+
+def create():
+    with connection.schema_editor() as schema:
+        schema.create_model(Product)
+
+def price():
+    return outer().price
+
+def edit(name, change):
+    row = outer()
+    setattr(row, name, change(getattr(row, name)))
+    try:
+        row.save(update_fields=None if os.environ["WAY"] == "save" else [name])
+    finally:
+        copy.deepcopy(row)
+"""
+
+STORES = """
+from shop import *
+create()
+sql("insert into product values (1, 'old', 5)")
+price()
+sql("update product set price = 7, name = 'newer'")
+"""
+
+ADDS_ONE = """
+from shop import *
+print(price())
+for _ in range(3):
+    try:
+        edit("price", lambda price: price + 1)
+    except conflict:
+        print("refused")
+    price()
+print(*sql("select price from product"), price())
+"""
+
+RENAMES = """
+from shop import *
+try:
+    edit("name", lambda _: "old")
+except conflict:
+    print("refused")
+print(price(), *sql("select name, price from product"))
+"""
+
+
+@pytest.fixture(params=["joined", "added", "merged", "save", "update_fields"])
+def env(request, peer_env, redis, tmp_path):
+    (tmp_path / "shop.py").write_text(DJANGO if request.param in ("save", "update_fields") else SQLALCHEMY)
+    settings = {"ENABLE_PEERS": "false", "REDIS_URL": redis.url, "PEER_TIMEOUT": 5}
+    return peer_env(PYTHONPATH=tmp_path, DATABASE=tmp_path / "db", WAY=request.param, **settings)
+
+
+def test_a_write_of_an_earlier_row_is_checked_and_its_retry_is_saved(run, env):
+    run(LAST, STORES, env)
+    assert run(PRESENT, ADDS_ONE, env).split() == ["5", "refused", "9", "9"]
+
+
+def test_after_a_rollback_an_assignment_is_still_saved_or_refused(run, env):
+    run(PRESENT, STORES, env)
+    expected = "refused 5 newer 7" if env["WAY"] == "save" else "5 old 7"
+    assert run(LAST, RENAMES, env).split() == expected.split()
