@@ -38,7 +38,9 @@ def note(row: Any, stored_state: Any) -> None:
     notes[CHECKSUMS] = names, struct.pack(f"<{len(names)}I", *checksums)
     notes[HOLDERS] = vars(row._state)[HOLDERS] = holders.with_packed(held_by)
     if notes.pop(_IS_SAVED, False):
-        notes[FINGERPRINTS] = {name: fingerprint(held[name]) for name in names if isinstance(held.get(name), _RESPELLED)}
+        notes[FINGERPRINTS] = {
+            name: fingerprint(held[name]) for name in names if isinstance(held.get(name), _RESPELLED)
+        }
 
 
 def note_save_in_run(row: Any) -> None:
