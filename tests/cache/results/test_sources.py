@@ -46,6 +46,12 @@ def test_the_root_follows_from_a_module(tmp_path, files, module, root):
 
 
 @pytest.mark.quick
+@pytest.mark.parametrize("folder", ["/src", "/usr/src", "/usr/local/src", "/opt/src", "/home/ann/src"])
+def test_a_src_in_a_common_folder_is_its_own_root(folder):
+    assert root_of(Origin(f"{folder}/app.py", "app")) == folder
+
+
+@pytest.mark.quick
 @pytest.mark.parametrize(
     ("name", "counts"),
     [

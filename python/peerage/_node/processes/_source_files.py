@@ -26,6 +26,7 @@ DATA_FOLDERS = {
     "log", "logs", "tmp", "var", "instance",
 }  # fmt: skip
 PACKAGE_MARKER = "__init__.py"
+SYSTEM_FOLDERS = {"/usr", "/usr/local", "/opt", "/var", "/home", "/mnt"}  # a `src` in them is its own root
 
 
 class Origin(NamedTuple):
@@ -66,7 +67,10 @@ def root_of(origin: Origin) -> str:
         if _has_root_marker(folder):
             return folder
         folder = os.path.dirname(folder)
-    return os.path.dirname(above) if os.path.basename(above) == "src" else above
+    parent = os.path.dirname(above)
+    if os.path.basename(above) == "src" and not _is_common(parent) and parent not in SYSTEM_FOLDERS:
+        return parent
+    return above
 
 
 def digest_of(root: str) -> bytes:
