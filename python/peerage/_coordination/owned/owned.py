@@ -20,8 +20,8 @@ from ..leases.leases import FOR_OWNED, Leases
 from ..._node.loops import in_loop
 from ..._node.node import DRAIN_S, Node
 from ..._node.processes._connections import acheck_connections
-from ..._node.processes._exits import before_loop_stops
-from ..._node.processes._refusal import refusing
+from ..._node.processes._exits import before_loop_stops, is_stop_unannounced, why_loop_stops_abruptly
+from ..._node.processes._refusal import refuse, refusing
 from ..._node.processes._shutdown import shutdown
 from ._upstream.rates import interval_of
 from ._upstream.target import Endpoint, Tls
@@ -77,6 +77,7 @@ class Owned:
         node.figures.owned.add(self)
         node.at_close(self._close)
         node.each_second(self._watch_loop)
+        node.each_second(self._watch_stop)
         node.at_loop(self._begin)
 
     def __repr__(self) -> str:
@@ -99,7 +100,13 @@ class Owned:
             return contextlib.asynccontextmanager(lambda: made)() if inspect.isasyncgen(made) else made
 
         self._open = begin
+        self._check_server()
         return function
+
+    def _check_server(self) -> None:
+        """Refuse `open` under a server that would never run its last save."""
+        if self._open is not None and (problem := why_loop_stops_abruptly()):
+            refuse(f"the owned names {self.name!r} can't run the code after the `yield` of `open`, because {problem}")
 
     def run(self, function: F) -> F:
         """Decorate `async def function(name, epoch)`. It runs once for each name in the whole fleet.
@@ -287,6 +294,7 @@ class Owned:
 
     async def _ready(self) -> Placement:
         if self._placement is None or self._placement.loop.is_closed():
+            self._check_server()
             await self._node.aready()
             self._node.loops.adopt(asyncio.get_running_loop())      # each request of a test client may have its own
         if self._placement is None or self._placement.loop is not asyncio.get_running_loop():
@@ -352,6 +360,7 @@ class Owned:
         if old is not None and old.loop.is_closed() and not old.keeper.is_inherited:
             old.abandon()
         if old is None or old.loop.is_closed() or old.task.done() or old.keeper.is_inherited:
+            self._check_server()        # a script may have declared `open` before it started its server
             self._placement = Placement(
                 self._node, self._leases.keeper(self._best_effort, FOR_OWNED), f"owned {self.name}", self._place,
                 self._names,
@@ -360,11 +369,24 @@ class Owned:
             self._node.closing.watch_names(self.name, self._placement.works)
             before_loop_stops(lambda: self._close(DRAIN_S))      # the node stays open: requests still come
             self._upstreams = Upstreams(self._placement, self._node.settings, self.name)
+            self._watch_stop()          # the first look begins to watch for the signal
 
     def _watch_loop(self) -> None:
         placement = self._placement
         if placement is not None and placement.works and placement.loop.is_running() and not placement.is_closing:
             placement.watch.look(len(placement.works))
+
+    def _watch_stop(self) -> None:
+        """Close the names if the server stops without saying so. An endless request would keep it from ever telling."""
+        placement = self._placement
+        if placement is not None and placement.loop.is_running() and not placement.is_closing and is_stop_unannounced():
+            asyncio.run_coroutine_threadsafe(self._end_beside_requests(placement), placement.loop)
+
+    async def _end_beside_requests(self, placement: Placement) -> None:
+        """Requests get half of the graceful timeout, which leaves the other half for the last save."""
+        if not placement.is_closing:
+            with shutdown.ending():
+                await self._end(placement, shutdown.grace.timeout / 2)
 
     def _close(self, drain: float) -> None:
         """Give all names to other workers. On the event loop itself nobody can wait for it: that needs `aclose`."""

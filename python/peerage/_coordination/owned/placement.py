@@ -260,8 +260,9 @@ class Placement:
         return [name for name, work in self.works.copy().items() if work.is_unsaved]
 
     async def close(self, drain: float) -> None:
-        self._patience, self.is_closing = drain, True
-        self.task.cancel()
+        if not self.is_closing:     # a second cancellation would not wait for the last saves
+            self._patience, self.is_closing = drain, True
+            self.task.cancel()
         await asyncio.wait((self.task,))
 
 

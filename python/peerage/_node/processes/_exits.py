@@ -57,6 +57,17 @@ def before_loop_stops(end: Callable[[], Any]) -> None:
         server.before_loop_stops(end)
 
 
+def why_loop_stops_abruptly() -> str | None:
+    """Return why this process's server gives its event loop no time at a stop, and the remedy, or None."""
+    frames = {place_of(frame): frame for frame in server_frames()}
+    return next(filter(None, (server.why_loop_stops_abruptly(frames) for server in SERVERS)), None)
+
+
+def is_stop_unannounced() -> bool:
+    """Return whether this worker must stop, under a server that calls no hook until its last request has ended."""
+    return any(server.is_stop_unannounced() for server in SERVERS)
+
+
 @contextlib.contextmanager
 def signals_deferred() -> Iterator[None]:
     """Run Python's handlers of stop signals only after the block, because they raise and would interrupt it."""

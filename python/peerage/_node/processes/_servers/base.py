@@ -77,7 +77,7 @@ class ServerAdapter:
     awaited: Mapping[Location, Marker] = {}  # such coroutines, which a program with its own event loop awaits
     accepting: Collection[Location] = ()  # where a worker without an event loop waits for requests
     loading: Collection[str] = ()  # the functions that load the application
-    lifespan: Collection[str] = ()  # the coroutines that wait for the application's lifespan
+    lifespan: Collection[str] = ()  # the functions on the event loop that load the application or await its lifespan
     loop_package = ""  # the package whose frames hold the event loop, if the server has one
     script_module = ""  # a script that has imported this module may start the server later
     development_module = ""  # this module runs only in a development server
@@ -104,6 +104,14 @@ class ServerAdapter:
 
     def before_loop_stops(self, end: Callable[[], Any]) -> None:
         """Call a blocking function in a thread before the running event loop stops, if the server has no lifespan."""
+
+    def why_loop_stops_abruptly(self, frames: Frames) -> str | None:
+        """Return the server's option with which `before_loop_stops` can't work, and what to use instead, or None."""
+        return None
+
+    def is_stop_unannounced(self) -> bool:
+        """Return whether this worker must stop, under a server that calls no hook until its last request has ended."""
+        return False
 
     def is_stopping(self) -> bool:
         """Return whether this worker's process ends after its last requests. Any thread may call it."""

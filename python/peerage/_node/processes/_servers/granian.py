@@ -38,6 +38,7 @@ MASTER = ("granian.server.mp", "serve")
 WORKER = ("granian.server.mp", "wrapped")
 THREADED_SERVER = ("granian.server.mt", "serve")
 WORKER_THREAD = ("granian.server.mt", "wrapped")
+WITHOUT_LIFESPAN = "granian's --interface asginl stops the event loop without notice. Use --interface asgi"
 UNKNOWN_TIMEOUT = (
     "granian does not tell a spawned worker its kill timeout, so a scheduled run gets 30 s to finish. "
     "To change that, set --workers-kill-timeout or GRANIAN_WORKERS_KILL_TIMEOUT"
@@ -67,6 +68,7 @@ class Granian(ServerAdapter):
 
     def __init__(self) -> None:
         self._is_worker = False
+        self._has_master_stopped: StopCheck | None = None
 
     def grace(self, frames: Frames) -> Grace | None:
         if server := _server_of(frames):
@@ -86,6 +88,7 @@ class Granian(ServerAdapter):
         if "granian" in sys.modules and THREADED_SERVER not in frames:
             _close_with_process(close, os.getpid())
         self._is_worker = WORKER in frames
+        self._has_master_stopped = self.stop_check(frames)
 
     def count_workers(self, frames: Frames) -> int:
         if MASTER in frames:
@@ -104,6 +107,17 @@ class Granian(ServerAdapter):
             with install("granian.exit"):
                 return _native.Node.watch_sigterm()
         return False
+
+    def is_stop_unannounced(self) -> bool:
+        return self.is_stopping() or bool(self._has_master_stopped and self._has_master_stopped())
+
+    def why_loop_stops_abruptly(self, frames: Frames) -> str | None:
+        """A spawned worker has no server object, but the function that it runs depends on the interface."""
+        if WORKER in frames:
+            lacks_lifespan = local(frames[WORKER], "target", "__name__") == "_spawn_asgi_worker"
+        else:
+            lacks_lifespan = getattr(_server_of(frames), "interface", None) == "asginl"
+        return WITHOUT_LIFESPAN if lacks_lifespan else None
 
     def stop_check(self, frames: Frames) -> StopCheck | None:
         """Check the flag of the master's signal handler.
