@@ -34,7 +34,7 @@ from .processes import _embedding, _exits
 from .processes._autostart import Autostart
 from .processes._closing import REFUSAL, Closing
 from .processes._connections import check_connections
-from .processes._refusal import refusing
+from .processes._refusal import as_part_of_start, refusing
 from .processes._role import Role
 from .._base.durations import to_ms
 from .._base.durations import wait_clock
@@ -222,11 +222,12 @@ class Node:
 
     def check_settings(self) -> None:
         """Refuse to run with a private cache that nobody has asked for, or over saved state that it can't open."""
-        self._check.run(self.native)
+        with as_part_of_start(is_part=_autostart.is_of_server_start):       # the first request may overtake that start
+            self._check.run(self.native)
 
     def check_switch(self) -> None:
         """The cheap part of `check_settings`, for a call that does not start a node whose peer layer is off."""
-        if self._check.has_unused_secret:
+        if self._check.is_refused_as_private:
             self.check_settings()
 
     def plan_check(self) -> None:

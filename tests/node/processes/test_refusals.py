@@ -6,6 +6,7 @@ import secrets
 import shlex
 import signal
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -26,8 +27,9 @@ def read():
     return cache.get("key")
 
 def wsgi(environ, start_response):
+    body = str(cache.get("key")).encode()
     start_response("200 OK", [])
-    return [str(cache.get("key")).encode()]
+    return [body]
 
 async def asgi(scope, receive, send):
     if scope["type"] == "http":
@@ -37,11 +39,17 @@ async def asgi(scope, receive, send):
 # It imports peerage at its first request, as Django imports a cache backend.
 LAZY_SITE = """
 def wsgi(environ, start_response):
+    if environ["PATH_INFO"] == "/health":
+        start_response("200 OK", [])
+        return [b"ok"]
     import shop
     return shop.wsgi(environ, start_response)
 
 async def asgi(scope, receive, send):
-    if scope["type"] == "http":
+    if scope.get("path") == "/health":
+        await send({"type": "http.response.start", "status": 200, "headers": []})
+        await send({"type": "http.response.body", "body": b"ok"})
+    elif scope["type"] == "http":
         import shop
         await shop.asgi(scope, receive, send)
 """
@@ -51,6 +59,8 @@ SERVERS = {
     "gunicorn": GUNICORN + "{site}:wsgi",
     "gunicorn-preload": GUNICORN + "--preload {site}:wsgi",
     "gunicorn-hooks": GUNICORN + "-c python:peerage.integrations.gunicorn {site}:wsgi",
+    "gunicorn-threads": GUNICORN + "--threads 2 {site}:wsgi",
+    "gunicorn-gevent": GUNICORN + "-k gevent {site}:wsgi",
     "gunicorn-uvicorn": GUNICORN + "-k uvicorn_worker.UvicornWorker {site}:asgi",
     "uvicorn": "{python} -m uvicorn --port {port} --workers {workers} {site}:asgi",
     "hypercorn": "{python} -m hypercorn -b 127.0.0.1:{port} -w {workers} {site}:asgi",
@@ -142,13 +152,51 @@ def test_any_other_wrong_setting_halts_a_server(run, tmp_path, line, changes, te
     assert_refused(run("uwsgi", **changes), text)
 
 
-@pytest.mark.parametrize("server", ["gunicorn", "uvicorn", "granian", "uwsgi"])
-def test_a_server_that_imports_peerage_late_halts_at_that_request(run, server):
-    process = run(server, site="lazy", **NOTHING)
-    until(lambda: listens(process.port))
-    answer = try_fetch(process.port)
-    assert answer is None or answer.status >= 500
+LATE_SERVERS = [
+    "gunicorn",
+    "gunicorn-threads",
+    "gunicorn-gevent",
+    "gunicorn-uvicorn",
+    "uvicorn",
+    "hypercorn",
+    "granian",
+    "uwsgi",
+]
+
+
+@pytest.mark.parametrize(
+    ("server", "first_line", "changes"),
+    [
+        *[(server, "", NOTHING) for server in LATE_SERVERS],
+        ("gunicorn", "import peerage", NOTHING),
+        ("gunicorn", "", {"PEER_SECRET": "short"}),
+        ("uvicorn", "", {"PEER_LISTEN": "10.255.254.253"}),
+    ],
+)
+def test_a_refusal_in_a_request_fails_only_the_requests_that_use_peerage(run, tmp_path, server, first_line, changes):
+    (tmp_path / "lazy.py").write_text(first_line + LAZY_SITE)
+    process = run(server, site="lazy", **changes)
+    until(lambda: try_fetch(process.port, "/health"), what=process.log.read_text)
+    for _ in range(8):  # they outlast the start of an idle worker
+        answer = try_fetch(process.port)
+        assert answer is None or answer.status >= 500
+        time.sleep(0.25)
+    assert try_fetch(process.port, "/health").status == 200
+    assert process.poll() is None and process.logged("SettingError")
+
+
+def test_a_request_that_overtakes_the_start_of_a_refused_worker_gets_no_error_page(run):
+    process = run("gunicorn", 1, **UNSET)
+    until(lambda: listens(process.port) or process.poll() is not None)
+    assert try_fetch(process.port) is None
     assert_refused(process, "ENABLE_PEERS is not set")
+
+
+def test_a_message_is_not_published_to_one_worker_alone_after_a_late_refusal(run, tmp_path):
+    (tmp_path / "shop.py").write_text(SITE.replace('cache.get("key")', 'peerage.bus("news").publish("topic", 1)'))
+    process = run("gunicorn", site="lazy", **NOTHING)
+    assert until(lambda: try_fetch(process.port), what=process.log.read_text).status == 500
+    assert process.logged("ENABLE_PEERS is not set")
 
 
 @pytest.mark.parametrize("server", ["gunicorn", "uvicorn", "granian", "uwsgi", "celery"])

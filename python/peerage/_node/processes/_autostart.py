@@ -20,8 +20,9 @@ from ... import _native
 from ..._base import greenlets
 from . import _exits
 from ._recognition import is_pool_child, is_tool, recognise
+from ._refusal import as_part_of_start
 from ._servers import SERVERS, embedding_server
-from ._serving import serving
+from ._serving import serving, takes_requests
 from ._stacks import local, place_of, search
 from ._stops import stops
 
@@ -61,6 +62,7 @@ class Autostart:
         self._pid = 0  # the process that has planned the start
         self._watcher: object = None  # a thread ends when this is no longer its token
         self._is_joining = False
+        self._is_late = False  # the start was planned in a worker that took requests already
         self._lock = threading.Lock()
         os.register_at_fork(after_in_child=self._inherit)
 
@@ -77,7 +79,13 @@ class Autostart:
         self._pid = os.getpid()
         may_serve = has_jobs or any(name in sys.modules for name in WEB_MODULES)
         if process.kind == "worker" or (process.kind == "other" and may_serve and not is_tool()):
+            self._is_late = takes_requests()
             self._begin()
+
+    @property
+    def is_of_server_start(self) -> bool:
+        """Whether a start is pending that was planned before this worker took requests."""
+        return self._watcher is not None and not self._is_late
 
     def cancel(self) -> None:
         """Drop the planned start, or wait for it if it has begun."""
@@ -139,8 +147,9 @@ class Autostart:
             self._is_joining = True
             try:
                 if self._watcher is token:
-                    for node in self._nodes():
-                        _start(node, loop)
+                    with as_part_of_start(is_part=self.is_of_server_start):
+                        for node in self._nodes():
+                            _start(node, loop)
             finally:
                 if self._watcher is token:
                     self._watcher = None

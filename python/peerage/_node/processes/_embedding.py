@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Callable
 
+from ._refusal import as_part_of_start
 from ._servers import embedding_server
 
 
 def guard_forks(leave: Callable[[], None], start: Callable[[], None]) -> None:
     """In the server's master, call `leave` before each fork, and `start` in each new worker."""
     if server := embedding_server():
-        server.patch_fork(leave, start)
+        server.patch_fork(_at_start(leave), _at_start(start))
+
+
+@functools.cache
+def _at_start(hook: Callable[[], None]) -> Callable[[], None]:
+    """Return the hook as a part of the server's start, which the server itself counts as ended once it has loaded."""
+    return as_part_of_start()(hook)
 
 
 def check_threads(*, are_needed: bool) -> None:

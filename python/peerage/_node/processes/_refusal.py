@@ -1,12 +1,15 @@
 """Refuses to run with settings that are invalid, or would lose data or serve wrong results.
 
-A server would turn an exception into an error page for each request, or start the worker again without end. So in a
-server, a refusal prints its message and halts the whole server. Any other program gets a SettingError.
+A server would turn an exception into an error page for each request, or start the worker again without end. So while a
+server starts, a refusal prints its message and halts the whole server. Any other program gets a SettingError.
+
+So does a worker that takes requests already. Its server has passed its health checks, and a visitor must not end it.
 """
 
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import os
 import sys
 from collections.abc import Callable, Iterator
@@ -15,7 +18,10 @@ from typing import NoReturn
 from ..._native import SettingError
 from ._recognition import is_test_run, recognise, server_frames
 from ._servers import SERVERS
+from ._serving import takes_requests
 from ._stacks import callers, place_of
+
+_is_of_start = contextvars.ContextVar("peerage.is_of_start", default=False)
 
 
 def count_workers() -> int:
@@ -30,8 +36,18 @@ def check_before_serving(check: Callable[[], None]) -> None:
         server.before_serving(check)
 
 
+@contextlib.contextmanager
+def as_part_of_start(*, is_part: bool = True) -> Iterator[None]:
+    """Let a refusal in the block halt the server, although this worker may have begun to take requests."""
+    token = _is_of_start.set(is_part or _is_of_start.get())
+    try:
+        yield
+    finally:
+        _is_of_start.reset(token)
+
+
 def refuse(message: str) -> NoReturn:
-    """Halt this process's server with the message, or raise SettingError if there is no server."""
+    """Halt this process's server with the message, or raise SettingError if no server is starting."""
     error = SettingError(message)
     _halt_server(error)
     raise error
@@ -57,6 +73,8 @@ def _is_importing() -> bool:
 
 def _halt_server(error: SettingError) -> None:
     if is_test_run() or (recognise().kind not in ("worker", "master") and not count_workers()):
+        return
+    if not _is_of_start.get() and takes_requests():
         return
     with contextlib.suppress(OSError):  # this is no log record, since the application's logging may drop those
         os.write(2, f"peerage.SettingError: {error}\n".encode(errors="backslashreplace"))

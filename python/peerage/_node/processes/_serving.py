@@ -1,4 +1,4 @@
-"""Finds out, from another thread, whether a server's worker has begun to serve, and on which event loop.
+"""Finds out whether a server's worker has begun to serve, and on which event loop.
 
 Until then the application is still loading or in its lifespan's startup, and peerage must not call it.
 """
@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+from collections.abc import Iterable
 from types import FrameType
 from typing import NamedTuple
 
@@ -35,8 +36,24 @@ def is_starting() -> bool:
     return kind == "master" or (kind == "worker" and serving() is None)
 
 
+def takes_requests() -> bool:
+    """Return whether this is a server's worker that has ended its start. It never waits, so any thread may call it."""
+    found = _find_serving() if recognise().kind == "worker" else None
+    if not found or not found.loop:
+        return bool(found)
+    return not _is_in_startup(task_frames(found.loop)) and not search(_is_in_startup)
+
+
 def serving() -> Serving | None:
     """Return how this worker serves, or None if it does not yet. Call it in a server's worker."""
+    found = _find_serving()
+    if found and found.loop and not _is_past_startup(found.loop):
+        return None
+    return found
+
+
+def _find_serving() -> Serving | None:
+    """Return how this worker serves, although its event loop may still be busy with the startup."""
     if server := embedding_server():
         has_loaded = server.has_loaded()
         if has_loaded is None:
@@ -45,8 +62,6 @@ def serving() -> Serving | None:
     found = search(_of_stack)
     if found is None and (awaited := awaited_server()):
         found = Serving(awaited[0])
-    if found and found.loop and not _is_past_startup(found.loop):
-        return None
     return found
 
 
@@ -64,13 +79,17 @@ def _of_stack(stack: list[FrameType]) -> Serving | None:
     return None
 
 
+def _is_in_startup(frames: Iterable[FrameType]) -> bool:
+    """Return whether one of these frames loads the application on a server's event loop, or runs its lifespan."""
+    return any(package_of(frame) in ASYNC_SERVERS and frame.f_code.co_name in LIFESPAN for frame in frames)
+
+
 def _is_past_startup(loop: asyncio.AbstractEventLoop) -> bool:
     answers = []
     answered = Wakeup()
 
     def look() -> None:
-        of_servers = [frame for frame in task_frames(loop) if package_of(frame) in ASYNC_SERVERS]
-        answers.append(not any(frame.f_code.co_name in LIFESPAN for frame in of_servers))
+        answers.append(not _is_in_startup(task_frames(loop)))
         answered.set()
 
     try:

@@ -24,13 +24,14 @@ class SettingsCheck:
         self.is_undecided = is_undecided
         # A process can inherit a part of the workers' variables, but not of the arguments in its own code.
         is_explained = not reads_environment and ("redis_url" in settings or "arbiter" in settings)
-        self.has_unused_secret = is_undecided and "secret" in settings and not is_explained
+        self._has_unused_secret = is_undecided and "secret" in settings and not is_explained
+        self.is_refused_as_private = self.is_private_by_accident()
 
     def is_private_by_accident(self) -> bool:
         return self._why_undecided() is not None
 
     def run(self, native: _native.Node) -> None:
-        """Refuse a private cache that nobody has asked for, and saved state that the node can't open."""
+        """Refuse a private cache that nobody has asked for, and a start that would harm a saved cache."""
         problem = self._why_undecided()
         if not problem and self._may_own and not recognise().in_development:
             problem = why_locked(native, self._settings)
@@ -39,14 +40,14 @@ class SettingsCheck:
 
     def plan(self, check_all: Callable[[], None]) -> None:
         """Let a server whose processes start no node by themselves call `check_all`, if this node may be refused."""
-        if self.is_undecided or "state_dir" in self._settings:
+        if self.is_undecided or self._may_own:
             _refusal.check_before_serving(check_all)
 
     def _why_undecided(self) -> str | None:
         if not self.is_undecided:
             return None
         return why_undecided(
-            has_secret=self.has_unused_secret,
+            has_secret=self._has_unused_secret,
             workers=_refusal.count_workers(),
             reads_environment=self._reads_environment,
         )

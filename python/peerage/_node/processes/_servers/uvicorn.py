@@ -48,7 +48,7 @@ class Uvicorn(ServerAdapter):
         ("uvicorn.supervisors.basereload", "run"): reloader,
     }
     awaited = {SERVE: _worker}
-    lifespan = "startup", "shutdown"
+    lifespan = "load", "startup", "shutdown"
     loop_package = "uvicorn"
     script_module = "uvicorn"
 
