@@ -51,8 +51,8 @@ from .output import escape_what_the_locale_lacks, print_json, print_table, say
 from .._base.log_lines import printable
 from .._native import Error, SettingError
 from .._cache.asking import Report
-from .._node.processes._probes import OTHER_RELEASE, PROVEN, Seen, join_address, probe
-from .doctor import SLOW_S, THREADS, Doctor, Finding, round_trip, span, split_address
+from .._node.processes._probes import OTHER_RELEASE, PROVEN, Seen, join_address, probe, split_address
+from .doctor import SLOW_S, THREADS, Doctor, Finding, round_trip, span
 from .._monitoring.fleet import Fleet
 from .._coordination.leases import _schedule_status
 from .._coordination.owned._upstream import command as hold

@@ -46,7 +46,7 @@ from .._node.processes import _unknown_server, _unreachable
 from .._node.processes._private_cache import why_undecided
 from .._node.processes._probes import (
     FOREIGN, MUTE, OTHER_LABEL, OTHER_MODE, OTHER_RELEASE, PROBE_MS, PROVEN, REFUSED, SHUT, UNREACHED, Probed,
-    join_address, probe,
+    join_address, probe, split_address,
 )
 from .._node.processes._state import default_directory
 from .._node.processes._state.journal_folder import why_unwritable
@@ -84,17 +84,6 @@ def round_trip(address: str) -> float:
         with socket.create_connection((host, port), PROBE_MS / 1000):
             times.append(time.monotonic() - begun)
     return min(times)
-
-
-def split_address(entry: str) -> tuple[str, int | None]:
-    """The host and the port of an entry of PEERS; without a port: None."""
-    if entry.startswith("["):
-        host, _, rest = entry[1:].partition("]")
-        return host, int(rest[1:]) if rest else None
-    if entry.count(":") > 1:
-        return entry, None
-    host, colon, port = entry.partition(":")
-    return host, int(port) if colon else None
 
 
 def listed(text: str | None) -> list[str]:

@@ -49,7 +49,13 @@ def test_they_survive_a_kill(shell, home):
 
 
 def test_the_directory_of_systemd_comes_first(shell, tmp_path):
-    once(shell, STORE, STATE_DIRECTORY=f"{tmp_path}/unit:{tmp_path}/second", XDG_STATE_HOME=tmp_path / "xdg")
+    once(
+        shell,
+        STORE,
+        STATE_DIRECTORY=f"{tmp_path}/unit:{tmp_path}/second",
+        XDG_STATE_HOME=tmp_path / "xdg",
+        HOME=tmp_path,
+    )
     assert [path.parent.name for path in tmp_path.glob("*/peerage")] == ["unit"]
 
 
@@ -85,10 +91,13 @@ def test_a_logout_between_stop_and_start_holds(shell, home, peer_env):
     assert once(shell, "peers.start(); sessions.get_many(['ann', 'bob'])", **home) == {"bob": 2}
 
 
-def test_a_fleet_on_other_ports_stays_separate(shell, home, base_port):
-    first = shell(PEER_PORT_RANGE=4, **home)
+OTHER_ADDRESS = {"PEER_LISTEN": "127.0.0.2", "PEER_ADVERTISE_ADDR": "127.0.0.2", "PEER_UNIX_SOCKETS": "false"}
+
+
+def test_a_fleet_at_another_address_stays_separate(shell, home):
+    first = shell(**home)
     first(STORE)
-    second = shell(PEER_PORT=base_port + 8, PEER_PORT_RANGE=4, **home)
+    second = shell(**home, **OTHER_ADDRESS)
     assert second(READ) == [None, None]
     second("sessions.set('ann', 2)")
     assert "another address or PEER_PORT" in second.exit()[0]
@@ -118,13 +127,26 @@ def test_set_values_survive_blue_green_deploys_on_two_ports(shell, home, base_po
     assert once(shell, "peers.start(); sessions.get_many(['ann', 'bob'])", **green) == {"ann": 1}
 
 
+def test_blue_and_green_keep_one_journal(shell, home, base_port):
+    blue, green = (shell(**settings) for settings in blue_and_green(home, base_port))
+    blue(STORE)
+    assert green(READ)[0] == 1
+    until(lambda: [one("peers.stats()['journal_state']") for one in (blue, green)] == [JOURNAL_WHOLE] * 2)
+    green("sessions.set('bob', 2)")
+    blue.kill()
+    green.kill()
+    found = shell(PEER_PORT=base_port + 8, **home)("peers.start(); sessions.get_many(['ann', 'bob'])")
+    assert found == {"ann": 1, "bob": 2}
+
+
 @pytest.mark.slow
 def test_a_worker_that_has_taken_the_directory_over_keeps_its_journal_there(shell, home, base_port):
     blue, green = blue_and_green(home, base_port)
-    old = shell(**blue)
+    green["PEERS"] = None
+    old = shell(release=LAST, **blue)  # it does not tell its port, so green is only kept out
     old(STORE + "; sessions.set('bob', 2)")
     new = shell(**green)
-    assert new(READ)[0] == 1
+    until(lambda: new("peers.start(); sessions.get('ann')") == 1)
     old.exit()
     new("sessions.delete('bob')")
     until(lambda: new("peers.stats()['journal_state']") == JOURNAL_WHOLE)
@@ -155,11 +177,11 @@ def test_a_server_takes_the_directory_over_from_the_one_that_it_replaces(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("journal", ["true", "false"])
-def test_a_separate_fleet_leaves_a_saved_cache_alone(shell, home, base_port, journal):
+def test_a_separate_fleet_leaves_a_saved_cache_alone(shell, home, journal):
     home = home | {"PEER_PORT_RANGE": 4, "PEER_JOURNAL": journal}
     first = shell(**home)
     first(STORE)
-    second = shell(PEER_PORT=base_port + 8, **home)
+    second = shell(**home, **OTHER_ADDRESS)
     second("peers.start(); sessions.set('ann', 2)")
     first.exit()
     second.exit()
@@ -179,18 +201,6 @@ def test_running_workers_hand_their_set_values_to_those_without_a_declared_direc
     assert once(shell, READ, **default)[0] == 1
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("journal", ["true", "false"])
-def test_a_cache_that_was_saved_in_a_declared_directory_can_be_moved_to_the_default(shell, home, tmp_path, journal):
-    default = home | {"PEER_JOURNAL": journal}
-    once(shell, STORE, PEER_STATE_DIR=tmp_path / "old", **default)
-    assert once(shell, READ, **default) == [None, None]
-    (folder,) = (tmp_path / "home/.local/state/peerage").iterdir()
-    shutil.rmtree(folder)
-    shutil.move(tmp_path / "old", folder)
-    assert once(shell, READ, **default) == [1, None]
-
-
 @pytest.mark.parametrize("journal", ["true", "false"])
 @pytest.mark.parametrize("way_out", ["mv {files} {new}", "rm -r {files}"])
 def test_a_declared_directory_is_refused_until_the_default_one_is_empty(shell, home, tmp_path, journal, way_out):
@@ -203,7 +213,7 @@ def test_a_declared_directory_is_refused_until_the_default_one_is_empty(shell, h
     files = re.search(r"move (\S+) into", refusal)[1]
     subprocess.run(way_out.format(files=files, new=tmp_path / "new"), shell=True, check=True)
     assert once(shell, READ, **declared)[0] == (1 if way_out.startswith("mv") else None)
-    assert once(shell, READ, **default) == [None, None]
+    assert str(tmp_path / "new") in once(shell, "error_of(peers.start)", **default)
 
 
 def test_a_copy_is_refused_because_the_original_would_undo_a_logout(shell, home, tmp_path):
@@ -230,7 +240,7 @@ def test_running_workers_hand_their_set_values_to_those_with_a_declared_director
     old.exit()
     new.exit()
     assert once(shell, READ, PEER_STATE_DIR=tmp_path / "new", **default)[0] == 1
-    assert once(shell, READ, **default) == [None, None]
+    assert str(tmp_path / "new") in once(shell, "error_of(peers.start)", **default)
 
 
 def test_a_running_server_is_not_halted_by_what_another_has_saved(shell, home, tmp_path, base_port):

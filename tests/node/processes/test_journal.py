@@ -370,7 +370,7 @@ OBEY_PERMISSIONS = (  # also as root
 @pytest.mark.parametrize(
     ("journal", "writer"), [("true", "running"), ("true", "worker"), ("true", "guest"), ("false", "worker")]
 )
-def test_a_delete_while_the_directory_is_read_only_is_not_undone(command, state, journal, writer):
+def test_a_delete_while_the_files_are_read_only_is_not_undone(command, state, journal, writer):
     def process(role):
         made = command(PEER_ROLE=role, PEER_JOURNAL=journal)
         made(OBEY_PERMISSIONS)
@@ -386,6 +386,8 @@ def test_a_delete_while_the_directory_is_read_only_is_not_undone(command, state,
         worker("peers.close()")
         worker = process(writer)
     chmod("a-w")
+    if writer != "running":
+        state.chmod(0o700)  # or else the start is refused
     worker("sessions.delete('8'); 0")
     assert worker("sessions.get('8'), sessions.incr('new', initial=0)") == (None, 1)
     kill(worker)

@@ -44,5 +44,16 @@ def probe(given: Mapping[str, Any], address: str, *, timeout_ms: int = PROBE_MS,
     return Probed(stage, error, allowed, node_id, ahead_ms, None if seen is None else [Seen(*one) for one in seen])
 
 
+def split_address(entry: str) -> tuple[str, int | None]:
+    """Return the host and the port of an entry of PEERS. The port is None if the entry has none."""
+    if entry.startswith("["):
+        host, _, rest = entry[1:].partition("]")
+        return host, int(rest[1:]) if rest else None
+    if entry.count(":") > 1:
+        return entry, None
+    host, colon, port = entry.partition(":")
+    return host, int(port) if colon else None
+
+
 def join_address(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

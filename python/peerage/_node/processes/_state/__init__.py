@@ -2,10 +2,11 @@
 
     warm_restart.py     restores the cache at a node's start, and saves it at its end. Read it first
     places.py           which directories it uses; `default_directory.py` is the one without PEER_STATE_DIR
-    locked_state.py     saved files that this node can't open, or would leave behind
+    locked_state.py     the saved caches because of which a start is refused
+    links.py            which directory each deployment has last used
     journal_folder.py   the folder of the journal; `snapshot_files.py` has the snapshots
     roster.py           the folder in which the processes of one directory find each other
-    sites.py            which of two applications gets a directory
+    sites.py            which of two applications gets a directory; `default_site.py` decides for the default one
     custody.py          the engine's status of the entries that this node is responsible for
     successors.py       the handoff of a large cache at a reload
     heartbeat_keeper.py keeps the server from killing a worker that waits for the cache

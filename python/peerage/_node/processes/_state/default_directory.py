@@ -7,8 +7,9 @@ secret becomes a link to the same directory.
 
 Nobody has declared this directory, so it does less than PEER_STATE_DIR:
 
-- It does not make its users one host. Workers with another network, address or port stay out while it is in use.
-  They take it over if its users stop and leave no cache there, as after the handoff of a blue/green deploy.
+- It does not make its users one host. Workers with another network or address stay out while it is in use
+  (`default_site.py`). They take it over if its users stop and leave no cache there, as after a handoff.
+- It belongs to the ports that have used it (`links.py`), because a second deployment may have the same secret.
 - Results count only for the server that has saved them. A server with a mistyped secret gets another directory, so the
   results in this one would miss its invalidations.
 """
@@ -24,9 +25,8 @@ from pathlib import Path
 from typing import Any
 
 from ...._config.settings import show
-from .journal_folder import network_id, why_unwritable
-from .sites import DEFAULT_PORT
-from .snapshot_files import digest, make_durably
+from .journal_folder import why_unwritable
+from .snapshot_files import digest, is_writable, make_durably
 
 # Several machines may have the same home on these, and must not share a journal.
 NETWORK_FILE_SYSTEMS = re.compile(r"nfs\d?|cifs|smb3|afs|ceph|lustre|gpfs|beegfs|fuse\.(sshfs|glusterfs|ceph.*)")
@@ -34,36 +34,40 @@ NETWORK_FILE_SYSTEMS = re.compile(r"nfs\d?|cifs|smb3|afs|ceph|lustre|gpfs|beegfs
 
 def is_declined() -> bool:
     """Return whether the environment says that nothing is to be saved."""
-    return _bases()[:1] == [os.devnull]
+    return bases()[:1] == [os.devnull]
 
 
 def find(settings: Mapping[str, Any]) -> str | None:
     """Return the directory if it exists, and this user can write there."""
-    found = [path for path in _paths(settings) if os.access(path, os.W_OK | os.X_OK, effective_ids=True)]
-    if not found or _is_on_network(found[0]):
-        return None
-    folders = list(dict.fromkeys(path.resolve() for path in found))
+    folders = find_all(settings)
     if len(folders) > 1:  # a server has run with the new secret alone, before the rotation
         return str(max(folders, key=_count_bytes))
-    return str(folders[0])
+    return str(folders[0]) if folders else None
 
 
-def find_former(settings: Mapping[str, Any]) -> list[Path]:
-    """Return the directories that may have been used before PEER_STATE_DIR was set.
+def find_all(settings: Mapping[str, Any]) -> list[Path]:
+    """Return the usable directories of all secrets."""
+    found = [path for path in _paths(settings) if is_writable(path) and not is_on_network(path)]
+    return list(dict.fromkeys(path.resolve() for path in found))
 
-    They lie below any base, because a unit of systemd often gets its own state directory together with that setting."""
-    bases = list(itertools.takewhile(lambda base: base != os.devnull, _bases()))
-    return [path.resolve() for path in _paths_below(bases, settings) if os.path.isdir(path)]
+
+def find_below_any_base(settings: Mapping[str, Any]) -> list[Path]:
+    """Return the directories that would be the default with this environment, or with fewer variables."""
+    return [path.resolve() for path in _paths_below(bases(), settings) if os.path.isdir(path)]
+
+
+def path_of(settings: Mapping[str, Any]) -> Path:
+    """Return where the directory is, or would be made. There must be a base."""
+    return Path(find(settings) or _paths(settings)[0])
 
 
 def make(settings: Mapping[str, Any]) -> str:
     """Return the directory, which is made if need be. Raise OSError if there can be none."""
     if problem := why_unusable(settings):
         raise OSError(problem)
-    paths = _paths(settings)
-    folder = Path(find(settings) or paths[0])
+    folder = path_of(settings)
     make_durably(folder, parents_mode=0o700)
-    for path in paths:
+    for path in _paths(settings):
         if path.resolve() != folder.resolve():
             with contextlib.suppress(OSError):  # it does not exist, or another worker was faster
                 path.rename(path.with_suffix(".unused"))
@@ -77,37 +81,45 @@ def why_unusable(settings: Mapping[str, Any]) -> str | None:
     paths = _paths(settings)
     if not paths:
         return "this user has no home"
-    if _is_on_network(paths[0]):
+    if is_on_network(paths[0]):
         return f"{paths[0].parent} is on a network file system"
     if not find(settings) and (problem := why_unwritable(str(paths[0]))):
         return f"{paths[0].parent} can't be written: {problem}"
     return None
 
 
-def place_of(settings: Mapping[str, Any]) -> str:
-    """Return a digest that is equal for the workers of one host, which find each other by their ports."""
-    address = settings.get("advertise_addr") or settings.get("listen")
-    return digest(f"{network_id()} {address} {settings.get('port', DEFAULT_PORT)}")
+def address_of(settings: Mapping[str, Any]) -> str:
+    """Return the text by which the settings choose this host's address."""
+    return str(settings.get("advertise_addr") or settings.get("listen"))
 
 
-def _bases() -> list[str]:
+def bases() -> list[str]:
     """Return the candidates that are absolute paths, as XDG's specification demands. The first one is used."""
     candidates = (
-        os.environ.get("STATE_DIRECTORY", "").partition(":")[0],
+        *os.environ.get("STATE_DIRECTORY", "").split(":"),
         os.environ.get("XDG_STATE_HOME", ""),
         os.path.expanduser("~/.local/state"),
     )
     return list(filter(os.path.isabs, candidates))
 
 
+def bases_until_declined() -> list[str]:
+    """Return the bases below which peerage may write."""
+    return list(itertools.takewhile(lambda base: base != os.devnull, bases()))
+
+
+def names_of(settings: Mapping[str, Any]) -> list[str]:
+    """Return the directory's name for each secret."""
+    return [digest(f"directory\0{secret.strip().lower()}") for secret in show(settings["secret"]).split(",")]
+
+
 def _paths(settings: Mapping[str, Any]) -> list[Path]:
     """Return the directory's path for each secret."""
-    return _paths_below(_bases()[:1], settings)
+    return _paths_below(bases()[:1], settings)
 
 
-def _paths_below(bases: list[str], settings: Mapping[str, Any]) -> list[Path]:
-    names = [digest(f"directory\0{secret.strip().lower()}") for secret in show(settings["secret"]).split(",")]
-    return [Path(base, "peerage", name) for base in bases for name in names]
+def _paths_below(folders: list[str], settings: Mapping[str, Any]) -> list[Path]:
+    return [Path(base, "peerage", name) for base in folders for name in names_of(settings)]
 
 
 def _count_bytes(folder: Path) -> int:
@@ -118,7 +130,7 @@ def _count_bytes(folder: Path) -> int:
     return total
 
 
-def _is_on_network(path: Path) -> bool:
+def is_on_network(path: Path) -> bool:
     try:
         mounts = [line.split() for line in os.fsdecode(Path("/proc/self/mounts").read_bytes()).splitlines()]
     except OSError:

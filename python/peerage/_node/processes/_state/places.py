@@ -15,18 +15,24 @@ import logging
 import os
 import time
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 from ...._base.warn_once import warn_once
+from ...._native import SettingError
+from .._recognition import is_test_run
 from .._refusal import count_workers
 from .._role import Role
 from .._servers import SERVERS
 from .._shortage import is_shortage
 from .._start_times import start_time
 from . import default_directory
+from .default_site import DefaultSite
 from .journal_folder import JournalFolder
+from .links import Links
+from .locked_state import are_foreign, why_taken
 from .sites import ApplicationSite
-from .snapshot_files import HOSTS, SPARES, SnapshotFiles
+from .snapshot_files import HOSTS, SPARES, SnapshotFiles, is_writable, with_folder
 
 log = logging.getLogger("peerage")
 
@@ -39,7 +45,7 @@ NO_DIRECTORY = (
 def has_stored_entries(settings: Mapping[str, Any]) -> bool:
     """Return whether this host has a journal or a snapshot of the fleet."""
     folder = settings.get("state_dir") or default_directory.find(settings)
-    found = [SnapshotFiles(_with_folder(settings, path), 0) for path in dict.fromkeys([folder, None])]
+    found = [SnapshotFiles(with_folder(settings, path), 0) for path in dict.fromkeys([folder, None])]
     return any(files.pending() or JournalFolder(files, settings).has_files for files in found)
 
 
@@ -61,6 +67,7 @@ class Places:
         self._is_chosen = False
         self._default: str | None = None
         self._awaited: str | None = None  # the default directory, while this worker is kept out of it
+        self._links: Links | None = None  # unless this node belongs to a test
         self._results_since = 0.0
         self._has_journal_in_tmp = False
 
@@ -74,12 +81,17 @@ class Places:
         return [self._files(folder), temporary]
 
     def choose(self) -> None:
-        """Decide which directory this process uses, unless that is done. Raise OSError if descriptors are short."""
+        """Decide which directory this process uses, unless that is done. Raise OSError if descriptors are short.
+
+        Raise SettingError if another deployment has taken the default directory since the settings were checked."""
         if self._is_chosen:
             return
+        may_use_default = self._may_use_default and not is_test_run()
+        if may_use_default:
+            self._links = Links(self.settings)
         if "state_dir" in self.settings:
             self._enter_declared()
-        elif self._may_use_default and not default_directory.is_declined():
+        elif may_use_default and not default_directory.is_declined():
             try:
                 self._enter_default()
             except OSError as error:
@@ -87,9 +99,24 @@ class Places:
                     raise
                 if not self._role.is_guest:
                     warn_once(NO_DIRECTORY.format(error))
+        if self._serves():
+            self._link()
         self._is_chosen = True
 
-    def take_over_default(self, *, has_journal: bool) -> None:
+    def renew(self, *, has_journal: bool) -> None:
+        """Keep a worker's choice and its link up to date. Call it each second, and before the node closes.
+
+        While a deploy changes the directory, old and new workers overwrite each other's link. The last ones prevail."""
+        self._take_over_default(has_journal=has_journal)
+        if not self._role.is_guest:
+            self._link()
+
+    def _link(self) -> None:
+        folder = self.settings.get("state_dir") or self._default
+        if self._links and folder and is_writable(folder):
+            self._links.point_to(Path(folder).resolve())
+
+    def _take_over_default(self, *, has_journal: bool) -> None:
         """Use the default directory from now on, if the workers that kept this one out have gone and left nothing."""
         if self._awaited and self.site:
             files = self._files(self._awaited)
@@ -106,7 +133,7 @@ class Places:
             self._discard_results(self._default, time.time())
 
     def _files(self, folder: str | None) -> SnapshotFiles:
-        return SnapshotFiles(_with_folder(self.settings, folder), self._role.process.master_pid, self._results_since)
+        return SnapshotFiles(with_folder(self.settings, folder), self._role.process.master_pid, self._results_since)
 
     def _enter_declared(self) -> None:
         site = ApplicationSite(self.settings, self._role.is_guest)
@@ -116,17 +143,19 @@ class Places:
                 "loses its set values. Give each its own directory or PEER_LABEL",
                 self.settings["state_dir"],
             )
-            self.settings = _with_folder(self.settings, None)
+            self.settings = with_folder(self.settings, None)
         self.site = site
 
     def _enter_default(self) -> None:
-        if self._may_make_default():
+        if self._serves():
             folder = default_directory.make(self.settings)
         elif not (folder := default_directory.find(self.settings) or ""):
             return
-        place = default_directory.place_of(self.settings)
-        site = ApplicationSite(_with_folder(self.settings, folder), self._role.is_guest, place)
+        site = DefaultSite(with_folder(self.settings, folder), self._role.is_guest)
         may_use = site.enter()
+        if problem := why_taken(Path(folder), site, self.settings, may_use=may_use):
+            site.leave()
+            raise SettingError(problem)
         self.site = site
         if not may_use:
             self._awaited = None if self._role.is_guest else folder
@@ -142,6 +171,8 @@ class Places:
             files = self._files(folder)
             files.remove(files.sentinels())  # a journal from before that server has missed its writes
         self._default = folder
+        if self._links and self._serves() and are_foreign(self._links.ports_of(Path(folder)), self.settings):
+            self._links.remove_all_to(Path(folder))  # those deployments have left nothing, so it is no longer theirs
 
     def _vacate(self, files: SnapshotFiles) -> bool:
         """Return whether stopped workers have left nothing for their next start, and void their journal if so."""
@@ -150,7 +181,7 @@ class Places:
         files.remove(files.sentinels())
         return True
 
-    def _may_make_default(self) -> bool:
+    def _serves(self) -> bool:
         """Return whether this process serves. A command may have another user or home than the workers, and must not
         keep a cache of its own there."""
         return not self._role.is_guest or (self._role.process.kind == "other" and count_workers() > 0)
@@ -161,8 +192,3 @@ class Places:
                 with contextlib.suppress(FileNotFoundError):
                     if path.stat().st_mtime < before:
                         path.unlink()
-
-
-def _with_folder(settings: Mapping[str, Any], folder: str | None) -> dict[str, Any]:
-    others = {name: value for name, value in settings.items() if name != "state_dir"}
-    return {**others, "state_dir": folder} if folder else others

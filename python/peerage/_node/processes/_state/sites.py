@@ -41,20 +41,16 @@ class SiteClaim(NamedTuple):
 class ApplicationSite:
     """Holds one node's claim on PEER_STATE_DIR for its application.
 
-    It ignores a directory that can't be used, because the journal reports that. In the default directory, all have the
-    same secret, so their `place` tells them apart instead."""
+    It ignores a directory that can't be used, because the journal reports that."""
 
-    def __init__(self, settings: Mapping[str, Any], is_guest: bool, place: str = "") -> None:
+    def __init__(self, settings: Mapping[str, Any], is_guest: bool) -> None:
         self._files = SnapshotFiles(settings, 0)
         self._is_guest = is_guest
         self._folder = (self._files.folder / f"{self._files.fleet}.sites").absolute()
-        self._port = str(settings.get("port", DEFAULT_PORT))
+        self._port = str(port_of(settings))
         self._secrets = {digest(secret.strip().lower()) for secret in show(settings["secret"]).split(",")}
-        if place:
-            self._port = place
-            self._secrets = {place}
         self._is_in = True
-        self.has_users = False  # at `enter`, living workers used the directory
+        self.users: list[SiteClaim] = []  # the claims of the living workers that used the directory at `enter`
         self.is_of_other_secret = False  # at `enter`, only workers with another secret used the directory
         self._held: list[int] = []
         _of_process.add(self)
@@ -70,9 +66,9 @@ class ApplicationSite:
             with self._folder_locked():
                 living = self._living()
                 self._is_in = self._may_use(living)
-                users = {claim.secret for claim in living if claim.use == "in"}
-                self.has_users = bool(users)
-                self.is_of_other_secret = self.has_users and users.isdisjoint(self._secrets)
+                self.users = [claim for claim in living if claim.use == "in"]
+                secrets = {claim.secret for claim in self.users}
+                self.is_of_other_secret = bool(secrets) and secrets.isdisjoint(self._secrets)
                 self._claim()
         except OSError as error:
             if is_shortage(error):
@@ -99,8 +95,12 @@ class ApplicationSite:
     def _may_use(self, living: list[SiteClaim]) -> bool:
         if own := {claim.use for claim in living if claim.secret in self._secrets}:
             return "in" in own
-        ports = {claim.port for claim in living if claim.use == "in"}
-        return not ports or self._port in ports
+        users = [claim for claim in living if claim.use == "in"]
+        return not users or self._may_join(users)
+
+    def _may_join(self, users: list[SiteClaim]) -> bool:
+        """Return whether this process belongs with workers that have none of its secrets."""
+        return any(user.port == self._port for user in users)
 
     def _paths(self) -> list[Path]:
         return [path for path in self._folder.iterdir() if path.name.count(".") == 2]
@@ -146,6 +146,10 @@ class ApplicationSite:
             yield
         finally:
             _release(fd)
+
+
+def port_of(settings: Mapping[str, Any]) -> int:
+    return int(settings.get("port", DEFAULT_PORT))
 
 
 def _open(path: Path) -> int:

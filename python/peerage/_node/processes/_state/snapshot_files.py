@@ -67,7 +67,7 @@ class PartialSnapshot:
             os.utime(witness, (time.time(), time.time() - 2 * ABANDONED_S))
         snapshot = self._path.rename(self._final)
         if self._is_durable:
-            _sync_folder(self._path.parent)
+            sync_folder(self._path.parent)
         return snapshot
 
 
@@ -259,7 +259,7 @@ class SnapshotFiles:
         for path in sorted(paths, key=is_journal):
             path.unlink(missing_ok=True)
         if paths and self.is_durable:
-            _sync_folder(self.folder)
+            sync_folder(self.folder)
 
     def reject(self) -> None:
         """Set the snapshots and their logs aside, so that no later start restores them."""
@@ -271,7 +271,17 @@ class SnapshotFiles:
                     os.utime(path, (REVOKED_S, REVOKED_S), follow_symlinks=False)
                     raise
         if self.is_durable:
-            _sync_folder(self.folder)
+            sync_folder(self.folder)
+
+
+def with_folder(settings: Mapping[str, Any], folder: str | Path | None) -> dict[str, Any]:
+    """Return the settings with another state directory, or with none."""
+    others = {name: value for name, value in settings.items() if name != "state_dir"}
+    return {**others, "state_dir": str(folder)} if folder else others
+
+
+def is_writable(folder: str | Path) -> bool:
+    return os.access(folder, os.W_OK | os.X_OK, effective_ids=True)
 
 
 def make_durably(folder: Path, parents_mode: int) -> None:
@@ -281,10 +291,10 @@ def make_durably(folder: Path, parents_mode: int) -> None:
     folder.mkdir(0o700, exist_ok=True)
     for made in missing:
         with contextlib.suppress(PermissionError):  # a parent may be writable, but not readable
-            _sync_folder(made.parent)
+            sync_folder(made.parent)
 
 
-def _sync_folder(folder: Path) -> None:
+def sync_folder(folder: Path) -> None:
     """Write a folder's entries to disk, so that they outlive a power loss, if its file system can do that."""
     fd = os.open(folder, os.O_RDONLY)
     try:

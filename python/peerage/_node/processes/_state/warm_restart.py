@@ -143,7 +143,7 @@ class WarmRestart:
 
     def may_recover(self) -> bool:
         """Return whether this host has a journal of the fleet, which a start may have to read."""
-        with contextlib.suppress(OSError):  # the start reports it
+        with contextlib.suppress(OSError, _native.SettingError):  # the start reports it
             self._choose_places()
             return any(JournalFolder(files, self._settings).has_files for files in self._places())
         return False
@@ -245,7 +245,7 @@ class WarmRestart:
         with self._lock:
             if self._state is not State.STOPPED:
                 self._postpone_sigterm()
-                self._choice.take_over_default(has_journal=bool(self._journal))
+                self._choice.renew(has_journal=bool(self._journal))
             if self._state is not State.STOPPED and (places := self._places()):
                 self._roster.make()
                 self._keep_journal(places[0])
@@ -461,7 +461,7 @@ class WarmRestart:
                 self._life_signs.remove()
             if state is not State.STOPPED:
                 _fatal_sigterm.postpone_during(self._close_after_start)
-                self._choice.take_over_default(has_journal=bool(self._journal))
+                self._choice.renew(has_journal=bool(self._journal))
             if state is not State.STOPPED and self._host_files:
                 self._host_files.save_listed()
             places = []
