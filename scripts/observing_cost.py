@@ -24,8 +24,8 @@ from pathlib import Path
 from rig import Ports, clean_environment, new_fleet
 
 LIBRARIES = "httpx", "requests", "urllib3", "urllib", "aiohttp"
-TURNS = 40
-REQUESTS = 300  # in one turn
+TURNS = 120
+REQUESTS = 100  # in one turn
 STARTS = 100
 BODY = b"x" * 2000
 RESPONSE = b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nServer: mock\r\nContent-Length: 2000\r\n\r\n" + BODY

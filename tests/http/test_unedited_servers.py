@@ -159,6 +159,15 @@ def test_a_wrong_file_stops_the_server_before_it_starts(program, kind):
     assert program.server.logged("peerage: ") == program.server.logged("did you mean 'stale'?") == 1
 
 
+@pytest.mark.parametrize("kind", ["gunicorn preload", "uWSGI", "Tornado"])
+def test_a_request_before_the_fork_is_counted_once(program, kind):
+    program.start(kind, "observe", AT_IMPORT="/keys")
+    _, sent = program.get_from_all("/feeds/1")
+    expected = {"/keys": 1, "/feeds/*": sent}
+    until(lambda: {row["path"]: row["requests"] for row in program.command("upstreams")["routes"]} == expected, 20)
+    assert not program.server.logged("Traceback")
+
+
 @pytest.mark.parametrize("kind", [*RELOADING, "gunicorn gevent"])
 def test_the_counts_are_exact_across_workers_and_a_reload(program, kind):
     program.start(kind, "observe")

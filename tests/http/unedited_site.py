@@ -63,6 +63,8 @@ def serve_with_waitress(port):
     waitress.serve(wsgi, host="127.0.0.1", port=port)
 
 
+if "AT_IMPORT" in os.environ:
+    fetch(os.environ["AT_IMPORT"])
 if __name__ == "__main__":
     globals()[f"serve_with_{sys.argv[1]}"](int(sys.argv[2]))
 elif "BROKER" in os.environ:

@@ -22,12 +22,13 @@ from ..._peers.default import get_peers
 from .. import _hooks
 from .._hooks.httpx_bodies import bytes_of
 from .._hooks.urllib import _url_of
-from .._model.calls import encoded, whole_body
+from .._model.calls import encoded_headers, whole_body
 from .observer import Observer, Outcome, OutcomeOf, Request
-from .obstacles import OF_RESPONSES
 
 Method = Callable[..., Any]
 RequestOf = Callable[..., Request]  # gets the arguments of the wrapped method
+
+_NOTABLE = {"cache-control", "set-cookie"}  # the headers that `obstacles.of_response` reads
 
 
 class Hook(NamedTuple):
@@ -125,7 +126,16 @@ def _hook_urllib(module: Any, patch: patches.Changes, observer: Observer) -> Non
 
 
 def _of_urllib(_handler: Any, http_class: Any, req: Any, **_: Any) -> Request:
-    return split_url(_url_of(req)), req.get_method(), tuple(req.header_items()), whole_body(req.data)
+    if req.selector.startswith("/"):
+        place = *_split_origin(req.type, req._tunnel_host or req.host), req.selector
+    else:  # as for a proxy
+        place = split_url(_url_of(req))
+    return place, req.get_method(), (*req.headers.items(), *req.unredirected_hdrs.items()), whole_body(req.data)
+
+
+@functools.lru_cache(256)
+def _split_origin(scheme: str, host_and_port: str) -> tuple[str, str, int | None]:
+    return split_url(f"{scheme}://{host_and_port}")[:3]
 
 
 def _hook_aiohttp(module: Any, patch: patches.Changes, observer: Observer) -> None:
@@ -162,8 +172,9 @@ def _raw(response: Any) -> Outcome:
 def _decoded(response: Any) -> Outcome:
     """Return the outcome of a response of urllib3 or `http.client`."""
     headers = response.headers
-    get_all = getattr(headers, "getlist", None) or headers.get_all
-    return response.status, [(name, encoded(value)) for name in OF_RESPONSES for value in get_all(name.decode()) or ()]
+    if _NOTABLE.isdisjoint(map(str.lower, headers)):
+        return response.status, ()
+    return response.status, encoded_headers(header for header in headers.items() if header[0].lower() in _NOTABLE)
 
 
 _HOOKS = {

@@ -11,7 +11,6 @@ from .._keys.request_keys import Keys
 from .._model.calls import encoded_headers
 from .._options.options import Options
 
-OF_RESPONSES = b"cache-control", b"set-cookie"
 REMEMBERED = 1024
 
 _DEFAULTS = Options()
