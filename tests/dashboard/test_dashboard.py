@@ -59,7 +59,7 @@ def test_allow_is_asked_at_each_request_and_for_each_file(peers):
     assert ask(app)[0] == 200
     for path in ("/figures", "/history", "/key", "/page.js", "/nothing"):
         status, _, body = ask(app, path)
-        assert (status, body) == (403, b"You may not see this page.\n")
+        assert (status, b"You may not see this page" in body) == (403, True)
     assert asked == ["/", "/figures", "/history", "/key", "/page.js", "/nothing"]
 
 

@@ -6,11 +6,14 @@ import re
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
+from rig.dashboards import dashboard_of
 from rig.simulated_fleet import FUNCTIONS, SimulatedFleet
 
+from peerage._monitoring import upstream_rows
 from peerage.dashboard.answers import Answers
 
 FEED, PRICE = FUNCTIONS
+(UPSTREAM,) = upstream_rows.merge([{"origin": "https://api.example.com", "is_called": True}], {}, [])
 # Returns the texts of the visible cells and names that do not fit their room.
 CUT_OFF = """() => [...document.querySelectorAll("td, td button, th")].filter(
     (cell) => cell.offsetParent && cell.scrollWidth > cell.clientWidth + 1).map((cell) => cell.textContent)"""
@@ -176,3 +179,54 @@ def test_the_small_texts_read_well(board):
     assert not re.search(r"`|\b0 ms|\b0 s\b", shown)
     assert board.text("#uncached code, #events code") == "pickle=True ttl="
     assert "<b>it</b>" in shown
+
+
+def test_a_table_keeps_the_order_that_its_heading_states(board):
+    def show(*means):
+        functions = board.fleet.snapshot()["functions"]
+        board.show(functions=[functions[0] | {"name": f"f{at}", "mean": mean} for at, mean in enumerate(means)])
+        return board.text("#functions tr.row button")
+
+    assert show(1, 2) == "f1 f0"
+    assert show(2.1, 2) == "f1 f0"  # or rows of about the same speed would keep changing places
+    assert show(9, 2, 5) == "f0 f2 f1"
+    assert "slowest first" in board.text("#functions h2")
+    board.page.locator("#functions th button").first.click()
+    assert show(1, 9, 5) == "f0 f1 f2"
+    assert "slowest first" not in board.text("#functions h2")
+
+
+@pytest.mark.parametrize("hits", [483, 1000])
+def test_a_hit_rate_is_whole_at_any_width(board, hits):
+    found = board.fleet.snapshot()
+    counts = {"requests": 1000, "hits": hits, "waited": 0, "bytes": 2**29}
+    tables = {table: [found[table][0] | counts] for table in ("functions", "usage", "caches")}
+    board.show(**tables, upstreams=[UPSTREAM | counts])
+    size = board.page.viewport_size
+    for width in 320, 360, 414, 660, 920:
+        board.page.set_viewport_size(size | {"width": width})
+        assert [text for text in board.page.evaluate(CUT_OFF) if "%" in text] == [], width
+    board.page.set_viewport_size(size)
+
+
+def test_one_of_anything_is_singular(board):
+    found = board.fleet.snapshot()
+    counts = dict.fromkeys(["requests", "hits", "runs", "entries"], 1)
+    board.show(usage=[found["usage"][0] | counts], upstreams=[UPSTREAM | counts])
+    for table in "#upstreams", "#usage", "#caches":
+        board.page.locator(f"{table} tr.row").first.click()
+    assert "1 request in the last five minutes: 1 hit" in board.text("main")
+    assert not re.search(r"\b1 (requests|hits|runs|entries)", board.text("main"))
+
+
+def test_a_function_has_one_name_in_all_tables(open_page, peers, ports):
+    @peers.cache("c", ttl="1h").cached(name="prices")
+    def price(number):
+        return number
+
+    peers.start()
+    price(1)
+    with dashboard_of(peers, ports.base + ports.count - 1) as url, open_page() as page:
+        page.goto(url)
+        name = page.locator("#functions tr.row button").inner_text()
+        assert page.locator("#usage tr.row button").all_inner_texts() == [name]

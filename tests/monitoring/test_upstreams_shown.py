@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -14,6 +15,7 @@ import peerage
 import peerage.http
 from peerage._monitoring import throttle_rows, throttle_text, upstream_rows
 from peerage._monitoring.fleet import Fleet
+from peerage._node.diagnosis import traffic
 from peerage._throttles._reports import SHIELDED
 
 httpx = pytest.importorskip("httpx")
@@ -27,7 +29,9 @@ def test_a_wildcard_adds_up_the_subdomains_that_have_no_name_of_their_own():
     named = [{"origin": origin, "cache": "c", "is_called": called} for origin in origins for called in (False, True)]
     hosts = "a.example.com", "x.b.example.com", "api.example.com", "example.com", "a.example.com:8443"
     calls = {("c", f"https://{host}"): (10, 5) for host in hosts}
-    reports = [throttle_rows.idle_report(f"https://{host}") | {"running": 1} for host in hosts]
+    reports = [
+        throttle_rows.idle_report(f"https://{host}") | {"running": 1, "limits": {"concurrency": 2}} for host in hosts
+    ]
     rows = upstream_rows.merge(named, calls, throttle_rows.merge(reports))
     assert [(row["requests"], row["open"], row["says"]) for row in rows] == [(20, 2, "active"), (10, 1, "active")]
 
@@ -66,8 +70,9 @@ def test_a_stream_counts_as_open_until_its_reader_closes_it(peers, stack):
 
 
 @pytest.fixture(params=["limits", "a throttle"])
-def site(request, peer_env, stack):
+def site(request, peer_env, stack, monkeypatch):
     """Return a worker and its upstream's origin. That has had three hits, has a request open, and is paused."""
+    monkeypatch.setattr(traffic, "hang_of", lambda _: None)
     done = threading.Event()
     server = stack.enter_context(Upstream(lambda visit: ("slow" not in visit.path or done.wait()) and (200, FRESH, "")))
     stack.callback(server.shutdown)
@@ -118,3 +123,18 @@ def test_all_monitors_show_each_named_upstream(site, open_page, ports, peer_env,
             assert [cell.plain for cell in table.get_row(origin)] == cells
 
     asyncio.run(main())
+
+
+TORNADO = f"""
+import sys, peerage.http
+peerage.http.upstream("{MISSPELT}")
+import tornado.ioloop, tornado.web
+tornado.web.Application().listen(int(sys.argv[1]), "127.0.0.1")
+tornado.ioloop.IOLoop.current().start()
+"""
+
+
+def test_a_declared_worker_whose_client_is_not_covered_shows_its_uncalled_upstream(spawn, peer_env, ports):
+    pytest.importorskip("tornado")
+    spawn([sys.executable, "-c", TORNADO, str(ports.base + ports.count - 1)], env=peer_env(PEER_ROLE="worker"))
+    until(lambda: f"not called the upstream {MISSPELT}" in run_python("-m", "peerage", "doctor", env=peer_env()).stdout)

@@ -232,7 +232,8 @@ def test_alerts_and_dashboard_use_metrics_that_exist():
         text = metrics.text(peers)
     exist = set(re.findall(r"^(peerage_\w+)", text, re.MULTILINE))
     exist |= {f"peerage_{name}" for name in status.METRICS}      # only a polled database has them
-    exist |= {_unreachable.METRIC, *(f"peerage_function_{name}" for name in series.METRICS)}     # some exist only during a fault
+    exist |= {_unreachable.METRIC, *(f"peerage_function_{name}{'_total' * metric.is_counter}"      # some exist only during a fault
+                                     for name, metric in series.METRICS.items())}
     exist |= {f"peerage_throttle_{name}{'_total' * (kind == 'counter')}" for name, (kind, _) in throttle_series.METRICS.items()}
     for name in ("prometheus-rules.yaml", "grafana-dashboard.json"):
         asked = set(re.findall(r"\bpeerage_\w+", (DEPLOY / name).read_text()))

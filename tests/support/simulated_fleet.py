@@ -7,7 +7,7 @@ import logging
 from peerage import _native
 from peerage._monitoring import snapshot, throttle_rows
 from peerage._node import figures
-from peerage._node.diagnosis import failures, usage
+from peerage._node.diagnosis import failures, traffic, usage
 
 TICK_S = 0.25
 FUNCTIONS = "shop.feed", "shop.price"
@@ -49,9 +49,9 @@ class SimulatedWorker:
 class SimulatedFleet:
     """`failing` has the share of each function's runs that fail, and `rates` their runs a second in the whole fleet."""
 
-    def __init__(self, peers, monkeypatch, random):
+    def __init__(self, peers, monkeypatch, random, functions=FUNCTIONS):
         self.clock = Clock()
-        for module in figures, usage, failures:
+        for module in figures, usage, failures, traffic:
             monkeypatch.setattr(module, "time", self.clock)
         self._cache = peers.cache("c")
         self._node = peers._node
@@ -60,7 +60,7 @@ class SimulatedFleet:
         self._said = {}
         self._deaths = []  # as the host's files have them
         self.workers = []
-        self.rates = dict.fromkeys(FUNCTIONS, 8)
+        self.rates = dict.fromkeys(functions, 8)
         self.failing = {}
         self.throttles = {}  # the fields of each report that differ from an idle one
         for number in range(4):
@@ -112,14 +112,18 @@ class SimulatedFleet:
         for _ in range(round(seconds / TICK_S)):
             self.clock.now += TICK_S
             self._ticks += 1
-            for name, rate in self.rates.items():
-                for _ in range(int(self._ticks * TICK_S * rate) - int((self._ticks - 1) * TICK_S * rate)):
-                    self.clock.now += 0.001
-                    fails = self._random.random() < self.failing.get(name, 0)
-                    self._random.choice(self.workers).run(name, fails=fails)
+            self.call()
             self.workers[self._ticks % len(self.workers)].figures.tick()
             if self._ticks % round(figures.STEP_S / TICK_S) == 0:
                 self._said = {worker.address: worker.answer() for worker in self.workers}
+
+    def call(self):
+        """Make the calls of one tick."""
+        for name, rate in self.rates.items():
+            for _ in range(int(self._ticks * TICK_S * rate) - int((self._ticks - 1) * TICK_S * rate)):
+                self.clock.now += 0.001
+                fails = self._random.random() < self.failing.get(name, 0)
+                self._random.choice(self.workers).run(name, fails=fails)
 
     def snapshot(self):
         reports = [throttle_rows.idle_report(name) | fields for name, fields in self.throttles.items()]

@@ -102,7 +102,9 @@ def test_an_outage_is_visible_without_scrolling(open_page, tmp_path, name):
                 assert line.inner_text().startswith(f'The circuit breaker of the throttle "{printable(name)[:40]}')
                 assert '" is open, after failures with urllib.error.HTTPError' in line.inner_text()
                 assert page.locator("#throttles tr.row bdi").first.inner_text() == printable(name)
-                assert page.locator("#throttles tr.note").inner_text().strip() == "Cause: urllib.error.HTTPError"
+                assert (
+                    page.locator("#throttles tr.note").inner_text().strip().startswith("Cause: urllib.error.HTTPError")
+                )
                 page.locator("#throttles tr.row").first.click()
                 assert "failures=10" in page.locator("#throttles .facts").inner_text()
                 assert not re.search("\u202e|token=secret", page.content())

@@ -87,7 +87,7 @@ def _ask_about_origin(node: Node, url: str) -> usage_report.UsageReport:
     if report.rows or report.silent:
         return report
     known_names = {row["name"] for row in inquiry.ask_fleet(node) if row["kind"] == "origin"}
-    text = f"no shielded client with a cache has read from {name}"
+    text = f"no shielded client with a cache has called {name}"
     if near := difflib.get_close_matches(name, known_names, NEAR):
         text += f"; among the origins there is {', '.join(near)}"
     raise Unknown(text)

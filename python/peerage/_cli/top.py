@@ -40,6 +40,12 @@ def _from_cache(row: Row) -> str:
     return part(row.get("hits", 0) + row.get("waited", 0), row.get("requests"))
 
 
+def _level_of(row: Row) -> str:
+    """Return "care" or "bad" for a worker or an upstream that needs attention."""
+    level = row.get("level", LEVELS.get(row.get("state", ""), ""))
+    return "" if level == "well" else str(level)
+
+
 def _worker_id(row: Row) -> str:
     """Tell a worker that has ended from the one that has its address now."""
     return f"{row['address']}\0ended" if "ended" in row else str(row["address"])
@@ -113,7 +119,7 @@ class Table(DataTable[Text]):
         if (widths := self._fit(texts.values())) != self._widths:
             self._set_columns(widths)
         for name in order:
-            style = COLOURS.get(LEVELS.get(found[name].get("state", ""), ""), "")
+            style = COLOURS.get(_level_of(found[name]), "")
             first, *others = (texts[name][title] for title in widths)
             cells = [Text(end_of(first, next(iter(widths.values()))), style=style, justify="left"),
                      *(Text(text, style=style, justify="right") for text in others)]
@@ -169,7 +175,7 @@ class Top(App[None]):
         yield Sparkline([0.0])
         yield Table("throttles", lambda row: str(row["name"]), throttle_text.COLUMNS,       # type: ignore[arg-type]
                     optional=("Cause", "Entered", "Waiting"))
-        yield Table("upstreams", lambda row: str(row["origin"]), upstream_rows.COLUMNS, name_width=40,
+        yield Table("upstreams", lambda row: str(row["id"]), upstream_rows.COLUMNS, name_width=40,
                     optional=("Quota left", "Open"))
         yield Table("workers", _worker_id, {
             "Worker": lambda row: str(row["address"]) or "this worker", "Process": lambda row: str(row.get("pid", "-")),
@@ -181,7 +187,7 @@ class Top(App[None]):
         }, optional=("Up for", "Process", "Memory"))  # fmt: skip
         with Container(id="pair"):
             yield Table("functions", lambda row: f"{row['cache']}\0{row['name']}", {
-                "Function": lambda row: str(row["name"]), "Takes": lambda row: duration(max(row["mean"], row["oldest"])),
+                "Function": usage_text.label_of, "Takes": lambda row: duration(max(row["mean"], row["oldest"])),
                 "From cache": _from_cache,
                 "Waited": lambda row: part(row["waited"], row["requests"]),
                 "Runs": lambda row: f"{row['runs']:,.0f}", "Failed": lambda row: f"{row['failed']:,.0f}",
@@ -244,7 +250,7 @@ class Top(App[None]):
             if table.id == "throttles":
                 lines = [row["name"], *throttle_text.advice(row)]       # type: ignore[arg-type]
             elif table.id == "upstreams":
-                lines = [row["origin"], row["advice"]]
+                lines = upstream_rows.summary(row)
             else:
                 lines = usage_text.summary(row) if table is usage else [row["name"], *lines]
         self.query_one("#selected", Static).update(with_code(lines))
@@ -268,6 +274,14 @@ class Top(App[None]):
         table.show(rows)
         table.display = bool(rows)
 
+    def show_upstreams(self, lines: list[Row]) -> None:
+        """Show each part below its upstream. Rows move only when a part comes or goes."""
+        table = self.query_one("#upstreams", Table)
+        if [line["id"] for line in lines] != list(table.shown):
+            table.clear()
+        table.show(lines)
+        table.display = bool(lines)
+
     def show(self, found: Row, history: Row) -> None:
         if self._held or not self.is_running:       # these figures were on their way
             return
@@ -282,8 +296,7 @@ class Top(App[None]):
             step["requests"] / history["step_s"] if step else 0.0 for _, step in history["steps"]]
         self.query_one("#workers", Table).show(found["members"])
         self.show_throttles(found.get("throttles", []))
-        self.query_one("#upstreams", Table).show(found["upstreams"])
-        self.query_one("#upstreams").display = bool(found["upstreams"])
+        self.show_upstreams(upstream_rows.with_parts(found["upstreams"]))
         self.query_one("#functions", Table).show(found["functions"])
         self.query_one("#caches", Table).show(found["caches"])
         self.query_one("#usage", Table).show(found["usage"])

@@ -55,7 +55,8 @@ def _show_cache(cache: str, rows: list[Row], *, is_first: bool) -> None:
     entries = sum(row["entries"] for row in rows)
     saved = sum(row["saved_seconds"] for row in rows)
     balance = f"{'cost' if saved < 0 else 'saved'} {usage_text.duration(abs(saved))}"
-    totals = f"The cache {cache} has {usage_text.mib(size)} in {entries:,} entries, and has {balance}."
+    held = usage_text.counted(entries, "entry", "entries")
+    totals = f"The cache {cache} has {usage_text.mib(size)} in {held}, and has {balance}."
     _say_paragraph([totals, ""], is_first=is_first)
     columns = usage_text.COLUMNS
     print_table([heading.upper() for heading in columns], [[cell(row) for cell in columns.values()] for row in rows])

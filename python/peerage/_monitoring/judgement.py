@@ -9,6 +9,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 from .._node.diagnosis import origins, refusals
+from .._node.diagnosis.rows import is_origin
+from .._node.diagnosis.throttle_names import facts_of
 from .._node.processes import _unknown_server
 from . import failure_advice, replica_health, throttle_rows, throttle_text, upstream_rows, usage_text
 from .usage_text import ago, span
@@ -21,6 +23,8 @@ LONG_S = 10  # a run that takes longer is worth a line
 PRESENT_S = 6  # a function that has not run for longer may have recovered
 UNTRIED_S = 60  # how long the top line names such a function
 LOOP_DEATHS_MIN = 3
+ORIGINS_NAMED = 3  # in the top line, with problems of one kind
+BLOCKED = "breaker-open", "paused"  # the kinds that the line on blocked throttles names
 TOGETHER_S = 2  # deaths within this time count as one for a crash loop
 LOOP_PAUSE = 1.5  # a crash loop is over once no worker has died for so many of its mean intervals,
 LOOP_PAUSE_S_MIN = 6  # and for this long
@@ -34,6 +38,8 @@ class Problem(NamedTuple):
     kind: str
     said: str
     fix: str = ""
+    origin: str = ""  # if it is about one, or about a throttle of that name
+    state: str = ""  # of a failure or a hang, the words for that origin's row
 
 
 class Judgement(NamedTuple):
@@ -48,13 +54,24 @@ def judge(fleet: Snapshot) -> Judgement:
     """Return the state of the fleet.
 
     The top line names the blocked throttles, and then the first bad problem of each kind, so that none hides another.
-    Without those, it names the first problem that needs care.
+    It goes on with the other origins that need care. Without any of those, it names the first problem that needs care.
     """
-    problems = [*_of_workers(fleet), *_of_functions(fleet), *_of_the_past(fleet), *_of_schedules(fleet)]
+    problems = [
+        *_of_workers(fleet),
+        *_of_hangs(fleet),
+        *_of_functions(fleet),
+        *_of_the_past(fleet),
+        *_of_schedules(fleet),
+    ]
     problems += [*_of_throttles(fleet), *_of_hidden_failures(fleet), *_of_resources(fleet), *_of_idle_functions(fleet)]
     problems += _of_upstreams(fleet)
-    sentences = _first_of_each_kind([problem for problem in problems if problem.level == "bad"])
-    is_bad = bool(sentences)
+    named = [problem for problem in problems if problem.level == "bad"]
+    is_bad = bool(named)
+    for problem in problems:
+        is_new = problem.origin and all(problem.origin != each.origin for each in named)
+        if is_new and problem.level == "care" and problem.kind not in BLOCKED:
+            named.append(problem)
+    sentences = _first_of_each_kind(named)
     if blocked := throttle_text.blocked_line(fleet["throttles"]):
         is_bad = is_bad or any(row["breaker_open"] for row in fleet["throttles"])
         is_bad = is_bad or any(_fails_now(row) and _is_shut_out(row, fleet["throttles"]) for row in fleet["functions"])
@@ -73,9 +90,12 @@ def _first_of_each_kind(problems: Sequence[Problem]) -> list[str]:
         by_kind.setdefault(problem.kind, []).append(problem)
     sentences = []
     for first, *others in by_kind.values():
-        sentences.append(f"{first.said} (and {len(others):,} more)" if others else first.said)
+        said = [first.said, *[each.said for each in others if each.origin][: ORIGINS_NAMED - 1]]
+        if more := 1 + len(others) - len(said):
+            said[-1] += f" (and {more:,} more)"
         if first is problems[0] and first.fix:
-            sentences.append(first.fix)
+            said.insert(1, first.fix)
+        sentences += said
     return sentences
 
 
@@ -167,27 +187,62 @@ def _is_shut_out(function: Row, throttles: Sequence[throttle_rows.Row]) -> bool:
     return is_of_pause and any(row["part_of"] == function["name"] for row in blocked)
 
 
+def _origin_of(name: str) -> str:
+    return name if is_origin(name) else ""
+
+
+def _throttles_of(function: Row, fleet: Snapshot) -> list[throttle_rows.Row]:
+    """Return the throttles that may explain a failure. Those that `upstream` has made concern only their origin."""
+    throttles: list[throttle_rows.Row] = fleet["throttles"]
+    if not is_origin(function["name"]):
+        return throttles
+    own = [row for row in throttles if function["name"] in (row["name"], row["part_of"])]
+    return own or [row for row in throttles if not is_origin(row["name"])]
+
+
+def _of_hangs(fleet: Snapshot) -> Iterator[Problem]:
+    """Yield the origins that keep their callers waiting, unless that is only the trial of an open breaker."""
+    for row in filter(lambda row: row["hang"], fleet["usage"]):
+        if any(each["name"] == row["name"] and each["breaker_open"] for each in fleet["throttles"]):
+            continue
+        hang = row["hang"]
+        state = usage_text.hang(row)
+        said = f"{row['name']} has sent {state}"
+        if hang["is_total"] and hang["waiting"]:
+            said += f", and {usage_text.counted(hang['waiting'], 'request waits', 'requests wait')}"
+        fix = origins.failure_advice(None)
+        yield Problem("bad" if hang["is_serious"] else "care", "upstreams", "hangs", said, fix, row["name"], state)
+
+
 def _of_functions(fleet: Snapshot) -> Iterator[Problem]:
-    """Yield the functions that fail. Behind a blocked throttle, the advice on that throttle is all that helps."""
-    throttles = fleet["throttles"]
-    is_blocked = any(map(throttle_rows.is_blocked, throttles))
-    causes = {row["failure"]["exception"] for row in throttles if row["breaker_open"] and row["failure"]}
-    explained = []
-    for function in sorted(filter(_fails_now, fleet["functions"]), key=lambda row: row["name"]):
-        failure = function["failure"]
-        said = f"{function['name']} fails in {100 * function['failing']['share']:.0f} % of its runs"
-        if failure:
-            said += f", last with {usage_text.failure(function)}"
-        if _is_shut_out(function, throttles):
-            explained.append(Problem("note", "functions", "function-fails", said))
-        elif is_blocked and refusals.have_followed(failure):
-            said = f"{function['name']} fails. A throttle refuses its runs"
-            explained.append(Problem("bad", "functions", "function-fails", said))
-        elif failure and failure["exception"] in causes:
-            explained.append(Problem("note", "functions", "function-fails", said))
-        else:
-            yield Problem("bad", "functions", "function-fails", said, failure_advice.of_function(function, throttles))
-    yield from explained
+    """Yield the functions and origins that fail, and last those whose failure another problem explains."""
+    failing = sorted(filter(_fails_now, fleet["functions"]), key=lambda row: row["name"])
+    yield from sorted((_of_failing(function, fleet) for function in failing), key=lambda problem: not problem.fix)
+
+
+def _of_failing(function: Row, fleet: Snapshot) -> Problem:
+    """Return the problem of a function that fails. Behind a blocked throttle, only the advice on that one helps."""
+    name = usage_text.label_of(function)
+    failure = function["failure"]
+    throttles = _throttles_of(function, fleet)
+    blocked = list(filter(throttle_rows.is_blocked, throttles))
+    causes = {row["failure"]["exception"] for row in blocked if row["breaker_open"] and row["failure"]}
+    said = f"{name} fails in {100 * function['failing']['share']:.0f} % of its runs"
+    state = "fails"
+    if failure:
+        said += f", last with {usage_text.failure(function)}"
+        state = "refuses callers" if refusals.is_refusal(failure) else f"fails with {failure['exception']}"
+        if failure["ago_seconds"] > PRESENT_S:
+            state += f", {ago(failure['ago_seconds'])}"
+    problem = Problem("bad", "functions", "function-fails", said, "", _origin_of(name), state)
+    hangs = any(row["name"] == name and row["hang"] and row["hang"]["is_serious"] for row in fleet["usage"])
+    if _is_shut_out(function, throttles) or (hangs and refusals.is_refusal(failure)):
+        return problem._replace(level="note")
+    if refusals.have_followed(failure) and any(row["part_of"] != name for row in blocked):
+        return problem._replace(said=f"{name} fails. A throttle refuses its runs", state="refuses callers")
+    if failure and failure["exception"] in causes:
+        return problem._replace(level="note")
+    return problem._replace(fix=failure_advice.of_function(function, throttles))
 
 
 def _unnamed_failures(fleet: Snapshot) -> list[Row]:
@@ -204,7 +259,13 @@ def _unnamed_failures(fleet: Snapshot) -> list[Row]:
 
 def _of_failure(level: Level, row: Row, fleet: Snapshot) -> Problem:
     (said,) = usage_text.failure_lines([row])
-    return Problem(level, "functions", "function-fails", said, failure_advice.of_function(row, fleet["throttles"]))
+    fix = failure_advice.of_function(row, _throttles_of(row, fleet))
+    state = f"last failed with {usage_text.failure(row).partition(';')[0]}"
+    if row["failure"]["stale_seconds"]:
+        state = f"stale responses hide {row['failure']['exception']}"
+    if _is_shut_out(row, fleet["throttles"]) and not row["failure"]["stale_seconds"]:
+        level = "note"
+    return Problem(level, "functions", "function-fails", said, fix, _origin_of(row["name"]), state)
 
 
 def _of_hidden_failures(fleet: Snapshot) -> Iterator[Problem]:
@@ -238,7 +299,8 @@ def _of_throttles(fleet: Snapshot) -> Iterator[Problem]:
     for row in fleet["throttles"]:
         if trouble := throttle_text.trouble(row):
             needs_care = throttle_rows.is_blocked(row) or throttle_rows.slot_keeper(row) or throttle_rows.is_spent(row)
-            yield Problem("care" if needs_care else "note", "throttles", *trouble)
+            origin = _origin_of(facts_of(row["name"]).declared)
+            yield Problem("care" if needs_care else "note", "throttles", *trouble, origin)
 
 
 def _of_upstreams(fleet: Snapshot) -> Iterator[Problem]:
@@ -261,8 +323,9 @@ def _of_resources(fleet: Snapshot) -> Iterator[Problem]:
     if risk := replica_health.risk(total, states.count("ready")):
         yield Problem("care", "workers", "values-at-risk", risk)
     for function in fleet["functions"]:
-        if function["oldest"] > LONG_S:
-            yield Problem("care", "functions", "long-run", f"A run of {function['name']} takes longer than {LONG_S} s")
+        if function["oldest"] > LONG_S and not is_origin(function["name"]):
+            said = f"A run of {usage_text.label_of(function)} takes longer than {LONG_S} s"
+            yield Problem("care", "functions", "long-run", said)
     if total["evicted"] > max(1.0, total["requests"] / 10):
         yield Problem("care", "workers", "memory-full", "Memory is full, and entries are dropped that are still in use")
     if not fleet["enabled"]:

@@ -154,7 +154,8 @@ def refusing_limit(row: Row) -> str | None:
 def slot_keeper(row: Row) -> Block | None:
     """Return a block that has kept its slot for long, while callers are refused for lack of one."""
     oldest = row["oldest"]
-    if refusing_limit(row) == "concurrency" and oldest and oldest["seconds"] > LONG_BLOCK_S:
+    is_full = row["running"] >= row["limits"].get("concurrency", 0)
+    if refusing_limit(row) == "concurrency" and is_full and oldest and oldest["seconds"] > LONG_BLOCK_S:
         return oldest
     return None
 

@@ -17,6 +17,7 @@ from .throttle_rows import Row, is_blocked, is_spent, refusing_limit, slot_keepe
 from .usage_text import ago, span
 
 PRESENT_S = 6  # an earlier refusal has its time beside it
+TRIAL_S = 10  # the same for the failure of an open breaker, whose trials are some seconds apart
 NAME_CHARS_MAX = 80  # within a sentence, so that the state after the name fits on a phone
 
 
@@ -70,7 +71,7 @@ def _debt(row: Row) -> str:
 def _of_breaker(row: Row) -> Trouble:
     said = f"The circuit breaker of the throttle {_quoted(row['name'])} is open"
     if row["failure"]:
-        said += f", after failures with {row['failure']['exception']}"
+        said += f", after failures with {cause(row)}"
     if row["paused_seconds"]:
         said += f". It is also paused for {span(row['paused_seconds'])}"
     return Trouble("breaker-open", said, "Check its upstream. The breaker closes by itself once a trial succeeds")
@@ -117,7 +118,7 @@ def refusal_advice(rows: Sequence[Row], ago_s: float) -> str:
 def cause(row: Row) -> str:
     """Return a few words on what keeps callers out, to stand beside the throttle's name and state."""
     if row["breaker_open"]:
-        return row["failure"]["exception"] if row["failure"] else ""
+        return _cause_of_breaker(row)
     if row["paused_seconds"]:
         return _cause_of_pause(row)
     if block := slot_keeper(row):
@@ -127,6 +128,13 @@ def cause(row: Row) -> str:
     if options := _refusing_options(row):
         return f"{' or '.join(options)} limit reached{_time_of_refusal(row)}"
     return ""
+
+
+def _cause_of_breaker(row: Row) -> str:
+    if not (failure := row["failure"]):
+        return ""
+    is_old = failure["ago_seconds"] > TRIAL_S
+    return f"{failure['exception']}, {ago(failure['ago_seconds'])}" if is_old else failure["exception"]
 
 
 def _cause_of_pause(row: Row) -> str:

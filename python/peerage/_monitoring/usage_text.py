@@ -24,6 +24,16 @@ def part(share: float | None, whole: float | None) -> str:
     return "-"
 
 
+def counted(count: float, noun: str, plural: str = "") -> str:
+    """Format a count with its noun, as in "1 request" and "2 requests"."""
+    return f"1 {noun}" if round(count) == 1 else f"{count:,.0f} {plural or noun + 's'}"
+
+
+def listed(counts: Mapping[str, int]) -> str:
+    """Format counts by reason, such as "no-store (80), vary (3)"."""
+    return ", ".join(f"{reason} ({count:,})" for reason, count in counts.items())
+
+
 def duration(seconds: float | None) -> str:
     """Format a duration in a unit that suits its size. No time at all gives a dash."""
     if not seconds:
@@ -76,6 +86,11 @@ def function_of(row: Row) -> tuple[str, str]:
     return row["cache"], row["function"] or row["name"]
 
 
+def label_of(function: Row) -> str:
+    """Return the name of a row in the list of functions, which is the same as that of its usage."""
+    return str(function["label"] or function["name"])
+
+
 def short_name(row: Row) -> str:
     """Return the name under which a table lists the row."""
     if row["kind"] == "other":
@@ -106,20 +121,27 @@ def _misses(row: Row) -> int:
 def _main_causes(row: Row) -> str:
     """Return the two most frequent causes with their shares, such as "96 % expired, 4 % new".
 
-    For an origin with responses that were not stored, return their number and their commonest reason instead."""
-    if unstored := row.get("unstored"):
+    For an origin with requests that were not cached or not stored, return their number and commonest reason instead."""
+    unstored = row.get("unstored", {})
+    if sum((uncached := row.get("uncached", {})).values()) > sum(unstored.values()):
+        return f"{sum(uncached.values()):,} not cached: {next(iter(uncached))}"
+    if unstored:
         return f"{sum(unstored.values()):,} not stored: {next(iter(unstored))}"
     return ", ".join(f"{100 * count / _misses(row):.0f} % {cause}" for cause, count in _causes(row)[:2]) or "-"
 
 
-def _unstored(row: Row) -> str:
-    """Return why an origin's responses were not stored, such as "no-store (80), vary (3)", or "" if all were."""
-    return ", ".join(f"{reason} ({count:,})" for reason, count in row.get("unstored", {}).items())
+def _reasons(row: Row) -> dict[str, str]:
+    """Return why an origin's responses were not stored, and why its other requests were not cached."""
+    kinds = {"not stored": row.get("unstored"), "not cached": row.get("uncached")}
+    return {kind: listed(counts) for kind, counts in kinds.items() if counts}
 
 
 def _answers(row: Row) -> str:
     """Return the parts of the requests, such as "80 stored, 37 waited, 3 missed, 0 raised"."""
     stored = row["hits"] - row["waited"]
+    if outcomes := row.get("outcomes"):
+        others = ", ".join(f"{count:,} {outcome}" for outcome, count in outcomes.items())
+        return f"{stored:,} stored, {row['waited']:,} waited, {others}"
     missed = max(row["requests"] - row["hits"] - row["errors"], 0)
     return f"{stored:,} stored, {row['waited']:,} waited, {missed:,} missed, {row['errors']:,} raised"
 
@@ -132,6 +154,14 @@ def failure(row: Row) -> str:
     if last["stale_seconds"]:
         text += f"; callers get stale results that are up to {duration(last['stale_seconds'])} old"
     return text
+
+
+def hang(row: Row) -> str:
+    """Return in a few words how an origin hangs."""
+    found = row["hang"]
+    if found["is_total"]:
+        return f"no answer for {span(found['seconds'])}"
+    return f"no answer to {counted(found['waiting'], 'request')} for up to {span(found['seconds'])}"
 
 
 def failure_lines(rows: Sequence[Row]) -> list[str]:
@@ -154,10 +184,10 @@ COLUMNS: dict[str, Callable[[Row], str]] = {
 def summary(row: Row) -> list[str]:
     """Return the full name, the figures and the advice of the row selected in `peerage top`."""
     causes = ", ".join(f"{count:,} {cause}" for cause, count in _causes(row)) or "none"
-    figures = f"{row['entries']:,} entries, {row['hits']:,} hits, {row['runs']:,} runs; misses: {causes}"
-    if unstored := _unstored(row):
-        figures += f"; not stored: {unstored}"
-    requests = f"{row['requests']:,} requests: {_answers(row)}"
+    counts = counted(row["entries"], "entry", "entries"), counted(row["hits"], "hit"), counted(row["runs"], "run")
+    figures = f"{', '.join(counts)}; misses: {causes}"
+    figures += "".join(f"; {kind}: {reasons}" for kind, reasons in _reasons(row).items())
+    requests = f"{counted(row['requests'], 'request')}: {_answers(row)}"
     return [title(row), figures, requests, *failure_lines([row]), *filter(None, [row["says"]])]
 
 
@@ -205,10 +235,11 @@ def report(row: Row) -> list[str]:
         + (f", {duration(row['seconds'] / row['runs'])} on average" if row["runs"] else "")
         + (f"; {row['failed']:,} failed" if row["failed"] else ""),
         **({"last failure": failure(row)} if row["failure"] else {}),
-        **({"not stored": _unstored(row)} if _unstored(row) else {}),
+        **({"hangs": hang(row)} if row.get("hang") else {}),
+        **_reasons(row),
         "net gain": _net_gain(row),
         **({"break-even": _break_even(row["pays_from"])} if row.get("pays_from") else {}),
-        "memory": f"{mib(row['bytes'])} in {row['entries']:,} {'entry' if row['entries'] == 1 else 'entries'}",
+        "memory": f"{mib(row['bytes'])} in {counted(row['entries'], 'entry', 'entries')}",
         **({"tables": ", ".join(row["tables"])} if row["tables"] else {}),
         "misses": f"{total:,}",
     }

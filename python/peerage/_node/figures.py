@@ -29,6 +29,7 @@ from .diagnosis.usage import NAMES_MAX, Findings, Totals, Uncached, Usage
 if TYPE_CHECKING:
     from .diagnosis.latest_runs import LatestRuns
     from .diagnosis.series import Point
+    from .diagnosis.traffic import Traffic
     from .diagnosis.unhit import Detector
 
 STEP_S = 2
@@ -136,6 +137,8 @@ class Figures:
             self._detector.reset()
         self._steps: dict[Name, Steps] = {}
         # A fork's child has the counts of its parent.
+        for origin in self._origins():
+            origin.reset()
         self._before = weakref.WeakKeyDictionary({usage: usage.totals() for usage in self._live()})
         self._ledger = UsageLedger(self._native, self._live())
         self._series = MetricSeries(lambda: self._ledger.rows(self._live(), is_bounded=False))
@@ -163,6 +166,11 @@ class Figures:
 
     def _live(self) -> list[Usage]:
         return [usage for ref in list(self._usages) if (usage := ref()) is not None]
+
+    def _origins(self) -> list[Traffic]:
+        from .diagnosis.traffic import Traffic
+
+        return [usage for usage in self._live() if isinstance(usage, Traffic)]
 
     def caches(self) -> list[str]:
         return sorted({usage.cache for usage in self._live()})
@@ -197,6 +205,8 @@ class Figures:
             more = [*counts, usage.take_longest(), 0.0, 0.0, waited]
             for name in {NODE, (usage.cache, ""), (usage.cache, usage.function)}:
                 sums[name] = added(sums.get(name, [0.0] * WIDTH), more)
+        for origin in self._origins():
+            origin.end_step(step, STEPS)
         self._ledger.save(changed)
         self._counted, self._brief = self._brief, deque(maxlen=BRIEF_MAX)
         stats = self._native.stats()
@@ -279,8 +289,8 @@ class Figures:
         sums = {name: steps.sum(all_) for name, steps in self._steps.copy().items() if name[1]}
         running: dict[Name, list[float]] = {}
         for usage in self._live():
-            for run in list(usage.running):
-                running.setdefault((usage.cache, usage.function), []).append(time.monotonic() - run.since)
+            for since in usage.run_starts():
+                running.setdefault((usage.cache, usage.function), []).append(time.monotonic() - since)
         caches: list[list[Any]] = [[name[0], *_per_second(rates[name][:4])] for name in rates if name[0] and not name[1]]
         functions: list[list[Any]] = [
             [*name, *sums.get(name, [0.0] * WIDTH)[2:6], len(running.get(name, ())), max(running.get(name, [0.0]))]
@@ -289,7 +299,8 @@ class Figures:
         caches = sorted(caches, key=lambda row: -row[1])[:SHOWN]
         latest = self._latest_runs(sums)
         failing = {name for name, runs in latest.items() if runs.failed}      # they come first, however quick they are
-        called = sorted(sums, key=lambda name: (name not in failing, -sums[name][0] - sums[name][2]))[:CALLED_SHOWN]
+        first = failing | {name for name in sums if upstreams.naming(name[1], upstreams.named)}
+        called = sorted(sums, key=lambda name: (name not in first, -sums[name][0] - sums[name][2]))[:CALLED_SHOWN]
         # For the worker and its caches it is a rate, and for functions a sum, as their other figures are.
         waited = {name: _per_second(rates[name])[WAITED] for name in (NODE, *((row[0], "") for row in caches)) if name in rates}
         waited |= {name: sums[name][WAITED] for name in called}

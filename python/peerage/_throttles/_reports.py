@@ -14,6 +14,7 @@ from .._node.diagnosis.throttle_names import OTHERS_MARK, is_of_visitor
 
 NAMES_MAX = 1000
 LABEL_CHARS_MAX = 200
+STRAGGLERS_MS = 2000  # a failure this soon after the last one is taken for no trial
 SHIELDED = "a request of a shielded client"
 
 
@@ -70,10 +71,13 @@ def _shown_name(name: str) -> str:
 
 
 def note_failure(native: _native.Node, name: str, limits: dict[str, Any], label: str) -> None:
-    """Note a failed block. While the breaker is open, the failure that has opened it stays."""
+    """Note a failed block. While the breaker is open, only the failure of a trial replaces the one that has opened it.
+
+    Other blocks began before it opened, and mostly end soon after that."""
     history = note_limits(name, limits)
     is_other = history.failure is not None and history.failure.text != label
-    if not (is_other and "failures" in limits and engine_row(native, name).get("breaker_open")):
+    is_recent = history.failure is not None and _native.wall_ms() < history.failure.at_ms + STRAGGLERS_MS
+    if not (is_other and is_recent and "failures" in limits and engine_row(native, name).get("breaker_open")):
         history.failure = Event(label, _native.wall_ms())
 
 

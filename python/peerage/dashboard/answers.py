@@ -48,7 +48,7 @@ def _response(status: int, kind: str, body: bytes, *more: tuple[str, str]) -> Re
 
 
 NOTHING_NEW = Response(204, HEADERS, b"")
-FORBIDDEN = _response(403, "text/plain", b"You may not see this page.\n")
+FORBIDDEN = _response(403, "text/html", files(__package__).joinpath("forbidden.html").read_bytes())
 
 
 def moved(path: str) -> Response:

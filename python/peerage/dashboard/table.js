@@ -1,8 +1,9 @@
-/* A table whose layout stays stable while its numbers change. Rows keep their order until the reader sorts them, and no
-   row is removed while somebody reads the page: it is greyed out, and loses its figures. */
+/* A table whose layout stays stable while its numbers change. Rows change places only if they are clearly out of order.
+   While somebody reads the page, no row moves or is removed: one that has gone is greyed out, and loses its figures. */
 
 const SHOWN = 12;
 const READS_MS = 5000;
+const CLEARLY = 0.25;       // two numbers that differ by less than this share may stand in either order
 
 let moved = -READS_MS;
 for (const sign of ["pointermove", "scroll", "keydown"]) {
@@ -57,16 +58,30 @@ function allowBreaks(name) {
 /* Returns the <tr> elements of an item: its figures, its note and its details, as far as it has them. */
 const linesOf = (item) => [item.line, item.note, item.extra].filter(Boolean);
 
+const compare = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
+
+/* Returns whether a value of a list belongs clearly before an earlier one. */
+function isOutOfOrder(values) {
+  let last = values[0];
+  for (const value of values) {
+    const margin = typeof value === "number" ? CLEARLY * Math.max(Math.abs(value), Math.abs(last)) : 0;
+    if (margin ? value < last - margin : value < last) return true;
+    if (value > last) last = value;
+  }
+  return false;
+}
+
 export class Table {
   /* Appends an empty table to `section`.
      `columns` is a list of {title, cell(row, element), order(row), kind, isName}. The first column has the button that
      opens a row. It stays when the row has gone, and so does a column with `isName`.
+     `order(row)` gives the order of the rows until the reader chooses a column, and `then(row)` that of equal ones.
      `details(row)` returns {element, update(row)}, which an open row shows.
      `first(row)` returns whether the row is shown even if it is below the first SHOWN rows.
      `note(row)` returns a sentence to show below the row, or "".
      `isCalm(row)` returns whether that sentence is no warning. */
-  constructor(section, { columns, id, details, first = () => false, note = () => "", isCalm = () => false, order = null, empty }) {
-    Object.assign(this, { columns, id, details, first, note, isCalm, order });
+  constructor(section, { columns, id, details, first = () => false, note = () => "", isCalm = () => false, order = null, then = () => 0, empty }) {
+    Object.assign(this, { columns, id, details, first, note, isCalm, order, then });
     this.rows = new Map();
     this.all = false;
     this.heads = columns.map((column, at) => make("th", { scope: "col", class: column.kind ?? "" },
@@ -79,12 +94,20 @@ export class Table {
   }
 
   sort(at) {
-    const { order } = this.columns[at];
-    const sorted = [...this.rows.values()].sort((a, b) => order(a.row) < order(b.row) ? -1 : order(a.row) > order(b.row) ? 1 : 0);
-    this.rows = new Map(sorted.map((item) => [this.id(item.row), item]));
+    this.order = this.columns[at].order;
     this.heads.forEach((head, n) => { if (n === at) head.setAttribute("aria-sort", "other"); else head.removeAttribute("aria-sort"); });
-    for (const item of sorted) this.body.append(...linesOf(item));
+    this.arrange();
     this.cut();
+  }
+
+  compare(a, b) { return compare(this.order(a), this.order(b)) || compare(this.then(a), this.then(b)); }
+
+  /* Puts all rows into their order. */
+  arrange() {
+    const focused = document.activeElement;
+    this.rows = new Map([...this.rows].sort(([, a], [, b]) => this.compare(a.row, b.row)));
+    for (const item of this.rows.values()) this.body.append(...linesOf(item));
+    if (this.body.contains(focused)) focused.focus({ preventScroll: true });
   }
 
   toggle() {
@@ -122,6 +145,7 @@ export class Table {
       item.extra?.classList.remove("outdated");
       item.shown?.update(row);
     }
+    if (this.order && !still && isOutOfOrder([...this.rows.values()].map((item) => this.order(item.row)))) this.arrange();
     this.empty.hidden = this.rows.size > 0;
     this.cut();
     this.span();
@@ -169,7 +193,7 @@ export class Table {
     item.cells = this.columns.map((column, at) => at === 0 ? name : make("td", { class: column.kind ?? "" }));
     item.line = make("tr", { class: "row", onclick: () => this.open(item, opener) },
       make("td", {}, opener), ...item.cells.slice(1));
-    const next = this.order && [...this.rows.values()].find((other) => this.order(row) < this.order(other.row));
+    const next = this.order && [...this.rows.values()].find((other) => this.compare(row, other.row) < 0);
     if (next) {
       const ids = [...this.rows];
       ids.splice(ids.findIndex(([, other]) => other === next), 0, [id, item]);

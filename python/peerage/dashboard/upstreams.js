@@ -1,42 +1,68 @@
-/* The table of named upstreams. It is hidden if the application has named none. */
+/* The table of named upstreams, each followed by its models and patterns. It is hidden if the application has named none. */
 
-import { count, part, text } from "./say.js";
+import { count, counted, listed, part, text } from "./say.js";
 import { Table, make, write, writeLines } from "./table.js";
 
 const section = document.querySelector("#upstreams");
 
-const facts = (row) => [
-  `${count(row.requests)} requests in the last five minutes`, `${count(row.open)} requests and streams are open`,
-  row.quota_says && `quota left: ${row.quota_says}`,
-].filter(Boolean).join(" · ");
+/* Each line of the table has its `upstream`, and the figures of either that or one of its parts. */
+const linesOf = (upstream) => [upstream, ...upstream.parts].map((line) => ({ name: upstream.origin, ...line, upstream }));
+const isPart = (line) => "throttle" in line;
+const needsCare = (line) => line.level !== "well" || line.is_called === false;
 
-function writeState(row, cell) {
-  write(cell, row.says);
-  cell.className = row.is_refusing || !row.is_called ? "care whole" : "soft whole";
+function describeRequests({ requests, hits, outcomes }) {
+  const others = Object.entries(outcomes).map(([outcome, value]) => `${count(value)} ${outcome}`);
+  return `${counted(requests, "request")} in the last five minutes: ${[counted(hits, "hit"), ...others].join(", ")}`;
 }
 
+const facts = (line) => [
+  isPart(line) ? `throttle ${line.throttle}` : describeRequests(line),
+  line.open !== null && `${count(line.open)} open`,
+  line.quota_says && `quota left: ${line.quota_says}`,
+].filter(Boolean).join(" · ");
+
+const noteOf = (line) => [
+  line.requests > 0 && `${counted(line.requests, "request")}.`, listed(line.reasons) && `No hit: ${listed(line.reasons)}.`, line.advice,
+].filter(Boolean).join(" ");
+
+function writeName(line, cell) {
+  write(cell, line.name);
+  cell.className = isPart(line) ? "part" : "";
+}
+
+function writeState(line, cell) {
+  write(cell, line.says);
+  cell.className = `whole ${line.level === "bad" ? "bad" : needsCare(line) ? "care" : "soft"}`;
+}
+
+/* Returns a column. A part stays below its upstream in any order. */
+const column = (title, order, cell, kind = "") => ({ title, kind, cell, order: (line) => order(line.upstream) });
+const saying = (say) => (line, cell) => write(cell, say(line));
+const hitRate = (line) => (isPart(line) ? "" : line.requests ? text(part(line.hits / line.requests)) : "–");
+
 const table = new Table(section, {
-  id: (row) => row.origin,
-  first: (row) => row.is_refusing || !row.is_called,
-  note: (row) => row.advice,
+  id: (line) => JSON.stringify([line.upstream.origin, line.throttle]),
+  order: (line) => line.upstream.origin,
+  then: (line) => `${line.upstream.origin}\0${isPart(line) ? line.name : ""}`,
+  first: (line) => needsCare(line) || needsCare(line.upstream),
+  note: noteOf,
   isCalm: () => true,
   empty: "",
   columns: [
-    { title: "Upstream", cell: (row, cell) => write(cell, row.origin), order: (row) => row.origin },
-    { title: "State", cell: writeState, order: (row) => row.says },
-    { title: "From cache", order: (row) => (row.requests ? row.hits / row.requests : 2),
-      cell: (row, cell) => write(cell, row.requests ? text(part(row.hits / row.requests)) : "–") },
-    { title: "Open", cell: (row, cell) => write(cell, count(row.open)), order: (row) => -row.open },
-    { title: "Quota left", kind: "wide whole", cell: (row, cell) => write(cell, row.quota_says || "–"), order: (row) => row.quota_says },
+    column("Upstream", (row) => row.origin, writeName),
+    column("State", (row) => (needsCare(row) ? 0 : 1), writeState),
+    column("From cache", (row) => (row.requests ? row.hits / row.requests : 2), saying(hitRate)),
+    column("Open", (row) => -row.open, saying((line) => (line.open === null ? "–" : count(line.open)))),
+    column("Quota left", (row) => row.quota_says, saying((line) => line.quota_says || "–"), "wide whole"),
   ],
   details: (opened) => {
     const element = make("p", { class: "facts" }, facts(opened));
-    return { element, update: (row) => writeLines(element, facts(row)) };
+    return { element, update: (line) => writeLines(element, facts(line)) };
   },
 });
 
 /* Shows the upstreams of a snapshot. */
 export function showUpstreams({ upstreams }) {
   section.hidden = !upstreams.length;
-  table.update(upstreams);
+  table.update(upstreams.flatMap(linesOf));
 }

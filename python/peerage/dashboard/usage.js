@@ -1,6 +1,6 @@
 /* The table "Memory and misses": what each function, view and cache stores and saves, and why it misses. */
 
-import { ago, bytes, count, duration, part, text } from "./say.js";
+import { ago, bytes, count, counted, duration, listed, part, text } from "./say.js";
 import { Table, make, write, writeLines } from "./table.js";
 
 const section = document.querySelector("#usage");
@@ -45,21 +45,19 @@ const KINDS = {
 };
 
 /* Returns the parts of the requests. */
-function describeRequests({ requests, hits, waited, errors }) {
-  const missed = Math.max(requests - hits - errors, 0);
-  return `${count(requests)} requests: ${count(hits - waited)} stored, ${count(waited)} waited, ${count(missed)} missed, ${count(errors)} raised`;
+function describeRequests({ requests, hits, waited, errors, outcomes = {} }) {
+  const ofOrigin = Object.entries(outcomes).map(([outcome, value]) => `${count(value)} ${outcome}`).join(", ");
+  const others = ofOrigin || `${count(Math.max(requests - hits - errors, 0))} missed, ${count(errors)} raised`;
+  return `${counted(requests, "request")}: ${count(hits - waited)} stored, ${count(waited)} waited, ${others}`;
 }
 
-/* Returns why an origin's responses were not stored, the commonest reason first. */
-function describeUnstored({ unstored = {} }) {
-  return Object.entries(unstored).map(([reason, fetches]) => `${reason} (${count(fetches)})`).join(", ");
-}
-
-const noteOf = (row) => [describeUnstored(row) && `Not stored: ${describeUnstored(row)}.`, row.says].filter(Boolean).join(" ");
+const noteOf = (row) => [
+  listed(row.unstored) && `Not stored: ${listed(row.unstored)}.`, listed(row.uncached) && `Not cached: ${listed(row.uncached)}.`, row.says,
+].filter(Boolean).join(" ");
 
 const facts = (row) => [
   KINDS[row.kind] ?? `${row.kind} in the cache ${row.cache}`,
-  `${count(row.entries)} entries`, `${count(row.hits)} hits`, `${count(row.runs)} runs`,
+  counted(row.entries, "entry", "entries"), counted(row.hits, "hit"), counted(row.runs, "run"),
   row.requests > 0 && `${hitRate(row)} from cache`,
   row.requests > 0 && describeRequests(row),
   row.failure && `last failed with ${row.failure.exception}, ${ago(row.failure.ago_seconds)}`,
@@ -74,7 +72,7 @@ const table = new Table(section, {
   id: (row) => JSON.stringify([row.cache, row.name, row.kind]),
   first: (row) => Boolean(row.why || row.loss),
   note: noteOf,
-  isCalm: (row) => !row.says,
+  isCalm: (row) => !row.says || row.why === "uncached",
   empty: "No worker has reported a function or cache yet.",
   columns: [
     { title: "Name", cell: (row, cell) => write(cell, nameOf(row)), order: nameOf },
@@ -108,6 +106,6 @@ export function showUsage({ usage }) {
 /* Returns the totals of a cache, which include its functions and views. */
 export function describeCache(cache) {
   const total = (field) => rows.reduce((sum, row) => sum + (row.cache === cache ? row[field] : 0), 0);
-  const memory = `${count(total("entries"))} entries in ${text(bytes(total("bytes")))}`;
+  const memory = `${counted(total("entries"), "entry", "entries")} in ${text(bytes(total("bytes")))}`;
   return [memory, balance(total("saved_seconds"))].filter(Boolean).join(" · ");
 }

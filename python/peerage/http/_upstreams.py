@@ -20,6 +20,7 @@ from .._node.diagnosis.upstreams import NamedUpstream
 from .._peers.default import get_peers
 from .._throttles._throttle import Throttle
 from . import _hooks, _registry
+from ._hooks import tornado_workers
 from ._model.views import RequestView, ResponseView
 from ._options import throttle_patterns
 from ._options.options import MAX_BODY, Options, check_cache, check_quota, check_throttle
@@ -112,6 +113,8 @@ def upstream(
     check_cache(cache, options, has_throttle=True)
     shield = Shield(cache, options, _throttle_for(name, cache, {} if throttle is None else throttle, options))
     _hooks.install(_hooks.ALL)
+    if node_of(cache).settings.get("role") == "worker":
+        tornado_workers.plan()
     record = NamedUpstream(name, cache.name, throttle.name if isinstance(throttle, Throttle) else None)
     _registry.add(record, shield)
     return Upstream(record)

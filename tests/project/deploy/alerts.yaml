@@ -151,6 +151,34 @@ tests:
           - {labels: '{alertname="PeerageMemberUnreachable", member="10.0.0.2:7946", cause="mtu"}', value: 1}
           - {labels: '{alertname="PeerageServingStale", function="rates"}', value: 1}
 
+  - name: an origin alerts if its requests fail, its streams break or it hangs, but not if it is slow or has a few failures
+    interval: 30s
+    input_series:
+      - {series: 'peerage_function_requests_total{job="web", function="down", outcome="answered"}', values: 0x20}
+      - {series: 'peerage_function_requests_total{job="web", function="down", outcome="failed"}', values: 0+50x20}
+      - {series: 'peerage_function_broken_streams_total{job="web", function="down"}', values: 0x20}
+      - {series: 'peerage_function_requests_total{job="web", function="breaks", outcome="answered"}', values: 0+50x20}
+      - {series: 'peerage_function_requests_total{job="web", function="breaks", outcome="failed"}', values: 0x20}
+      - {series: 'peerage_function_broken_streams_total{job="web", function="breaks"}', values: 0+40x20}
+      - {series: 'peerage_function_requests_total{job="web", function="well", outcome="answered"}', values: 0+50x20}
+      - {series: 'peerage_function_requests_total{job="web", function="well", outcome="failed"}', values: 0+1x20}
+      - {series: 'peerage_function_broken_streams_total{job="web", function="well"}', values: 0x20}
+      - {series: 'peerage_function_requests_total{job="web", function="hangs", outcome="answered"}', values: 5x20}
+      - {series: 'peerage_function_requests_total{job="web", function="hangs", outcome="failed"}', values: 0x20}
+      - {series: 'peerage_function_broken_streams_total{job="web", function="hangs"}', values: 0x20}
+      - {series: 'peerage_function_silent_seconds{job="web", function="hangs"}', values: 0+30x20}
+      - {series: 'peerage_function_requests_total{job="web", function="slow", outcome="answered"}', values: 0+1x20}
+      - {series: 'peerage_function_requests_total{job="web", function="slow", outcome="failed"}', values: 0x20}
+      - {series: 'peerage_function_broken_streams_total{job="web", function="slow"}', values: 0x20}
+      - {series: 'peerage_function_silent_seconds{job="web", function="slow"}', values: 90x20}
+    promql_expr_test:
+      - expr: count by (alertname, function) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="PeerageUpstreamFails", function="down"}', value: 1}
+          - {labels: '{alertname="PeerageUpstreamFails", function="breaks"}', value: 1}
+          - {labels: '{alertname="PeerageUpstreamHangs", function="hangs"}', value: 1}
+
   - name: a breaker alerts once for all workers, also if trials close it for moments, but not if it was open briefly
     interval: 30s
     input_series:

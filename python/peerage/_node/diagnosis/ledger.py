@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 
 from ..._native import Node
-from . import failures
+from . import failures, traffic, upstreams
 from .call_costs import median
 from .rows import (
     CAUSES,
@@ -78,7 +78,10 @@ class UsageLedger:
         for subject, counts in (*self._of_collected.copy().items(), *collected):
             _add_counts(row_of(subject), counts)
         for usage in usages:
-            if counts := self._own_counts(usage):
+            counts = self._own_counts(usage)
+            if isinstance(usage, traffic.Traffic) and (counts or usage.fetches):
+                row_of(Subject.of(usage.tally))["traffic"].append(usage.describe())
+            if counts:
                 subject = Subject.of(usage.tally)
                 row = row_of(subject)
                 _add_counts(row, counts)
@@ -174,16 +177,18 @@ def _add_counts(row: WorkerRow, counts: Mapping[str, int]) -> None:
 
 
 def _bounded(rows: dict[Subject, WorkerRow]) -> dict[Subject, WorkerRow]:
-    """Keep the ROWS_MAX largest, most missed and most hit, and add all others up in one row."""
+    """Keep the named upstreams and the largest, most missed and most hit, up to ROWS_MAX. Add up all others."""
     if len(rows) <= ROWS_MAX:
         return rows
     other = rows.pop(OTHER, None) or empty_row(OTHER)
     largest = sorted(rows, key=lambda subject: -rows[subject]["bytes"])
     most_missed = sorted(rows, key=lambda subject: -rows[subject]["computed"] - sum(rows[subject]["misses"].values()))
     most_hit = sorted(rows, key=lambda subject: -rows[subject]["hits"])
-    in_turn = dict.fromkeys(itertools.chain.from_iterable(zip(largest, most_missed, most_hit, strict=True)))
+    named = [subject for subject in rows if upstreams.naming(subject.name, upstreams.named)]
+    in_turn = dict.fromkeys(itertools.chain(named, *zip(largest, most_missed, most_hit, strict=True)))
     kept = {subject: rows.pop(subject) for subject in itertools.islice(in_turn, ROWS_MAX)}
     for row in rows.values():
         add_row(other, row)
     other["queries"] = []
+    other["traffic"] = []
     return {**kept, OTHER: other}

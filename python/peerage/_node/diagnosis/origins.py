@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from . import cures, refusals
+from . import cures, refusals, traffic
 
 if TYPE_CHECKING:
     from .rows import RecentFailure, WorkerRow
@@ -24,6 +24,9 @@ MISS = "miss"
 STALE = "outdated"
 CACHE_CONTROL = "cache-control"
 UPLOAD = "upload"
+
+PRESENT_S = 6.0  # an earlier reason has its time beside it,
+RECENT_S = 300.0  # and after this long it gets no advice
 
 # Why a response is not stored, by the `detail` of its `Cache-Status`. Each text continues the words "Most responses".
 UNSTORED = {
@@ -43,6 +46,27 @@ UNSTORED = {
     "conditional": "answer a caller's own `If-Modified-Since` or `If-None-Match`, and have no validator.",
     "failed": "make the function of `failed=` raise. Let it handle them, also those without JSON.",
     FAILURE: "are failures, which are never stored.",
+}
+
+# Why the cache may not answer a request. Each text continues the words "Most requests".
+_WITH_HEADER = "have the header `{}`, which only the upstream can answer."
+UNCACHED = {
+    "method": "count as writes. If a POST only reads, name it in `ttl=`, with its method and its whole path. The log "
+    "says why such a pattern has no effect.",
+    CACHE_CONTROL: "have a `Cache-Control` header that rules stored responses out, such as `no-cache`. If the client "
+    "sends it without need, put that header into `ignore_headers=`.",
+    UPLOAD: "stream their body, so that no key can be made of it. Pass the body as bytes.",
+    "ttl": "have a `ttl` of 0, or a query that may write.",
+    "bypass": "are made inside `peerage.bypass()`.",
+    "unavailable": "find the cache unavailable or too slow. Run `peerage doctor`.",
+    "transport": "go through a transport that may add credentials. If it adds none, pass `identity=` to `shield`.",
+    "login": "use a connection that NTLM or Negotiate has authenticated. For one user, pass `identity=` to `shield`.",
+    "conditional": "have an `If-Modified-Since` or `If-None-Match` of their caller's own.",
+    "changed-request": "get a header after their key was made. Set all headers on the client.",
+    **{
+        header.lower(): _WITH_HEADER.format(header)
+        for header in ("Range", "If-Range", "If-Match", "If-Unmodified-Since", "Upgrade")
+    },
 }
 
 # The other causes of misses. Each text continues the words "Most fetches".
@@ -65,14 +89,50 @@ def is_limit(failure: RecentFailure | None) -> bool:
     return failure is not None and failure["exception"].endswith((TOO_MANY_REQUESTS, _AS_LIMIT))
 
 
+def only_reads(row: WorkerRow) -> WorkerRow:
+    """Return an origin's row without the requests that have passed the cache by. A function's stays as it is."""
+    reads = row.copy()
+    reads["requests"] = max(row["requests"] - sum(count_uncached(row).values()), 0)
+    for worker in row["traffic"]:
+        runs, failed, seconds = worker["passed"]
+        reads["runs"] = max(reads["runs"] - runs, 0)
+        reads["computed"] = max(reads["computed"] - runs, 0)
+        reads["failed"] = max(reads["failed"] - failed - worker["broken"], 0)
+        reads["seconds"] = max(reads["seconds"] - seconds, 0.0)
+    return reads
+
+
 def count_unstored(row: WorkerRow) -> dict[str, int]:
     """Return the number of an origin's fetches that were not stored for each reason, the commonest reason first."""
     if row["kind"] != "origin":
         return {}
     counts = {note.removeprefix(DETAIL): count for note, count in row["reasons"].items() if note.startswith(DETAIL)}
-    if row["failed"]:
-        counts[FAILURE] = row["failed"]
-    return dict(sorted(counts.items(), key=lambda item: (-item[1], item[0])))
+    counts[FAILURE] = only_reads(row)["failed"]
+    return traffic.commonest_first(counts)
+
+
+def count_uncached(row: WorkerRow) -> dict[str, int]:
+    """Return the same for the requests that the cache was not allowed to answer."""
+    reasons = traffic.count_by(row["traffic"], "reason")
+    return {reason: count for reason, count in reasons.items() if reason in UNCACHED}
+
+
+def without_ended(counts: Mapping[str, int], total: WorkerRow) -> dict[str, int]:
+    """Return the counts without the reasons that no request has had for long."""
+    agos_s = {reason: traffic.reason_ago_s(total["traffic"], reason) or 0.0 for reason in counts}
+    return {reason: count for reason, count in counts.items() if agos_s[reason] <= RECENT_S}
+
+
+def explain_uncached(uncached: Mapping[str, int], total: WorkerRow) -> str:
+    """Return the sentences on the commonest reason why requests pass the cache by."""
+    reason, count = next(iter(uncached.items()))
+    most = "Most" if 2 * count > total["requests"] else "Many"
+    return f"{most} requests {UNCACHED[reason]}{_age_of(reason, total)}"
+
+
+def _age_of(reason: str, total: WorkerRow) -> str:
+    ago_s = traffic.reason_ago_s(total["traffic"], reason) or 0.0
+    return f" The last of them was {ago_s:.0f} s ago." if ago_s > PRESENT_S else ""
 
 
 def explain_unstored(unstored: Mapping[str, int], total: WorkerRow) -> str:
@@ -84,7 +144,7 @@ def explain_unstored(unstored: Mapping[str, int], total: WorkerRow) -> str:
     text = f"{most} responses {UNSTORED.get(reason, f'are not stored: {reason}.')}"  # a newer release may have others
     if reason == FAILURE:
         text += f" {failure_advice(total['failure'])}."
-    return text
+    return text + _age_of(reason, total)
 
 
 def explain_cause(cause: str, total: WorkerRow) -> str:

@@ -5,12 +5,15 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterable, Sequence
-from typing import Literal, NamedTuple, TypedDict, cast
+from typing import TYPE_CHECKING, Literal, NamedTuple, TypedDict, cast
 from urllib.parse import unquote
 
 from ..._keys.keys import MANY_END, without_versions
 from . import refusals
 from .usage import shown
+
+if TYPE_CHECKING:
+    from .traffic import Hang, TrafficRow
 
 # The causes of a miss, in the order of `enum miss_cause` in native/core/store/tallies.h.
 CAUSE_TEXTS = {
@@ -202,6 +205,7 @@ class WorkerRow(_Counted):
     following_seconds: float  # these three are explained in call_costs.py
     preparing_seconds: float
     deferred_seconds: float
+    traffic: list[TrafficRow]  # of an origin, one for each worker
 
 
 class Row(_Counted):
@@ -214,6 +218,12 @@ class Row(_Counted):
     loss: str  # if caching has lost time over enough calls, the last sentences of `says`, which say so
     why: str | None  # the cause that stands out, "absorbed" or "costly"
     unstored: dict[str, int]  # of an origin, the fetches that were not stored by reason, the commonest first
+    uncached: dict[str, int]  # the same for the requests that the cache was not allowed to answer
+    outcomes: dict[str, int]  # of an origin, the requests that were no hits by outcome,
+    reasons: dict[str, int]  # and by reason
+    recent: dict[str, dict[str, int]]  # those "outcomes" and "reasons" for the last five minutes
+    sent: int  # of an origin, the requests that went to the upstream
+    hang: Hang | None
     new_arguments: list[str]  # the parameters that make the keys new
     queries: list[BlamedQuery]
     says: str  # the verdict and its cure in words
@@ -298,13 +308,14 @@ def empty_row(subject: Subject) -> WorkerRow:
         polled=[],
         wide_writes={},
         queries=[],
+        traffic=[],
     )
 
 
 def for_sending(row: WorkerRow) -> WorkerRow:
     """Return a row with rounded times, and without the empty fields that most rows don't need."""
     of_failures = "errors", "failure", "succeeded_ago_seconds"
-    optional = *GAIN_COUNTS, *of_failures, "queries", "wide_writes", "slices", "polled", "waited"
+    optional = *GAIN_COUNTS, *of_failures, "queries", "wide_writes", "slices", "polled", "waited", "traffic"
     return cast(
         "WorkerRow",
         {
@@ -334,6 +345,7 @@ def add_row(total: WorkerRow, row: WorkerRow) -> None:
         total["slices"][table] = min(read, total["slices"].get(table, read))
     total["queries"] += row.get("queries", ())
     total["polled"] = sorted({*total["polled"], *row.get("polled", ())})
+    total["traffic"] += row.get("traffic", ())
     total["caller"] = total["caller"] or row.get("caller", "")
     total["failure"] = merge_failures([total["failure"], row.get("failure")])
     total["succeeded_ago_seconds"] = latest_of(total["succeeded_ago_seconds"], row.get("succeeded_ago_seconds"))

@@ -14,7 +14,7 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from . import origins
+from . import origins, traffic
 from .rows import CAUSES, OWN_CACHES, WorkerRow
 
 NAMES_MAX = 200
@@ -26,6 +26,7 @@ class Metric(NamedTuple):
 
     is_counter: bool
     help: str
+    label: str = "cause"  # the name of its third label, if it has one
 
 
 METRICS = {
@@ -34,6 +35,10 @@ METRICS = {
     "run_seconds": Metric(True, "The total duration of the runs in this worker"),
     "misses": Metric(True, "Misses by their cause. Mostly the owner of a key counts them, so sum over all workers"),
     "unstored": Metric(True, "An origin's fetches in this worker that were not stored, by their reason"),
+    "uncached": Metric(True, "An origin's requests in this worker that the cache may not answer, by their reason"),
+    "requests": Metric(True, "An origin's requests in this worker, by their outcome", "outcome"),
+    "broken_streams": Metric(True, "An origin's streams in this worker that broke off after they had begun"),
+    "silent_seconds": Metric(False, "For how long this worker's requests to an origin have got no response"),
     "entries": Metric(False, "Entries in this worker's memory, including backups and copies"),
     "bytes": Metric(False, "The memory that the entries take in this worker"),
     "stale_age_seconds": Metric(False, "The age of the oldest stale result that hides failed runs, while there is one"),
@@ -41,7 +46,7 @@ METRICS = {
 
 
 class Point(NamedTuple):
-    """The present value of one series. `cause` is a reason, the class of an exception, or empty."""
+    """The present value of one series. `cause` is a reason, an outcome, the class of an exception, or empty."""
 
     metric: str
     cache: str
@@ -123,4 +128,19 @@ def _values_of(row: WorkerRow) -> Iterable[tuple[str, str, float]]:
         ("bytes", "", row["bytes"]),
         *(("misses", cause, row["misses"][cause]) for cause in causes),
         *(("unstored", reason, unstored.get(reason, 0)) for reason in reasons),
+        *(_of_origin(row) if row["kind"] == "origin" else ()),
+    ]
+
+
+def _of_origin(row: WorkerRow) -> Iterable[tuple[str, str, float]]:
+    """A reason's series begins with its first request, because most origins have one or two of the many."""
+    requests = row["traffic"]
+    outcomes = traffic.count_by(requests, "outcome")
+    return [
+        ("requests", "hit", row["hits"]),
+        ("requests", "waited", row["waited"]),
+        *(("requests", outcome, outcomes.get(outcome, 0)) for outcome in traffic.OUTCOMES),
+        *(("uncached", reason, count) for reason, count in origins.count_uncached(row).items()),
+        ("broken_streams", "", sum(each["broken"] for each in requests)),
+        ("silent_seconds", "", traffic.silence_s(requests)),
     ]

@@ -35,7 +35,7 @@ def export(source: SeriesSource, native: _native.Node) -> None:
     from .series import METRICS
 
     meter = api.get_meter("peerage", _native.VERSION)
-    collected = _Collected(api, list(METRICS))
+    collected = _Collected(api, {name: metric.label for name, metric in METRICS.items()})
     for name, metric in METRICS.items():
         if metric.is_counter:
             make = meter.create_observable_counter
@@ -47,7 +47,8 @@ def export(source: SeriesSource, native: _native.Node) -> None:
 class _Collected:
     """Holds one reading of all nodes for all metrics of a collection, because a reading goes through every function."""
 
-    def __init__(self, api: Any, metrics: list[str]) -> None:
+    def __init__(self, api: Any, metrics: dict[str, str]) -> None:
+        """`metrics` has the name of each metric's third label."""
         self._api = api
         self._metrics = metrics
         self._unread: dict[str, dict[tuple[str, str, str, str], float]] = {}
@@ -56,10 +57,11 @@ class _Collected:
         """Return the observations of one metric. A metric that is asked for again begins a new reading."""
         values = self._unread.pop(metric, None)
         if values is None:
-            unread = _read_all(self._metrics)
+            unread = _read_all(list(self._metrics))
             values = unread.pop(metric)
             self._unread = unread
-        return [self._api.Observation(value, _attributes(*labels)) for labels, value in values.items()]
+        label = self._metrics[metric]
+        return [self._api.Observation(value, _attributes(label, *labels)) for labels, value in values.items()]
 
 
 def _read_all(metrics: list[str]) -> dict[str, dict[tuple[str, str, str, str], float]]:
@@ -72,9 +74,9 @@ def _read_all(metrics: list[str]) -> dict[str, dict[tuple[str, str, str, str], f
     return values
 
 
-def _attributes(address: str, cache: str, function: str, cause: str) -> dict[str, str]:
+def _attributes(label: str, address: str, cache: str, function: str, cause: str) -> dict[str, str]:
     """Return the attributes of a series. The cache and the function have the same attribute names as in spans."""
     attributes = {"peerage.address": address, "peerage.cache": cache, "code.function.name": function}
     if cause:
-        return attributes | {"peerage.cause": cause}
+        return attributes | {f"peerage.{label}": cause}
     return attributes

@@ -1,13 +1,19 @@
-"""Counts the requests of this process to one origin (http/_caching/origin_counts.py).
+"""Counts the requests of this process to one origin (http/_caching/origin_counts.py), and adds up those of a fleet.
 
-A request has one outcome. Unless it is a hit, it also has one reason, from `REASONS` in origins.py. A fetch counts as
-a function's run does, so that monitors of 0.13.0 see an outage too.
+A request has one outcome. Unless it is a hit, it also has one reason: the `detail` of its `Cache-Status`, or one of
+those in origins.py. A fetch counts as a function's run does, so the same rules say whether an origin fails.
+
+A hang must show before its timeouts do. So each worker also reports for how long the upstream has been silent: since
+the oldest request that still waits, or since the first of a series of requests that have given up waiting.
 """
 
 from __future__ import annotations
 
+import math
 import time
-from typing import TYPE_CHECKING, Protocol
+from collections import Counter, deque
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypedDict
 
 from .usage import Usage
 
@@ -20,24 +26,114 @@ FAILED = "failed"
 HIDDEN = "stale"  # a stale response has hidden a failure or a refusal
 REFUSED = "refused"  # peerage has not sent it
 CANCELLED = "cancelled"  # its caller has left
+OUTCOMES = ANSWERED, FAILED, HIDDEN, REFUSED, CANCELLED
+
+HANG_S = 4.0  # a monitor learns of it up to six seconds later
+HANG_USUAL_TIMES = 3  # a slow upstream hangs only after so many of its usual times
+LONG_S = 10.0  # for fewer than SEVERAL requests that wait while the upstream answers others
+SEVERAL = 3
+GIVEN_UP_S = 0.5  # a request that has ended sooner without a response has not waited in vain
+SERIES_GAP_S = 6.0  # after so long without a request, a series of those has ended
+USUAL_FETCHES = 31  # the usual time is the median of so many
 
 
 class OpenFetch(Protocol):
-    """A fetch that has not ended."""
+    """A fetch that has not ended. `since` is a time of `time.monotonic`, as all others here."""
+
+    since: float
 
     @property
     def unanswered_s(self) -> float: ...
 
 
+class Requests(NamedTuple):
+    """The requests with one outcome and one reason."""
+
+    outcome: str
+    reason: str
+    total: int
+    recent: int  # in the steps that the dashboard shows
+    ago_seconds: float  # of the last one
+
+
+class TrafficRow(TypedDict):
+    """What one worker knows about an origin, beyond what it would know about a function."""
+
+    requests: list[Requests]
+    sent: int  # the fetches that no throttle has refused
+    broken: int  # the streams that have broken off after their request was counted
+    passed: tuple[
+        int, int, float
+    ]  # the number, the failures and the seconds of the fetches that were not for the cache
+    waiting: int  # the requests that the upstream has and has not answered
+    overdue: int  # those of them that are older than HANG_S
+    given_up: int  # the requests of the present series
+    oldest_seconds: float  # of those that wait
+    silent_seconds: float
+    heard_ago_seconds: float | None  # since the last response with any status
+    usual_seconds: float  # of the good fetches,
+    slowest_seconds: float  # and the longest of those in the recent steps
+
+
+class Hang(TypedDict):
+    """How an origin keeps its callers waiting."""
+
+    seconds: float
+    waiting: int
+    is_total: bool  # it has answered no other request meanwhile
+    is_serious: bool
+
+
+class _Series(NamedTuple):
+    """Requests that have waited in vain, with no response between them."""
+
+    since: float = math.inf
+    until: float = -math.inf
+    requests: int = 0
+
+
+class _Step(NamedTuple):
+    number: int
+    requests: Counter[tuple[str, str]]
+    slowest_s: float
+
+
 class Traffic(Usage):
     """The usage of an origin."""
 
-    __slots__ = ("fetches", "requests")
+    __slots__ = (
+        "_broken",
+        "_durations",
+        "_heard_at",
+        "_last_at",
+        "_passed",
+        "_requests",
+        "_sent",
+        "_series",
+        "_slowest_s",
+        "_stepped",
+        "_steps",
+        "fetches",
+    )
 
     def __init__(self, names: Names, origin: str) -> None:
         super().__init__(names, origin)
         self.fetches: set[OpenFetch] = set()
-        self.requests: dict[tuple[str, str], int] = {}  # by outcome and reason
+        self.reset()
+
+    def reset(self) -> None:
+        """Forget the counts, which a fork's child has of its parent."""
+        self._last_at: dict[tuple[str, str], float] = {}
+        self._requests: dict[tuple[str, str], int] = {}  # by outcome and reason
+        self._stepped: Counter[tuple[str, str]] = Counter()  # those of them that steps have got
+        self._steps: deque[_Step] = deque()
+        self._sent = 0
+        self._broken = 0
+        self._passed = 0, 0, 0.0
+        self._heard_at: float | None = None
+        self._series = _Series()
+        self._durations: deque[float] = deque(maxlen=USUAL_FETCHES)
+        self._slowest_s = 0.0  # in this step
 
     def count_wait(self) -> None:
         """Count a request that has got the response of another caller's fetch."""
@@ -46,25 +142,133 @@ class Traffic(Usage):
 
     def count_request(self, outcome: str, reason: str, *, has_raised: bool = False) -> None:
         """Count a request that was no hit."""
-        self.requests[outcome, reason] = self.requests.get((outcome, reason), 0) + 1
+        kind = outcome, reason
+        self._last_at[kind] = time.monotonic()
+        self._requests[kind] = self._requests.get(kind, 0) + 1
         if has_raised:
             self.errors += 1
         else:
             self.answers["load"] += 1
 
-    def count_good_fetch(self, began: float) -> None:
-        """`began` is a time of `time.monotonic`, here and below."""
-        self.last_success = self._count_fetch(began)
-
-    def count_failed_fetch(self, began: float, kind: type[BaseException] | str, *, is_sent: bool) -> None:
-        self.count_failed_run(kind, self._count_fetch(began))
-
-    def count_abandoned_fetch(self, began: float, unanswered_s: float, *, is_sent: bool) -> None:
-        self._count_fetch(began)
-
-    def _count_fetch(self, began: float) -> float:
+    def count_fetch(self, fetch: OpenFetch, *, is_sent: bool, is_good: bool) -> None:
+        """Count a fetch that has ended. The caller counts its failure, if it has one."""
         now = time.monotonic()
+        took_s = now - fetch.since
         self.runs += 1
-        self.seconds += now - began
-        self.longest = max(self.longest, now - began)
-        return now
+        self._sent += is_sent
+        self.seconds += took_s
+        self.longest = max(self.longest, took_s)
+        if is_good:
+            self.last_success = now
+            self._durations.append(took_s)
+            self._slowest_s = max(self._slowest_s, took_s)
+        if (unanswered_s := fetch.unanswered_s) >= GIVEN_UP_S:
+            earlier = self._series_before(now - unanswered_s)
+            self._series = _Series(min(earlier.since, now - unanswered_s), now, earlier.requests + 1)
+        elif is_sent and not unanswered_s:
+            self._heard_at = now
+            self._series = _NO_SERIES
+
+    def note_passed(self, fetch: OpenFetch, *, has_failed: bool) -> None:
+        """Note that a counted fetch was not for the cache, so that the verdict on the reads can leave it out."""
+        runs, failed, seconds = self._passed
+        self._passed = runs + 1, failed + has_failed, seconds + time.monotonic() - fetch.since
+
+    def count_broken_stream(self, kind: type[BaseException]) -> None:
+        self._broken += 1
+        self.count_failed_run(kind, time.monotonic())
+
+    def _series_before(self, moment: float) -> _Series:
+        return self._series if moment <= self._series.until + SERIES_GAP_S else _NO_SERIES
+
+    def run_starts(self) -> list[float]:
+        return [fetch.since for fetch in list(self.fetches)]
+
+    def end_step(self, number: int, kept: int) -> None:
+        """Give the new requests to a step, and forget all but the last `kept` steps."""
+        counted = Counter(self._requests.copy())
+        if new := counted - self._stepped:
+            self._steps.append(_Step(number, new, self._slowest_s))
+            self._stepped = counted
+            self._slowest_s = 0.0
+        while self._steps and not number - kept < self._steps[0].number <= number:
+            self._steps.popleft()
+
+    def describe(self) -> TrafficRow:
+        now = time.monotonic()
+        steps = list(self._steps)
+        recent: Counter[tuple[str, str]] = Counter()
+        for step in steps:
+            recent.update(step.requests)
+        waits_s = [wait_s for fetch in list(self.fetches) if (wait_s := fetch.unanswered_s)]
+        oldest_s = max(waits_s, default=0.0)
+        series = self._series_before(now - oldest_s)
+        silent_s = max(oldest_s, (now if waits_s else series.until) - series.since)
+        heard_ago_s = None if self._heard_at is None else round(now - self._heard_at, 3)
+        durations_s = sorted(self._durations.copy()) or [0.0]
+        return TrafficRow(
+            requests=[
+                Requests(*kind, total, recent[kind], round(now - self._last_at.get(kind, now), 3))
+                for kind, total in self._requests.copy().items()
+            ],
+            sent=self._sent,
+            broken=self._broken,
+            passed=self._passed,
+            waiting=len(waits_s),
+            overdue=sum(wait_s >= HANG_S for wait_s in waits_s),
+            given_up=series.requests,
+            oldest_seconds=round(oldest_s, 3),
+            silent_seconds=round(silent_s, 3),
+            heard_ago_seconds=heard_ago_s,
+            usual_seconds=round(durations_s[len(durations_s) // 2], 3),
+            slowest_seconds=round(max([self._slowest_s, *(step.slowest_s for step in steps)]), 3),
+        )
+
+
+_NO_SERIES = _Series()
+
+
+def _requests_of(workers: Sequence[TrafficRow]) -> list[Requests]:
+    """Return the requests of all workers, which JSON has turned into lists."""
+    return [Requests._make(each[: len(Requests._fields)]) for worker in workers for each in worker["requests"]]
+
+
+def count_by(workers: Sequence[TrafficRow], name: str, count: str = "total") -> dict[str, int]:
+    """Return the "total" or "recent" requests for each "outcome" or "reason", the commonest first."""
+    counts: Counter[str] = Counter()
+    for each in _requests_of(workers):
+        counts[getattr(each, name)] += getattr(each, count)
+    return commonest_first(counts)
+
+
+def commonest_first(counts: dict[str, int]) -> dict[str, int]:
+    """Return the counts that are not zero, in that order."""
+    return dict(sorted((item for item in counts.items() if item[1]), key=lambda item: (-item[1], item[0])))
+
+
+def reason_ago_s(workers: Sequence[TrafficRow], reason: str) -> float | None:
+    """Return the seconds since the last request with this reason."""
+    return min((each.ago_seconds for each in _requests_of(workers) if each.reason == reason), default=None)
+
+
+def silence_s(workers: Sequence[TrafficRow]) -> float:
+    """Return for how long requests have waited while no worker has got a response."""
+    heard_s = [each["heard_ago_seconds"] for each in workers if each["heard_ago_seconds"] is not None]
+    return min([max((each["silent_seconds"] for each in workers), default=0.0), *heard_s])
+
+
+def hang_of(workers: Sequence[TrafficRow]) -> Hang | None:
+    """Return how an origin hangs. While it answers other requests, a wait must be far longer than any of theirs."""
+    if not workers:
+        return None
+    silent_s = silence_s(workers)
+    if silent_s >= max(HANG_S, HANG_USUAL_TIMES * max(each["usual_seconds"] for each in workers)):
+        waiting = sum(each["waiting"] for each in workers)
+        is_serious = waiting + sum(each["given_up"] for each in workers) >= SEVERAL
+        return Hang(seconds=silent_s, waiting=waiting, is_total=True, is_serious=is_serious)
+    overdue = sum(each["overdue"] for each in workers)
+    oldest_s = max(each["oldest_seconds"] for each in workers)
+    slowest_s = max(each["slowest_seconds"] for each in workers)
+    if oldest_s >= max(HANG_S if overdue >= SEVERAL else LONG_S, 2 * slowest_s):
+        return Hang(seconds=oldest_s, waiting=overdue, is_total=False, is_serious=False)
+    return None

@@ -215,6 +215,10 @@ class Usage:
         waited = self.waited - self.awaited_runs
         return Totals(hits + loads + self.misses + self.errors, hits, self.runs, self.failed, self.seconds, waited)
 
+    def run_starts(self) -> list[float]:
+        """Return when each run began that has not ended."""
+        return [run.since for run in list(self.running)]
+
     def take_longest(self) -> float:
         """The longest run since the last call."""
         longest, self.longest = self.longest, 0.0

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Literal, TypeVar
 
-from . import failures, gain, origins, queries, sentences
+from . import failures, gain, origins, queries, sentences, traffic
 from .rows import (
     CAUSES,
     OTHER,
@@ -47,7 +47,7 @@ def merge(workers: Iterable[Iterable[WorkerRow]]) -> list[Row]:
             found.setdefault(subject_of(row), []).append(row)
     merged = {subject: _judge(subject, rows) for subject, rows in found.items()}
     if len(merged) > ROWS_MAX:
-        ranked = sorted(merged.keys() - {OTHER}, key=lambda name: (merged[name]["why"] is None, *_order(merged[name])))
+        ranked = sorted(merged.keys() - {OTHER}, key=lambda name: (*_need(merged[name]), *_order(merged[name])))
         rest = [row for subject in (OTHER, *ranked[ROWS_MAX:]) for row in found.get(subject, ())]
         merged = {subject: merged[subject] for subject in ranked[:ROWS_MAX]} | {OTHER: _judge(OTHER, rest)}
     return sorted(merged.values(), key=_order)
@@ -58,6 +58,11 @@ def bounded_waits(waited: _Count, unanswered: _Count) -> _Count:
 
     It can leave that range if it lacks one of the workers that call or run a function with `at_owner`."""
     return max(min(waited, unanswered), 0)
+
+
+def _need(row: Row) -> tuple[bool, bool]:
+    """Return a key by which origins come first, and then the rows with a verdict."""
+    return row["kind"] != "origin", row["why"] is None
 
 
 def _order(row: Row) -> tuple[int, int, str, str]:
@@ -82,12 +87,13 @@ def _judge(subject: Subject, rows: list[WorkerRow]) -> Row:
         why, says = None, ""
     if why == "not_stored" and 2 * total["failed"] >= total["misses"]["not_stored"] > 0 and failures.is_over(total):
         why, says = None, ""  # an outage has caused these misses, and its advice would now mislead
-    balance = gain.Balance.of(total)
+    balance = gain.Balance.of(origins.only_reads(total))
     loss = gain.describe_loss(total) if is_judged else ""
     if is_judged and not loss and why not in (None, "absorbed") and _is_costly(total):
         loss = f"Caching loses time: {gain.describe_costly_hit(total)}"
     blamed = queries.blame(total) if is_judged else []
     errors = total["errors"]
+    requests = total["traffic"] if subject.kind == "origin" else []
     waited = bounded_waits(total["waited"], total["requests"] - total["hits"] - errors)
     return Row(
         cache=subject.cache,
@@ -115,6 +121,12 @@ def _judge(subject: Subject, rows: list[WorkerRow]) -> Row:
         loss=loss,
         why=why,
         unstored=origins.count_unstored(total),
+        uncached=origins.count_uncached(total),
+        outcomes=traffic.count_by(requests, "outcome"),
+        reasons=traffic.count_by(requests, "reason"),
+        recent={f"{name}s": traffic.count_by(requests, name, "recent") for name in ("outcome", "reason") if requests},
+        sent=sum(each["sent"] for each in requests),
+        hang=traffic.hang_of(requests),
         new_arguments=sampled["changing"] if sampled and why == "new" else [],
         says=f"{says} {loss}".strip(),
     )
@@ -131,8 +143,18 @@ def _find_verdict(total: WorkerRow, sampled: Sampled | None) -> tuple[str | None
 
 
 def _find_verdict_of_origin(total: WorkerRow) -> tuple[str | None, str]:
-    """Do the same for an origin. Responses that are not stored explain its misses better than any owner."""
-    unstored = origins.count_unstored(total)
+    """Do the same for an origin. The requests that pass the cache by are judged apart from its reads."""
+    why, says = _find_verdict_of_reads(origins.only_reads(total), origins.count_unstored(total))
+    uncached = origins.without_ended(origins.count_uncached(total), total)
+    count = sum(uncached.values())
+    if count >= MISSES_MIN and not _is_good(total["hits"], count):
+        return why or "uncached", f"{says} {origins.explain_uncached(uncached, total)}".strip()
+    return why, says
+
+
+def _find_verdict_of_reads(total: WorkerRow, unstored: dict[str, int]) -> tuple[str | None, str]:
+    """Responses that are not stored explain an origin's misses better than any owner."""
+    unstored = origins.without_ended(unstored, total)
     if failures.is_over(total) and unstored.pop(origins.FAILURE, 0) >= total["runs"] / 2:
         return None, ""  # an outage has caused these misses, and any advice would now mislead
     count = sum(unstored.values())

@@ -15,10 +15,12 @@ from .._options.ttl_patterns import Patterns
 
 LIFELESS_MIN = 5  # so many responses without a lifetime, and none with one, get a line in the log
 UNFITTED_MIN = 20  # so many unstored responses, while no pattern of `ttl` has ever fitted, get a line
-PASSED_MIN = 20  # so many reads that their caller keeps from the cache, without any hit, get a line
+PASSED_MIN = 20  # so many reads that their caller keeps from the cache get a line, unless hits are more
 VALUES_MIN = 20  # so many values of a header in the misses of one URL get a line
 URLS_MAX = 32  # of one origin, whose misses are compared
 HEADERS_MAX = 64  # of one URL
+
+_OF_CALLERS = origins.CACHE_CONTROL, origins.UPLOAD  # the reasons that a client may cause without its user's knowledge
 
 
 class Hints:
@@ -30,13 +32,17 @@ class Hints:
         self._has_stated_lifetime = False
         self._lifeless = 0
         self._unfitted = 0
-        self._passed = {origins.CACHE_CONTROL: 0}
+        self._passed = dict.fromkeys(_OF_CALLERS, 0)
         self._values_by_url: dict[int, dict[bytes, set[int]]] = {}  # all as hashes
 
     def note_reason(self, reason: str) -> None:
         """Note why a request that the upstream has answered was no hit."""
         if reason in self._passed:
             self._passed[reason] += 1
+            count = self._passed[reason]
+            if count % PASSED_MIN == 0 and count > self.usage.totals().hits and self.name != OTHER_ORIGINS:
+                advice = origins.UNCACHED[reason].replace("`", "").removesuffix(".")
+                self.usage.report(f"Requests to {self.name} get no hits, because they {advice}")
 
     def note_stored(self) -> None:
         self._has_stated_lifetime = True

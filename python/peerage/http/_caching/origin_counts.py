@@ -6,9 +6,9 @@ caller waits for. Nothing here keeps or shows a path, a query or the value of a 
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import logging
+import os
 import time
 import weakref
 from collections.abc import Awaitable
@@ -31,6 +31,7 @@ from .miss_hints import Hints
 
 ORIGINS_MAX = 100  # of one node, beside those that `upstream` has named
 STALE_LOG_EVERY_S = 60.0
+LEAST_S = 1e-6  # an unanswered request has waited at least so long, whatever the clock says
 
 # The reasons whose `detail` means something else for a request that passes the cache by than for a response.
 _OF_BYPASS = {"no-store": origins.CACHE_CONTROL, "stream": origins.UPLOAD}
@@ -93,8 +94,10 @@ class Origin:
             self.hints.note_reason(reason)
 
     def sending(self, fetch: Fetch, *, is_traced: bool = False) -> Sending:
-        """Return the block in which a fetch runs. At its end, the fetch must know whether it has failed."""
-        return Sending(self.usage, fetch, trace_run(self.usage) if is_traced else None)
+        """Return the block in which a fetch runs. At its end, the fetch must know whether it has failed.
+
+        `is_traced`: it is a fetch for the cache, which has a span as a function's run does."""
+        return Sending(self.usage, fetch, is_for_cache=is_traced)
 
     def note_hidden_failure(self, key: bytes, age_s: float, failure: str) -> None:
         """Note that a caller gets a stale response, because a fetch has failed in this way."""
@@ -108,23 +111,27 @@ class Origin:
 class Sending:
     """One fetch, for `with`. The monitors look at those that run, so that a hang shows before its timeout."""
 
-    __slots__ = ("_fetch", "_span", "_usage", "since")
+    __slots__ = ("_fetch", "_is_for_cache", "_span", "_usage", "since")
 
-    def __init__(self, usage: Traffic, fetch: Fetch, span: contextlib.AbstractContextManager[Any] | None) -> None:
+    def __init__(self, usage: Traffic, fetch: Fetch, *, is_for_cache: bool) -> None:
         self._usage = usage
         self._fetch = fetch
-        self._span = span
+        self._is_for_cache = is_for_cache
+        self._span = trace_run(usage) if is_for_cache else None
         self.since = time.monotonic()
 
     @property
     def unanswered_s(self) -> float:
         """For how long the upstream has had the request and has sent no content. A throttle's queue does not count."""
         fetch = self._fetch
-        if fetch.sent_at is None or fetch.error is not None:
+        if fetch.sent_at is None or (fetch.reply is not None and not self._awaits_content()):
             return 0.0
-        if fetch.reply is not None and (fetch.body.bytes_ahead or not fetch.is_flowing):
-            return 0.0
-        return max(time.time() - fetch.sent_at, 0.0)
+        return max(time.time() - fetch.sent_at, LEAST_S)
+
+    def _awaits_content(self) -> bool:
+        """Return whether the headers have come, and its caller still waits for a body of which nothing has."""
+        fetch = self._fetch
+        return self in self._usage.fetches and fetch.is_flowing and not fetch.body.bytes_ahead
 
     def __enter__(self) -> None:
         self._usage.fetches.add(self)
@@ -139,20 +146,20 @@ class Sending:
     def _count(self, *, is_abandoned: bool) -> None:
         usage = self._usage
         fetch = self._fetch
-        if is_abandoned:
-            usage.count_abandoned_fetch(self.since, self.unanswered_s, is_sent=fetch.sent_at is not None)
-        elif fetch.has_failed:
-            usage.count_failed_fetch(self.since, _failure_of(fetch), is_sent=fetch.sent_at is not None)
-        else:
-            usage.count_good_fetch(self.since)
-            if fetch.body.is_followed:
-                fetch.body.on_end(functools.partial(_count_break, usage, fetch.call.errors))
+        has_failed = not is_abandoned and fetch.has_failed
+        usage.count_fetch(self, is_sent=fetch.sent_at is not None, is_good=not (is_abandoned or has_failed))
+        if not self._is_for_cache:
+            usage.note_passed(self, has_failed=has_failed)
+        if has_failed:
+            usage.count_failed_run(_failure_of(fetch), time.monotonic())
+        elif fetch.body.is_followed and not is_abandoned:
+            fetch.body.on_end(functools.partial(_count_break, usage, fetch.call.errors))
 
 
 async def _count_break(usage: Traffic, errors: Errors, error: Exception | None) -> None:
     """Count a failure if the upstream has broken off a stream. Its request was counted when the stream began."""
     if error is not None and not is_interruption(error) and errors.fault_of(error) is Fault.UPSTREAM:
-        usage.count_failed_run(type(error), time.monotonic())
+        usage.count_broken_stream(type(error))
 
 
 def _failure_of(fetch: Fetch) -> type[BaseException] | str:
@@ -162,7 +169,7 @@ def _failure_of(fetch: Fetch) -> type[BaseException] | str:
 
 
 def _reason_of(status: CacheStatus) -> str:
-    """Return why a request was sent to the upstream, as a key of `origins.REASONS`."""
+    """Return why a request was sent to the upstream, by the name that the monitors show."""
     if status.forward == "bypass":
         return _OF_BYPASS.get(status.detail, status.detail)
     return status.detail or _OF_FORWARD[status.forward]
@@ -174,3 +181,13 @@ def origin_named(node: Node, names: Names, name: str) -> Origin:
     if (names.prefix, name) not in known and len(known) >= ORIGINS_MAX:
         name = upstreams.naming(name, upstreams.named) or OTHER_ORIGINS
     return known.get((names.prefix, name)) or known.setdefault((names.prefix, name), Origin(node, names, name))
+
+
+def _forget_fetches() -> None:
+    """The fetches of a parent's threads never end in its child."""
+    for known in list(_of_nodes.values()):
+        for origin in known.values():
+            origin.usage.fetches.clear()
+
+
+os.register_at_fork(after_in_child=_forget_fetches)

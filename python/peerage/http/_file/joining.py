@@ -4,22 +4,16 @@ Such a program imports peerage at a moment that nobody has chosen, and can't cal
 
 from __future__ import annotations
 
-import functools
-import logging
 import sys
-from collections.abc import Callable
-from typing import Any
 
 from ..._base.after_import import after_import
 from ..._base.patches import install
-from ..._native import Error
 from ..._node.node import start_all, suspend_all
 from ..._node.processes import _embedding
 from ..._node.processes._autostart import WEB_MODULES
 from ..._node.processes._servers import embedding_server
 from ..._peers.default import get_peers
-
-log = logging.getLogger("peerage")
+from .._hooks import tornado_workers
 
 
 def plan() -> None:
@@ -28,7 +22,7 @@ def plan() -> None:
     for name in WEB_MODULES:
         if name not in sys.modules:
             after_import(name, node._plan_start)
-    after_import("tornado.httpserver", _join_with_tornado)
+    tornado_workers.plan()
     if not embedding_server():
         with install("python.imports"):
             sys.meta_path.insert(0, _EmbeddingWatch())
@@ -45,20 +39,3 @@ class _EmbeddingWatch:
             self._is_done = True
             _embedding.guard_forks(suspend_all, start_all)
             get_peers()._node._plan_start()
-
-
-def _join_with_tornado() -> None:
-    """Tornado has no frame that marks a worker. But each of its workers adds the sockets, after any fork."""
-
-    def starting(add_sockets: Callable[..., Any]) -> Callable[..., Any]:
-        def start_and_add_sockets(*arguments: Any, **options: Any) -> Any:
-            try:
-                start_all()
-            except Error as error:
-                log.error("the peer layer can't start: %s", error)
-            return add_sockets(*arguments, **options)
-
-        return functools.wraps(add_sockets)(start_and_add_sockets)
-
-    with install("tornado.workers") as patch:
-        patch.wrap(sys.modules["tornado.httpserver"].HTTPServer, "add_sockets", starting)
