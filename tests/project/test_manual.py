@@ -8,7 +8,7 @@ import pytest
 from rig.manual import BLOCK, PAGES, ROOT
 from rig.releases import RELEASES
 
-from peerage._config import settings
+from peerage._config import environment, settings
 
 PACKAGE = ROOT / "python/peerage"
 FOR_USERS = [page for page in PAGES if page.parent != ROOT / "docs/dev"]
@@ -180,7 +180,8 @@ def test_exactly_the_statistics_that_exist_are_documented(peers):
 
 def test_exactly_the_settings_that_exist_are_documented():
     assert first_column(section_of("reference/settings", "Variables")) == {
-        setting.variable for setting in settings.SETTINGS
+        environment.STARTUP_VARIABLE,
+        *(setting.variable for setting in settings.SETTINGS),
     }
 
 
