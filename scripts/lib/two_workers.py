@@ -46,7 +46,7 @@ def main() -> None:
         runs = Path(folder, "runs")
         env = os.environ | {
             "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_TIMEOUT": "2",      # a busy machine
-            "XDG_STATE_HOME": folder,
+            "XDG_STATE_HOME": folder, "HOME": folder,
             "PEER_LISTEN": "127.0.0.1", "PEER_PORT": str(random.randrange(24576, 32000)),
         }
         workers = []

@@ -39,11 +39,13 @@ if __name__ == "__main__":
 """
 
 
-@pytest.mark.parametrize("path", ["/events", "/download", "/unrouted"])
-def test_sigterm_closes_the_names_beside_an_endless_response(serve, ports, tmp_path, path):
+@pytest.mark.parametrize(
+    ("path", "has_peers"), [("/events", "true"), ("/events", "false"), ("/download", "true"), ("/unrouted", "true")]
+)
+def test_sigterm_closes_the_names_beside_an_endless_response(serve, ports, tmp_path, path, has_peers):
     (tmp_path / "app.py").write_text(APP)
     port = ports.base + 30
-    server = serve("granian --interface asgi --port {port} app:app", port, PEER_ARBITER="host")
+    server = serve("granian --interface asgi --port {port} app:app", port, PEER_ARBITER="host", ENABLE_PEERS=has_peers)
     until((tmp_path / "opened").exists)
     with socket.create_connection(("127.0.0.1", port), DEADLINE_S) as client:
         client.sendall(f"GET {path} HTTP/1.1\r\nHost: shop\r\n\r\n".encode())

@@ -133,15 +133,16 @@ def test_a_directory_without_a_cache_passes_to_the_next_port(once, base_port, tm
     assert f"HOST:{base_port + 8}" in once(START)
 
 
-@pytest.mark.parametrize("mode", [0o500, 0], ids=["read-only", "closed"])
+@pytest.mark.parametrize(("mode", "is_of_parent"), [(0o500, False), (0, False), (0, True)])
 @pytest.mark.parametrize("is_declared", [False, True])
-def test_a_start_beside_a_cache_that_it_cannot_change_is_refused(once, tmp_path, is_declared, mode):
-    settings = {"PEER_STATE_DIR": tmp_path / "state"} if is_declared else {}
+def test_a_start_beside_a_cache_that_it_cannot_change_is_refused(once, tmp_path, is_declared, mode, is_of_parent):
+    settings = {"PEER_STATE_DIR": tmp_path / "volume/state"} if is_declared else {}
     once(STORE, **settings)
     (folder,) = settings.values() or (tmp_path / "home/.local/state/peerage").iterdir()
-    folder.chmod(mode)
+    changed = folder.parent if is_of_parent else folder
+    changed.chmod(mode)
     said = once(f"{OBEY_PERMISSIONS}; {START}", **settings)
-    folder.chmod(0o700)
+    changed.chmod(0o700)
     assert f"can't write to the state directory {folder}" in said
     assert once(f"{OBEY_PERMISSIONS}; {READ}", **settings) == 1
 

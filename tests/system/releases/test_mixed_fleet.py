@@ -189,7 +189,7 @@ def test_a_rolling_upgrade_and_a_rollback_lose_nothing(hosts, start):
 
 @pytest.mark.parametrize("hosts", [1, 2])
 def test_the_default_settings_of_both_releases_roll_without_a_split(start, tmp_path):
-    defaults = {"PEER_RELEASE": None, "PEER_STATE_DIR": None, "XDG_STATE_HOME": tmp_path / "default"}
+    defaults = {"PEER_RELEASE": None, "PEER_STATE_DIR": None, "XDG_STATE_HOME": tmp_path / "default", "HOME": tmp_path}
     stages = [(release, defaults) for release in (LAST, PRESENT, LAST, PRESENT)]
     roll(start, stages, check_nothing_is_refused, workers=2, writes=20)
 

@@ -167,7 +167,12 @@ def _is_same(chosen: Path, folder: Path) -> bool:
 
 
 def _is_unreadable(folder: Path) -> bool:
-    return os.path.isdir(folder) and not os.access(folder, os.R_OK | os.X_OK, effective_ids=True)
+    """Return whether a directory, or one above it, is closed to this process."""
+    try:
+        os.listdir(f"{folder}/.")
+    except OSError as error:
+        return isinstance(error, PermissionError)
+    return False
 
 
 def _pattern(folder: Path, settings: Mapping[str, Any]) -> str:
