@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 
 from .._keys.keys import Key, Names
 from .._native import Error
-from .._node.node import Node, _of_process
+from .._node.node import Node, running_nodes
 from .._node.writes import DELETE, Change, Place
 from . import asking, row_port, set_values
 from .isolation import databases, own_invalidations
@@ -52,9 +52,8 @@ def _deletions(holders: Iterable[Holder]) -> Iterator[tuple[Node, Terms, list[Ch
     for prefix, places in by_cache.items():
         terms = copy.copy(_transaction_aware_terms())
         terms.set_values = set_values.of_cache(prefix)
-        for node in list(_of_process):
-            if node.is_running:
-                yield node, terms, [Change(DELETE, places)]
+        for node in running_nodes():
+            yield node, terms, [Change(DELETE, places)]
 
 
 @functools.cache

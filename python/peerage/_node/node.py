@@ -659,6 +659,10 @@ def suspend_all() -> None:
             node.end_work(DRAIN_S)
 
 
+def running_nodes() -> list[Node]:
+    return [node for node in list(_of_process) if node.is_running]
+
+
 def _closing() -> list[Node]:
     """A cache of this process alone has nobody to leave, and goes on."""
     _autostart.cancel()

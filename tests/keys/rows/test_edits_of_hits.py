@@ -1,11 +1,13 @@
 """An edit of a cached row of SQLAlchemy is saved, or raises."""
 
+import asyncio
 import contextvars
 
 import anyio
 import pytest
 import sqlalchemy as sa
 from sqlalchemy import orm
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Mapped, Session, mapped_column
 from sqlalchemy.orm.exc import DetachedInstanceError, StaleDataError
 
@@ -246,6 +248,35 @@ def test_only_the_ignored_session_raises_in_whichever_context_it_commits(peers, 
         other.commit()
     with pytest.raises(DetachedInstanceError):
         in_other_context(db.commit)
+
+
+@pytest.mark.parametrize("ignores_session", [True, False])
+def test_an_async_commit_raises_too_unless_the_session_has_closed(peers, ignores_session):
+    cache, engine = peers.cache("c", pickle=True), create_async_engine("sqlite+aiosqlite://")
+
+    @cache.cached(ignore=["db"])
+    async def by_argument(db):
+        return await db.get(Author, 1)
+
+    async def rename(end):
+        async with AsyncSession(engine) as db:
+            author = await (by_argument(db) if ignores_session else cache.aget_or_load("a", lambda: db.get(Author, 1)))
+            author.name = "new"
+            await end(db)
+
+    async def main():
+        async with engine.begin() as connection:
+            await connection.run_sync(Base.metadata.create_all)
+            await connection.execute(sa.insert(Author).values(id=1))
+        await rename(AsyncSession.rollback)
+        await rename(lambda _: asyncio.sleep(0))
+        async with AsyncSession(engine) as db:
+            await db.commit()
+        with pytest.raises(DetachedInstanceError):
+            await rename(AsyncSession.commit)
+        await engine.dispose()
+
+    asyncio.run(main())
 
 
 def test_an_edit_reaches_each_commit_of_its_request_and_none_of_the_next(hit, db):

@@ -16,7 +16,7 @@ from .lost_columns import has_lost_column, lacking_columns
 from .search import rows_in
 
 EAGER = "joined", "selectin", "subquery", "immediate"  # every query loads such a relationship
-FORMAT = "rows.2"  # begins each pickle, which native/binding/unpickling.c would otherwise take for one of format 1
+FORMAT = "rows.3"  # begins each pickle, which native/binding/unpickling.c would otherwise take for one of format 1
 UNGUARDED = "it holds a row whose edits can't be guarded in this version of its library. Return plain values"
 
 
