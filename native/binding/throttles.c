@@ -109,7 +109,7 @@ static int init_blocks(struct blocks_object *self, PyObject *args, PyObject *kwa
     return self->running ? 0 : -1;
 }
 
-static struct ticket_object *join_queue(struct blocks_object *self)
+static struct ticket_object *join_queue(struct blocks_object *self, const struct throttle_request *request)
 {
     if (!self->running) {
         errors_raise(PEERAGE_E_UNSUPPORTED, NULL);
@@ -120,10 +120,10 @@ static struct ticket_object *join_queue(struct blocks_object *self)
         return NULL;
     list_init(&ticket->of_running);
     ticket->origin.name = Py_NewRef(self->name);
-    ticket->real_cost = self->request.cost;
+    ticket->real_cost = request->cost;
     ticket->node = node_enter(self->node);
     if (ticket->node)
-        ticket->native = throttling_enter(ticket->node->p, &self->request);
+        ticket->native = throttling_enter(ticket->node->p, request);
     if (ticket->native)
         return ticket;
     Py_DECREF(ticket);
@@ -166,7 +166,7 @@ static void note_place(struct block_origin *origin, PyFrameObject *frame)
 /* _enqueue() -> Ticket, for the frame that has called __enter__, or awaits __aenter__ */
 static PyObject *enqueue(struct blocks_object *self, PyObject *unused)
 {
-    struct ticket_object *ticket = join_queue(self);
+    struct ticket_object *ticket = join_queue(self, &self->request);
 
     (void)unused;
     if (!ticket)
@@ -180,12 +180,20 @@ static PyObject *enqueue(struct blocks_object *self, PyObject *unused)
     return (PyObject *)ticket;
 }
 
-/* _enqueue_slot() -> Ticket */
-static PyObject *enqueue_slot(struct blocks_object *self, PyObject *unused)
+/* _enqueue_slot(wait_ms, cost, has_breaker) -> Ticket */
+static PyObject *enqueue_slot(struct blocks_object *self, PyObject *args)
 {
-    struct ticket_object *ticket = join_queue(self);
+    struct throttle_request request = self->request;
+    int has_breaker;
 
-    (void)unused;
+    if (!PyArg_ParseTuple(args, "LIp", &request.wait_ms, &request.cost, &has_breaker))
+        return NULL;
+    if (request.wait_ms > THROTTLE_TIME_MS_MAX)
+        return errors_raise(PEERAGE_E_UNSUPPORTED, NULL);
+    if (!has_breaker)
+        request.limits.failures = 0;
+    request.may_go_unreported = true;
+    struct ticket_object *ticket = join_queue(self, &request);
     if (ticket)
         ticket->is_slot = true;
     return (PyObject *)ticket;
@@ -491,6 +499,15 @@ static PyObject *read_pause(PyObject *module, PyObject *args)
     return native ? PyLong_FromLongLong(throttling_paused_ms(native->p, name)) : NULL;
 }
 
+/* has_pauses(node) -> whether any name may be paused */
+static PyObject *find_any_pause(PyObject *module, PyObject *args)
+{
+    struct native_node *native = read_node(args);
+
+    (void)module;
+    return native ? PyBool_FromLong(throttling_has_pauses(native->p)) : NULL;
+}
+
 /* has_former_release(node) -> bool */
 static PyObject *find_former_release(PyObject *module, PyObject *args)
 {
@@ -653,6 +670,7 @@ static PyMethodDef functions[] = {
     {"save_throttles", save_memos, METH_VARARGS, NULL},
     {"restore_throttles", restore_memos, METH_VARARGS, NULL},
     {"paused_ms", read_pause, METH_VARARGS, NULL},
+    {"has_pauses", find_any_pause, METH_VARARGS, NULL},
     {"has_former_release", find_former_release, METH_VARARGS, NULL},
     {"pause_shard_of", find_shard, METH_VARARGS, NULL},
     {"save_pause_shard", save_shard, METH_VARARGS, NULL},
@@ -664,7 +682,7 @@ static PyMethodDef functions[] = {
 
 static PyMethodDef blocks_methods[] = {
     {"_enqueue", METHOD_CAST(enqueue), METH_NOARGS, NULL},
-    {"_enqueue_slot", METHOD_CAST(enqueue_slot), METH_NOARGS, NULL},
+    {"_enqueue_slot", METHOD_CAST(enqueue_slot), METH_VARARGS, NULL},
     {"_claim", METHOD_CAST(claim), METH_O, NULL},
     {"_abandon", METHOD_CAST(abandon), METH_O, NULL},
     {"_correct", METHOD_CAST(correct_cost), METH_VARARGS, NULL},

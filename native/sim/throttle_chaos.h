@@ -16,7 +16,7 @@
  *                        process gets its share of what is left, and those entries count once, afterwards too.
  *                        After a partition, the entries of both sides count.
  *   throttle_pause.c     Nobody enters once a pause has returned, and somebody does after a resume. No pause outlasts
- *                        its end, wherever a message has lain.
+ *                        its end, wherever a message has lain. For a worker, no time on the way is allowed.
  *   throttle_breaker.c   Failures in a row open it, a trial closes it, and no other block does. Of outcomes that were
  *                        counted apart, the later one wins.
  *   throttle_quota.c     The bucket covers each entry, settled costs included, and callers enter in order. Nobody is

@@ -1,6 +1,8 @@
 /* The one large fault of a seeded run of throttles (see throttle_chaos.h). */
 #include "sim/throttle_run.h"
 
+#include "core/replication/waking.h"
+
 void fault_draw(struct throttle_run *r)
 {
     struct throttle_fault *f = &r->fault;
@@ -101,6 +103,8 @@ static void end_fault(struct throttle_run *r)
 {
     struct throttle_node *node = r->fault.node;
 
+    if (node->core && node->is_stalled && r->net.now_ms >= FAULT_AT_MS + waking_lease_ms(THROTTLE_NET_TIMEOUT_MS))
+        throttles_note_stall(node->core, throttle_net_clock(&r->net, node));
     r->net.cut_off = 0;
     node->is_stalled = false;
     node->takes_no_calls = false;

@@ -14,7 +14,7 @@ struct throttle_packet {
     enum call_leg leg;
     unsigned caller, callee;
     uint64_t caller_id, callee_id, call_id;
-    uint64_t sent_ms, due_ms;
+    uint64_t timeout_at_ms, due_ms;
     uint8_t kind;
     bool is_given_up;           /* its caller has had a timeout, but the request still lies in a stalled node */
     struct blob *value;
@@ -63,7 +63,7 @@ static void send_leg(struct throttle_net *net, struct throttle_packet *p, enum c
     if (!is_unlucky && !is_walled && !are_apart(net, p->caller, p->callee))
         return;
     p->leg = LEG_FAILURE;
-    p->due_ms = p->sent_ms + THROTTLE_NET_TIMEOUT_MS;
+    p->due_ms = p->timeout_at_ms;
     *lost_ms = net->now_ms;
     net->disturbed_ms = net->now_ms;
     net->lost++;
@@ -78,7 +78,8 @@ void throttle_net_carry(struct throttle_net *net, struct throttle_node *node)
         struct throttle_packet *p = mem_alloc(sizeof *p);
         assert(p);
         *p = (struct throttle_packet){.caller = place_of(net, node), .callee = e->addr.port - 1u, .call_id = e->call_id,
-                                      .caller_id = node->member.node_id, .callee_id = e->node_id, .sent_ms = net->now_ms};
+                                      .caller_id = node->member.node_id, .callee_id = e->node_id,
+                                      .timeout_at_ms = net->now_ms + e->timeout_ms};
         list_add_tail(&net->packets, &p->of);
         send_leg(net, p, LEG_REQUEST, e);
         net->calls++;
@@ -146,7 +147,7 @@ static void deliver_packet(struct throttle_net *net, struct throttle_packet *p)
             deliver_end(net, p);
     } else if (!net->nodes[p->callee].is_stalled) {
         deliver_request(net, p);
-    } else if (!p->is_given_up && net->now_ms >= p->sent_ms + THROTTLE_NET_TIMEOUT_MS) {
+    } else if (!p->is_given_up && net->now_ms >= p->timeout_at_ms) {
         give_up(net, p);
     }
 }

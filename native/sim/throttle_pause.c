@@ -14,11 +14,34 @@ static uint64_t known_ms(const struct throttle_run *r)
     return returned_ms + (is_disturbed || fault_has_delayed(r, returned_ms) ? REPEATED_MS : ON_THE_WAY_MS);
 }
 
+static bool ask_without_limits(struct throttle_run *r, struct throttle_caller *c)
+{
+    c->request.may_go_unreported = run_below(r, 4);
+    return true;
+}
+
+/* A worker that takes no calls goes by its own copy, because the fault is shorter than THROTTLE_LEASE_MS. */
+static bool may_miss_notes(const struct throttle_run *r, const struct throttle_node *node)
+{
+    bool is_walled = r->fault.kind == FAULT_ONE_WAY && node == r->fault.node && fault_has_delayed(r, r->net.now_ms);
+
+    return is_walled && !node->member.guest;
+}
+
+/* Return whether the last pause must have reached this node before it returned. */
+static bool has_answered_note(const struct throttle_run *r, const struct throttle_node *node)
+{
+    return !node->member.guest && r->pause.was_undisturbed && !fault_has_delayed(r, r->pause.returned_ms);
+}
+
 static void enter_unpaused(struct throttle_run *r, struct throttle_caller *c)
 {
-    (void)c;
-    if (!fault_has_divided(r, r->net.now_ms) && r->net.now_ms > known_ms(r))
-        run_require(r, r->net.now_ms >= r->pause.until_ms, "pause: a block begins");
+    uint64_t now_ms = r->net.now_ms;
+
+    if (fault_has_divided(r, now_ms) || may_miss_notes(r, c->node))
+        return;
+    if (now_ms > known_ms(r) || has_answered_note(r, c->node))
+        run_require(r, now_ms >= r->pause.until_ms, "pause: a block begins");
 }
 
 static void refuse_paused(struct throttle_run *r, struct throttle_caller *c, enum throttle_answer answer)
@@ -49,6 +72,7 @@ static void begin_call(struct throttle_run *r)
     if (!node)
         return;
     s->node = node;
+    s->asked_ms = r->net.now_ms;
     s->asked_until_ms = pause_ms < 0 ? 0 : r->net.now_ms + (uint64_t)pause_ms;
     s->latest_end_ms = max_u64(s->latest_end_ms, s->asked_until_ms);
     s->is_resumed = false;
@@ -68,6 +92,7 @@ static void end_call(struct throttle_run *r)
 
     s->node = NULL;
     s->returned_ms = r->net.now_ms;
+    s->was_undisturbed = r->net.disturbed_ms + REPEATED_MS < s->asked_ms;
     s->until_ms = max_u64(s->until_ms, s->asked_until_ms);
     s->is_resumed = !s->asked_until_ms;
     if (!run_is_disturbed(r) && !run_below(r, 3))
@@ -86,6 +111,7 @@ const struct throttle_subject throttle_pause = {
     .name = "pause",
     .callers = 8,
     .begin = begin_pauses,
+    .ask = ask_without_limits,
     .enter = enter_unpaused,
     .refuse = refuse_paused,
     .crash = crash_pause,

@@ -102,9 +102,10 @@ struct throttle_run {
         struct throttle_node *node; /* where a call is under way, or NULL */
         struct waiter waiter;
         uint64_t asked_until_ms;    /* that call's; 0: it resumes */
-        uint64_t returned_ms, until_ms;
+        uint64_t asked_ms, returned_ms, until_ms;
         uint64_t latest_end_ms;     /* of all pauses that were ever asked for */
         bool is_resumed;
+        bool was_undisturbed;       /* no message was lost and no member changed around the last call that has returned */
     } pause;
 
     struct breaker_checks {

@@ -159,9 +159,22 @@ static void decide(struct throttles *t, struct throttle_ticket *ticket)
     refuse_if_hopeless(t, ticket, needs_place ? count_ahead(ticket) : 0);
 }
 
+static bool needs_no_decider(const struct throttles *t, const struct throttle_ticket *ticket)
+{
+    const struct throttle_limits *limits = &ticket->limits;
+
+    if (!ticket->may_go_unreported || limits->concurrency || limits->interval_us || limits->quota || limits->failures || !ticket->gate)
+        return false;
+    const struct throttle_memo *memo = &ticket->gate->memo;
+    return session_has_all_pauses(t) && t->now_ms >= memo->pause.until_ms && !breaker_is_open(&memo->breaker);
+}
+
 void admission_request(struct throttles *t, struct throttle_ticket *ticket)
 {
-    if (!ticket_enqueue(t, ticket)) {
+    ticket->is_unreported = needs_no_decider(t, ticket);
+    if (ticket->is_unreported) {
+        ticket_grant(t, ticket, t->now_ms);
+    } else if (!ticket_enqueue(t, ticket)) {
         ticket_refuse(t, ticket, THROTTLE_FULL, t->now_ms);
     } else if (t->role == ROLE_REPORTS) {
         if (ticket->until_ms <= t->now_ms)      /* the WANT shows that, so it needs no OVERDUE */
@@ -177,7 +190,7 @@ void admission_withdraw(struct throttles *t, const struct throttle_ticket *ticke
     struct throttle_gate *g = ticket->gate;
 
     if (t->role == ROLE_REPORTS) {
-        if (ticket->state >= TICKET_WAITING)
+        if (ticket->state >= TICKET_WAITING && !ticket->is_unreported)
             session_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .is_withdrawn = true});
     } else if (ticket->state == TICKET_GRANTED) {
         charges_return_grant(t, ticket, ticket->granted_ms * 1000 - ticket->early_us);

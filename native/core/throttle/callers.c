@@ -6,7 +6,6 @@
 #include "core/throttle/confirming.h"
 #include "core/throttle/events.h"
 #include "core/throttle/gates.h"
-#include "core/throttle/notes.h"
 #include "core/throttle/reporter.h"
 #include "core/throttle/session.h"
 #include "core/throttle/tickets.h"
@@ -43,8 +42,10 @@ struct throttle_ticket *throttles_enter(struct throttles *t, const struct thrott
     struct throttle_ticket *ticket = ticket_new(t, NULL, &want);
     if (ticket && ticket->gate)
         gates_show(t, ticket->gate);
-    if (ticket)
+    if (ticket) {
+        ticket->may_go_unreported = request->may_go_unreported;
         join_queue(t, ticket);
+    }
     events_end(t);
     return ticket;
 }
@@ -95,7 +96,8 @@ static void end_block(struct throttles *t, const struct throttle_ticket *ticket,
     charges_count(t, ticket->gate, &ticket->limits, (struct throttle_charge){.units = (int64_t)ticket->real_cost - ticket->cost});
     if (t->role != ROLE_REPORTS || closes_breaker)
         admission_count_outcome(t, ticket, outcome);
-    session_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .outcome = outcome});
+    if (!ticket->is_unreported)
+        session_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .outcome = outcome});
 }
 
 bool throttles_exit(struct throttles *t, struct throttle_ticket *ticket, enum throttle_outcome outcome, uint64_t now_ms,
@@ -134,8 +136,7 @@ bool throttles_pause(struct throttles *t, struct span name, int64_t pause_ms, ui
     if (g) {
         gates_show(t, g);
         session_tell(t, &record);
-        if (t->role == ROLE_SHARES)
-            notes_send(t, g);
+        confirming_announce(t, g);
     }
     events_end(t);
     return has_room;

@@ -1,50 +1,87 @@
-/* A reporter's caller waits until the decider has acknowledged its records, and has ended its roll call.
+/* A caller waits in two steps.
  *
- * A pause that the decider's own caller makes returns only once another member has it, so that it outlasts a crash.
- *
- * All members get it, and the first acknowledgement is enough, so a stalled one delays nobody. If none answers, it
- * returns all the same. Callers that come meanwhile share the next *round*.
+ *   1. A pause or resume is *announced*: it goes to all members as a note. The caller waits until each worker has answered
+ *      or failed, because a worker lets callers without limits in by its own copy. So the pause also outlasts a crash.
+ *   2. The decider has acknowledged this node's records, and has ended its roll call.
  */
 #include "core/throttle/confirming.h"
 
+#include "core/base/memory.h"
+#include "core/throttle/notes.h"
 #include "core/throttle/partners.h"
 #include "core/throttle/session.h"
 
-#define IN_ROUND UINT64_MAX     /* as a waiter's request_id */
+struct announcement {
+    struct list of;             /* in throttles.announcements, the oldest first */
+    struct list waiters;        /* they wait for the earlier announcements too */
+    uint64_t id;
+    unsigned calls;             /* that have yet to end */
+};
 
-static struct waiter *first_waiter(const struct throttles *t) { return CONTAINER_OF(t->unconfirmed.next, struct waiter, link); }
+static struct announcement *announcement_at(struct list *l) { return CONTAINER_OF(l, struct announcement, of); }
+static struct waiter *first_waiter(const struct list *waiters) { return CONTAINER_OF(waiters->next, struct waiter, link); }
 
-static void begin_round(struct throttles *t)
+/* Without memory, nobody waits for the notes. */
+void confirming_announce(struct throttles *t, const struct throttle_gate *g)
 {
-    LIST_FOREACH(&t->unconfirmed, l)
-        CONTAINER_OF(l, struct waiter, link)->request_id = IN_ROUND;
-    partners_begin_round(t);
+    uint64_t id = ++t->serial & CALL_NODE_MASK;
+    unsigned calls = notes_announce(t, g, id);
+    struct announcement *a = calls && throttles_keep(t, THROTTLE_RULE_CONFIRM) ? mem_alloc(sizeof *a) : NULL;
+
+    if (!a)
+        return;
+    *a = (struct announcement){.id = id, .calls = calls};
+    list_init(&a->waiters);
+    list_add_tail(&t->announcements, &a->of);
 }
 
-static void complete_rounds(struct throttles *t)
+/* Let a waiter wait for this announcement, or for the decider if `last` is the head of their list. */
+static void await_after(struct throttles *t, struct list *last, struct waiter *w)
 {
-    while (!list_empty(&t->unconfirmed)) {
-        if (first_waiter(t)->request_id != IN_ROUND)
-            begin_round(t);
-        if (!partners_have_ended_round(t))
-            return;
-        while (!list_empty(&t->unconfirmed) && first_waiter(t)->request_id == IN_ROUND)
-            effects_complete(t->effects, first_waiter(t), OUTCOME_VALUE, NULL);
+    w->request_id = session_told_bytes(t);
+    list_add_tail(last == &t->announcements ? &t->unconfirmed : &announcement_at(last)->waiters, &w->link);
+}
+
+void confirming_await(struct throttles *t, struct waiter *w) { await_after(t, t->announcements.prev, w); }
+
+static void end_announcement(struct throttles *t, struct announcement *a)
+{
+    while (!list_empty(&a->waiters)) {
+        struct waiter *w = first_waiter(&a->waiters);
+        list_remove(&w->link);
+        await_after(t, a->of.prev, w);
+    }
+    list_remove(&a->of);
+    mem_free(a);
+}
+
+void confirming_end_call(struct throttles *t, uint64_t call_id)
+{
+    LIST_FOREACH(&t->announcements, l) {
+        struct announcement *a = announcement_at(l);
+        if (a->id != (call_id & CALL_NODE_MASK))
+            continue;
+        if (--a->calls == 0)
+            end_announcement(t, a);
+        return;
     }
 }
 
-void confirming_await(struct throttles *t, struct waiter *w)
+static bool binds_decider(const struct throttles *t, const struct waiter *w)
 {
-    w->request_id = session_told_bytes(t);
-    list_add_tail(&t->unconfirmed, &w->link);
+    if (t->role == ROLE_DECIDES)
+        return !t->is_used || partners_roll_call_has_ended(t);
+    return session_has_delivered(t, w->request_id);
 }
 
 void confirming_complete_waiters(struct throttles *t)
 {
-    if (t->role != ROLE_DECIDES) {
-        while (!list_empty(&t->unconfirmed) && session_has_delivered(t, first_waiter(t)->request_id))
-            effects_complete(t->effects, first_waiter(t), OUTCOME_VALUE, NULL);
-    } else if (!t->is_used || partners_roll_call_has_ended(t)) {
-        complete_rounds(t);
-    }
+    while (!list_empty(&t->unconfirmed) && binds_decider(t, first_waiter(&t->unconfirmed)))
+        effects_complete(t->effects, first_waiter(&t->unconfirmed), OUTCOME_VALUE, NULL);
+}
+
+void confirming_deinit(struct throttles *t)
+{
+    LIST_FOREACH_SAFE(&t->announcements, l)
+        mem_free(announcement_at(l));
 }

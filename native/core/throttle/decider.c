@@ -143,6 +143,18 @@ void decider_update_partners(struct throttles *t)
     }
 }
 
+void decider_await_partners(struct throttles *t)
+{
+    if (!partners_roll_call_has_ended(t))
+        return;
+    LIST_FOREACH(&t->decider->partners.all, l) {
+        struct throttle_partner *p = MAP_ELEMENT(l, struct throttle_partner, of_id);
+        await_partner(t, p);
+        partners_mark_busy(t, p);
+    }
+    throttles_due_by(t, t->now_ms);
+}
+
 void decider_resign(struct throttles *t)
 {
     LIST_FOREACH_SAFE(&t->decider->partners.all, l)
@@ -466,8 +478,6 @@ void decider_reply(struct throttles *t, uint64_t call_id, uint8_t kind, struct t
 
     if (!p)
         return;
-    if (!page)
-        p->session.confirming_bytes = 0;
     if (page) {
         feed_end_call(&p->feed);
         take_reports(t, p, page);

@@ -8,6 +8,8 @@ struct throttle_decider *decider_new(void);     /* NULL: out of memory */
 void decider_free(struct throttle_decider *);   /* after decider_resign; NULL is fine */
 /* Follow the member list. */
 void decider_update_partners(struct throttles *);
+/* Grant nothing until each partner has reported once more, or is silent. */
+void decider_await_partners(struct throttles *);
 /* Forget all partners and their tickets. */
 void decider_resign(struct throttles *);
 /* Take a reporter's page. Returns false if this node does not decide for it. */

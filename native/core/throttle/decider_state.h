@@ -25,7 +25,6 @@ struct partner_session {
     uint64_t id;
     uint64_t newest_ticket_id;
     int64_t newest_since_ms;    /* of that ticket */
-    uint64_t confirming_bytes;  /* so much of the feed has the decider's own pauses; 0: it is not asked (confirming.c) */
     struct partner_recall recall;
     bool is_complete;           /* the partner has sent that record */
     bool is_in_force;           /* the partner has been told that record */

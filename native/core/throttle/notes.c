@@ -1,43 +1,91 @@
-/* A sharing node sends its pauses as notes, and so does a decider with the slots of a node that leaves (see notes.h). */
+/* A pause travels as a note, and so do the slots of a node that leaves (see notes.h). */
 #include "core/throttle/notes.h"
 
 #include "core/throttle/admission.h"
 #include "core/throttle/gates.h"
 #include "core/throttle/session.h"
 
-/* Send a record to all members but one, and return the number of calls. */
-static unsigned call_members(struct throttles *t, const struct throttle_record *record, uint64_t purpose, uint64_t left_out_id)
+/* A worker that has not answered by then has lost the lease of replication/waking.h, so it knows that it has stalled. */
+#define ANNOUNCEMENT_TIMEOUTS 2u
+
+#define FOREACH_OTHER_MEMBER(t, m) \
+    for (const struct listed_member *m = (t)->members->members; m < (t)->members->members + (t)->members->count; m++) if (!m->self)
+
+/* Return a page with one record, or NULL if this node has left or memory is short. */
+static struct blob *encode_note(struct throttles *t, const struct throttle_record *record)
 {
     uint8_t room[THROTTLE_RECORD_BYTES_MAX];
     struct writer w = writer_of(room, sizeof room);
-    unsigned calls = 0;
 
+    if (!t->members)
+        return NULL;
     throttle_record_put(&w, record);
-    struct blob *note = throttles_encode(t, &(struct throttle_page){.records = span_of(room, writer_bytes(&w))});
-    for (unsigned i = 0; note && t->members && i < t->members->count; i++) {
-        const struct listed_member *member = &t->members->members[i];
-        if (member->self || member->node_id == left_out_id)
-            continue;
-        throttles_call(t, &(struct effect){.call_id = purpose, .addr = member->addr, .node_id = member->node_id,
-                                           .message.kind = MESSAGE_MEMOS, .value = blob_ref(note)});
-        calls++;
-    }
-    blob_unref(note);
-    return calls;
+    return throttles_encode(t, &(struct throttle_page){.records = span_of(room, writer_bytes(&w))});
 }
 
-void notes_send(struct throttles *t, const struct throttle_gate *g)
+static struct blob *encode_memo(struct throttles *t, const struct throttle_gate *g)
 {
     struct throttle_record memo = gate_memo_record(g);
 
     memo.memo = (struct throttle_memo){.keep_until_ms = g->memo.keep_until_ms, .pause = g->memo.pause,
                                        .lingering = g->memo.lingering};
-    call_members(t, &memo, 0, 0);
+    return encode_note(t, &memo);
+}
+
+static void call_member(struct throttles *t, const struct listed_member *to, struct blob *note, uint64_t call_id, unsigned timeouts)
+{
+    throttles_call(t, &(struct effect){.call_id = call_id, .addr = to->addr, .node_id = to->node_id,
+                                       .timeout_ms = timeouts * t->config.timeout_ms, .message.kind = MESSAGE_MEMOS,
+                                       .value = blob_ref(note)});
+}
+
+void notes_send(struct throttles *t, const struct throttle_gate *g)
+{
+    struct blob *note = encode_memo(t, g);
+
+    if (!note)
+        return;
+    FOREACH_OTHER_MEMBER(t, m)
+        call_member(t, m, note, 0, 1);
+    blob_unref(note);
+}
+
+/* A guest asks the decider for each of its callers. It matters only as a witness, if there is no other worker. */
+static bool is_awaited(const struct throttles *t, const struct listed_member *m)
+{
+    return !m->observer && !m->standing.unreachable && (!m->guest || !t->has_other_workers);
+}
+
+unsigned notes_announce(struct throttles *t, const struct throttle_gate *g, uint64_t id)
+{
+    struct blob *note = encode_memo(t, g);
+    unsigned calls = 0;
+
+    if (!note)
+        return 0;
+    FOREACH_OTHER_MEMBER(t, m) {
+        call_member(t, m, note, is_awaited(t, m) ? CALL_ANNOUNCEMENT | id : 0, ANNOUNCEMENT_TIMEOUTS);
+        calls += is_awaited(t, m);
+    }
+    blob_unref(note);
+    return calls;
 }
 
 unsigned notes_inquire(struct throttles *t, uint64_t decider_id)
 {
-    return call_members(t, &(struct throttle_record){.kind = THROTTLE_INQUIRY}, CALL_INQUIRY, decider_id);
+    struct blob *note = encode_note(t, &(struct throttle_record){.kind = THROTTLE_INQUIRY});
+    unsigned calls = 0;
+
+    if (!note)
+        return 0;
+    FOREACH_OTHER_MEMBER(t, m) {
+        if (m->node_id == decider_id)
+            continue;
+        call_member(t, m, note, CALL_INQUIRY, 1);
+        calls++;
+    }
+    blob_unref(note);
+    return calls;
 }
 
 bool notes_take(struct throttles *t, struct throttle_page *page)

@@ -51,24 +51,3 @@ uint64_t partners_tell_grant(struct throttles *t, struct throttle_partner *p, co
     p->session.recall.granted_bytes = feed_end(&p->feed);
     return p->session.recall.granted_bytes;
 }
-
-void partners_begin_round(struct throttles *t)
-{
-    LIST_FOREACH(&t->decider->partners.all, l) {
-        struct throttle_partner *p = MAP_ELEMENT(l, struct throttle_partner, of_id);
-        p->session.confirming_bytes = p->session.id && throttles_keep(t, THROTTLE_RULE_CONFIRM) ? feed_end(&p->feed) : 0;
-    }
-}
-
-bool partners_have_ended_round(const struct throttles *t)
-{
-    bool may_answer = false;
-
-    LIST_FOREACH(&t->decider->partners.all, l) {
-        const struct throttle_partner *p = MAP_ELEMENT(l, struct throttle_partner, of_id);
-        if (p->session.confirming_bytes && p->feed.acknowledged >= p->session.confirming_bytes)
-            return true;
-        may_answer |= p->session.confirming_bytes != 0;
-    }
-    return !may_answer;
-}

@@ -21,8 +21,4 @@ uint64_t partners_tell_grant(struct throttles *, struct throttle_partner *, cons
 /* Send a gate's memo to all partners, if there are any. */
 void partners_spread(struct throttles *, const struct throttle_gate *);
 
-/* Begin a round of confirming.c, which ends once any partner has all that it has been told so far, or none can answer. */
-void partners_begin_round(struct throttles *);
-bool partners_have_ended_round(const struct throttles *);
-
 #endif

@@ -9,6 +9,7 @@
 struct reporter_session {
     uint64_t id;
     int64_t heard_ms;           /* the decider's last page, or the beginning of the session */
+    int64_t asked_ms;           /* of the latest ticket that it has granted; 0: none */
     bool is_in_force;           /* the decider has sent that record */
     bool is_dismissed;          /* the same */
 };

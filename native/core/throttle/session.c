@@ -95,7 +95,7 @@ void session_begin(struct throttles *t)
         tell_gate(t, MAP_ELEMENT(l, struct throttle_gate, of_name));
     LIST_FOREACH(&t->tickets.all, l) {
         const struct throttle_ticket *ticket = MAP_ELEMENT(l, struct throttle_ticket, of_id);
-        if (ticket->state >= TICKET_WAITING)
+        if (ticket->state >= TICKET_WAITING && !ticket->is_unreported)
             add_ticket_record(t, ticket);
     }
     if (t->is_closing)
@@ -127,6 +127,15 @@ void session_charge(struct throttles *t, const struct throttle_gate *g, const st
     if (!t->reporter->session.id)
         session_begin(t);
     add_charge(t, g, sum);
+}
+
+bool session_has_all_pauses(const struct throttles *t)
+{
+    int64_t asked_ms = t->reporter->session.asked_ms;
+
+    if (t->role != ROLE_REPORTS || !t->is_awaited_by_all || t->has_former_release)
+        return false;
+    return asked_ms && asked_ms >= t->woke_ms && t->now_ms < asked_ms + THROTTLE_LEASE_MS;
 }
 
 uint64_t session_decider_id(const struct throttles *t) { return t->reporter->node_id; }

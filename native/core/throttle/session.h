@@ -15,6 +15,8 @@ void session_tell(struct throttles *, const struct throttle_record *);
 void session_tell_ticket(struct throttles *, const struct throttle_ticket *);
 /* Add a CHARGE record. The node must report. */
 void session_charge(struct throttles *, const struct throttle_gate *, const struct gate_charges *);
+/* Return whether this node reports, and has each pause that has returned in any member. */
+bool session_has_all_pauses(const struct throttles *);
 /* Return the node to which this one reports, or tries to. */
 uint64_t session_decider_id(const struct throttles *);
 /* Add the charges that no decider has confirmed to a feed. */

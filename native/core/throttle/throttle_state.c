@@ -35,9 +35,12 @@ void throttles_call(struct throttles *t, struct effect *call)
     if (!call->value)       /* as if it were lost */
         return;
     call->kind = EFFECT_CALL;
-    call->call_id |= CALL_THROTTLE | (call->node_id & CALL_NODE_MASK);
-    call->timeout_ms = t->config.timeout_ms;
-    call->message.budget_ms = t->config.timeout_ms;
+    if ((call->call_id & CALL_PURPOSE_MASK) != CALL_ANNOUNCEMENT)
+        call->call_id |= call->node_id & CALL_NODE_MASK;
+    call->call_id |= CALL_THROTTLE;
+    if (!call->timeout_ms)
+        call->timeout_ms = t->config.timeout_ms;
+    call->message.budget_ms = call->timeout_ms;
     call->message.clock = throttles_message_clock(t);
     effects_add(t->effects, call);
     blob_unref(call->value);

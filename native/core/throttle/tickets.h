@@ -32,6 +32,8 @@ struct throttle_ticket {
     uint64_t pause_version;     /* the memo's at the grant */
     uint64_t grant_end;         /* where its GRANT ends in the partner's feed */
     unsigned late_claims;
+    bool may_go_unreported;     /* as its request says */
+    bool is_unreported;         /* it has no limits, and this reporter has granted it by itself */
     bool is_probed;             /* its caller has not run since the last probe (claims.c) */
     bool is_trial;              /* the breaker was open at the grant, so its success closes it */
 };

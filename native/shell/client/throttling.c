@@ -147,6 +147,14 @@ int64_t throttling_paused_ms(peerage *p, struct span name)
     return paused_ms;
 }
 
+bool throttling_has_pauses(peerage *p)
+{
+    pthread_mutex_lock(&p->lock);
+    bool has_pauses = throttles_stats(node_throttles(p->node)).paused != 0;
+    pthread_mutex_unlock(&p->lock);
+    return has_pauses;
+}
+
 bool throttling_has_former_release(peerage *p)
 {
     pthread_mutex_lock(&p->lock);

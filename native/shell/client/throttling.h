@@ -20,6 +20,7 @@ bool throttling_exit(peerage *, struct throttle_ticket *, enum throttle_outcome,
 void throttling_send(peerage *);
 bool throttling_pause(peerage *, struct span name, int64_t pause_ms);
 int64_t throttling_paused_ms(peerage *, struct span name);
+bool throttling_has_pauses(peerage *);
 bool throttling_has_former_release(peerage *);
 
 /* Begin a wait, which ends with a PEERAGE_EVENT_REPORT for the token. Returns 0, ERR_CLOSED or ERR_NOMEM. */

@@ -44,6 +44,7 @@ static void catch_up(struct peerage *p, uint64_t now_ms)
                    "dead, it fetches the writes that it missed");
     }
     waking_begin(r, now_ms);
+    throttles_note_stall(node_throttles(p->node), now_ms);
 }
 
 void stalls_notice(struct peerage *p, uint64_t now_ms)

@@ -9,7 +9,7 @@
 /* A call is a request until `is_answered`, and has failed if it is still there after the timeout. */
 struct stage_call {
     unsigned caller, callee;
-    uint64_t id, began_ms, sent_ms;
+    uint64_t id, fails_ms, sent_ms;
     uint8_t kind;
     struct blob *value;
     bool is_answered, is_lost, has_ended;
@@ -33,8 +33,9 @@ static void carry_effects(unsigned node)
         unsigned callee = e->addr.port - 1u;
         assert(call_count < CALLS_MAX);
         calls[call_count++] = (struct stage_call){
-            .caller = node, .callee = callee, .id = e->call_id, .began_ms = now_ms, .sent_ms = now_ms, .kind = e->message.kind,
-            .value = blob_ref(e->value), .is_lost = stage[node].is_cut_off || stage[callee].is_cut_off || stage[callee].is_walled};
+            .caller = node, .callee = callee, .id = e->call_id, .fails_ms = now_ms + e->timeout_ms, .sent_ms = now_ms,
+            .kind = e->message.kind, .value = blob_ref(e->value),
+            .is_lost = stage[node].is_cut_off || stage[callee].is_cut_off || stage[callee].is_walled};
     }
     LIST_FOREACH_SAFE(&effects.completed, l)
         list_remove(l);
@@ -72,7 +73,7 @@ static bool move_call(struct stage_call *c)
         answer_call(c);
         return true;
     }
-    if (c->has_ended || !runs(c->caller) || (!c->is_answered && now_ms < c->began_ms + STAGE_TIMEOUT_MS))
+    if (c->has_ended || !runs(c->caller) || (!c->is_answered && now_ms < c->fails_ms))
         return false;
     struct message m = message_of(c);
     c->has_ended = true;
@@ -141,7 +142,8 @@ static void list_members(unsigned node, unsigned mask, unsigned decider)
         if (stage[i].core && mask >> i & 1)
             list->members[list->count++] = (struct listed_member){.addr.port = (uint16_t)(i + 1), .node_id = i + 1,
                                                                   .hash = i == decider ? 3 : 1,
-                                                                  .self = i == node, .guest = i >= worker_count};
+                                                                  .self = i == node, .guest = i >= worker_count,
+                                                                  .is_former_release = stage[i].is_former_release};
     }
     member_list_finish(list);
     throttles_set_members(stage[node].core, list, stage_clock(node), &effects);

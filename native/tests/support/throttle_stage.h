@@ -17,6 +17,7 @@ struct stage_node {
     bool is_stalled;            /* it does not run, and its messages wait for it */
     bool is_cut_off;            /* no message passes */
     bool is_walled;             /* it takes no calls, but can make them */
+    bool is_former_release;     /* in the next member lists */
 };
 
 extern struct stage_node stage[STAGE_NODES];

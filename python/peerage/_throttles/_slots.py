@@ -6,7 +6,8 @@
     slot.leave(SUCCEEDED)
 
 The throttle's `expected` does not apply. A slot that is dropped goes back when it is freed, at its last cost, and
-counts neither as a success nor as a failure.
+counts neither as a success nor as a failure. A slot without any limit usually sends no message, so other workers'
+callers of the same name don't count it.
 """
 
 from __future__ import annotations
@@ -25,22 +26,6 @@ if TYPE_CHECKING:
     from ._throttle import Throttle
 
 __all__ = ["FAILED", "NEITHER", "SUCCEEDED", "Slot", "aenter", "apause", "enter", "pause"]
-
-
-class _Entry(Block):
-    """A throttle with the terms of one caller."""
-
-    def __init__(self, throttle: Throttle, cost: int | None, wait_s: float | None, has_breaker: bool) -> None:
-        self.name = throttle.name
-        self._node = throttle._node
-        self._limits = throttle._limits
-        name, concurrency, interval_us, burst, failures, rest_ms, wait_ms, quota, refill_ms = throttle._engine_limits
-        if wait_s is not None:
-            wait_ms = _arguments.UNLIMITED if wait_s > BOUNDED_S_MAX else math.ceil(wait_s * 1000)
-        if not has_breaker:
-            failures = 0
-        limits = name, concurrency, interval_us, burst, failures, rest_ms, wait_ms, quota, refill_ms
-        super().__init__(self._node.native, *limits, PLAIN_COST if cost is None else throttle.turn(cost).cost)
 
 
 class Slot:
@@ -93,24 +78,32 @@ class Slot:
         return ticket
 
 
+def _terms_of(throttle: Throttle, cost: int | None, wait_s: float | None) -> tuple[int, int]:
+    """Return a caller's wait in ms, and its cost."""
+    wait_ms = throttle._wait_ms
+    if wait_s is not None:
+        wait_ms = _arguments.UNLIMITED if wait_s > BOUNDED_S_MAX else math.ceil(wait_s * 1000)
+    return wait_ms, PLAIN_COST if cost is None else throttle.turn(cost).cost
+
+
 def enter(
     throttle: Throttle, cost: int | None = None, wait_s: float | None = None, *, has_breaker: bool = True
 ) -> Slot:
     """Wait for the caller's turn, or raise ThrottledError. A `cost` is as for `Throttle.turn`, so it needs a quota.
 
     `wait_s` replaces the throttle's `wait`. Unless the caller `has_breaker`, it passes an open circuit breaker."""
-    block = _Entry(throttle, cost, wait_s, has_breaker)
-    if not _waits.is_prepared(block._node):
-        _waits.prepare(block._node)
+    terms = _terms_of(throttle, cost, wait_s)
+    if not _waits.is_prepared(throttle._node):
+        _waits.prepare(throttle._node)
     ticket = None
     try:
-        ticket = block._enqueue_slot()
-        if block._claim(ticket) is not True:
-            block._wait_for_turn(ticket)
-        return Slot(block, ticket)
+        ticket = throttle._enqueue_slot(*terms, has_breaker)
+        if throttle._claim(ticket) is not True:
+            throttle._wait_for_turn(ticket)
+        return Slot(throttle, ticket)
     except BaseException:
         if ticket is not None:
-            block._abandon(ticket)
+            throttle._abandon(ticket)
         raise
 
 
@@ -118,18 +111,18 @@ async def aenter(
     throttle: Throttle, cost: int | None = None, wait_s: float | None = None, *, has_breaker: bool = True
 ) -> Slot:
     """`enter`, from an event loop."""
-    block = _Entry(throttle, cost, wait_s, has_breaker)
-    if not _waits.is_prepared(block._node):
-        await _waits.aprepare(block._node)
+    terms = _terms_of(throttle, cost, wait_s)
+    if not _waits.is_prepared(throttle._node):
+        await _waits.aprepare(throttle._node)
     ticket = None
     try:
-        ticket = block._enqueue_slot()
-        if block._claim(ticket) is not True:
-            await block._await_turn(ticket)
-        return Slot(block, ticket)
+        ticket = throttle._enqueue_slot(*terms, has_breaker)
+        if throttle._claim(ticket) is not True:
+            await throttle._await_turn(ticket)
+        return Slot(throttle, ticket)
     except BaseException:
         if ticket is not None:
-            block._abandon(ticket)
+            throttle._abandon(ticket)
         raise
 
 

@@ -1,0 +1,141 @@
+/* Callers without limits, whom their worker lets in by itself, and the pauses that must stop them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "tests/support/throttle_stage.h"
+
+#define HOUR_MS 3600000
+#define STORY(name) cmocka_unit_test_teardown(name, stage_close)
+
+static const struct throttle_request unlimited = {.may_go_unreported = true};
+
+/* Run a block without limits, and return how many calls its node has made for that. */
+static uint64_t calls_of_block(unsigned node)
+{
+    uint64_t before = throttles_stats(stage[node].core).calls;
+
+    assert_int_equal(stage_run(node, unlimited, THROTTLE_SUCCEEDED), THROTTLE_ENTERED);
+    stage_pass(STAGE_TIMEOUT_MS);
+    return throttles_stats(stage[node].core).calls - before;
+}
+
+static void only_the_first_block_of_a_worker_sends_a_message(void **state)
+{
+    (void)state;
+    stage_open(3, 1);
+    assert_true(calls_of_block(1));
+    for (unsigned i = 0; i < 20; i++)
+        assert_int_equal(calls_of_block(1), 0);
+    stage_await(1, unlimited);
+    assert_int_equal(throttles_stats(stage[1].core).counts.entered, 22);
+    assert_int_equal(throttles_stats(stage[1].core).counts.running, 1);
+    assert_true(calls_of_block(3) && calls_of_block(3));
+}
+
+static void a_block_that_no_decider_knows_of_leaves_it_no_slot(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    calls_of_block(1);
+    struct stage_caller *silent = stage_await(1, unlimited);
+    stage_elect(2);
+    stage_exit(silent, THROTTLE_SUCCEEDED);
+    assert_int_equal(stage_run(0, (struct throttle_request){.limits.concurrency = 1}, THROTTLE_SUCCEEDED), THROTTLE_ENTERED);
+}
+
+static void a_block_that_must_be_reported_takes_a_slot_from_others(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    calls_of_block(1);
+    stage_await(1, (struct throttle_request){0});
+    assert_int_equal(stage_run(2, (struct throttle_request){.limits.concurrency = 1}, THROTTLE_SUCCEEDED), THROTTLE_NO_SLOT);
+}
+
+static void all_ask_while_a_member_runs_the_former_release(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    calls_of_block(1);
+    stage[2].is_former_release = true;
+    stage_elect(0);
+    assert_true(calls_of_block(1));
+}
+
+static void a_pause_waits_for_each_worker_and_for_no_guest(void **state)
+{
+    (void)state;
+    for (unsigned pauser = 0; pauser < 2; pauser++) {
+        stage_open(3, 1);
+        stage[2].is_stalled = true;
+        stage[3].is_stalled = true;
+        const struct waiter *call = stage_pause(pauser, HOUR_MS);
+        stage_pass(STAGE_TIMEOUT_MS);
+        assert_false(list_empty(&call->link));
+        stage[2].is_stalled = false;
+        stage_pass(1);
+        assert_true(list_empty(&call->link));
+        stage_close(NULL);
+    }
+}
+
+static void the_pause_of_the_only_worker_waits_for_a_guest(void **state)
+{
+    (void)state;
+    stage_open(1, 1);
+    stage[1].is_stalled = true;
+    const struct waiter *call = stage_pause(0, HOUR_MS);
+    stage_pass(STAGE_TIMEOUT_MS);
+    assert_false(list_empty(&call->link));
+    stage_pass(STAGE_TIMEOUT_MS);
+    assert_true(list_empty(&call->link));
+}
+
+static void a_worker_that_wakes_obeys_the_pause_that_it_has_missed(void **state)
+{
+    (void)state;
+    for (unsigned frozen = 0; frozen < 2; frozen++) {
+        stage_open(3, 0);
+        calls_of_block(frozen);
+        stage[frozen].is_stalled = true;
+        stage[frozen].is_cut_off = true;
+        const struct waiter *call = stage_pause(2, HOUR_MS);
+        stage_pass(4 * STAGE_TIMEOUT_MS);
+        assert_true(list_empty(&call->link));
+        stage[frozen].is_stalled = false;
+        stage[frozen].is_cut_off = false;
+        throttles_note_stall(stage[frozen].core, stage_clock(frozen));
+        assert_int_equal(stage_run(frozen, unlimited, THROTTLE_SUCCEEDED), THROTTLE_PAUSED);
+        stage_close(NULL);
+    }
+}
+
+static void a_worker_that_takes_no_calls_obeys_after_its_lease(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    calls_of_block(1);
+    stage[1].is_walled = true;
+    stage_pause(2, HOUR_MS);
+    stage_pass(THROTTLE_LEASE_MS);
+    assert_int_equal(stage_run(1, unlimited, THROTTLE_SUCCEEDED), THROTTLE_PAUSED);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        STORY(only_the_first_block_of_a_worker_sends_a_message),
+        STORY(a_block_that_no_decider_knows_of_leaves_it_no_slot),
+        STORY(a_block_that_must_be_reported_takes_a_slot_from_others),
+        STORY(all_ask_while_a_member_runs_the_former_release),
+        cmocka_unit_test(a_pause_waits_for_each_worker_and_for_no_guest),
+        STORY(the_pause_of_the_only_worker_waits_for_a_guest),
+        cmocka_unit_test(a_worker_that_wakes_obeys_the_pause_that_it_has_missed),
+        STORY(a_worker_that_takes_no_calls_obeys_after_its_lease),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
