@@ -121,8 +121,8 @@ int arguments_change(PyObject *tuple, struct peerage_ask *name, struct peerage_c
     int quiet = false, hasty = false;
 
     *name = (struct peerage_ask){0};
-    if (!PyArg_ParseTuple(tuple, "y#y#iLO|pp", &name->key, &name->key_bytes, &name->channel,
-                          &name->channel_bytes, &change->verb, &amount, &with, &quiet, &hasty))
+    if (!PyArg_ParseTuple(tuple, "y#y#iLO|ppI", &name->key, &name->key_bytes, &name->channel,
+                          &name->channel_bytes, &change->verb, &amount, &with, &quiet, &hasty, &name->timeout_ms))
         return -1;
     name->flags = flags_of(quiet, hasty);
     change->amount = amount;
@@ -169,8 +169,9 @@ int changes_read(PyObject *args, struct peerage_changes *out)
 {
     PyObject *places, *values;
     int quiet = false, hasty = false;
+    unsigned timeout_ms = 0;
 
-    if (!PyArg_ParseTuple(args, "O!O!|pp", &PyList_Type, &places, &PyList_Type, &values, &quiet, &hasty))
+    if (!PyArg_ParseTuple(args, "O!O!|ppI", &PyList_Type, &places, &PyList_Type, &values, &quiet, &hasty, &timeout_ms))
         return -1;
     size_t count = (size_t)PyList_GET_SIZE(places), sets = (size_t)PyList_GET_SIZE(values);
     if (!count || count > UINT_MAX || (sets && sets != count)) {
@@ -183,7 +184,7 @@ int changes_read(PyObject *args, struct peerage_changes *out)
     bool read = names && (items || !sets);
     *out = (struct peerage_changes){names, items, (unsigned)count};
     if (read)
-        names->flags = flags_of(quiet, hasty);
+        *names = (struct peerage_ask){.flags = flags_of(quiet, hasty), .timeout_ms = timeout_ms};
     else
         PyErr_NoMemory();
     for (Py_ssize_t i = 0; read && i < (Py_ssize_t)count; i++)

@@ -12,8 +12,8 @@ from rig.seeds import one_seed
 from rig.shielded import FRESH, Site, begin, outcome, status_of
 
 import peerage
-from peerage._cache.integration_api import REDIS_UP
-from peerage.http._caching import store
+from peerage._cache.http_paths.results import REDIS_UP
+from peerage.http._caching import coalescing
 
 BRIEF_S = 0.3
 
@@ -168,7 +168,7 @@ def test_one_waiter_tries_again_and_the_others_share_its_failure(site, failure):
         futures = []
         for client in clients:
             futures.append(begin(client.get, upstream.url, timeout=DEADLINE_S))
-            time.sleep(store.PROGRESS_EVERY_S / 2)  # the one who tries again has less time left than later ones
+            time.sleep(coalescing.PROGRESS_EVERY_S / 2)  # the one who tries again has less time left than later ones
     release.set()
     got = [future.result() for future in futures]
     assert upstream.count() <= 3
@@ -193,7 +193,7 @@ def test_a_waiter_times_out_as_its_library_does_and_sends_nothing(site):
 
 
 def test_a_waiter_without_a_timeout_fetches_for_itself_at_last(site, monkeypatch):
-    monkeypatch.setattr(store, "UNLIMITED_WAIT_S", 0.2)
+    monkeypatch.setattr(coalescing, "UNLIMITED_WAIT_S", 0.2)
     release = threading.Event()
     upstream = site.upstream(
         lambda visit: (visit.number > 1 or release.wait(DEADLINE_S), (200, FRESH, visit.number))[1]

@@ -2,12 +2,15 @@
 
 import gzip
 import random
+from types import SimpleNamespace
 
 import pytest
 from rig.seeds import seeds
 
+from peerage._base.http_headers import directives
 from peerage._base.urls import target_of
 from peerage._cache.terms import new_hit
+from peerage._native import encode_headers, find_response
 from peerage.http._caching import s3_deletes
 from peerage.http._keys import request_keys
 from peerage.http._model import cache_rules, entries, paths, routes, signing_keys
@@ -90,8 +93,8 @@ def test_what_may_be_stored(status, control, options, has_authorization, expecte
     ],
 )
 def test_the_next_step_of_a_read(stored, asked, step):
-    directives = cache_rules.directives(headers_of(f"Cache-Control: {asked}"))
-    assert cache_rules.next_step(stored and Lifetime(*stored), directives) is step
+    said = directives(headers_of(f"Cache-Control: {asked}"))
+    assert cache_rules.next_step(stored and Lifetime(*stored), said) is step
 
 
 def test_only_a_star_is_a_wildcard_and_a_pattern_is_spelled_as_a_path():
@@ -140,7 +143,7 @@ def test_a_validator_stays_with_the_body_that_it_describes():
 def test_an_entry_of_format_2_is_read_and_any_other_value_is_a_miss():
     terms = Options(ttl=60, stale=10).terms_of("/")
     basis = (60, 10, False, False), 0.0, (NOW, NOW, b"", False, False)
-    packed = 2, b"token", 200, b"OK", b"HTTP/1.1", ((b"ETag", b'"1"'),), b"body", 2.0, 60, 70, 80, 100, basis
+    packed = 2, 200, b"OK", b"HTTP/1.1", ((b"ETag", b'"1"'),), b"body", 2.0, 60, 70, 80, 100, basis, b"token"
     entry = entries.unpack(new_hit(packed, "local", 97_000), terms)
     assert entry[:3] == (b"token", (200, b"OK", b"HTTP/1.1", [(b"ETag", b'"1"')], b"body"), (5.0, 60, 70, 80))
     assert entries.unpack(new_hit(packed, "local", 100_000), terms).pack(100) == packed
@@ -239,7 +242,7 @@ def test_no_header_raises_or_gives_an_impossible_lifetime(seed):
         cache_rules.revalidated(reply, reply)
         request_keys.written_targets("http://host/", headers)
         lifetime = cache_rules.lifetime_of(200, headers, terms, sent_at=NOW, now=NOW)
-        cache_rules.accepts(cache_rules.directives(headers), lifetime)
+        cache_rules.accepts(directives(headers), lifetime)
         assert lifetime.age_s >= 0
         assert 0 <= lifetime.fresh_s <= min(lifetime.loading_s, lifetime.failing_s, 2**31)
         cache_rules.confirms(headers, reply)
@@ -263,3 +266,42 @@ def test_no_header_raises_or_gives_an_impossible_lifetime(seed):
 )
 def test_only_a_batch_of_deletes_lists_further_paths(target, body, paths):
     assert s3_deletes.listed_targets(f"https://s3{target}", body) == {("https://s3", path) for path in paths}
+
+
+def digest_of(keys, method="GET", url="http://a/", headers=(), body=b"", tenant=b""):
+    call = SimpleNamespace(method=method, url=url, headers=list(headers), body=body, route=routes.Route(()))
+    parts = keys.parts_of(SimpleNamespace(settings={}), call, "http://a", tenant)
+    return find_response(None, (b"", b"", 0), (), (), parts)[0]
+
+
+@pytest.mark.parametrize("seed", seeds(3))
+def test_two_requests_have_one_digest_only_if_their_keyed_parts_are_equal(seed):
+    draw = random.Random(seed)
+    keys = request_keys.Keys(Options(), "")
+    texts = [b"", b"a", b"aa", b"\0" * 7 + b"\1a", b"x-request-id"]
+    found = {}
+    for _ in range(3000):
+        headers = [(draw.choice(texts), draw.choice(texts[:4])) for _ in range(draw.randrange(3))]
+        method, url = draw.choice(["GET", "GE"]), draw.choice(["T/", "/", "/\udc80"])
+        body, tenant = draw.choices(texts[:2], k=2)
+        keyed = sorted((each for each in headers if each[0] != b"x-request-id"), key=lambda each: each[0])
+        found.setdefault(repr((method, url, keyed, body, tenant)), set()).add(
+            digest_of(keys, method, url, headers, body, tenant)
+        )
+    assert sum(map(len, found.values())) == len(set().union(*found.values())) == len(found)
+
+
+def test_a_header_counts_by_its_content_whatever_it_prints():
+    class Secret(str):
+        def __str__(self):
+            return "***"
+
+    assert encode_headers([("X-Key", Secret("a")), (b"N", 7)]) == [(b"x-key", b"a"), (b"n", b"7")]
+
+
+@pytest.mark.parametrize("seed", seeds(3))
+def test_a_plain_url_is_split_as_any_other(seed):
+    draw = random.Random(seed)
+    for _ in range(2000):
+        rest = "".join(draw.choices([*"/ab.:?#%@[;~ \tA", ":80", ":443", "%41"], k=draw.randrange(8)))
+        assert target_of(f"http://a{rest}") == target_of(f"HTTP://a{rest}"), rest

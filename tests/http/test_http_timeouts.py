@@ -16,8 +16,7 @@ import peerage.testing
 from peerage._base.greenlets import run_to_end
 from peerage._base.urls import target_of
 from peerage._cache.http_paths import generations
-from peerage._cache.integration_api import Loading
-from peerage._cache.terms import Loaded
+from peerage._native import LOADS
 from peerage.http import upstream
 from peerage.http._caching import invalidation, store
 from peerage.http._sending import waits
@@ -82,28 +81,39 @@ def test_a_read_passes_the_cache_by_while_another_worker_fails_to_make_its_gener
     blocked = store.Store(nodes[1].cache(process.name), is_async=False)
     has_begun = threading.Event()
 
-    async def hang():
-        has_begun.set()
-        process.release.wait()
-        return Loaded(b"", ttl=0)
+    def hang():
+        with blocked.loading(*blocked.generations_of(target_of(server.url + "/")).keys) as loading:
+            run_to_end(loading.ask(LOADS, None, 600))
+            has_begun.set()
+            process.release.wait()
 
-    key = blocked.generation_of(target_of(server.url + "/")).key
-    begin(run_to_end, blocked._results.load(key, Loading(hang, None, 600)))
+    begin(hang)
     has_begun.wait()
     caller = process.caller()
     assert caller.get(server.url, timeout=TIMEOUT_S * 2) == (200, "fwd=bypass; detail=unavailable", "1")
 
 
+def stall_deletes(process, monkeypatch):
+    """Let each invalidation use up its timeout, and without one, last until the test releases it."""
+    delete = generations.delete
+
+    async def delete_late(caller, *arguments):
+        timeout_s = caller._left_ms() / 1000 or None
+        if not (
+            await asyncio.to_thread(process.release.wait, timeout_s)
+            if process.is_async
+            else process.release.wait(timeout_s)
+        ):
+            raise peerage.LoadTimeout
+        await delete(caller, *arguments)
+
+    monkeypatch.setattr(generations, "delete", delete_late)
+
+
 def test_a_write_that_leaves_its_invalidation_behind_is_not_followed_by_an_outdated_read(process, monkeypatch):
     server = process.named(fresh)
     caller = process.caller()
-    delete = generations.delete
-
-    async def delete_late(*arguments):
-        await asyncio.to_thread(process.release.wait) if process.is_async else process.release.wait()
-        await delete(*arguments)
-
-    monkeypatch.setattr(generations, "delete", delete_late)
+    stall_deletes(process, monkeypatch)
     monkeypatch.setattr(waits, "NEWS_ROUNDS", 0.01)
     assert [caller.get(server.url).text for _ in range(2)] == ["1", "1"]
     assert caller.request("PUT", server.url, timeout=TIMEOUT_S * 2).status == 200
@@ -164,11 +174,8 @@ def test_the_queue_does_not_shorten_the_gaps_that_a_body_may_have(process):
 
 @pytest.mark.parametrize("process", ["aiohttp"], indirect=True)
 def test_a_stalled_fleet_does_not_let_a_total_timeout_fail_an_answered_write(process, monkeypatch):
-    async def delete_late(*_):
-        await asyncio.to_thread(process.release.wait)
-
     server = process.named(fresh)
-    monkeypatch.setattr(generations, "delete", delete_late)
+    stall_deletes(process, monkeypatch)
     monkeypatch.setattr(waits, "NEWS_ROUNDS", 100)
     assert process.caller().request("PUT", server.url, timeout=3).status == 200
     process.release.set()
@@ -203,19 +210,3 @@ print(waits.greenlets.run_to_end(waits.ends_within(3600, job, node, is_async=Fal
 
 def test_a_wait_ends_with_its_job_if_gevent_patches_after_the_import():
     assert output_of("-c", PATCHED_LATE).strip() == "True"
-
-
-@pytest.mark.parametrize("process", ["requests"], indirect=True)
-@pytest.mark.parametrize(("timeout_s", "is_in_own_thread"), [(600, True), (1, False)])
-def test_only_a_hasty_write_invalidates_in_another_thread(process, monkeypatch, timeout_s, is_in_own_thread):
-    threads = []
-
-    async def delete(*_):
-        threads.append(threading.current_thread())
-
-    server = process.named(fresh)
-    caller = process.caller()
-    caller.get(server.url)
-    monkeypatch.setattr(generations, "delete", delete)
-    caller.request("PUT", server.url, timeout=timeout_s)
-    assert (until(lambda: threads) == [threading.current_thread()]) == is_in_own_thread

@@ -8,6 +8,8 @@ from __future__ import annotations
 import re
 from email.utils import mktime_tz, parsedate_tz
 
+from .._native import header_value
+
 Headers = list[tuple[bytes, bytes]]  # the functions here need the names in lower case
 
 NUMBER_MAX = 2**31  # the largest number of seconds in a header (1.2.2)
@@ -27,15 +29,12 @@ CONDITIONS = {b"if-none-match", b"if-modified-since"}
 # Some servers separate directives with semicolons, and their `private` must count as their `max-age` does.
 _DIRECTIVE = re.compile(rb'([^\s,;=]+)(?:=("(?:[^"\\]|\\.)*"|[^\s,;]*))?')
 
-
-def value_of(headers: Headers, name: bytes, separator: bytes = b", ") -> bytes:
-    """Return all values of this header, joined into one."""
-    return separator.join([value for found, value in headers if found == name])
+value_of = header_value  # returns all values of a header, joined into one
 
 
 def names_in(headers: Headers, name: bytes) -> list[bytes]:
     """Return the sorted, lower-case words of a header that is a list, such as `Vary`."""
-    return sorted({word.strip().lower() for word in value_of(headers, name).split(b",")} - {b""})
+    return sorted(set(map(bytes.strip, value_of(headers, name).lower().split(b","))) - {b""})
 
 
 def end_to_end(headers: Headers) -> Headers:
@@ -46,7 +45,11 @@ def end_to_end(headers: Headers) -> Headers:
 
 def directives(headers: Headers) -> dict[bytes, bytes]:
     """Return the directives of `Cache-Control` with their arguments. Of a repeated one, the first counts (4.2.1)."""
-    found = _DIRECTIVE.findall(value_of(headers, b"cache-control").lower())
+    return directives_in(value_of(headers, b"cache-control"))
+
+
+def directives_in(control: bytes) -> dict[bytes, bytes]:
+    found = _DIRECTIVE.findall(control.lower())
     return {name: argument.strip(b'"') for name, argument in reversed(found)}
 
 
@@ -62,15 +65,20 @@ def length_of(headers: Headers) -> int | None:
 
 
 def time_of(headers: Headers, name: bytes) -> int | None:
+    return time_in(value_of(headers, name))
+
+
+def time_in(date: bytes) -> int | None:
     try:
-        parts = parsedate_tz(value_of(headers, name).decode("latin-1"))
+        parts = parsedate_tz(date.decode("latin-1"))
         return None if parts is None else mktime_tz(parts)
     except (ValueError, OverflowError):
         return None
 
 
 def stated_age(headers: Headers) -> int:
-    return number(value_of(headers, b"age").partition(b",")[0]) or 0
+    age = value_of(headers, b"age")
+    return (age and number(age.partition(b",")[0])) or 0
 
 
 def is_unmodified(request: Headers, response: Headers) -> bool:

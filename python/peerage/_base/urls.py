@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import functools
 import hashlib
+import re
 from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
 _DEFAULT_PORTS = {"http": ":80", "https": ":443"}
+_PLAIN_URL = re.compile(r"(https?)://([a-z0-9.:-]+)(/[!$&->@-~]*)(?:\?|\Z)")  # it has nothing to decode or to remove
+_ORIGINS_REMEMBERED = 256
 
 
 class Target(NamedTuple):
@@ -24,6 +27,9 @@ class Target(NamedTuple):
 @functools.lru_cache(16)  # each step of a request asks for it
 def target_of(url: str) -> Target:
     """Return the origin and path of a URL. A malformed URL has an empty origin."""
+    if plain := _PLAIN_URL.match(url):
+        scheme, host, path = plain.groups()
+        return Target(f"{scheme}://{host.removesuffix(_DEFAULT_PORTS[scheme])}", path)
     try:
         parts = urlsplit(url)
     except ValueError:
@@ -32,6 +38,7 @@ def target_of(url: str) -> Target:
     return Target(f"{parts.scheme}://{host}", unquote(parts.path) or "/")
 
 
+@functools.lru_cache(_ORIGINS_REMEMBERED)
 def origin_of(scheme: str, host: str, port: int | None) -> str:
     """Return an origin as `target_of` spells it. An IPv6 address may come with or without its brackets."""
     name = f"[{host}]" if ":" in host and not host.startswith("[") else host
@@ -41,7 +48,8 @@ def origin_of(scheme: str, host: str, port: int | None) -> str:
 
 def path_of(target: str) -> str:
     """Return the path of a request's target, such as "/feeds?page=2", as `target_of` spells it."""
-    return unquote(target.partition("?")[0]) or "/"
+    path = target.partition("?")[0]
+    return (unquote(path) if "%" in path else path) or "/"
 
 
 def split_url(url: str) -> tuple[str, str, int | None, str]:

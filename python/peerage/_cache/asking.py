@@ -23,6 +23,9 @@ from .._node.loops import in_loop
 from .._node.node import Node
 from .terms import Request, Terms
 
+# With these flags, a lookup raises UnreachableError if no worker knows the value, and does not wait.
+PROMPTLY = _native.SKIP_LOADS | _native.RESULT | _native.HASTY
+
 
 def _pieces() -> Any:
     """The module for values above 8 MiB, which few programs need."""

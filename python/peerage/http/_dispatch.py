@@ -7,20 +7,24 @@ from typing import NamedTuple
 
 from .._base.http_caching import Directives
 from .._base.http_headers import CONDITIONS, directives
+from .._base.interruptions import expected
 from .._base.urls import target_of
-from .._native import bypassing
+from .._base.warn_once import warn_once
+from .._native import Error, bypassing
 from .._node.node import Node
+from .._node.writes import new_tuple
 from ._caching import contradictions, inflated_bodies
 from ._caching.invalidation import Fleets
 from ._caching.origin_counts import Origin
 from ._caching.reads import Read
 from ._caching.resources import Resource
-from ._caching.store import nodes_with_stores
+from ._caching.store import Name, SlowFleetError, found_in, nodes_with_stores
 from ._caching.writes import write
 from ._keys import unshared_origins
 from ._model import cache_rules
 from ._model.cache_status import HIT, UNCACHED_METHOD, CacheStatus, bypassed
 from ._model.calls import Call
+from ._model.entries import fresh_reply
 from ._sending.answers import Answer, not_cached_answer, stored_answer
 from ._sending.fetch import Fetch
 from ._sending.throttling import Limits, Turn
@@ -43,7 +47,7 @@ class Cover(NamedTuple):
 
     async def answer(self, call: Call) -> Answer:
         """Return the answer to a request, or raise its library's error."""
-        notable = NOTABLE_HEADERS.intersection([name for name, _ in call.headers])
+        notable = NOTABLE_HEADERS.intersection(dict(call.headers))
         if b"authorization" in notable:
             unshared_origins.note_authorization(call)
         shield = self.shields[0] if self.shields[0].stores else self.shields[-1]
@@ -59,24 +63,46 @@ class Cover(NamedTuple):
         origin = resource.origin
         asked = directives(call.headers) if b"cache-control" in notable and shield.options.obeys_callers else {}
         reason = _why_passed(call, resource, notable, asked)
-        name = None if reason else await shield.name_of(call, resource)
-        if name is None:
-            status = bypassed(reason or "unavailable")
-            answering = _not_cached(call) if b"only-if-cached" in asked else self._forward(call, status, origin)
-            return await self._heeded(await origin.counted(call, answering, status), call, resource)
-        if not asked and notable.isdisjoint(CONDITIONS):
-            found = resource.store.find_here(name)
-            if found is not None and found.entry.is_fresh and not found.entry.goes_early:
-                origin.count_hit()
-                return stored_answer(call, inflated_bodies.for_caller(found.entry, call, resource), HIT)
+        if reason:
+            return await self._pass_by(call, resource, reason, asked)
+        store = resource.store
+        tenant = b"" if store.names.variation is None else await store.tenant()
+        parts = shield.keys.parts_of(store.node, call, resource.origin_name, tenant)
+        digest, keyed, key, hit, age_s = store.find_here(resource.generations, resource.terms, parts)
+        has_conditions = not notable.isdisjoint(CONDITIONS)
+        if hit is not None and age_s is not None and not asked and not has_conditions:
+            origin.count_hit()
+            reply, fresh_s = fresh_reply(hit)
+            return stored_answer(call, inflated_bodies.for_caller(reply, call, resource), age_s, fresh_s, HIT)
+        former = b""
+        if key is None:
+            try:
+                key, former = await store.entry_key(resource.generations, digest, call)
+            except expected(Error) as error:
+                _log_unavailable(error)
+                return await self._pass_by(call, resource, "unavailable", asked)
+        name = new_tuple(Name, (key, digest, keyed, resource.terms, tenant, former))
         read = Read(resource, call, name, self._limits_of(call, resource.origin_name), asked)
-        return await self._heeded(await origin.counted(call, read.answer()), call, resource)
+        answer = await origin.counted(call, read.answer(found_in(hit, name), has_conditions=has_conditions))
+        if answer.is_own and answer.reply.status in contradictions.STATUSES:
+            await contradictions.heed(answer, resource, call, self.fleets_of(call.url))
+        return answer
+
+    async def _pass_by(self, call: Call, resource: Resource, reason: str, asked: Directives) -> Answer:
+        """Return the answer to a read that passes the cache by."""
+        status = bypassed(reason)
+        answering = _not_cached(call) if b"only-if-cached" in asked else self._forward(call, status, resource.origin)
+        answer = await resource.origin.counted(call, answering, status)
+        if answer.is_own and answer.reply.status in contradictions.STATUSES:
+            await contradictions.heed(answer, resource, call, self.fleets_of(call.url))
+        return answer
 
     def fleets_of(self, url: str) -> Fleets:
         """Return where a write to a URL invalidates. A client without a cache belongs to the fleet of its throttle."""
         fleets: dict[Node, list[bytes]] = {}
-        for store in (shield.stores[False] for shield in self.shields if shield.stores):
-            fleets.setdefault(store.node, []).append(store.cache_name)
+        for shield in self.shields:
+            if store := shield.stores.get(False):
+                fleets.setdefault(store.node, []).append(store.cache_name)
         if fleets:
             return fleets
         throttle = self.shields[0].throttle_of(target_of(url).origin)
@@ -103,12 +129,6 @@ class Cover(NamedTuple):
             await write(fetch, fleets)
         return fetch.answer(status)
 
-    async def _heeded(self, answer: Answer, call: Call, resource: Resource) -> Answer:
-        """Return the answer to a read, once the stored responses that it contradicts are invalidated."""
-        if answer.is_own and answer.reply.status in contradictions.STATUSES:
-            await contradictions.heed(answer, resource, call, self.fleets_of(call.url))
-        return answer
-
     async def _forward(self, call: Call, status: CacheStatus, origin: Origin | None) -> Answer:
         fetch = Fetch(call, self._limits_of(call))
         with _UNCOUNTED if origin is None else origin.sending(fetch):
@@ -118,6 +138,13 @@ class Cover(NamedTuple):
 
 async def _not_cached(call: Call) -> Answer:
     return not_cached_answer(call)
+
+
+def _log_unavailable(error: Error) -> None:
+    if isinstance(error, SlowFleetError):
+        warn_once(f"A shielded client has sent a request uncached, because {error}")
+    else:
+        warn_once(f"Shielded clients send their requests uncached, because the cache fails: {error}")
 
 
 def _why_passed(call: Call, resource: Resource, notable: set[bytes], asked: Directives) -> str:

@@ -6,15 +6,13 @@ import functools
 from collections.abc import Callable
 
 from .._base import checks
-from .._base.interruptions import expected
 from .._base.urls import target_of
 from .._base.warn_once import warn_once
 from .._cache.cache import Cache
-from .._native import Error
 from .._throttles._throttle import Throttle
 from ._caching.origin_counts import Origin, origin_named
 from ._caching.resources import Resource
-from ._caching.store import Name, SlowFleetError, Store
+from ._caching.store import Store
 from ._keys import hidden_writes
 from ._keys.request_keys import Keys
 from ._model import paths
@@ -54,13 +52,13 @@ class Shield:
         terms = self.options.terms_of(target.path)
         if hidden_writes.url_may_write(url):
             terms = terms._replace(ttl_s=0)
-        return Resource(self.options, self.keys, store, target.origin, origin, terms, (store.generation_of(target),))
+        return Resource(self.options, self.keys, store, target.origin, origin, terms, store.generations_of(target))
 
     def _make_search(self, url: str, is_async: bool) -> Resource:
         """Return the resource of a POST, which also ends with the path above it."""
         resource = self.resource_at(url, is_async)
-        [own] = resource.generations
-        return resource._replace(generations=(own, resource.store.generation_of(paths.searched_by(own.target))))
+        [own] = resource.generations.targets
+        return resource._replace(generations=resource.store.generations_of(own, paths.searched_by(own)))
 
     def resource_of(self, call: Call) -> Resource | None:
         """Return the resource of a GET, a HEAD or a POST that reads, or None for any other POST."""
@@ -100,22 +98,6 @@ class Shield:
         if ttl_s is None and call.method == "POST":
             return None
         return PathTerms(ttl_s, options.stale_s, options.force, is_named=ttl_s is not None)
-
-    async def name_of(self, call: Call, resource: Resource) -> Name | None:
-        """Return the key of a read, or None if the cache can't be used now."""
-        store = resource.store
-        keyed = self.keys.headers_of(call)
-        tenant = b"" if store.names.variation is None else await store.tenant()
-        digest = self.keys.digest(store.node, call, resource.origin_name, keyed, tenant)
-        try:
-            key, former = await store.entry_key(resource.generations, digest, call)
-            return Name(key, digest, keyed, resource.terms, tenant, former)
-        except expected(SlowFleetError) as error:
-            warn_once(f"A shielded client has sent a request uncached, because {error}")
-            return None
-        except expected(Error) as error:
-            warn_once(f"Shielded clients send their requests uncached, because the cache fails: {error}")
-            return None
 
     def throttle_of(self, origin: str) -> Throttle | None:
         if self._throttle is None or isinstance(self._throttle, Throttle):

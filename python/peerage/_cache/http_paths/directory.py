@@ -25,11 +25,13 @@ import zlib
 from ..._base.durations import FOREVER_MS
 from ..._base.greenlets import restore
 from ..._keys.keys import Names
-from ..._native import HASTY, RESULT, SKIP_LOADS, Hit, collecting, digest, encode
+from ..._native import Hit, collecting, digest, encode
 from ..._node.node import Node
 from ..._node.writes import HastyChange, Item, Verb
-from ..loading.callers import Caller
+from ..asking import PROMPTLY
+from ..integration_api import is_ready
 from ..terms import Terms
+from .callers import TimedCaller
 
 FORMAT = 1
 LISTS = 64
@@ -38,13 +40,13 @@ DEPTH_MAX = 31  # deeper paths have the same shape
 ALL_SHAPES = -1
 CHANGED = b":"  # no cache has this name. Its bits stand for origins
 ORIGIN_BITS = 64
+ORIGINS_REMEMBERED = 256
 TRIES = 8  # each failure means that another worker has changed the list
 REDIS_MS = 86_400_000  # Redis keeps no value for longer
 
 CACHE = "peerage.paths"  # it holds the lists, and the tags of origins
 NAMES = Names(CACHE)
 _TERMS = Terms(NAMES, None, 0, 0, 0, None, None, False)
-_PROMPTLY = SKIP_LOADS | RESULT | HASTY  # a lookup then raises UnreachableError if no worker knows the value
 
 Shapes = dict[bytes, int]  # for the name of each cache, a bit for each shape
 
@@ -56,6 +58,7 @@ def shape_of(path: str) -> int:
     return 1 << (2 * min(path.count("/"), DEPTH_MAX) + path.endswith("/"))
 
 
+@functools.lru_cache(ORIGINS_REMEMBERED)
 def bit_of(origin: str) -> int:
     """Return the bit of an origin under CHANGED. Few other origins of its list share it."""
     return 1 << (_hash_of(origin) // LISTS % ORIGIN_BITS)
@@ -67,7 +70,7 @@ def is_listed(node: Node, origin: str, name: bytes, bit: int) -> bool:
     return type(hit) is Hit and bool(_parsed(hit.value).get(name, 0) & bit)
 
 
-async def enlist(caller: Caller, origin: str, name: bytes, bit: int) -> bool:
+async def enlist(caller: TimedCaller, origin: str, name: bytes, bit: int) -> bool:
     """Give a cache, or CHANGED, a bit in an origin's list. Return whether that has succeeded, or raise an Error."""
     node = caller.node
     key = _key_of(origin)
@@ -89,11 +92,14 @@ async def enlist(caller: Caller, origin: str, name: bytes, bit: int) -> bool:
     return False
 
 
-async def read(caller: Caller, origin: str) -> Shapes:
-    """Return the list of an origin, with all that this process has seen in it before. It may raise an Error."""
+async def read(caller: TimedCaller, origin: str) -> tuple[Shapes, Shapes]:
+    """Return the list of an origin, and all that this process has ever seen in it. It may raise an Error."""
     key = _key_of(origin)
-    hit = await _find(caller, key)
-    return _remember(caller.node, key, {} if hit is None else _parsed(hit.value))
+    hit = caller.node.native.peek(key, _TERMS.reading) if is_ready(caller.node) else None
+    if type(hit) is not Hit:
+        hit = await _find(caller, key)
+    listed = {} if hit is None else _parsed(hit.value)
+    return listed, _remember(caller.node, key, listed)
 
 
 def seen(node: Node, origin: str) -> Shapes:
@@ -101,10 +107,10 @@ def seen(node: Node, origin: str) -> Shapes:
     return _seen.get(node, {}).get(_key_of(origin), {})
 
 
-async def _find(caller: Caller, key: bytes) -> Hit | None:
+async def _find(caller: TimedCaller, key: bytes) -> Hit | None:
     token = collecting.set(None)  # the result of a cached function does not depend on a list
     try:
-        return await caller.lookup(_TERMS, (key, b""), _PROMPTLY)
+        return await caller.lookup(_TERMS, (key, b""), PROMPTLY)
     finally:
         restore(token)
 
@@ -112,6 +118,8 @@ async def _find(caller: Caller, key: bytes) -> Hit | None:
 def _remember(node: Node, key: bytes, news: Shapes) -> Shapes:
     lists = _seen.setdefault(node, {})
     known = lists.get(key, {})
+    if news.items() <= known.items():
+        return known
     merged = known | {cache: known.get(cache, 0) | shapes for cache, shapes in news.items()}
     for oldest in sorted((name for name in merged if name != CHANGED), key=news.__contains__)[:-CACHES_MAX]:
         del merged[oldest]
@@ -119,6 +127,7 @@ def _remember(node: Node, key: bytes, news: Shapes) -> Shapes:
     return merged
 
 
+@functools.lru_cache(ORIGINS_REMEMBERED)
 def _key_of(origin: str) -> bytes:
     return b"%s=%d.%d" % (NAMES.prefix, FORMAT, _hash_of(origin) % LISTS)
 

@@ -16,19 +16,18 @@ from typing import NamedTuple
 
 from ..._base import checks
 from ..._base.greenlets import run_to_end
-from ..._base.interruptions import expected, ignoring
+from ..._base.interruptions import expected
 from ..._base.urls import Target, split_url, target_of
 from ..._keys.keys import FullTag, Names, without_versions
-from ..._native import ClosedError, Error
+from ..._native import ClosedError, Error, LoadTimeout
 from ..._node.node import Node
-from ..._node.writes import Change, HastyChange, Verb
+from ..._node.writes import DELETE, Change, HastyChange, new_tuple
 from .. import asking
-from ..loading.callers import Caller
 from . import directory
+from .callers import TimedCaller
 
 DEFAULT_CACHE = "upstreams"
 NAME = b"peerage.http"  # it stands where a function's name stands in its keys
-ORIGINS_REMEMBERED = 256
 
 
 class Paths(NamedTuple):
@@ -37,11 +36,12 @@ class Paths(NamedTuple):
     named: Set[Target]  # the request or its response names these
     implied: Set[Target] = frozenset()  # those above them, and their other addresses
 
-    def spellings(self) -> set[Target]:
-        found = {*self.named, *self.implied}
+    def spellings(self) -> set[tuple[str, str]]:
+        """Return the origin and the path of each."""
+        found: set[tuple[str, str]] = {*self.named, *self.implied}
         for origin, path in list(found):
             if path != "/":
-                found.add(Target(origin, path[:-1] if path.endswith("/") else path + "/"))
+                found.add((origin, path[:-1] if path.endswith("/") else path + "/"))
         return found
 
 
@@ -54,67 +54,69 @@ def key_of(cache: bytes, target: Target) -> bytes:
     return b"%s:%s:g%s" % (cache, NAME, target.digest())
 
 
-@functools.lru_cache(ORIGINS_REMEMBERED)
+@functools.lru_cache(directory.ORIGINS_REMEMBERED)
 def tag_of(origin: str) -> FullTag:
     return FullTag(directory.NAMES.tag(Target(origin, "").digest().decode()), "latin-1")
 
 
-async def deletion_of(caller: Caller, caches: Collection[bytes], paths: Paths) -> Change:
-    """Return the change that invalidates paths in all caches. `caches` are those of the caller's own client.
+async def delete(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -> None:
+    """Invalidate paths in all caches. `caches` are those of the caller's own client.
 
-    In those, the named paths are deleted even if they are not listed, because workers of 0.13.0 list nothing."""
-    keys = {key_of(cache, target) for cache in caches for target in paths.named}
-    lists: dict[str, directory.Shapes] = {}
-    for target in paths.spellings():
-        if target.origin not in lists:
-            lists[target.origin] = await _shapes_of(caller, target.origin, caches)
-        shape = directory.shape_of(target.path)
-        listed = (cache for cache, shapes in lists[target.origin].items() if shapes & shape)
-        keys.update(key_of(cache, target) for cache in listed if cache != directory.CHANGED)
-    return HastyChange(Verb.DELETE, [(key, b"") for key in keys])
-
-
-async def _shapes_of(caller: Caller, origin: str, caches: Collection[bytes]) -> directory.Shapes:
-    """Return an origin's list. If it may be outdated, as any copy of a value in Redis may be, assume all shapes."""
+    The first write that implies paths of an origin notes that. A reader may have adopted a response of 0.13.0 until
+    then, so it deletes once more. After a LoadTimeout, call it again."""
+    deletion, unnoted = await _deletion_of(caller, caches, paths)
+    await caller.change(deletion)
+    if not unnoted or not (origins := unnoted.intersection(dict(paths.implied))):
+        return
     try:
-        listed = await directory.read(caller, origin)
+        for origin in origins:
+            await _note_change(caller, origin)
+        await caller.change((await _deletion_of(caller, caches, paths))[0])
+    except expected(LoadTimeout):
+        raise
+    except expected(Error):
+        return
+
+
+async def _deletion_of(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -> tuple[Change, set[str]]:
+    """Return the change that invalidates paths, and those of their origins that lack a `_note_change`.
+
+    In `caches`, the named paths are deleted even if they are not listed, because workers of 0.13.0 list nothing."""
+    found = {(cache, *target) for cache in caches for target in paths.named}
+    lists: dict[str, directory.Shapes] = {}
+    unnoted = set()
+    for origin, path in paths.spellings():
+        if origin not in lists:
+            listed, lists[origin] = await _shapes_of(caller, origin, caches)
+            if not listed.get(directory.CHANGED, 0) & directory.bit_of(origin):
+                unnoted.add(origin)
+        shape = directory.shape_of(path)
+        for cache, shapes in lists[origin].items():
+            if shapes & shape and cache != directory.CHANGED:
+                found.add((cache, origin, path))
+    places = [(key_of(cache, new_tuple(Target, target)), b"") for cache, *target in found]
+    return new_tuple(HastyChange, (DELETE, places, [], 0)), unnoted
+
+
+async def _shapes_of(
+    caller: TimedCaller, origin: str, caches: Collection[bytes]
+) -> tuple[directory.Shapes, directory.Shapes]:
+    """Return an origin's list, and the shapes to delete: all if the list may be outdated, as one from Redis may."""
+    try:
+        listed, seen = await directory.read(caller, origin)
     except expected(ClosedError):
         raise
     except expected(Error):
-        listed = directory.seen(caller.node, origin)
+        listed, seen = {}, directory.seen(caller.node, origin)
     else:
         if caller.node.enabled:
-            return listed
-    return dict.fromkeys([*listed, *caches], directory.ALL_SHAPES)
+            return listed, seen
+    return listed, dict.fromkeys([*seen, *caches], directory.ALL_SHAPES)
 
 
-async def delete(caller: Caller, caches: Collection[bytes], paths: Paths) -> None:
-    """Invalidate paths in all caches.
-
-    The first write that implies paths of an origin notes that. A reader may have adopted a response of 0.13.0 until
-    then, so it deletes once more."""
-    await _delete_once(caller, caches, paths)
-    with ignoring(Error):
-        if any([await _note_change(caller, origin) for origin in {origin for origin, _ in paths.implied}]):
-            await _delete_once(caller, caches, paths)
-
-
-async def _note_change(caller: Caller, origin: str) -> bool:
-    """End the adoption of an origin's responses of 0.13.0. Return False if it had ended before."""
-    bit = directory.bit_of(origin)
-    if directory.is_listed(caller.node, origin, directory.CHANGED, bit):
-        return False
-    had_ended = (await directory.read(caller, origin)).get(directory.CHANGED, 0) & bit
-    await directory.enlist(caller, origin, directory.CHANGED, bit)
-    return not had_ended
-
-
-async def _delete_once(caller: Caller, caches: Collection[bytes], paths: Paths) -> None:
-    deletion = await deletion_of(caller, caches, paths)
-    if caller.is_async:
-        await asking.achange(caller.node, deletion, quiet=True)
-    else:
-        asking.change(caller.node, deletion, quiet=True)
+async def _note_change(caller: TimedCaller, origin: str) -> None:
+    """End the adoption of an origin's responses of 0.13.0."""
+    await directory.enlist(caller, origin, directory.CHANGED, directory.bit_of(origin))
 
 
 def dropped_by(url: object) -> Target:
@@ -134,8 +136,9 @@ def dropped_by(url: object) -> Target:
 
 def drop(node: Node, target: Target) -> asking.Report:
     """Invalidate a result of `dropped_by` in all caches, and return who has confirmed that."""
-    run_to_end(_note_change(Caller(node), target.origin))
+    run_to_end(_note_change(TimedCaller(node), target.origin))
     if not target.path:
         return asking.change(node, Change.mark(directory.NAMES.tag(tag_of(target.origin)))).report
     caches = {cache_of(Names(DEFAULT_CACHE)), *directory.seen(node, target.origin)} - {directory.CHANGED}
-    return asking.change(node, run_to_end(deletion_of(Caller(node), caches, Paths({target})))).report
+    deletion, _ = run_to_end(_deletion_of(TimedCaller(node), caches, Paths({target})))
+    return asking.change(node, deletion).report

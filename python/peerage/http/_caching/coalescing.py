@@ -1,5 +1,7 @@
 """Coalesces the fetches of one response: each caller offers its request, and only one in the fleet is sent.
 
+`Offer._load` is the way of a miss and of a revalidation.
+
 A waiter's read timeout must behave as it would on its own connection. So a fetch that has taken 0.1 s refreshes its
 note of progress at most ten times a second, and a waiter whose time is over waits on until that note is as old as its
 timeout. The engine repeats a fetch after the sum of its timeouts and the throttle's `wait`, but not within 60 s,
@@ -14,56 +16,159 @@ import time
 from collections.abc import Callable
 
 from ..._base.http_headers import Headers
-from ..._base.interruptions import ignoring
-from ..._native import Error
+from ..._base.interruptions import expected, ignoring
+from ..._cache.http_paths.results import Loading
+from ..._cache.loading.steps import UNCOUNTED
+from ..._native import FRESH, LOADS, SKIP_LOADS, Error, Hit, LoadTimeout
 from .._model.bodies import Body
+from .._model.cache_rules import Step
 from .._model.calls import Call
 from .._model.entries import Entry
+from .._sending import waits
 from .._sending.throttling import Limits
 from . import adoption, contradictions
 from .read_fetch import ReadFetch
 from .resources import Resource
 from .shared_failures import FetchError, failure_of
-from .store import PROGRESS_EVERY_S, UNLIMITED_WAIT_S, Found, Name, Patience
+from .store import Found, Name, SlowFleetError, found_in
 
+UNLIMITED_WAIT_S = 60.0  # a caller without a timeout waits so long for another's fetch
+PROGRESS_EVERY_S = 0.1
 GIVE_WAY_S = 0.05  # the longest that a waiter lets those with more time left ask first
 
 
 class Offer:
-    """Offers a call to the store, which runs it only if no other caller in the fleet fetches the same response."""
+    """Offers a call to the fleet, which runs it only if no other caller fetches the same response."""
+
+    fetch: ReadFetch | None = None  # once this caller's own request has ended
+    _progress_at = 0.0  # when the fetch began, or last told its waiters of its progress
 
     def __init__(self, resource: Resource, call: Call, name: Name, limits: Limits, old: Entry | None = None) -> None:
         self._resource = resource
         self._store = resource.store
-        self._label = resource.origin.label
         self._call = call
         self._name = name
         self._limits = limits
         # Any waiter may take a fetch over, so the time after which it is repeated must be long enough for others too.
-        fetch_s = max(sum(filter(None, call.timeouts_s)) + limits.wait_s, UNLIMITED_WAIT_S)
-        self._patience = Patience(call, fetch_s)
-        call.reads_all()  # while the caller's frames are still on the stack
+        self._fetch_s = max(sum(filter(None, call.timeouts_s)) + limits.wait_s, UNLIMITED_WAIT_S)
         self._began_at = time.monotonic() - call.waited_s
-        self._progress_at = 0.0  # when the fetch began, or last told its waiters of its progress
-        self._adopted_from = ""  # the tier in which this caller has found an entry of 0.13.0
         self.old = old  # the entry that was not good enough
-        self.fetch: ReadFetch | None = None  # once this caller's own request has ended
 
-    async def find_or_fetch(self) -> Found | None:
-        """Return the key's entry. If it has none, one caller in the fleet fetches."""
-        produce = self._adopt_or_fetch if self._name.former_generation else self._fetch_for_all
-        found = await self._store.find_or_make(self._name, produce, self._patience, self._label)
-        return found._replace(tier=self._adopted_from) if found and self._adopted_from else found
+    async def take(self, step: Step) -> Found | None:
+        """Return another entry than the old one, or None: this caller has `fetch`ed, or has not waited to the end.
 
-    async def revalidate(self, *, waits: bool) -> Found | None:
-        """Return the old entry's successor. If another caller makes it, return None unless this one `waits`."""
+        Raise FetchError if another caller's fetch has failed, and LoadTimeout after this caller's timeout."""
+        if step is Step.FETCH or step is Step.REFRESH:
+            return await self._load(step, b"")
         assert self.old is not None
         await self.note_wait()
-        successor_of = self._store.await_successor if waits else self._store.try_successor
-        found = await successor_of(self._name, self.old, self._make_successor, self._patience)
-        if found is not None and self.fetch is None:
-            self.old = found.entry
+        node = self._store.node
+        if node.enabled or not node.has_redis:
+            found = await self._load(step, self.old.token)
+            if found is None or found.entry.token != self.old.token:
+                return found
+        return await self._load_successor(step, self.old)
+
+    async def _load(self, step: Step, refused_token: bytes) -> Found | None:
+        name = self._name
+        resource = self._resource
+        began = time.monotonic()
+        with self._store.loading(name.key) as loading:
+            found = found_in(await self._ask(loading, step, resource.origin.label, refused_token), name)
+            if loading.is_ours and step is Step.FETCH and name.former_generation:
+                found = await adoption.find(resource, name, self._call)
+                if found is not None:
+                    await self._finish(loading, found.entry)
+            if found is None and loading.is_ours:
+                if refused_token:
+                    resource.origin.usage.note("expired")
+                self._progress_at = time.monotonic()
+                fetch = self.fetch or await self._send(is_awaited=True)
+                if fetch.entry is None:  # the key keeps its entry
+                    loading.fail(FetchError(failure_of(fetch, fits_key=fetch.fits_key())))
+                    return None
+                await self._finish(loading, fetch.entry)
+                # The copies of a confirmed response have expired, so their workers ask the owner when they need it.
+                is_news = bool(refused_token) and not fetch.is_confirmed
+            else:
+                is_news = False
+        if is_news or step is Step.REFRESH:
+            await self._store.drop_copies(name, self._call, began)
         return found
+
+    async def _ask(self, loading: Loading, step: Step, label: bytes, refused_token: bytes = b"") -> Hit | None:
+        """Return the value of a key, or None if its load is ours, or this caller does not wait for it any longer."""
+        call = self._call
+        terms = self._fetch_s, label, refused_token
+        if step is Step.REFRESH or step is Step.SERVE_STALE:
+            return await self._ask_promptly(loading, FRESH if step is Step.REFRESH else SKIP_LOADS, terms)
+        wait_s = call.read_timeout_s or None
+        timeout_s = UNLIMITED_WAIT_S if wait_s is None else wait_s + PROGRESS_EVERY_S
+        left_s = timeout_s - call.waited_s
+        while left_s > 0:
+            try:
+                return await loading.ask(LOADS, left_s, *terms)
+            except expected(LoadTimeout):
+                pass
+            # The time may have gone to a silent worker, and not to a fetch. That must fail no request.
+            hit = await self._ask_promptly(loading, SKIP_LOADS, terms)
+            if hit is not None or loading.is_ours or wait_s is None:
+                return hit
+            left_s = timeout_s - await self._store.silence_s(self._name.key, call)
+        raise LoadTimeout
+
+    async def _ask_promptly(self, loading: Loading, flags: int, terms: tuple[float, bytes, bytes]) -> Hit | None:
+        try:
+            return await loading.ask(LOADS | flags, waits.fleet_s(self._call), *terms)
+        except expected(LoadTimeout):
+            raise SlowFleetError from None
+
+    async def _send(self, *, is_awaited: bool) -> ReadFetch:
+        await self.note_wait()
+        on_progress = self._note_progress if is_awaited else None
+        fetch = ReadFetch(self._call, self._limits, self._resource, self._name)
+        await fetch.make_entry(self.old, on_progress)
+        if fetch.is_unconfirmed:
+            await fetch.close()
+            self._call.incoming = Body()
+            fetch = ReadFetch(self._call, self._limits, self._resource, self._name)
+            await fetch.make_entry(self.old, on_progress, is_conditional=False)
+        self.fetch = fetch
+        return fetch
+
+    async def _finish(self, loading: Loading, entry: Entry) -> None:
+        await contradictions.note_etag(self._resource, self._name, self._call, entry)
+        stored_s = entry.stored_s()
+        await loading.finish(entry.pack(stored_s), stored_s)
+
+    async def _load_successor(self, step: Step, old: Entry) -> Found | None:
+        """Revalidate under a key of its own, where the engine knows no conditional load.
+
+        That is so among processes that share only Redis, for a value in pieces, and at an owner of release 0.13.0."""
+        store = self._store
+        with store.loading(store.successor_key(self._name, old)) as loading:
+            found = found_in(await self._ask(loading, step, UNCOUNTED), self._name)
+            if not loading.is_ours:
+                return found
+            for key in *self._resource.generations.keys, self._name.key:
+                await store.prefer_redis(key)
+            found = await self._find_successor()
+            if found is None:
+                self._resource.origin.usage.note("expired")
+                found = await self._load(Step.REFRESH, b"")
+            fetch = self.fetch
+            if found is not None:
+                await loading.finish(found.entry.pack(0), 0)
+            elif fetch is not None and fetch.entry is not None:
+                await loading.finish(fetch.entry.pack(0), 0)
+            elif fetch is not None:
+                loading.fail(FetchError(failure_of(fetch, fits_key=fetch.fits_key())))
+            return found
+
+    async def _find_successor(self) -> Found | None:
+        """Return the entry that another caller has stored since this one has looked, or None."""
+        found = await self._store.find(self._name, self._call)
+        return None if found is None or (self.old is not None and found.entry.token == self.old.token) else found
 
     async def revalidate_unseen(self, keep_cookies: Callable[[Headers], None]) -> None:
         """Revalidate for a caller who has gone on with the stale response."""
@@ -71,7 +176,10 @@ class Offer:
         age_s = self.old.lifetime.age_s
         try:
             with ignoring(FetchError, Error):
-                await self.revalidate(waits=False)
+                found = await self.take(Step.SERVE_STALE)
+                if found is not None and found.entry.is_shareable and not found.entry.is_fresh:  # our copy was older
+                    self.old = found.entry
+                    await self.take(Step.SERVE_STALE)
             if self.fetch is not None:
                 keep_cookies(self.fetch.headers)
                 if self.fetch.has_failed:
@@ -79,13 +187,16 @@ class Offer:
         finally:
             await self.close()
 
-    async def replace(self) -> Entry:
-        """Fetch, and store the response in place of the key's entry."""
-        return await self._store.replace(self._name, self._fetch_for_all, self._patience, self._label)
-
     async def keep_longer(self, entry: Entry) -> None:
-        """Store an entry that `goes_early` again, without a fetch."""
-        await self._store.keep_longer(self._name, entry, self._patience)
+        """Store an entry that `goes_early` again, without a fetch, for as long as the name's terms can use it."""
+        began = time.monotonic()
+        with ignoring(FetchError, Error):
+            with self._store.loading(self._name.key) as loading:
+                await self._ask(loading, Step.REFRESH, UNCOUNTED)
+                if loading.is_ours:
+                    latest = await self._store.find(self._name, self._call)
+                    await self._finish(loading, entry if latest is None else latest.entry)
+            await self._store.drop_copies(self._name, self._call, began)
 
     async def fetch_alone(self) -> ReadFetch:
         """Fetch without waiting for anybody, and store the response if it is news and has not been overtaken."""
@@ -93,7 +204,7 @@ class Offer:
         fetch = await self._send(is_awaited=False)
         if fetch.entry is not None and fetch.entry.replaces(self.old) and await self._find_successor() is None:
             with ignoring(FetchError, Error):
-                await self.replace()
+                await self._load(Step.REFRESH, b"")
         return fetch
 
     async def note_wait(self) -> None:
@@ -116,54 +227,7 @@ class Offer:
         """Drop the upstream's response, which its caller does not get."""
         await (self._call if self.fetch is None else self.fetch).close()
 
-    async def _make_successor(self) -> Entry:
-        """Replace the old entry, unless an earlier holder of this right has done so."""
-        for generation in self._resource.generations:
-            await self._store.prefer_redis(generation.key)
-        await self._store.prefer_redis(self._name.key)
-        if (successor := await self._find_successor()) is not None:
-            return successor
-        self._resource.origin.usage.note("expired")
-        return await self.replace()
-
-    async def _find_successor(self) -> Entry | None:
-        """Return the entry that another caller has stored since this one has looked, or None."""
-        present = await self._store.find(self._name, self._call)
-        if present is None or (self.old is not None and present.entry.token == self.old.token):
-            return None
-        return present.entry
-
-    async def _adopt_or_fetch(self) -> Entry:
-        former = await adoption.find(self._resource, self._name, self._call)
-        if former is None:
-            return await self._fetch_for_all()
-        self._adopted_from = former.tier
-        await contradictions.note_etag(self._resource, self._call, former.entry)
-        return former.entry
-
-    async def _fetch_for_all(self) -> Entry:
-        """Fetch while others may wait. A failure raises FetchError, so that the key keeps its entry."""
-        self._progress_at = time.monotonic()
-        fetch = self.fetch or await self._send(is_awaited=True)
-        if fetch.entry is None:
-            raise FetchError(failure_of(fetch, fits_key=fetch.fits_key())) from None
-        await contradictions.note_etag(self._resource, self._call, fetch.entry)
-        return fetch.entry
-
-    async def _send(self, *, is_awaited: bool) -> ReadFetch:
-        await self.note_wait()
-        on_progress = self._note_progress if is_awaited else None
-        fetch = ReadFetch(self._call, self._limits, self._resource, self._name)
-        await fetch.make_entry(self.old, on_progress)
-        if fetch.is_unconfirmed:
-            await fetch.close()
-            self._call.incoming = Body()
-            fetch = ReadFetch(self._call, self._limits, self._resource, self._name)
-            await fetch.make_entry(self.old, on_progress, is_conditional=False)
-        self.fetch = fetch
-        return fetch
-
     async def _note_progress(self) -> None:
         if time.monotonic() >= self._progress_at + PROGRESS_EVERY_S:
             self._progress_at = time.monotonic()
-            await self._store.note_progress(self._name.key, self._patience)
+            await self._store.note_progress(self._name.key, self._fetch_s)

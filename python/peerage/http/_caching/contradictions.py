@@ -21,21 +21,22 @@ from .._sending.answers import Answer
 from . import s3_addresses
 from .invalidation import Fleets, invalidate
 from .resources import Resource
+from .store import Name
 
 STATUSES = 206, 412
 _FIRST = b"1"  # the note of the first ETag that was stored for a URL
 _OTHER = b"2"  # that of the first one that has differed from it
 
 
-async def note_etag(resource: Resource, call: Call, entry: Entry) -> None:
+async def note_etag(resource: Resource, read: Name, call: Call, entry: Entry) -> None:
     """Note the ETag of an entry that is about to be stored, if it may be served without asking the upstream."""
     if entry.reply.status != 200 or call.method == "POST" or not entry.lifetime.failing_s:
         return
     if etag := _strong_etag(cache_rules.lowered(entry.reply.headers)):
         store = resource.store
+        name = keyed_digest(store.node, (call.url,)) + store.generation_in(read)
         with ignoring(Error):
-            name = await _name_of_notes(resource, call)
-            if name and await store.add_note(name + _FIRST, etag) != etag:
+            if await store.add_note(name + _FIRST, etag) != etag:
                 await store.add_note(name + _OTHER, etag)
 
 
@@ -67,7 +68,7 @@ async def _has_other_etag(answer: Answer, resource: Resource, call: Call) -> boo
 
 async def _name_of_notes(resource: Resource, call: Call) -> bytes:
     """Return the name of a URL's notes in the present generation of its path, or b"" if it has none."""
-    generation = await resource.store.find_generation(resource.generations[0], call)
+    generation = await resource.store.find_generation(resource.generations, call)
     return generation and keyed_digest(resource.store.node, (call.url,)) + generation
 
 

@@ -13,9 +13,8 @@ from typing import NamedTuple
 from ..._base import between_tests
 from ..._base.http_headers import value_of
 from ..._base.interruptions import expected, ignoring
-from .._model.cache_rules import lowered
+from .._model.cache_rules import Reply, lowered
 from .._model.calls import Call
-from .._model.entries import Entry
 from .resources import Resource
 
 PACKED_BYTES_MIN = 2048  # a smaller body inflates in a few microseconds
@@ -36,19 +35,18 @@ _bodies: collections.OrderedDict[bytes, _Body] = collections.OrderedDict()  # by
 between_tests.resets.append(_bodies.clear)
 
 
-def for_caller(entry: Entry, call: Call, resource: Resource) -> Entry:
-    """Return an entry with its body inflated and its headers to match, or as it is."""
-    reply = entry.reply
+def for_caller(reply: Reply, call: Call, resource: Resource) -> Reply:
+    """Return a stored response with its body inflated and its headers to match, or as it is."""
     if len(reply.body) < PACKED_BYTES_MIN or not reply.body.startswith(_GZIP_MAGIC) or not call.inflates_all():
-        return entry
+        return reply
     if value_of(lowered(reply.headers), b"content-encoding") != b"gzip":
-        return entry
+        return reply
     body = _inflated(reply.body, resource)
     if body is None:
-        return entry
+        return reply
     headers = [header for header in reply.headers if header[0].lower() not in _OF_PACKED_BODY]
     headers.append((b"Content-Length", b"%d" % len(body)))
-    return entry._replace(reply=reply._replace(headers=headers, body=body))
+    return Reply(*reply[:3], headers, body)
 
 
 def _inflated(packed: bytes, resource: Resource) -> bytes | None:

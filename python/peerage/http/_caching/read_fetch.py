@@ -23,19 +23,20 @@ from .store import Name
 class ReadFetch(Fetch):
     """A fetch whose response others may get. After `make_entry`, it has an `entry`, unless the old one stays."""
 
+    entry: Entry | None = None
+    is_unconfirmed = False  # a 304 with other validators has come, which answers no caller
+    _unstored: Unstored | None = None
+    _revalidated: Reply | None = None  # the stored reply, if the upstream has confirmed it
+    _has_stale = False  # an earlier response could hide a failure
+    _is_wanted = False  # the head of the response makes it worth storing
+    _is_declared = False  # the option `failed` has named the response
+
     def __init__(self, call: Call, limits: Limits, resource: Resource, name: Name) -> None:
         super().__init__(call, limits)
         self._resource = resource
         self._name = name
-        self._has_own_conditions = any(name in CONDITIONS for name, _ in call.headers)
+        self._has_own_conditions = not CONDITIONS.isdisjoint(dict(call.headers))
         self._has_authorization = bool(value_of(name.headers, b"authorization"))
-        self.entry: Entry | None = None
-        self.is_unconfirmed = False  # a 304 with other validators has come, which answers no caller
-        self._unstored: Unstored | None = None
-        self._revalidated: Reply | None = None  # the stored reply, if the upstream has confirmed it
-        self._has_stale = False  # an earlier response could hide a failure
-        self._is_wanted = False  # the head of the response makes it worth storing
-        self._is_declared = False  # the option `failed` has named the response
 
     async def make_entry(self, old: Entry | None, on_progress: Progress | None, *, is_conditional: bool = True) -> None:
         """Fetch, with the validators of the old entry unless the request has its own, and judge the response."""
@@ -43,11 +44,11 @@ class ReadFetch(Fetch):
         conditions: Headers = []
         self._has_stale = old is not None and old.hides_failure
         may_add_conditions = not self._has_own_conditions and self.call.method != "POST"  # that would get a 412
-        if old is not None and is_conditional and may_add_conditions:
+        if old is not None and old.reply.status and is_conditional and may_add_conditions:
             conditions = cache_rules.conditions_for(old.reply)
         with origin.sending(self, is_traced=True):
             await self.run(conditions, on_progress)
-            verdict = self._ask_failed()
+            verdict = self._resource.options.failed is not None and self._ask_failed()
             self._is_declared = bool(verdict)
         if self.reply is None or self.has_failed:
             self._unstored = Unstored.STATUS if self.error is None else Unstored.INCOMPLETE
@@ -64,9 +65,11 @@ class ReadFetch(Fetch):
                 self.is_unconfirmed = True
                 return
             self._revalidated = cache_rules.revalidated(old.reply, self.reply)
-            self._judge(self._revalidated, cache_rules.lowered(self._revalidated.headers))
+            headers = cache_rules.lowered(self._revalidated.headers)
+            self._unstored = self._why_unstored_head(old.reply.status, headers)
+            self._judge(self._revalidated, headers, cache_rules.stated_length(headers))
         else:
-            self._judge(self.reply, self.headers)
+            self._judge(self.reply, self.headers, self.length)
         if self._unstored is not None:
             origin.hints.note_unstored(self._unstored, self._resource.options.patterns)
             return
@@ -85,12 +88,19 @@ class ReadFetch(Fetch):
     def has_failed(self) -> bool:
         return self._is_declared or super().has_failed
 
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether a 304 has let the old response live on."""
+        return self._revalidated is not None and self._unstored is None
+
     def failure_name(self) -> str:
         return "a declared failure" if self._is_declared else super().failure_name()
 
     def _needs_content(self, status: int) -> bool:
         is_judged = status == 304 or self._has_stale or self._resource.options.failed is not None
-        self._is_wanted = self._is_worth_storing(status)
+        self._unstored = self._why_unstored_head(status, self.headers)
+        if self._unstored is None:
+            self._is_wanted = cache_rules.has_validator(self.headers) or any(self._lifetime_of(status, self.headers))
         return self._is_wanted or is_judged or self.has_failed or super()._needs_content(status)
 
     def _read_ahead_max(self, status: int) -> int | None:
@@ -100,23 +110,18 @@ class ReadFetch(Fetch):
             return options.max_body
         return super()._read_ahead_max(status)
 
-    def _is_worth_storing(self, status: int) -> bool:
-        if self._why_unstored_head(status, self.headers) is not None:
-            return False
-        return any(self._lifetime_of(status, self.headers)) or cache_rules.has_validator(self.headers)
-
     def _lifetime_of(self, status: int, headers: Headers) -> Lifetime:
         assert self.sent_at is not None
         return cache_rules.lifetime_of(status, headers, self._resource.terms, sent_at=self.sent_at, now=time.time())
 
-    def _judge(self, reply: Reply, headers: Headers) -> None:
+    def _judge(self, reply: Reply, headers: Headers, length: int | None) -> None:
+        """Make the entry of a response whose head is judged already. `length` is the one that it states."""
         self.entry = UNSHARED
-        self._unstored = self._why_unstored_head(reply.status, headers)
         if self._unstored is not None:
             return
         has_signing_keys = False
         if self._is_wanted or self.is_whole:  # otherwise it has no lifetime, and its body is unread
-            self._unstored = self._why_unstored_body(reply, headers)
+            self._unstored = self._why_unstored_body(reply, length)
             if self._unstored is None and not self._is_as_keyed():
                 self._unstored = Unstored.CHANGED_REQUEST
             if self._unstored is not None:
@@ -139,8 +144,9 @@ class ReadFetch(Fetch):
             return Unstored.CONDITIONAL
         return why or cache_rules.why_personal(headers, resource.keys.is_unkeyed, resource.options.ignores_cookie)
 
-    def _why_unstored_body(self, reply: Reply, headers: Headers) -> Unstored | None:
-        length = cache_rules.stated_length(headers) if cache_rules.has_body(self.call.method, reply.status) else None
+    def _why_unstored_body(self, reply: Reply, length: int | None) -> Unstored | None:
+        if not cache_rules.has_body(self.call.method, reply.status):
+            length = None
         if max(len(reply.body), self.body.bytes_ahead, length or 0) > self._resource.options.max_body:
             return Unstored.TOO_LARGE
         if not self.is_whole:
@@ -152,7 +158,7 @@ class ReadFetch(Fetch):
     def _is_as_keyed(self) -> bool:
         """Return whether the upstream has got the request that the key describes."""
         resource = self._resource
-        if resource.keys.keyed_headers(self.call.added_headers()):
+        if (added := self.call.added_headers()) and resource.keys.keyed_headers(added):
             unshared_origins.note_added_headers(resource.origin_name)
         return self.call.is_as_keyed() and not unshared_origins.why(resource.origin_name, resource.options)
 
@@ -160,16 +166,17 @@ class ReadFetch(Fetch):
         """Return whether the outcome of this fetch is that of any request with its key."""
         return self._is_as_keyed() and not cache_rules.varies_beyond_key(self.headers, self._resource.keys.is_unkeyed)
 
-    def answer(self, status: CacheStatus) -> Answer:
-        """Return the caller's response. Its `Cache-Status` also says whether it was stored, or why not."""
-        if self._unstored is None:
-            status = status._replace(is_stored=True)
-        else:
-            status = status._replace(detail=self._unstored.value)
+    def answer_as(self, forward: str) -> Answer:
+        """Return the caller's response. Its `Cache-Status` says why it was fetched, and why it was not stored."""
+        detail = "" if self._unstored is None else self._unstored.value
         reply = self._revalidated
-        if reply is None or self.entry is None:
-            return super().answer(status)
+        entry = self.entry
+        if reply is None or entry is None:
+            return self.answer(CacheStatus(forward=forward, is_stored=not detail, detail=detail))
         cookies = [header for header in reply.headers if header[0].lower() == b"set-cookie"]
-        entry = self.entry._replace(reply=reply._replace(headers=cache_rules.for_others(reply.headers)))
-        entry = inflated_bodies.for_caller(entry, self.call, self._resource)
-        return stored_answer(self.call, entry, status._replace(forward_status=304), *cookies)
+        reply = entry.reply if entry.reply.status else cache_rules.for_others(reply, cache_rules.lowered(reply.headers))
+        reply = inflated_bodies.for_caller(reply, self.call, self._resource)
+        if cookies:
+            reply = reply._replace(headers=reply.headers + cookies)
+        status = CacheStatus(forward=forward, forward_status=304, is_stored=not detail, detail=detail)
+        return stored_answer(self.call, reply, *entry.lifetime[:2], status)

@@ -1,6 +1,6 @@
 """Answers a read that this process has no fresh response for.
 
-`cache_rules.next_step` says what the caller does, and `Read._take` does it. A caller who has fetched gets the
+`cache_rules.next_step` says what the caller does, and `Offer.take` does it. A caller who has fetched gets the
 upstream's own response. After a failure, a stale response may take its place.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 
 from ..._base.http_caching import Directives
-from ..._base.http_headers import CONDITIONS, is_unmodified
+from ..._base.http_headers import is_unmodified
 from ..._base.interruptions import expected, ignoring
 from ..._native import Error, LoadTimeout
 from .._model import cache_rules
@@ -20,12 +20,14 @@ from .._model.entries import Entry
 from .._sending.answers import Answer, not_cached_answer, stored_answer
 from .._sending.fetch import Fetch
 from .._sending.throttling import Limits
-from . import background
+from . import background, inflated_bodies
 from .coalescing import Offer
 from .read_fetch import ReadFetch
 from .resources import Resource
 from .shared_failures import Failure, FetchError
 from .store import Found, Name
+
+STEPS_MAX = 4  # a miss may find an expired entry, and a revalidation a later one that has expired too
 
 
 class Read:
@@ -41,24 +43,26 @@ class Read:
         self._asked = asked
         self._offer = Offer(resource, call, name, limits)
 
-    async def answer(self) -> Answer:
-        """Return the caller's answer, or raise its library's error."""
+    async def answer(self, found: Found | None, *, has_conditions: bool) -> Answer:
+        """Return the caller's answer, or raise its library's error. `found` is the entry that this process has."""
         try:
-            return await self._answer()
+            if self._asked or has_conditions:
+                return await self._as_asked(found, has_conditions=has_conditions)
+            return await self._coalesced(found)
         except GeneratorExit:
             raise
         except BaseException:
             await self._offer.close()
             raise
 
-    async def _answer(self) -> Answer:
-        has_conditions = any(name in CONDITIONS for name, _ in self._call.headers)
-        if not self._asked and not has_conditions:
-            return await self._coalesced(self._store.find_here(self._name))
-        found = await self._store.find(self._name, self._call)
+    async def _as_asked(self, found: Found | None, *, has_conditions: bool) -> Answer:
+        """Return the answer to a request with directives or conditions of its own."""
+        found = found or await self._store.find(self._name, self._call)
+        if found is not None and found.tier == "local" and self._step_for(found) in (Step.REVALIDATE, Step.SERVE_STALE):
+            found = await self._store.find(self._name, self._call, found.entry.token) or found
         step = self._step_for(found)
         if found is not None and step is Step.HIT and (entry := self._as_conditions_ask(found.entry, has_conditions)):
-            return stored_answer(self._call, entry, HIT)
+            return self._stored_answer(entry, HIT)
         if b"only-if-cached" in self._asked:
             return not_cached_answer(self._call)
         if has_conditions and not self._refuses(found and found.entry):
@@ -71,10 +75,14 @@ class Read:
     def _step_for(self, found: Found | None) -> Step:
         return cache_rules.next_step(None if found is None else found.entry.lifetime, self._asked)
 
+    def _stored_answer(self, entry: Entry, status: CacheStatus) -> Answer:
+        return stored_answer(self._call, entry.reply, *entry.lifetime[:2], status)
+
     def _refuses(self, entry: Entry | None) -> bool:
         """Return whether the request's directives rule a stored response out."""
-        return b"no-cache" in self._asked or (
-            entry is not None and not cache_rules.accepts(self._asked, entry.lifetime)
+        asked = self._asked
+        return b"no-cache" in asked or (
+            bool(asked) and entry is not None and not cache_rules.accepts(asked, entry.lifetime)
         )
 
     def _as_conditions_ask(self, entry: Entry, has_conditions: bool) -> Entry | None:
@@ -94,7 +102,7 @@ class Read:
         The waiters who outlast a timeout share one further fetch. After that, each fetches for itself."""
         failure = None
         try:
-            found = await self._take(self._step_for(found), found)
+            found = await self._take_steps(found)
         except FetchError as error:
             failure = error.failure
         except expected(LoadTimeout):
@@ -105,7 +113,10 @@ class Read:
             return await self._own_answer(self._offer.fetch)
         if failure is None and found is not None and found.entry.is_servable:
             status = CacheStatus(forward=self._why_forwarded(), is_collapsed=True) if found.tier == "load" else HIT
-            return stored_answer(self._call, found.entry, status)
+            entry = found.entry
+            if found.tier == "local" and entry.is_fresh:
+                entry = entry._replace(reply=inflated_bodies.for_caller(entry.reply, self._call, self._resource))
+            return self._stored_answer(entry, status)
         if failure is not None and await self._is_concerned_by(failure):
             return await self._shared_failure(failure)
         if failure is not None and failure.read_timeout_s is not None and not is_repeat:
@@ -119,31 +130,33 @@ class Read:
                 await self._offer.note_wait()
         return failure.concerns(self._call, self._limits)
 
-    async def _take(self, step: Step, found: Found | None) -> Found | None:
-        """Take a step, and return the entry that it leads to. This caller may have fetched on the way."""
+    async def _take_steps(self, found: Found | None) -> Found | None:
+        """Return the entry that the caller's steps lead to, or None. It may have fetched on the way."""
         offer = self._offer
-        if found is not None and found.entry.goes_early:
-            await offer.keep_longer(found.entry)
-        if step is not Step.HIT:
-            offer.old = None if found is None else found.entry
-        match step:
-            case Step.HIT:
+        asked = self._asked
+        for _ in range(STEPS_MAX):
+            if found is not None and found.entry.goes_early:
+                await offer.keep_longer(found.entry)
+            step = cache_rules.next_step(None if found is None else found.entry.lifetime, asked)
+            if step is Step.HIT:
                 return found
-            case Step.FETCH:
-                found = await offer.find_or_fetch()
-                if found is None or offer.fetch is not None:
-                    return found
-                return await self._take(cache_rules.next_step(found.entry.lifetime, {}), found)
-            case Step.SERVE_STALE:
-                if self._resource.options.background and self._revalidate_in_background():
-                    return found
-                return await offer.revalidate(waits=False) or found
-            case Step.REVALIDATE:
-                return await offer.revalidate(waits=True)
-            case Step.REFRESH:
-                return Found(await offer.replace(), "load")
-            case Step.FETCH_ALONE:
+            offer.old = None if found is None else found.entry
+            if step is Step.FETCH_ALONE:
                 return None
+            if step is Step.SERVE_STALE and self._resource.options.background and self._revalidate_in_background():
+                return found
+            later = await offer.take(step)
+            if later is None:
+                return found if step is Step.SERVE_STALE else None
+            if step is Step.REFRESH:
+                return later._replace(tier="load")
+            if step is Step.FETCH:
+                asked = {}
+            elif later.tier == "load":
+                offer.old = later.entry
+                return later
+            found = later
+        return None
 
     def _revalidate_in_background(self) -> bool:
         """Return False if this caller must revalidate, because its library can't send the request later."""
@@ -170,7 +183,7 @@ class Read:
         if fetch.has_failed and fetch.fault is not Fault.OTHER:
             answer = await self._stale_answer(fetch.failure_name())
         if answer is None:
-            answer = fetch.answer(CacheStatus(forward=self._why_forwarded()))
+            answer = fetch.answer_as(self._why_forwarded())
         return answer
 
     async def _shared_failure(self, failure: Failure) -> Answer:
@@ -193,4 +206,4 @@ class Read:
             return None
         await self._offer.close()
         self._origin.note_hidden_failure(self._name.key, found.entry.lifetime.age_s, failure)
-        return stored_answer(self._call, found.entry, CacheStatus(forward="stale", detail="stale-if-error"))
+        return self._stored_answer(found.entry, CacheStatus(forward="stale", detail="stale-if-error"))

@@ -8,7 +8,7 @@ from .._keys.request_keys import Keys
 from .._model.cache_rules import PathTerms
 from .._options.options import Options
 from .origin_counts import Origin
-from .store import Generation, Store
+from .store import Generations, Store
 
 
 class Resource(NamedTuple):
@@ -20,4 +20,4 @@ class Resource(NamedTuple):
     origin_name: str
     origin: Origin
     terms: PathTerms
-    generations: tuple[Generation, ...]  # that of its path. A POST also has that of the path which it searches
+    generations: Generations

@@ -1,11 +1,11 @@
-"""Keeps responses in a cache, and lets one caller in the fleet fetch each of them.
+"""Keeps responses in a cache.
 
 It has five kinds of keys. All their values are results of ordinary loads, so they may be evicted:
 
     generation   a random text for each path, which is part of the keys of that path's entries (_cache/http_paths)
     entry        an `Entry`. For the engine it is fresh for as long as it is of any use, and we judge its age ourselves.
-                 The first fetch is this key's load, and each later one its refresh
-    successor    the load of this key is the right to revalidate one entry. Its result reaches only those who wait
+                 Each fetch is this key's load
+    successor    the load of this key is the right to revalidate one entry, where a conditional load can't give that
     progress     says when a slow fetch has last received something, so that its waiters' timeouts begin anew
     note         a short text that never changes, such as a stored ETag (contradictions.py)
 """
@@ -17,7 +17,6 @@ import math
 import os
 import time
 import weakref
-from collections.abc import Awaitable, Callable
 from typing import Any, NamedTuple
 
 from ..._base.http_headers import Headers
@@ -25,25 +24,21 @@ from ..._base.interruptions import expected, ignoring
 from ..._base.urls import Target
 from ..._cache.cache import Cache
 from ..._cache.http_paths import directory, generations
-from ..._cache.integration_api import Loading, Results
-from ..._cache.loading.callers import Caller, TaskCaller
-from ..._cache.loading.steps import UNCOUNTED
-from ..._cache.terms import Loaded
+from ..._cache.http_paths.callers import TimedCaller
+from ..._cache.http_paths.results import Loading, Results
+from ..._cache.integration_api import is_ready
 from ..._keys.keys import FullTag
-from ..._native import ClosedError, Error, Hit, LoadTimeout
+from ..._native import FRESH, LOADS, ClosedError, Error, Hit, LoadTimeout, collecting, find_response
 from ..._node.node import Node
+from ..._node.writes import new_tuple
 from .._model.cache_rules import PathTerms
 from .._model.calls import Call
 from .._model.entries import STORED_S_MAX, Entry, unpack
 from .._sending import waits
 from . import invalidation
 
-UNLIMITED_WAIT_S = 60.0  # a caller without a timeout waits so long for another's fetch
-PROGRESS_EVERY_S = 0.1
 UNLISTED_S = 10.0  # the lifetime of a generation that some writes may miss, because it could not be listed
 GENERATION_FORMAT = b".2"  # ends a generation that is listed and has its origin's tag. Those of 0.13.0 lack both
-
-Producer = Callable[[], Awaitable[Entry]]
 
 _stores: weakref.WeakSet[Store] = weakref.WeakSet()
 
@@ -52,11 +47,11 @@ class SlowFleetError(Error):
     """The fleet has used up its share of a caller's timeout."""
 
 
-class Generation(NamedTuple):
-    """Where one cache keeps the generation of a path."""
+class Generations(NamedTuple):
+    """Where a cache keeps the generation of a read's path, and for a POST also that of the path which it searches."""
 
-    key: bytes
-    target: Target
+    keys: tuple[bytes, ...]
+    targets: tuple[Target, ...]
     tag: FullTag
 
 
@@ -78,118 +73,118 @@ class Found(NamedTuple):
     tier: str
 
 
-class Patience(NamedTuple):
-    """For how long a caller waits for another's fetch, and for how long its own may take before it is repeated."""
-
-    call: Call  # it waits for what is left of its read timeout
-    fetch_s: float
-
-
 class Store:
     """The responses in one cache, for sync or for async callers."""
 
     def __init__(self, cache: Cache, *, is_async: bool) -> None:
-        self._results = Results(cache, "a shielded client", is_async=is_async)
+        self._results = Results(cache, is_async=is_async)
         self._is_async = is_async
         self.node = self._results.node
-        self._caller = TaskCaller(self.node) if is_async else Caller(self.node)
         self.names = self._results.names
         self.tenant = self._results.tenant
         self.prefer_redis = self._results.prefer_redis
+        self.loading = functools.partial(Loading, self._results)
         self.cache_name = generations.cache_of(self.names)
         self._start = b"%s:%s:" % (self.names.prefix, generations.NAME)
         self._start_without_copies = b"(" + self._start.removeprefix(b"(")
         self._start_of_entries = self._start + b"e"
+        self._layout = self._start_of_entries, GENERATION_FORMAT, self._results.terms.reading
         _stores.add(self)
 
     @property
     def is_ready(self) -> bool:
         """Whether a request to the node would not have to wait for its start."""
-        return self._results.is_ready
+        return is_ready(self.node)
+
+    def find_here(
+        self, of_paths: Generations, terms: PathTerms, parts: tuple[Any, ...]
+    ) -> tuple[bytes, Headers, bytes | None, Hit | None, float | None]:
+        """Return what this process knows of a request with these parts, without waiting.
+
+        That is its digest, its keyed headers, its key, its entry, and that entry's age if it is fresh."""
+        if collecting.get() is not None:
+            for key in of_paths.keys:
+                self._results.depend_on(key, of_paths.tag)
+        node = self.node
+        is_usable = is_ready(node) and not invalidation.overdue
+        return find_response(node.native if is_usable else None, self._layout, of_paths.keys, terms, parts)
 
     # Generations.
 
-    def generation_of(self, target: Target) -> Generation:
-        return Generation(generations.key_of(self.cache_name, target), target, generations.tag_of(target.origin))
+    def generations_of(self, *targets: Target) -> Generations:
+        keys = tuple([generations.key_of(self.cache_name, target) for target in targets])
+        return new_tuple(Generations, (keys, targets, generations.tag_of(targets[0].origin)))
 
-    async def entry_key(self, of_paths: tuple[Generation, ...], digest: bytes, call: Call) -> tuple[bytes, bytes]:
+    async def entry_key(self, of_paths: Generations, digest: bytes, call: Call) -> tuple[bytes, bytes]:
         """Return the key of a request's entry in the present generations of its paths, or raise SlowFleetError.
 
         Also return the `former_generation` of its Name."""
-        results = self._results
         entry_key = self._start_of_entries + digest
         former = b""
-        for generation in of_paths:
-            key, target, tag = generation
-            results.depend_on(key, tag)
+        for key, target in zip(of_paths.keys, of_paths.targets, strict=True):
             if invalidation.overdue and invalidation.is_overdue(target):
                 raise SlowFleetError("an earlier write still waits for its invalidation")
-            value = (results.find_here(key) or await self._load_generation(generation, call)).value
+            value = await self._load_generation(key, target, call)
             if not value.endswith(GENERATION_FORMAT):
-                if generation is of_paths[0]:
+                if target is of_paths.targets[0]:
                     former = value
-                value += await self._supplement_of(generation, value, call)
+                # Replacing one that 0.13.0 has made would disown running fetches, so it gets a second one.
+                supplement_key = generations.key_of(self.cache_name, Target(target.origin, value.hex()))
+                value += await self._load_generation(supplement_key, target, call)
             entry_key += value
         return entry_key, former
 
-    async def find_generation(self, generation: Generation, call: Call) -> bytes:
-        """Return the present generation of a path, or b"" if it has none."""
-        return await self._find_text(generation.key, call)
+    def generation_in(self, name: Name) -> bytes:
+        """Return the generation in the key of a GET or a HEAD."""
+        return name.former_generation or name.key[len(self._start_of_entries) + len(name.digest) :]
 
-    async def _supplement_of(self, generation: Generation, value: bytes, call: Call) -> bytes:
-        """Return a second generation for one that 0.13.0 has made. Replacing that one would disown running fetches."""
-        key = generations.key_of(self.cache_name, Target(generation.target.origin, value.hex()))
-        hit = self._results.find_here(key) or await self._load_generation(generation._replace(key=key), call)
-        supplement: bytes = hit.value
-        return supplement
+    async def find_generation(self, of_paths: Generations, call: Call) -> bytes:
+        """Return the present generation of a read's own path, or b"" if it has none."""
+        return await self._find_text(of_paths.keys[0], call)
 
-    async def _load_generation(self, generation: Generation, call: Call) -> Hit:
-        results = self._results
-        if not results.is_ready:
-            with waits.counted(call), ignoring(ClosedError):
-                wait_s = waits.fleet_s(call)
-                if not await waits.ends_within(
-                    wait_s, results.start, self.node, is_async=call.is_async, name=self.node
-                ):
-                    raise SlowFleetError("this worker is still joining its fleet")
-        make = functools.partial(self._new_generation, generation, call)
+    async def _load_generation(self, key: bytes, target: Target, call: Call) -> bytes:
+        if not is_ready(self.node):
+            await self._start_node(call)
+        began = time.monotonic()
         try:
-            with waits.counted(call):
-                return await results.load(generation.key, Loading(make, waits.fleet_s(call)))
+            with self.loading(key) as loading:
+                hit = await loading.ask(LOADS, waits.fleet_s(call))
+                if hit is not None:
+                    return bytes(hit.value)
+                value = os.urandom(8).hex().encode() + GENERATION_FORMAT
+                ttl_s = STORED_S_MAX if await self._enlist(target, call) else UNLISTED_S
+                await loading.finish(value, ttl_s, generations.tag_of(target.origin))
+                return value
         except expected(LoadTimeout):
             raise SlowFleetError("the other workers have not answered within a quarter of a timeout") from None
+        finally:
+            call.count_wait(began)
 
-    async def _new_generation(self, generation: Generation, call: Call) -> Loaded[bytes]:
-        is_listed = await self._enlist(generation.target, call)
-        value = os.urandom(8).hex().encode() + GENERATION_FORMAT
-        return Loaded(value, ttl=STORED_S_MAX if is_listed else UNLISTED_S, tags=(generation.tag,))
+    async def _start_node(self, call: Call) -> None:
+        with waits.counted(call), ignoring(ClosedError):
+            start = self._results.start
+            if not await waits.ends_within(
+                waits.fleet_s(call), start, self.node, is_async=call.is_async, name=self.node
+            ):
+                raise SlowFleetError("this worker is still joining its fleet")
 
     async def _enlist(self, target: Target, call: Call) -> bool:
         """Let all writes know that this cache has such a path, and return whether that has succeeded in time."""
         shape = directory.shape_of(target.path)
         if directory.is_listed(self.node, target.origin, self.cache_name, shape):
             return True
-        is_listed = False
-
-        async def enlist() -> None:
-            nonlocal is_listed
-            with ignoring(Error):
-                is_listed = await directory.enlist(self._caller, target.origin, self.cache_name, shape)
-
         wait_s = min(waits.fleet_s(call) or math.inf, waits.healthy_s(self.node))
-        await waits.ends_within(wait_s, enlist, self.node, is_async=self._is_async)
-        return is_listed
+        caller = TimedCaller(self.node, wait_s, is_async=self._is_async)
+        with ignoring(Error):
+            return await directory.enlist(caller, target.origin, self.cache_name, shape)
+        return False
 
     # Entries.
 
-    def find_here(self, name: Name) -> Found | None:
-        """Return the entry that this process has. It never waits."""
-        return _found(self._results.find_here(name.key), name)
-
-    async def find(self, name: Name, call: Call) -> Found | None:
-        """Return the entry that any worker has. It waits for nobody's fetch."""
+    async def find(self, name: Name, call: Call, refused_token: bytes = b"") -> Found | None:
+        """Return the entry that any worker has, unless it has this token. It waits for nobody's fetch."""
         with waits.counted(call):
-            return _found(await self._results.find(name.key, waits.fleet_s(call)), name)
+            return found_in(await self._results.find(name.key, waits.fleet_s(call), refused_token), name)
 
     async def find_former(self, name: Name, digest: bytes, origin: str, call: Call) -> Hit | None:
         """Return what 0.13.0 has stored under a digest, unless an invalidation of its origin may have missed that."""
@@ -197,89 +192,30 @@ class Store:
             hit = await self._results.find(
                 self._start_of_entries + digest + name.former_generation, waits.fleet_s(call)
             )
-            changed = hit and (await directory.read(self._caller, origin)).get(directory.CHANGED, 0)
+            caller = TimedCaller(self.node, is_async=self._is_async)
+            changed = hit and (await directory.read(caller, origin))[1].get(directory.CHANGED, 0)
             return None if changed and changed & directory.bit_of(origin) else hit
         return None
 
-    async def keep_longer(self, name: Name, entry: Entry, patience: Patience) -> None:
-        """Store an entry that `goes_early` again, for as long as the name's terms can use it."""
-
-        async def latest() -> Entry:
-            found = await self.find(name, patience.call)
-            return entry if found is None else found.entry
-
-        with ignoring(Error):
-            await self.replace(name, latest, patience, UNCOUNTED)
-
-    async def replace(self, name: Name, produce: Producer, patience: Patience, label: bytes) -> Entry:
-        """Store what `produce` returns in place of the key's entry, in all workers. A failure leaves the entry."""
-        key = name.key
-        call = patience.call
-        began = time.monotonic()
-        sent_at = time.time()
-        loading = Loading(functools.partial(_stored, produce), waits.fleet_s(call), patience.fetch_s, label)
-        try:
-            hit = await self._results.load(key, loading, anew=True)
-        except expected(LoadTimeout):
-            raise SlowFleetError from None
+    async def drop_copies(self, name: Name, call: Call, began: float) -> None:
+        """Drop the other workers' copies of an entry that a load has replaced, which `began` at that time."""
         if self.node.enabled:
-            drop = functools.partial(self._results.drop_copies, key, began)
-            wait_s = waits.news_s(call, self.node, sent_at)
-            await waits.news_ends_within(wait_s, drop, self.node, is_async=self._is_async)
-        return unpack(hit, name.terms)
+            drop = functools.partial(self._results.drop_copies, name.key, began)
+            wait_s = waits.news_s(call, self.node, time.time() - (time.monotonic() - began))
+            with ignoring(Error):
+                await waits.news_ends_within(wait_s, drop, self.node, is_async=self._is_async)
 
-    async def find_or_make(self, name: Name, produce: Producer, patience: Patience, label: bytes) -> Found | None:
-        """Return the key's entry. If it has none, one caller in the fleet runs `produce`, and the others wait.
-
-        Raise LoadTimeout after this caller's timeout. Return None if it has none, and has waited for too long."""
-        loading = Loading(functools.partial(_stored, produce), None, patience.fetch_s, label)
-        return await self._coalesce(name, name.key, loading, patience)
-
-    async def await_successor(self, name: Name, entry: Entry, produce: Producer, patience: Patience) -> Found | None:
-        """Return the successor of an entry. One caller runs `produce`, which must store it, and the others wait."""
-        loading = Loading(functools.partial(_unstored, produce), None, patience.fetch_s)
-        return await self._coalesce(name, self._successor_key(name.key, entry), loading, patience)
-
-    async def try_successor(self, name: Name, entry: Entry, produce: Producer, patience: Patience) -> Found | None:
-        """Return the successor that `produce` makes and stores, or None if another caller revalidates the entry."""
-        loading = Loading(functools.partial(_unstored, produce), None, patience.fetch_s)
-        return await self._try_load(name, self._successor_key(name.key, entry), loading, patience.call)
-
-    async def _try_load(self, name: Name, flight: bytes, loading: Loading, call: Call) -> Found | None:
-        try:
-            return _found(await self._results.try_load(flight, loading._replace(wait_s=waits.fleet_s(call))), name)
-        except expected(LoadTimeout):
-            raise SlowFleetError from None
-
-    def _successor_key(self, key: bytes, entry: Entry) -> bytes:
-        return b"%ss%s%s" % (self._start_without_copies, key.removeprefix(self._start), entry.token.hex().encode())
-
-    async def _coalesce(self, name: Name, flight: bytes, loading: Loading, patience: Patience) -> Found | None:
-        call = patience.call
-        wait_s = call.read_timeout_s or None
-        timeout_s = UNLIMITED_WAIT_S if wait_s is None else wait_s + PROGRESS_EVERY_S
-        left_s = timeout_s - call.waited_s
-        while left_s > 0:
-            with ignoring(LoadTimeout):
-                return _found(await self._results.load(flight, loading._replace(wait_s=left_s)), name)
-            # The time may have gone to a silent worker, and not to a fetch. That must fail no request.
-            if (found := await self._try_load(name, flight, loading, call)) is not None:
-                return found
-            if wait_s is None:
-                return None
-            left_s = timeout_s - await self.silence_s(name.key, call)
-        raise LoadTimeout
+    def successor_key(self, name: Name, entry: Entry) -> bytes:
+        return b"%ss%s%s" % (self._start_without_copies, name.key.removeprefix(self._start), entry.token.hex().encode())
 
     # Progress.
 
-    async def note_progress(self, key: bytes, patience: Patience) -> None:
+    async def note_progress(self, key: bytes, fetch_s: float) -> None:
         """Tell those who wait for the fetch of an entry that it has just received something."""
-
-        async def note() -> Loaded[bool]:
-            return Loaded(True, ttl=patience.fetch_s)
-
-        with ignoring(Error):
-            await self._results.load(self._progress_key(key), Loading(note, waits.LOOKUP_S_MIN), anew=True)
+        with ignoring(Error), self.loading(self._progress_key(key)) as loading:
+            await loading.ask(LOADS | FRESH, waits.LOOKUP_S_MIN)
+            if loading.is_ours:
+                await loading.finish(True, min(fetch_s, STORED_S_MAX))
 
     async def silence_s(self, key: bytes, call: Call) -> float:
         """Return how long ago a fetch of this entry has last received something."""
@@ -293,21 +229,19 @@ class Store:
 
     async def add_note(self, name: bytes, text: bytes) -> bytes:
         """Store a note unless there is one of this name, and return the stored one."""
-
-        async def note() -> Loaded[bytes]:
-            return Loaded(text, ttl=STORED_S_MAX)
-
-        key = self._note_key(name)
-        hit = self._results.find_here(key) or await self._results.load(key, Loading(note, waits.LOOKUP_S_MIN))
-        stored: bytes = hit.value
-        return stored
+        key = b"%sn%s" % (self._start, name)
+        hit = self._results.find_here(key)
+        if hit is None:
+            with self.loading(key) as loading:
+                hit = await loading.ask(LOADS, waits.LOOKUP_S_MIN)
+                if hit is None:
+                    await loading.finish(text, STORED_S_MAX)
+                    return text
+        return bytes(hit.value)
 
     async def find_note(self, name: bytes, call: Call) -> bytes:
         """Return a note, or b"" if there is none."""
-        return await self._find_text(self._note_key(name), call)
-
-    def _note_key(self, name: bytes) -> bytes:
-        return b"%sn%s" % (self._start, name)
+        return await self._find_text(b"%sn%s" % (self._start, name), call)
 
     async def _find_text(self, key: bytes, call: Call) -> bytes:
         with waits.counted(call):
@@ -320,15 +254,5 @@ def nodes_with_stores() -> set[Node]:
     return {store.node for store in _stores.copy()}
 
 
-def _found(hit: Hit | None, name: Name) -> Found | None:
-    return None if hit is None else Found(unpack(hit, name.terms), hit.tier)
-
-
-async def _stored(produce: Producer) -> Loaded[Any]:
-    entry = await produce()
-    stored_s = entry.stored_s()
-    return Loaded(entry.pack(stored_s), ttl=stored_s)
-
-
-async def _unstored(produce: Producer) -> Loaded[Any]:
-    return Loaded((await produce()).pack(0), ttl=0)
+def found_in(hit: Hit | None, name: Name) -> Found | None:
+    return None if hit is None else new_tuple(Found, (unpack(hit, name.terms), hit.tier))

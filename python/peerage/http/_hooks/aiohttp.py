@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 from ..._base.http_headers import Headers
 from ..._base.patches import Changes
 from ..._base.urls import origin_of
+from ..._native import encode_headers
 from ..._node.writes import new_tuple
 from .. import _registry
 from .._caching import background
@@ -131,7 +132,7 @@ class _Call(Call):
         url = request.url
         self.method = request.method
         self.url = origin_of(url.scheme, url.raw_host, url.port) + url.raw_path_qs
-        self.headers = [(_encoded(name).lower(), _encoded(value)) for name, value in request.headers.items()]
+        self.headers = encode_headers(request.headers.items(), True, "utf-8", "surrogateescape")
         if request.compress:  # it compresses the body only while it sends it
             self.headers = [header for header in self.headers if header[0] != b"content-encoding"]
         body = request.body

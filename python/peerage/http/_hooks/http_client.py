@@ -7,6 +7,7 @@ from typing import Any
 
 from ..._base.http_headers import Headers
 from ..._base.warn_once import warn_once
+from ..._native import encode_headers
 from .._model.cache_rules import Reply, has_body
 from .._model.calls import Call, encoded
 from .._model.routes import foreign_name
@@ -64,8 +65,7 @@ class ClientCall(Call):
             self.incoming = SocketBody(low, self._socket, has_body=has_body(self.method, low.status))
         if self.waited_s and self._socket is not None:
             self._socket.settimeout(self.body_timeout_s)
-        fields = [(encoded(name), encoded(value)) for name, value in headers.items()]
-        return Reply(low.status, encoded(low.reason or ""), b"HTTP/1.1", fields)
+        return Reply(low.status, encoded(low.reason or ""), b"HTTP/1.1", encode_headers(headers.items(), False))
 
     def hang_up(self) -> None:
         """Close the connection, if the closing of the response does not do that."""

@@ -153,7 +153,8 @@ class _Call(StreamCall):
         return _route_of(self._pool, self._sent, anew=True) == self.route
 
     def added_headers(self) -> Headers:
-        return [header for header in lowered(self._sent.headers) if header not in self.headers]
+        sent = lowered(self._sent.headers)
+        return [] if sent == self.headers else [header for header in sent if header not in self.headers]
 
     def detach(self) -> Detached:
         call = _Call(self._library, self._pool, _copy_of(self.request, [], dict(self.request.extensions)))

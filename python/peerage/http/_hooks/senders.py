@@ -29,7 +29,7 @@ def arguments_of_send(modules: Collection[str]) -> dict[str, Any]:
             break
         if frame.f_code.co_name == "send" and frame.f_globals.get("__name__") in modules:
             variables = frame.f_locals
-            return {name: variables[name] for name in ("self", "stream") if name in variables}
+            return {"self": variables.get("self"), "stream": variables.get("stream", True)}
         frame = frame.f_back
     return {}
 

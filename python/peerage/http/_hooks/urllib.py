@@ -14,10 +14,11 @@ from ..._base.greenlets import run_to_end
 from ..._base.http_headers import Headers
 from ..._base.patches import Changes
 from ..._base.urls import split_url
+from ..._native import encode_headers
 from .. import _registry
 from .._keys import tls
 from .._model.cache_rules import Reply
-from .._model.calls import READ_TIMEOUT, Detached, Errors, encoded_headers, whole_body
+from .._model.calls import READ_TIMEOUT, Detached, Errors, whole_body
 from .._model.routes import Route, foreign_name, is_local
 from .._sending.answers import Answer
 from . import senders
@@ -80,7 +81,7 @@ class _Call(ClientCall):
         self.errors = errors
         self.method = request.get_method()
         self.url = _url_of(request)
-        self.headers = encoded_headers({**request.headers, **request.unredirected_hdrs}.items())
+        self.headers = encode_headers({**request.headers, **request.unredirected_hdrs}.items())
         self.body = whole_body(request.data)
         self.route = self._read_route()
 

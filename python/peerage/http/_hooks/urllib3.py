@@ -19,9 +19,10 @@ from ..._base.http_headers import Headers
 from ..._base.interruptions import expected
 from ..._base.patches import Changes
 from ..._base.urls import origin_of, split_url
+from ..._native import encode_headers
 from .. import _registry
 from .._model.cache_rules import Reply
-from .._model.calls import READ_TIMEOUT, Detached, Errors, encoded_headers, whole_body
+from .._model.calls import READ_TIMEOUT, Detached, Errors, whole_body
 from .._sending.answers import Answer
 from . import senders, urllib3_routes
 from .http_client import ClientCall
@@ -128,7 +129,7 @@ class _Call(ClientCall):
         self.method, self.target = line
         is_whole_url = not self.target.startswith("/")
         self.url = self.target if is_whole_url else origin_of(pool.scheme, pool.host, pool.port) + self.target
-        self.headers = encoded_headers((options.get("headers") or {}).items())
+        self.headers = encode_headers((options.get("headers") or {}).items())
         self.body = whole_body(options.get("body"))
         self.route = urllib3_routes.route_of(pool, connection)
         if pool.proxy is not None:
@@ -246,7 +247,7 @@ class _Call(ClientCall):
     def _made_response(self, answer: Answer) -> Any:
         reply = answer.reply
         module = self._library.module
-        has_cookies = any(name.lower() == b"set-cookie" for name, _ in reply.headers)  # requests reads them from `low`
+        has_cookies = b"set-cookie" in dict(encode_headers(reply.headers))  # requests reads them from `low`
         low = self.made_low_response(answer) if answer.error or has_cookies else None
         headers = module.HTTPHeaderDict()
         for name, value in reply.headers:

@@ -44,7 +44,7 @@ def is_action_of_aws(call: Call) -> bool:
 
 def url_may_write(url: str) -> bool:
     """Return whether a URL's query has a GraphQL mutation, an `Action` of AWS or another method."""
-    return bool(_stated_write(_fields_in(url)))
+    return "?" in url and bool(_stated_write(_fields_in(url)))
 
 
 def why_may_write(call: Call) -> str:

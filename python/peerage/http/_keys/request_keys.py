@@ -2,16 +2,17 @@
 
 A key is a keyed digest of all that the upstream can see of a request, except what the options ignore, and of the
 options for storing. So users stay apart wherever their credentials stand, and nobody can test a guessed password
-against a key.
+against a key. native/binding/http_hits.c puts the parts together.
 """
 
 from __future__ import annotations
 
 import functools
 import hashlib
-import operator
 import os
 import socket
+from collections.abc import Callable
+from typing import Any
 from urllib.parse import urljoin
 
 from ..._base.http_headers import CONDITIONS, Headers
@@ -19,6 +20,7 @@ from ..._base.interruptions import ignoring
 from ..._base.urls import Target, target_of
 from ..._base.warn_once import warn_once
 from ..._config import settings
+from ..._native import keyed_headers
 from ..._node.node import Node
 from .._model import content_codings
 from .._model.calls import Call
@@ -32,7 +34,6 @@ KEY_FORMAT = 3  # those of format 1 were made above the transport, and those of 
 _NAMES_REMEMBERED = 256
 
 _process_secret = os.urandom(32)
-_name_of = operator.itemgetter(0)
 
 
 def written_targets(url: str, response_headers: Headers) -> set[Target]:
@@ -42,19 +43,21 @@ def written_targets(url: str, response_headers: Headers) -> set[Target]:
     for name, value in response_headers:
         if name in (b"location", b"content-location"):
             try:
-                found.add(target_of(urljoin(url, value.decode("utf-8", "replace").strip())))
+                target = target_of(urljoin(url, value.decode("utf-8", "replace").strip()))
             except ValueError:
                 continue
-    return {target for target in found if target.origin == own.origin}
+            if target.origin == own.origin:
+                found.add(target)
+    return found
 
 
 def keyed_digest(node: Node, parts: tuple[object, ...]) -> bytes:
     """Return a digest by the fleet's secret. Without one, nothing is shared with other processes, so any will do."""
-    return _digest_by(node.settings.get("secret"), parts)
+    return _hasher_of(node.settings.get("secret"), parts).hexdigest().encode()
 
 
-def _digest_by(secret: settings.Hidden | None, parts: tuple[object, ...]) -> bytes:
-    return hashlib.blake2b(repr(parts).encode(), key=_secret_key(secret), digest_size=16).hexdigest().encode()
+def _hasher_of(secret: settings.Hidden | None, parts: tuple[object, ...]) -> hashlib.blake2b:
+    return hashlib.blake2b(repr(parts).encode(), key=_secret_key(secret), digest_size=16)
 
 
 @functools.lru_cache(16)
@@ -78,52 +81,55 @@ def digest_of_body(body: bytes, headers: Headers) -> bytes:
     return hashlib.blake2b(body, person=b"undecoded").digest()
 
 
-class Keys:
-    """Makes the keys of one client or origin."""
+class _Rules(dict[bytes, bool | Callable[[bytes], bytes]]):
+    """Says by its name whether a header is keyed. For some names, a function returns the keyed part of the value."""
 
-    def __init__(self, options: Options, cache_name: str) -> None:
+    def __init__(self, options: Options) -> None:
         self._options = options
-        self._cache_name = cache_name
-        self._remembered_digest = functools.lru_cache(_NAMES_REMEMBERED)(self._digest)  # saves a tenth of a hit
-        self.is_unkeyed = functools.lru_cache(_NAMES_REMEMBERED)(
-            lambda name: name in FOR_THE_CACHE or options.ignores_header(name)
-        )
+        self._parts: dict[bytes, Callable[[bytes], bytes]] = {
+            b"cookie": functools.lru_cache(_NAMES_REMEMBERED)(self._keyed_cookies),
+            b"baggage": _keyed_baggage,
+        }
 
-    def keyed_headers(self, headers: Headers) -> Headers:
-        """Return the headers of a request that are part of its key, in the order of their names."""
-        keyed = []
-        for name, value in headers:
-            if name in (b"cookie", b"baggage"):
-                value = self._keyed_cookies(value) if name == b"cookie" else _keyed_baggage(value)
-                if not value:
-                    continue
-            if not self.is_unkeyed(name):
-                keyed.append((name, value))
-        keyed.sort(key=_name_of)
-        return keyed
-
-    def headers_of(self, call: Call) -> Headers:
-        """Return the keyed headers of a call. A signature that this process has made stands for its secret."""
-        keyed = self.keyed_headers(aws_signatures.by_secret(call))
-        if call.method == "POST":  # its decoded body is keyed, whatever size the compressed one has
-            return [header for header in keyed if header[0] != b"content-length"]
-        return keyed
+    def __missing__(self, name: bytes) -> bool | Callable[[bytes], bytes]:
+        if len(self) >= _NAMES_REMEMBERED:
+            self.clear()
+        is_unkeyed = name in FOR_THE_CACHE or self._options.ignores_header(name)
+        return self.setdefault(name, not is_unkeyed and (self._parts.get(name) or True))
 
     def _keyed_cookies(self, header: bytes) -> bytes:
         cookies = map(bytes.strip, header.split(b";"))
         return b";".join(each for each in cookies if not self._options.ignores_cookie(each.partition(b"=")[0]))
 
-    def digest(self, node: Node, call: Call, origin: str, keyed: Headers, tenant: bytes) -> bytes:
-        """Return the digest of a read. `tenant` is what the cache's `vary` gives."""
-        request = call.method, call.url, call.body and digest_of_body(call.body, call.headers), tuple(keyed), tenant
-        pid = os.getpid() if call.route.token else 0
-        return self._remembered_digest(node.settings.get("secret"), request, call.route, origin, pid)
 
-    def _digest(
-        self, secret: settings.Hidden | None, request: tuple[object, ...], route: Route, origin: str, pid: int
-    ) -> bytes:
-        keyed_route = self.keyed_route(route, origin, pid)
-        return _digest_by(secret, (KEY_FORMAT, request, keyed_route, self._options.for_storing))
+class Keys:
+    """Says what the keys of one client or origin are made of."""
+
+    def __init__(self, options: Options, cache_name: str) -> None:
+        self._options = options
+        self._cache_name = cache_name
+        self._rules = _Rules(options)
+        self._hasher_for = functools.lru_cache(_NAMES_REMEMBERED)(self._begin_digest)
+
+    def is_unkeyed(self, name: bytes) -> bool:
+        return self._rules[name] is False
+
+    def keyed_headers(self, headers: Headers) -> Headers:
+        """Return the headers of a request that are part of its key, in the order of their names."""
+        return keyed_headers(headers, self._rules)
+
+    def parts_of(self, node: Node, call: Call, origin: str, tenant: bytes) -> tuple[Any, ...]:
+        """Return the parts of a read, as `find_response` takes them. `tenant` is what the cache's `vary` gives."""
+        headers = aws_signatures.by_secret(call)
+        if call.method == "POST":  # its decoded body is keyed, whatever size the compressed one has
+            headers = [header for header in headers if header[0] != b"content-length"]
+        route = call.route
+        hasher = self._hasher_for(node.settings.get("secret"), route, origin, os.getpid() if route.token else 0)
+        body_digest = digest_of_body(call.body, call.headers) if call.body else b""
+        return hasher, self._rules, call.method, call.url, headers, body_digest, tenant
+
+    def _begin_digest(self, secret: settings.Hidden | None, route: Route, origin: str, pid: int) -> hashlib.blake2b:
+        return _hasher_of(secret, (KEY_FORMAT, self.keyed_route(route, origin, pid), self._options.for_storing))
 
     def keyed_route(self, route: Route, origin: str, pid: int) -> tuple[object, ...]:
         identity = self._options.identity

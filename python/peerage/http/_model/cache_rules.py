@@ -17,9 +17,10 @@ A stored response passes these ages. Both windows begin when it expires:
 from __future__ import annotations
 
 import enum
+import functools
 import math
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import NamedTuple
 
 from ..._base import http_caching
@@ -28,13 +29,15 @@ from ..._base.http_headers import (
     HOP_BY_HOP,
     NUMBER_MAX,
     Headers,
-    directives,
+    directives_in,
     length_of,
     names_in,
     number,
-    time_of,
+    time_in,
     value_of,
 )
+from ..._native import encode_headers
+from ..._node.writes import new_tuple
 
 TTL_STATUSES = {200, 203, 204, 301, 308, 404, 410}  # the option `ttl` applies to these
 UNDERSTOOD_STATUSES = TTL_STATUSES | {300, 302, 303, 307, 400, 405, 414}  # for `must-understand` (5.2.2.3)
@@ -45,6 +48,7 @@ VALIDATED_STATUSES = {200, 203, 204}  # a server ignores the conditions of a req
 PASSING_HEADERS = {b"range", b"if-range", b"if-match", b"if-unmodified-since", b"upgrade"}
 # A 304 does not change these, since they describe the stored bytes (3.2).
 BODY_HEADERS = {b"content-length", b"content-encoding", b"content-range", b"content-md5", b"etag"}
+VALUES_REMEMBERED = 64  # an upstream sends the same `Cache-Control` again and again, and each `Date` for a second
 
 _DATE = re.compile(
     rb"\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d GMT"
@@ -82,6 +86,17 @@ class Lifetime(NamedTuple):
     failing_s: float = 0.0
 
 
+class Control(NamedTuple):
+    """The `Cache-Control` of a response, parsed."""
+
+    said: Directives
+    states_lifetime: bool  # so `Expires` does not count
+    lifetime_s: float | None
+    must_revalidate: bool
+    while_loading_s: int
+    after_failure_s: int
+
+
 class Unstored(enum.Enum):
     """Why a response stays with its caller. The value is the `detail` of its `Cache-Status`."""
 
@@ -116,18 +131,35 @@ def next_step(stored: Lifetime | None, asked: Directives) -> Step:
     """Return the step for a request with these directives, whose key has an entry with this lifetime, or none."""
     if stored is None:
         return Step.REFRESH if b"no-cache" in asked else Step.FETCH
-    if not accepts(asked, Lifetime(fresh_s=math.inf)):
+    if asked and not accepts(asked, Lifetime(fresh_s=math.inf)):
         return Step.REFRESH
     if not stored.loading_s:
         return Step.FETCH_ALONE
-    if not accepts(asked, stored) or stored.age_s >= stored.loading_s:
+    if stored.age_s >= stored.loading_s or (asked and not accepts(asked, stored)):
         return Step.REVALIDATE
     return Step.HIT if stored.age_s < stored.fresh_s else Step.SERVE_STALE
 
 
-def lowered(headers: Iterable[tuple[bytes, bytes]]) -> Headers:
-    """Return the headers with their names in lower case, as all functions here take them."""
-    return [(name.lower(), value) for name, value in headers]
+lowered = encode_headers  # returns headers with their names in lower case, as all functions here take them
+
+
+@functools.lru_cache(VALUES_REMEMBERED)
+def _control_in(header: bytes) -> Control:
+    said = directives_in(header)
+    return Control(
+        said,
+        http_caching.stated_lifetime_s(said, expires_in_s=math.inf) != math.inf,
+        http_caching.stated_lifetime_s(said),
+        http_caching.must_revalidate(said),
+        http_caching.while_revalidating_s(said),
+        http_caching.after_error_s(said),
+    )
+
+
+@functools.lru_cache(VALUES_REMEMBERED)
+def _date_in(header: bytes) -> int | None:
+    """Return the time in a header, if it has one of the three forms of HTTP. Any other `Expires` is past (5.3)."""
+    return time_in(header) if _DATE.fullmatch(header) else None
 
 
 def has_body(method: str, status: int) -> bool:
@@ -152,14 +184,14 @@ def is_event_stream(headers: Headers) -> bool:
 
 def has_validator(headers: Headers) -> bool:
     """Return whether a response has a validator. Without one, its upstream may take a condition for a filter."""
-    return any(name in (b"etag", b"last-modified") for name, _ in headers)
+    return not {b"etag", b"last-modified"}.isdisjoint(dict(headers))
 
 
 def why_unstored(status: int, headers: Headers, terms: PathTerms, *, has_authorization: bool) -> Unstored | None:
     """Return why the status or `Cache-Control` of a response forbids storing it (3), or None."""
     if not http_caching.is_storable(status, stores_refusals=False):
         return Unstored.STATUS
-    said = directives(headers)
+    said = _control_in(value_of(headers, b"cache-control")).said
     is_forced = terms.force and _ttl_applies(status, terms)
     if b"must-understand" in said:
         if status not in UNDERSTOOD_STATUSES:
@@ -182,29 +214,29 @@ def why_personal(
 
 
 def varies_beyond_key(headers: Headers, is_unkeyed: Callable[[bytes], object]) -> bool:
-    return any(name == b"*" or is_unkeyed(name) for name in names_in(headers, b"vary"))
+    names = names_in(headers, b"vary")
+    return b"*" in names or any(map(is_unkeyed, names))
 
 
 def lifetime_of(status: int, headers: Headers, terms: PathTerms, *, sent_at: float, now: float) -> Lifetime:
     """Return the lifetime of a response that may be stored (4.2). The times are those of `time.time`."""
-    said = directives(headers)
+    control = _control_in(value_of(headers, b"cache-control"))
     if terms.ttl_s is not None and _ttl_applies(status, terms):
         if status != 404:
-            return _with_windows(0.0, terms.ttl_s, said, terms)
-        missing = _with_windows(0.0, min(terms.ttl_s, MISSING_S_MAX), said, terms)
+            return _with_windows(0.0, terms.ttl_s, control, terms)
+        missing = _with_windows(0.0, min(terms.ttl_s, MISSING_S_MAX), control, terms)
         return missing._replace(loading_s=min(missing.loading_s, MISSING_S_MAX))
-    date = _date_of(headers, b"date")
-    fresh_s = http_caching.stated_lifetime_s(said, expires_in_s=_expires_in_s(headers, now if date is None else date))
+    date = _date_in(value_of(headers, b"date"))
+    fresh_s = control.lifetime_s if control.states_lifetime else _expires_in_s(headers, now if date is None else date)
     if fresh_s is None:
         return Lifetime()
     latest = None if date is None else date + 1  # a date is rounded down to a second
     age_s = http_caching.initial_age_s(headers, latest, now=now, delay_s=now - sent_at)
-    if http_caching.must_revalidate(said):
+    if control.must_revalidate:
         return Lifetime(age_s, fresh_s, fresh_s, fresh_s) if fresh_s else Lifetime()
     if not fresh_s:  # it may be a new token, so only the upstream's own word lets it hide a failure
-        failing_s = http_caching.after_error_s(said)
-        return Lifetime(age_s, failing_s=failing_s) if failing_s else Lifetime()
-    return _with_windows(age_s, fresh_s, said, terms)
+        return Lifetime(age_s, failing_s=control.after_failure_s) if control.after_failure_s else Lifetime()
+    return _with_windows(age_s, fresh_s, control, terms)
 
 
 def _ttl_applies(status: int, terms: PathTerms) -> bool:
@@ -212,25 +244,22 @@ def _ttl_applies(status: int, terms: PathTerms) -> bool:
 
 
 def _expires_in_s(headers: Headers, date: float) -> float | None:
-    expires = _date_of(headers, b"expires")
+    expires = _date_in(value_of(headers, b"expires"))
     return None if expires is None else min(max(expires - date, 0), NUMBER_MAX)
 
 
-def _with_windows(age_s: float, fresh_s: float, said: Directives, terms: PathTerms) -> Lifetime:
-    while_loading_s = max(terms.stale_s, http_caching.while_revalidating_s(said))
-    after_failure_s = max(terms.stale_s, http_caching.after_error_s(said))
-    return Lifetime(age_s, fresh_s, fresh_s + while_loading_s, fresh_s + after_failure_s)
+def _with_windows(age_s: float, fresh_s: float, control: Control, terms: PathTerms) -> Lifetime:
+    loading_s = fresh_s + max(terms.stale_s, control.while_loading_s)
+    failing_s = fresh_s + max(terms.stale_s, control.after_failure_s)
+    return new_tuple(Lifetime, (age_s, fresh_s, loading_s, failing_s))
 
 
-def _date_of(headers: Headers, name: bytes) -> int | None:
-    """Return the time in a header, if it has one of the three forms of HTTP. Any other `Expires` is past (5.3)."""
-    return time_of(headers, name) if _DATE.fullmatch(value_of(headers, name)) else None
-
-
-def for_others(headers: Headers) -> Headers:
-    """Return a response's headers, in their original case, without those that concern only its caller (3.1)."""
-    dropped = {*HOP_BY_HOP, *names_in(lowered(headers), b"connection"), b"set-cookie", b"age"}
-    return [header for header in headers if header[0].lower() not in dropped]
+def for_others(reply: Reply, headers: Headers) -> Reply:
+    """Return a response without the headers that concern only its caller (3.1). `headers` are its own, lowered."""
+    status, reason, version, given, body = reply
+    dropped = {*HOP_BY_HOP, *names_in(headers, b"connection"), b"set-cookie", b"age"}
+    kept = [header for header in given if header[0].lower() not in dropped]
+    return new_tuple(Reply, (status, reason, version, kept, body))
 
 
 def conditions_for(stored: Reply) -> Headers:
@@ -254,7 +283,8 @@ def confirms(not_modified: Headers, stored: Reply) -> bool:
     The ETag of S3 does not cover an object's metadata, so only `Last-Modified` shows a change of those."""
     headers = lowered(stored.headers)
     for name in b"etag", b"last-modified":
-        new, old = (value_of(each, name).strip().removeprefix(b"W/") for each in (not_modified, headers))
+        new = value_of(not_modified, name).strip().removeprefix(b"W/")
+        old = value_of(headers, name).strip().removeprefix(b"W/")
         if new and old and new != old:
             return False
     return True
@@ -263,9 +293,9 @@ def confirms(not_modified: Headers, stored: Reply) -> bool:
 def revalidated(stored: Reply, not_modified: Reply) -> Reply:
     """Return a stored response with the headers of the 304 that has confirmed it (4.3.4)."""
     news = [header for header in not_modified.headers if header[0].lower() not in BODY_HEADERS]
-    replaced = {b"date", *(name.lower() for name, _ in news)}
+    replaced = {b"date", *dict(lowered(news))}
     kept = [header for header in stored.headers if header[0].lower() not in replaced]
-    return stored._replace(headers=kept + news)
+    return new_tuple(Reply, (*stored[:3], kept + news, stored.body))
 
 
 def accepts(asked: Directives, lifetime: Lifetime) -> bool:

@@ -6,8 +6,9 @@ import abc
 import enum
 import errno
 import math
-from collections.abc import Callable, Iterable, Mapping
-from typing import Any, NamedTuple
+import time
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..._base.http_headers import Headers
 from ..._base.warn_once import warn_once
@@ -19,10 +20,28 @@ SHARED_ERROR = "another caller's request for the same response has failed"
 WAITED_TOO_LONG = "timed out while waiting for another caller's request for the same response"
 READ_TIMEOUT = "ReadTimeout"  # the name by which each library's `Errors` makes the error of a waiter's own timeout
 LEAST_SHARE = 1 / 20  # the part of its read timeout that a request gets even after a long wait
+UNCOUNTED_S = 0.01  # after a shorter wait, the library keeps its own timeouts
 _SHORTAGES = errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM
 _CAUSES_MAX = 8
 
 Classes = tuple[type[BaseException], ...]
+
+if TYPE_CHECKING:
+    from functools import cached_property as once
+else:
+
+    class once:  # noqa: N801  (it is used like `property`)
+        """`functools.cached_property` without the lock that it has before Python 3.12, which a fork can leave taken."""
+
+        def __init__(self, function: Callable[[Any], Any]) -> None:
+            self._function = function
+
+        def __get__(self, instance: Any, _class: type) -> Any:
+            if instance is None:
+                return self
+            value = self._function(instance)
+            setattr(instance, self._function.__name__, value)
+            return value
 
 
 class Fault(enum.Enum):
@@ -78,7 +97,7 @@ class Call(abc.ABC):
     def timeouts_s(self) -> tuple[float | None, ...]:
         """All timeouts of the request. The first is for how long the caller waits for the response's next bytes."""
 
-    @property
+    @once
     def read_timeout_s(self) -> float | None:
         return self.timeouts_s[0]
 
@@ -92,6 +111,12 @@ class Call(abc.ABC):
         """For how long `send` may wait for the response's headers."""
         timeout_s = self.read_timeout_s
         return timeout_s and max(timeout_s - self.waited_s, timeout_s * LEAST_SHARE)
+
+    def count_wait(self, began: float) -> None:
+        """Take the time since `began`, by `time.monotonic`, off the read timeout."""
+        waited_s = time.monotonic() - began
+        if waited_s > UNCOUNTED_S and self.read_timeout_s:
+            self.waited_s += waited_s
 
     def shortened_s(self, timeout_s: float | None) -> float | None:
         """Return what is left of any timeout of this call, such as that for connecting. Call it only after a wait."""
@@ -166,11 +191,6 @@ class Detached(NamedTuple):
 def encoded(text: object) -> bytes:
     """Return a name or value of a header as `http.client` sends it."""
     return text if isinstance(text, bytes) else str(text).encode("latin-1", "backslashreplace")
-
-
-def encoded_headers(headers: Iterable[tuple[object, object]]) -> Headers:
-    """Return a library's headers, with their names in lower case."""
-    return [(encoded(name).lower(), encoded(value)) for name, value in headers]
 
 
 def whole_body(body: object) -> bytes | None:

@@ -1,4 +1,4 @@
-"""A response as the fleet stores it. docs/dev/HTTP.md describes the format."""
+"""A response as the fleet stores it. docs/dev/HTTP.md describes the format, which binding/http_hits.c reads too."""
 
 from __future__ import annotations
 
@@ -6,12 +6,13 @@ import os
 from typing import Any, NamedTuple
 
 from ..._base.http_headers import Headers
-from ..._native import Hit
+from ..._native import Hit, entry_age
 from ..._node.writes import new_tuple
 from . import cache_rules
 from .cache_rules import Lifetime, PathTerms, Reply
 
 FORMAT = 2
+ITEM_COUNT = 13
 KEPT_S = 3600  # for how long an expired response keeps its validator, and a key its note that nothing is shared
 STORED_S_MAX = 30 * 86400
 SLACK_S = 1.0  # an entry is not stored again to gain less than this
@@ -28,7 +29,8 @@ class Arrival(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """What is stored for a key. `token` is random, and tells this entry from its successors.
+    """What is stored for a key. `token` is random, and tells this entry from its successors. It ends the stored
+    value, where the engine looks for it (native/core/cache/conditional.h).
 
     An entry that is not shareable tells the callers of its key to fetch for themselves, without waiting for each
     other. It may still have a reply, for its validator or for failures."""
@@ -74,7 +76,7 @@ class Entry(NamedTuple):
     def pack(self, stored_s: float) -> tuple[Any, ...]:
         """Return the value that the store keeps for so long."""
         status, reason, version, headers, body = self.reply
-        return FORMAT, self.token, status, reason, version, tuple(headers), body, *self.lifetime, stored_s, self.basis
+        return FORMAT, status, reason, version, tuple(headers), body, *self.lifetime, stored_s, self.basis, self.token
 
 
 UNSHARED = Entry(b"", Reply(0, b"", b"", []), Lifetime())
@@ -92,7 +94,7 @@ def entry_of(reply: Reply, headers: Headers, terms: PathTerms, arrival: Arrival)
                 return UNSHARED
             lifetime = Lifetime()
     basis = tuple(terms), lifetime.age_s, tuple(arrival)
-    return Entry(os.urandom(8), reply._replace(headers=cache_rules.for_others(reply.headers)), lifetime, basis)
+    return new_tuple(Entry, (os.urandom(8), cache_rules.for_others(reply, headers), lifetime, basis, False))
 
 
 def unpack(hit: Hit, terms: PathTerms) -> Entry:
@@ -100,16 +102,19 @@ def unpack(hit: Hit, terms: PathTerms) -> Entry:
 
     A value of an unknown format gives `UNSHARED`, so a miss."""
     packed = hit.value
-    if type(packed) is not tuple or packed[:1] != (FORMAT,):
+    if type(packed) is not tuple or len(packed) != ITEM_COUNT or packed[0] != FORMAT:
         return UNSHARED
-    _, token, status, reason, version, headers, body, age_s, fresh_s, loading_s, failing_s, stored_s, basis = packed
-    # The last step of a refresh lets the engine count the age anew, but it keeps the time of expiry.
-    left_s = (hit.ttl_ms or 0) / 1000
-    age_s += max(hit.age_ms / 1000, stored_s - left_s)
+    _, status, reason, version, headers, body, _, fresh_s, loading_s, failing_s, _, basis, token = packed
     reply = new_tuple(Reply, (status, reason, version, list(headers), body))
-    lifetime = new_tuple(Lifetime, (age_s, fresh_s, loading_s, failing_s))
+    lifetime = new_tuple(Lifetime, (entry_age(hit), fresh_s, loading_s, failing_s))
     entry: Entry = new_tuple(Entry, (token, reply, lifetime, basis, False))
-    return judged_again(entry, terms, left_s) if basis and basis[0] != terms else entry
+    return judged_again(entry, terms, (hit.ttl_ms or 0) / 1000) if basis and basis[0] != terms else entry
+
+
+def fresh_reply(hit: Hit) -> tuple[Reply, float]:
+    """Return the reply in an entry that `find_response` has found fresh, and the age up to which it is."""
+    packed = hit.value
+    return new_tuple(Reply, packed[1:6]), packed[7]
 
 
 def judged_again(stored: Entry, terms: PathTerms, left_s: float) -> Entry:

@@ -18,11 +18,12 @@ from ..._base.after_import import after_import
 from ..._base.interruptions import expected
 from ..._base.urls import split_url
 from ..._base.warn_once import warn_once
+from ..._native import encode_headers
 from ..._peers.default import get_peers
 from .. import _hooks
 from .._hooks.httpx_bodies import bytes_of
 from .._hooks.urllib import _url_of
-from .._model.calls import encoded_headers, whole_body
+from .._model.calls import whole_body
 from .observer import Observer, Outcome, OutcomeOf, Request
 
 Method = Callable[..., Any]
@@ -174,7 +175,7 @@ def _decoded(response: Any) -> Outcome:
     headers = response.headers
     if _NOTABLE.isdisjoint(map(str.lower, headers)):
         return response.status, ()
-    return response.status, encoded_headers(header for header in headers.items() if header[0].lower() in _NOTABLE)
+    return response.status, encode_headers(header for header in headers.items() if header[0].lower() in _NOTABLE)
 
 
 _HOOKS = {

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from ..._base.http_headers import Headers, directives, value_of
+from ..._native import encode_headers
 from .._keys.request_keys import Keys
-from .._model.calls import encoded_headers
 from .._options.options import Options
 
 REMEMBERED = 1024
@@ -35,7 +35,7 @@ def of_request(headers: tuple[tuple[object, object], ...]) -> Asked:
     if asked is None:
         if len(_asked) >= REMEMBERED:
             _asked.clear()
-        asked = _read_request(encoded_headers(headers))
+        asked = _read_request(encode_headers(headers))
         _asked[key] = asked
     return asked
 

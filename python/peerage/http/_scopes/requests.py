@@ -11,12 +11,13 @@ from typing import Any
 from ..._base.greenlets import run_to_end
 from ..._base.http_headers import CONDITIONS, Headers
 from ..._base.interruptions import expected
+from ..._native import encode_headers
 from .. import _hooks
 from .._caching import background
 from .._hooks.http_client_bodies import MadeFile
 from .._model.bodies import Body
 from .._model.cache_rules import Reply
-from .._model.calls import READ_TIMEOUT, Errors, encoded, encoded_headers, whole_body
+from .._model.calls import READ_TIMEOUT, Errors, encoded, whole_body
 from .._sending.answers import Answer
 from .._shield_settings import Shield
 from .environment import RememberedSettings
@@ -107,7 +108,7 @@ class _Call(TransportCall):
         self.can_read_ahead = not options.get("stream")
         self.method = request.method
         self.url = request.url
-        self.headers = encoded_headers(request.headers.items())
+        self.headers = encode_headers(request.headers.items())
         self.body = whole_body(request.body)
 
     @property
@@ -131,7 +132,7 @@ class _Call(TransportCall):
         self._response = response
         self.incoming = _Content(response)
         fields = [field for field in response.headers.items() if field[0].lower() not in _OF_ENCODED_BODY]
-        headers = [(encoded(name), encoded(value)) for name, value in fields]
+        headers = encode_headers(fields, False)
         return Reply(response.status_code, encoded(response.reason or ""), b"HTTP/1.1", headers)
 
     async def close(self) -> None:
@@ -140,7 +141,7 @@ class _Call(TransportCall):
 
     def is_as_keyed(self) -> bool:
         sent = getattr(self._response, "request", None) or self._request  # an adapter may have sent a copy of its own
-        headers = [header for header in encoded_headers(sent.headers.items()) if header[0] not in CONDITIONS]
+        headers = [header for header in encode_headers(sent.headers.items()) if header[0] not in CONDITIONS]
         is_same = sent.url == self.url and headers == [each for each in self.headers if each[0] not in CONDITIONS]
         return is_same and super().is_as_keyed()
 

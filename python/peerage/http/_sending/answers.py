@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 from typing import NamedTuple
 
+from ..._node.writes import new_tuple
 from .._model.cache_rules import Reply
 from .._model.cache_status import HEADER, CacheStatus, header_value
 from .._model.calls import Call
-from .._model.entries import Entry
 
 
 class Answer(NamedTuple):
@@ -28,17 +28,19 @@ class Answer(NamedTuple):
 
 def own_answer(reply: Reply, status: CacheStatus, *, has_failed: bool) -> Answer:
     """Return the answer for the caller who has sent the request."""
-    return Answer(_with_headers(reply, (HEADER, header_value(status))), status, True, None, has_failed)
+    code, reason, version, headers, body = reply
+    reply = new_tuple(Reply, (code, reason, version, [*headers, (HEADER, header_value(status))], body))
+    return new_tuple(Answer, (reply, status, True, None, has_failed))
 
 
 def made_answer(call: Call, reply: Reply, status: CacheStatus) -> Answer:
     return _made(call, reply, status, (HEADER, header_value(status)))
 
 
-def stored_answer(call: Call, entry: Entry, status: CacheStatus, *more_headers: tuple[bytes, bytes]) -> Answer:
-    age_s, fresh_s = entry.lifetime[:2]
+def stored_answer(call: Call, reply: Reply, age_s: float, fresh_s: float, status: CacheStatus) -> Answer:
+    """Return the answer with a stored response of this age, which is fresh up to the age `fresh_s`."""
     ours = header_value(status, math.floor(fresh_s - age_s))
-    return _made(call, entry.reply, status, *more_headers, (b"Age", b"%d" % age_s), (HEADER, ours))
+    return _made(call, reply, status, (b"Age", b"%d" % age_s), (HEADER, ours))
 
 
 def refused_answer(call: Call, refusal: Reply, reason: str) -> Answer:
@@ -52,11 +54,6 @@ def not_cached_answer(call: Call) -> Answer:
 
 
 def _made(call: Call, reply: Reply, status: CacheStatus, *more_headers: tuple[bytes, bytes]) -> Answer:
-    if call.method == "HEAD":
-        reply = reply._replace(body=b"")
-    return Answer(_with_headers(reply, *more_headers), status)
-
-
-def _with_headers(reply: Reply, *more_headers: tuple[bytes, bytes]) -> Reply:
-    status, reason, version, headers, body = reply
-    return Reply(status, reason, version, [*headers, *more_headers], body)
+    code, reason, version, headers, body = reply
+    reply = new_tuple(Reply, (code, reason, version, [*headers, *more_headers], b"" if call.method == "HEAD" else body))
+    return new_tuple(Answer, (reply, status, False, None, False))

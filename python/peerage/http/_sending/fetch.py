@@ -14,12 +14,13 @@ from ..._base.http_headers import Headers
 from ..._base.http_limits import is_limit, windows_of
 from ..._base.interruptions import expected, is_interruption
 from ..._errors.throttled import ThrottledError
+from ..._node.writes import new_tuple
 from ..._throttles._slots import FAILED, NEITHER, SUCCEEDED
 from .._model import cache_rules
 from .._model.bodies import PART_BYTES, Body, Progress
 from .._model.cache_rules import Reply
 from .._model.cache_status import CacheStatus
-from .._model.calls import Call, Fault
+from .._model.calls import Call, Fault, once
 from .._model.views import ResponseView
 from . import stated_limits
 from .answers import Answer, own_answer, refused_answer
@@ -53,6 +54,11 @@ class Fetch:
         self.error: Exception | None = None
         self.fault: Fault | None = None  # of the error
         self.sent_at: float | None = None  # by `time.time`
+
+    @once
+    def length(self) -> int | None:
+        """The length that the reply's headers state."""
+        return cache_rules.stated_length(self.headers)
 
     @property
     def body(self) -> Body:
@@ -93,6 +99,17 @@ class Fetch:
             return
         self.reply = reply
         self.headers = cache_rules.lowered(reply.headers)
+        if (
+            reply.status < 400
+            and not self.limits.has_predicate
+            and not stated_limits.is_graphql(self.call, reply.status)
+        ):
+            await self._take_body(reply, conditions, on_progress)
+        else:
+            await self._take_body_and_pause(reply, conditions, on_progress)
+
+    async def _take_body_and_pause(self, reply: Reply, conditions: Headers, on_progress: Progress | None) -> None:
+        """`_take_body`, for a response that may ask for a pause."""
         may_be_declared = self.limits.has_predicate and any(each.is_spent for each in windows_of(self.headers))
         self._may_state_limit = may_be_declared or stated_limits.may_be_stated(self.call, reply.status, self.headers)
         early = None
@@ -100,6 +117,7 @@ class Fetch:
             early = pause_of(reply.status, self.headers)
             await self.limits.obey(early, self.headers)
         await self._take_body(reply, conditions, on_progress)
+        assert self.reply is not None
         self._stated_s = stated_limits.pause_s(self.call, reply.status, self.headers, self.reply.body)
         if early is None or self._stated_s is not None:
             is_judged = may_be_declared and self.is_whole and reply.status != 304 and not self.has_failed
@@ -112,7 +130,7 @@ class Fetch:
         if not (needs_content or self._needs_end) or reply.status in UNREAD_STATUSES or not self.call.can_read_ahead:
             return
         body = self.call.incoming
-        length = cache_rules.stated_length(self.headers) if cache_rules.has_body(self.call.method, reply.status) else 0
+        length = self.length if cache_rules.has_body(self.call.method, reply.status) else 0
         if not needs_content and (length == 0 or body.has_arrived()):
             self._has_ended = True
             return
@@ -125,7 +143,7 @@ class Fetch:
             self._has_ended = True
             if needs_content:
                 self.is_whole = True
-                self.reply = reply._replace(body=body.content())
+                self.reply = new_tuple(Reply, (*reply[:4], body.content()))
         if conditions and reply.status == 304:  # its caller gets the stored response
             await self.call.close()
 
@@ -145,7 +163,7 @@ class Fetch:
 
     def _read_ahead_max(self, status: int) -> int | None:
         """Return how much of the body is read ahead for a caller who may be streaming. None: it is left untouched."""
-        may_be_short = self._may_state_limit or cache_rules.stated_length(self.headers) is not None
+        may_be_short = self._may_state_limit or self.length is not None
         return PART_BYTES if may_be_short and cache_rules.may_read_ahead(self.headers, PART_BYTES) else None
 
     def _note_error(self, error: Exception) -> None:
@@ -161,7 +179,7 @@ class Fetch:
         if self.reply is None:
             if self.refusal is not None or isinstance(self.error, self.call.errors.unsent):
                 self.limits.refund()
-        elif self.is_flowing and 200 <= self.reply.status < 400 and self.limits.are_set and self.call.can_flow:
+        elif self.limits.are_set and self.is_flowing and 200 <= self.reply.status < 400 and self.call.can_flow:
             Stream(self.call, self.limits, self.reply.status, self.headers).follow(self.body)
             return
         elif self.is_whole and self.limits.settles:
@@ -189,7 +207,8 @@ class Fetch:
     def has_failed(self) -> bool:
         if self.reply is None or self.error is not None:
             return True
-        return is_failure(self.reply.status) or self.is_limited
+        status = self.reply.status
+        return self._stated_s is not None or (status >= 400 and (is_failure(status) or self.is_limited))
 
     @property
     def is_limited(self) -> bool:

@@ -57,12 +57,12 @@ def may_be_stated(call: Call, status: int, headers: Headers) -> bool:
     if status in _STATUSES_OF_AWS:
         is_signed = value_of(call.headers, b"authorization").startswith(b"AWS")
         return is_signed or any(name.startswith(b"x-amz") for name, _ in headers)
-    return _is_graphql(call, status) and any(name.startswith((b"x-github-", b"x-ratelimit-")) for name, _ in headers)
+    return is_graphql(call, status) and any(name.startswith((b"x-github-", b"x-ratelimit-")) for name, _ in headers)
 
 
 def pause_s(call: Call, status: int, headers: Headers, body: bytes) -> float | None:
     """Return the pause for a limit that the response states, or None if it states none."""
-    if len(body) > BODY_BYTES_MAX or not (status in _STATUSES_OF_AWS or _is_graphql(call, status)):
+    if len(body) > BODY_BYTES_MAX or not (status in _STATUSES_OF_AWS or is_graphql(call, status)):
         return None
     try:
         body = content_codings.decoded(body, headers)[:BODY_BYTES_MAX]
@@ -78,7 +78,7 @@ def pause_s(call: Call, status: int, headers: Headers, body: bytes) -> float | N
     return _of_github(fields) if status in (403, 429) else None
 
 
-def _is_graphql(call: Call, status: int) -> bool:
+def is_graphql(call: Call, status: int) -> bool:
     return status == 200 and call.method == "POST" and target_of(call.url).path.endswith("/graphql")
 
 

@@ -2,7 +2,7 @@
 
 A pause for credentials or for a model is a throttle of its own (throttle_parts.py). A request enters such a throttle
 only while this worker's copy says that it is paused. That copy is current after any grant, so the request looks again
-once it has its slots.
+once it has its slots. Most of the time nothing is paused, and then nobody needs those names.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from ..._base.http_headers import Headers
 from ..._base.interruptions import expected, ignoring
 from ..._base.warn_once import warn_once
 from ..._errors.throttled import UNKNOWN_RETRY_S, ThrottledError
-from ..._native import Error, has_former_release, paused_ms
+from ..._native import Error, has_former_release, has_pauses, paused_ms
 from ..._node.diagnosis.internal import RETRY_AFTER
 from ..._throttles import _slots, _waits
 from ..._throttles._throttle import Throttle
-from .._model.calls import Call
+from .._model.calls import Call, once
 from .._model.views import RequestView, ResponseView
 from .._options.options import Options
 from . import waits
@@ -36,15 +36,26 @@ _succeeded_at: dict[str, float] = BoundedDict(NAMES_REMEMBERED)  # for each brea
 class Limits:
     """The throttles of one request: that of its client's shield, and that of its named origin. It may have none."""
 
+    refused_by = ""  # the name of a throttle
+    wait_s = 0.0
+    are_set = False  # without any limit, a stream needs no slot
+    settles = False
+    counts_streams = False
+    has_predicate = False
+
     def __init__(self, turns: list[Turn]) -> None:
         self._turns = turns
-        self.names = [turn.name for turn in turns]
-        self.refused_by = ""  # the name of a throttle
-        self.wait_s = sum(turn.wait_s for turn in turns)
-        self.are_set = any(turn.limits for turn in turns)  # without any limit, a stream needs no slot
-        self.settles = any(turn.used is not None for turn in turns)
-        self.counts_streams = self.settles or any("concurrency" in turn.limits for turn in turns)
-        self.has_predicate = any(turn.failed is not None for turn in turns)
+        for turn in turns:
+            self.wait_s += turn.wait_s
+            self.has_predicate |= turn.failed is not None
+            if turn.limits:
+                self.are_set = True
+                self.settles |= turn.used is not None
+                self.counts_streams |= turn.used is not None or "concurrency" in turn.limits
+
+    @property
+    def names(self) -> list[str]:
+        return [turn.name for turn in self._turns]
 
     async def enter(self) -> None:
         """Wait for the request's turn in each throttle, or raise ThrottledError."""
@@ -93,17 +104,21 @@ class Turn:
     """One declared throttle of a request, and the slots that the request holds there and in its parts."""
 
     def __init__(self, throttle: Throttle, call: Call, options: Options) -> None:
+        self._declared = throttle
         self._node = throttle._node
         self._call = call
         self._options = options
-        self._request = RequestView(call)
-        self._parts = Parts(throttle, call, options)
-        self._throttles = self._parts.entered
-        self._credentials = Credentials(call, options)
         self._slots: list[tuple[Throttle, _slots.Slot]] = []
+        self._own = throttle  # the narrowest that has a say in its entry
+        self._throttles = [throttle]
+        self.limits: set[str] = set()
+        if throttle._limits or options.throttle_patterns:  # otherwise no part has a limit either
+            self._own = self._parts.own
+            self._throttles = self._parts.entered
+            for each in self._throttles:
+                self.limits.update(each._limits)
         self.name = throttle.name
-        self.limits = {limit for each in self._throttles for limit in each._limits}
-        self.wait_s = _slots.wait_seconds(self._parts.own)  # for all its queues together
+        self.wait_s = _slots.wait_seconds(self._own)  # for all its queues together
         self.is_priced = options.is_priced and "quota" in self.limits
         self.used = options.used if self.is_priced else None
         self.failed = options.failed
@@ -111,13 +126,29 @@ class Turn:
         if options.is_priced and not self.is_priced and not options.throttle_patterns:
             warn_once("cost= and used= count nothing for a throttle without a quota, and throttle= has returned one")
 
+    @once
+    def _parts(self) -> Parts:
+        return Parts(self._declared, self._call, self._options)
+
+    @once
+    def _credentials(self) -> Credentials:
+        return Credentials(self._call, self._options)
+
     async def enter(self) -> None:
         if not _waits.is_prepared(self._node) and not await self._await_start():
             return
         estimate = self._options.cost if self.is_priced else None
-        cost = None if estimate is None else estimate.ask(self._request, None)
+        cost = None if estimate is None else estimate.ask(RequestView(self._call), None)
         until = time.monotonic() + self.wait_s
-        while not await self._enter_unless_paused(cost, until):
+        while True:
+            if has_pauses(self._node.native):
+                await self._pass(self._pause_names(), until)  # a paused request must use up none of the others' turns
+            for throttle in self._throttles:
+                wait_s = self._left_s(until, waits.QUEUE_SHARE)
+                slot = await self._enter(throttle, wait_s, None if cost is None else _bounded(cost, throttle))
+                self._slots.append((throttle, slot))
+            if not has_pauses(self._node.native) or await self._is_still_unpaused(until):
+                return
             self.settle(0)
             await self.leave(_slots.NEITHER)
             self._slots = []
@@ -141,15 +172,10 @@ class Turn:
             raise ThrottledError(text, name=self.name, reason="concurrency", retry_after=UNKNOWN_RETRY_S)
         return has_started
 
-    async def _enter_unless_paused(self, cost: int | None, until: float) -> bool:
-        """Take the slots. Return False if a pause has begun meanwhile that the request can still wait out."""
-        pauses = self._pause_names()
-        await self._pass(pauses, until)  # a paused request must use up none of the others' turns
-        for throttle in self._throttles:
-            wait_s = self._left_s(until, waits.QUEUE_SHARE)
-            self._slots.append((throttle, await self._enter(throttle, wait_s, _bounded(cost, throttle))))
+    async def _is_still_unpaused(self, until: float) -> bool:
+        """Return False if a pause has begun during the wait for the slots that the request can still wait out."""
         try:
-            await self._pass([name for name in pauses if name != self.name], time.monotonic())
+            await self._pass([name for name in self._pause_names() if name != self.name], time.monotonic())
         except expected(ThrottledError) as refusal:
             if refusal.reason != "paused" or refusal.retry_after > self._left_s(until, waits.PAUSE_SHARE):
                 raise
@@ -174,11 +200,14 @@ class Turn:
                 slot.leave_nowait(_slots.NEITHER)
 
     async def _enter(self, throttle: Throttle, wait_s: float, cost: int | None = None) -> _slots.Slot:
-        has_breaker = throttle is self._parts.own
-        with waits.counted(self._call):
+        has_breaker = throttle is self._own
+        began = time.monotonic()
+        try:
             if self._call.is_async:
                 return await _slots.aenter(throttle, cost, wait_s, has_breaker=has_breaker)
             return _slots.enter(throttle, cost, wait_s, has_breaker=has_breaker)
+        finally:
+            self._call.count_wait(began)
 
     def _left_s(self, until: float, share: float) -> float:
         queue_s = waits.queue_s(self._call, share)
@@ -197,7 +226,7 @@ class Turn:
     async def leave(self, outcome: int, label: str = "", *, is_aborted: bool = False) -> None:
         """The narrowest comes last, because the wait for its news covers those of the others."""
         if outcome == _slots.SUCCEEDED and "failures" in self.limits:
-            _succeeded_at[self._parts.own.name] = time.monotonic()
+            _succeeded_at[self._own.name] = time.monotonic()
         for throttle, slot in reversed(self._slots):
             if self._call.is_async:
                 await slot.aleave(self._outcome_in(throttle, outcome), label, is_aborted=is_aborted)
@@ -206,11 +235,11 @@ class Turn:
 
     @property
     def succeeded_at(self) -> float:
-        return _succeeded_at.get(self._parts.own.name, -math.inf)
+        return _succeeded_at.get(self._own.name, -math.inf)
 
     def _outcome_in(self, throttle: Throttle, outcome: int) -> int:
         """The breaker of an outer throttle is that of other requests, so not even a success may reach it."""
-        return _slots.NEITHER if throttle is not self._parts.own and "failures" in throttle._limits else outcome
+        return _slots.NEITHER if throttle is not self._own and "failures" in throttle._limits else outcome
 
     async def obey(self, pause: Pause, headers: Headers) -> None:
         parts = self._parts

@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
+import functools
 import os
 import threading
 import time
@@ -24,6 +25,8 @@ from typing import Any
 
 from ..._base import greenlets
 from ..._base.interruptions import expected
+from ..._cache.integration_api import is_ready
+from ..._native import LoadTimeout
 from ..._node.node import Node
 from .._model.calls import Call
 
@@ -31,12 +34,11 @@ FLEET_SHARE = 1 / 4
 QUEUE_SHARE = 3 / 4
 PAUSE_SHARE = 1.0
 LOOKUP_S_MIN = 0.1  # a caller with little time left may still find what is stored
-UNCOUNTED_S = 0.01  # after a shorter wait, the library keeps its own timeouts
 PEER_TIMEOUT_S = 0.25  # the default of that setting
-FAILOVER_ROUNDS = 12  # a lookup and a delete are then past a stalled owner, its backup and the holders of copies
 NEWS_ROUNDS = 2  # one reaches the key's owner, and one the holders of its copies
 
 Job = Callable[[], Coroutine[Any, Any, object]]
+TimedJob = Callable[[float | None], Coroutine[Any, Any, object]]  # it raises LoadTimeout after these seconds
 
 _tasks: set[asyncio.Task[object]] = set()  # a loop refers to its tasks only weakly
 _shared_runs: dict[Hashable, Future[object]] = {}
@@ -69,11 +71,7 @@ def news_s(call: Call, node: Node, sent_at: float | None = None) -> float | None
 
 def healthy_s(node: Node) -> float:
     """Return the time within which a healthy fleet has a node's news."""
-    return NEWS_ROUNDS * _peer_timeout_s(node)
-
-
-def _peer_timeout_s(node: Node) -> float:
-    return float(node.settings.get("timeout") or PEER_TIMEOUT_S)
+    return NEWS_ROUNDS * float(node.settings.get("timeout") or PEER_TIMEOUT_S)
 
 
 @contextlib.contextmanager
@@ -83,18 +81,25 @@ def counted(call: Call) -> Iterator[None]:
     try:
         yield
     finally:
-        waited_s = time.monotonic() - began
-        if waited_s > UNCOUNTED_S and call.read_timeout_s:
-            call.waited_s += waited_s
+        call.count_wait(began)
 
 
-async def news_ends_within(wait_s: float | None, job: Job, node: Node, *, is_async: bool) -> bool:
-    """`ends_within`, for an invalidation. If its own failovers end in time, it needs no thread of its own.
+async def news_ends_within(wait_s: float | None, job: TimedJob, node: Node, *, is_async: bool) -> bool:
+    """`ends_within`, for an invalidation, which may be repeated.
 
-    That halves the CPU time of a sync write."""
-    if not is_async and wait_s is not None and node.is_running and wait_s >= FAILOVER_ROUNDS * _peer_timeout_s(node):
-        wait_s = None
-    return await ends_within(wait_s, job, node, is_async=is_async)
+    Its caller runs it. It begins again in a thread or task only if that caller runs out of time, or is cancelled."""
+    if wait_s != 0 and is_ready(node):
+        try:
+            await job(wait_s)
+        except expected(LoadTimeout):
+            wait_s = 0.0
+        except asyncio.CancelledError:
+            if is_async:
+                _start_task(functools.partial(job, None))
+            raise
+        else:
+            return True
+    return await ends_within(wait_s, functools.partial(job, None), node, is_async=is_async)
 
 
 async def ends_within(wait_s: float | None, job: Job, node: Node, *, is_async: bool, name: Hashable = None) -> bool:
@@ -110,10 +115,15 @@ async def ends_within(wait_s: float | None, job: Job, node: Node, *, is_async: b
     return True
 
 
-async def _task_ends_within(wait_s: float | None, job: Job) -> bool:
+def _start_task(job: Job) -> asyncio.Task[object]:
     task = asyncio.get_running_loop().create_task(job())
     _tasks.add(task)
     task.add_done_callback(_forget)
+    return task
+
+
+async def _task_ends_within(wait_s: float | None, job: Job) -> bool:
+    task = _start_task(job)
     await asyncio.wait([task], timeout=wait_s)
     if task.done():
         task.result()

@@ -1,0 +1,190 @@
+/* Lists of headers (see http.h). Each request passes over them many times, which would take Python half of its time. */
+#include "http.h"
+
+struct codec {
+    const char *name, *errors;
+};
+
+static PyObject *comma, *text_join;
+
+/* Return a tuple of two items. */
+static PyObject *read_pair(PyObject *given)
+{
+    PyObject *pair = PySequence_Tuple(given);
+
+    if (!pair || PyTuple_GET_SIZE(pair) == 2)
+        return pair;
+    Py_DECREF(pair);
+    return PyErr_Format(PyExc_ValueError, "a header is no pair; pass a name and a value");
+}
+
+/* Return `bytes` for a name or a value. A subclass of str counts by its content, whatever its __str__ hides. */
+static PyObject *encode_text(PyObject *text, struct codec codec)
+{
+    if (PyBytes_Check(text))
+        return Py_NewRef(text);
+    PyObject *str = PyUnicode_Check(text) ? Py_NewRef(text) : PyObject_Str(text);
+    PyObject *out = str ? PyUnicode_AsEncodedString(str, codec.name, codec.errors) : NULL;
+    Py_XDECREF(str);
+    return out;
+}
+
+/* Takes the name, which may be NULL. */
+static PyObject *lower_name(PyObject *name)
+{
+    PyObject *out = name ? PyBytes_FromStringAndSize(NULL, PyBytes_GET_SIZE(name)) : NULL;
+
+    for (Py_ssize_t i = 0; out && i < PyBytes_GET_SIZE(name); i++)
+        PyBytes_AS_STRING(out)[i] = (char)Py_TOLOWER(PyBytes_AS_STRING(name)[i]);
+    Py_XDECREF(name);
+    return out;
+}
+
+static PyObject *encode_header(PyObject *given, bool lowers, struct codec codec)
+{
+    PyObject *pair = read_pair(given);
+
+    if (!pair)
+        return NULL;
+    PyObject *name = encode_text(PyTuple_GET_ITEM(pair, 0), codec);
+    if (lowers)
+        name = lower_name(name);
+    PyObject *value = name ? encode_text(PyTuple_GET_ITEM(pair, 1), codec) : NULL;
+    PyObject *header = value ? PyTuple_Pack(2, name, value) : NULL;
+    Py_XDECREF(name);
+    Py_XDECREF(value);
+    Py_DECREF(pair);
+    return header;
+}
+
+/* encode_headers(pairs, lowers=True, codec="latin-1", errors="backslashreplace") -> [header] */
+static PyObject *encode_headers(PyObject *module, PyObject *args)
+{
+    struct codec codec = {"latin-1", "backslashreplace"};
+    PyObject *pairs;
+    int lowers = true;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O|pss", &pairs, &lowers, &codec.name, &codec.errors))
+        return NULL;
+    PyObject *out = PySequence_List(pairs);
+    for (Py_ssize_t i = 0; out && i < PyList_GET_SIZE(out); i++) {
+        PyObject *header = encode_header(PyList_GET_ITEM(out, i), lowers, codec);
+        if (!header || PyList_SetItem(out, i, header) < 0)
+            Py_CLEAR(out);
+    }
+    return out;
+}
+
+/* header_value(pairs, name, separator=b", ") -> all values of that name, joined. ASGI also allows a list for a pair. */
+static PyObject *join_values(PyObject *module, PyObject *args)
+{
+    PyObject *given, *name, *separator = comma;
+
+    (void)module;
+    PyObject *pairs = PyArg_ParseTuple(args, "OO|O", &given, &name, &separator) ? PySequence_Tuple(given) : NULL;
+    PyObject *values = pairs ? PyList_New(0) : NULL;
+    for (Py_ssize_t i = 0; values && i < PyTuple_GET_SIZE(pairs); i++) {
+        PyObject *pair = read_pair(PyTuple_GET_ITEM(pairs, i));
+        int fits = pair ? PyObject_RichCompareBool(PyTuple_GET_ITEM(pair, 0), name, Py_EQ) : -1;
+        if (fits < 0 || (fits && PyList_Append(values, PyTuple_GET_ITEM(pair, 1)) < 0))
+            Py_CLEAR(values);
+        Py_XDECREF(pair);
+    }
+    PyObject *out = values ? PyObject_CallMethodOneArg(separator, text_join, values) : NULL;
+    Py_XDECREF(values);
+    Py_XDECREF(pairs);
+    return out;
+}
+
+/* Return a list of the headers that no other thread changes, or NULL if any item is no header. */
+static PyObject *read_headers(PyObject *pairs)
+{
+    PyObject *out = PySequence_List(pairs);
+
+    for (Py_ssize_t i = 0; out && i < PyList_GET_SIZE(out); i++) {
+        PyObject *pair = PyList_GET_ITEM(out, i);
+        if (PyTuple_Check(pair) && PyTuple_GET_SIZE(pair) == 2 && PyBytes_Check(PyTuple_GET_ITEM(pair, 0)) &&
+            PyBytes_Check(PyTuple_GET_ITEM(pair, 1)))
+            continue;
+        PyErr_SetString(PyExc_TypeError, "a header has the wrong type; pass a tuple of two bytes");
+        Py_CLEAR(out);
+    }
+    return out;
+}
+
+static bool comes_before(struct span a, struct span b)
+{
+    int order = memcmp(a.at, b.at, min_size(a.bytes, b.bytes));
+
+    return order ? order < 0 : a.bytes < b.bytes;
+}
+
+/* Insert a header behind those with the same name, because their order may matter to the upstream. */
+static int insert_sorted(PyObject *sorted, PyObject *header)
+{
+    Py_ssize_t low = 0, high = PyList_GET_SIZE(sorted);
+
+    while (low < high) {
+        Py_ssize_t middle = low + (high - low) / 2;
+        if (comes_before(header_name(header), header_name(PyList_GET_ITEM(sorted, middle))))
+            high = middle;
+        else
+            low = middle + 1;
+    }
+    return PyList_Insert(sorted, low, header);
+}
+
+/* Insert the part of a header that a function returns, unless that is empty. */
+static int insert_part(PyObject *keyed, PyObject *header, PyObject *function)
+{
+    PyObject *value = PyObject_CallOneArg(function, PyTuple_GET_ITEM(header, 1));
+    Py_ssize_t bytes = value ? PyBytes_Size(value) : -1;
+    PyObject *part = bytes > 0 ? PyTuple_Pack(2, PyTuple_GET_ITEM(header, 0), value) : NULL;
+    int rc = part ? insert_sorted(keyed, part) : bytes == 0 ? 0 : -1;
+
+    Py_XDECREF(part);
+    Py_XDECREF(value);
+    return rc;
+}
+
+PyObject *http_headers_keyed(PyObject *given, PyObject *rules)
+{
+    PyObject *headers = read_headers(given);
+    PyObject *keyed = headers ? PyList_New(0) : NULL;
+
+    for (Py_ssize_t i = 0; keyed && i < PyList_GET_SIZE(headers); i++) {
+        PyObject *header = PyList_GET_ITEM(headers, i);
+        PyObject *rule = PyObject_GetItem(rules, PyTuple_GET_ITEM(header, 0));
+        int rc = !rule ? -1 : rule == Py_False ? 0 : rule == Py_True ? insert_sorted(keyed, header) : insert_part(keyed, header, rule);
+        Py_XDECREF(rule);
+        if (rc < 0)
+            Py_CLEAR(keyed);
+    }
+    Py_XDECREF(headers);
+    return keyed;
+}
+
+/* keyed_headers(headers, rules) -> [header] */
+static PyObject *list_keyed(PyObject *module, PyObject *args)
+{
+    PyObject *headers, *rules;
+
+    (void)module;
+    return PyArg_ParseTuple(args, "OO", &headers, &rules) ? http_headers_keyed(headers, rules) : NULL;
+}
+
+static PyMethodDef functions[] = {
+    {"encode_headers", encode_headers, METH_VARARGS, NULL},
+    {"header_value", join_values, METH_VARARGS, NULL},
+    {"keyed_headers", list_keyed, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+
+/* They touch no state of the binding, so they need no lock. */
+int http_headers_add(PyObject *module)
+{
+    comma = PyBytes_FromString(", ");
+    text_join = PyUnicode_InternFromString("join");
+    return comma && text_join ? PyModule_AddFunctions(module, functions) : -1;
+}

@@ -1,0 +1,236 @@
+/* The hit of an HTTP request (see http.h): its digest, the generations of its paths, its entry, and that entry's age.
+ *
+ * docs/dev/HTTP.md has the formats. Whatever this process lacks, Python asks the fleet for.
+ */
+#include "http.h"
+
+#include "core/base/bytes.h"
+
+#define ENTRY_FORMAT 2
+
+/* The places in an entry, as python/peerage/http/_model/entries.py packs it. */
+enum entry_item { ITEM_FORMAT = 0, ITEM_AGE = 6, ITEM_FRESH = 7, ITEM_STORED = 10, ITEM_BASIS = 11, ITEM_COUNT = 13 };
+enum hit_item { HIT_VALUE = 0, HIT_AGE_MS = 2, HIT_TTL_MS = 4 };
+
+/* All objects are borrowed. */
+struct request {
+    PyObject *hasher;           /* it has been fed the route and the options */
+    PyObject *method, *url, *body_digest, *tenant, *keyed;
+};
+
+struct place {
+    struct span start;          /* of the keys of entries */
+    struct span generation_end; /* a generation without it needs Python */
+    PyObject *generation_keys, *terms;
+    unsigned reading;
+};
+
+static PyObject *text_copy, *text_update, *text_hexdigest;
+
+/* The digest. */
+
+/* Write a part behind its length, so that no two requests give the same bytes. Without a writer, only count. */
+static size_t put_part(struct writer *w, struct span part)
+{
+    if (w) {
+        put_u64(w, part.bytes);
+        put_span(w, part);
+    }
+    return sizeof(uint64_t) + part.bytes;
+}
+
+static size_t put_request(struct writer *w, const struct request *r, PyObject *method, PyObject *url)
+{
+    PyObject *const parts[] = {method, url, r->body_digest, r->tenant};
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < ARRAY_COUNT(parts); i++)
+        bytes += put_part(w, span_of_bytes(parts[i]));
+    for (Py_ssize_t i = 0; i < PyList_GET_SIZE(r->keyed); i++) {
+        bytes += put_part(w, header_name(PyList_GET_ITEM(r->keyed, i)));
+        bytes += put_part(w, header_value(PyList_GET_ITEM(r->keyed, i)));
+    }
+    return bytes;
+}
+
+static PyObject *encode_request(const struct request *r)
+{
+    PyObject *method = PyUnicode_AsEncodedString(r->method, "utf-8", "surrogatepass");
+    PyObject *url = method ? PyUnicode_AsEncodedString(r->url, "utf-8", "surrogatepass") : NULL;
+    PyObject *out = url ? PyBytes_FromStringAndSize(NULL, (Py_ssize_t)put_request(NULL, r, method, url)) : NULL;
+
+    if (out) {
+        struct writer w = writer_of(PyBytes_AS_STRING(out), (size_t)PyBytes_GET_SIZE(out));
+        put_request(&w, r, method, url);
+    }
+    Py_XDECREF(method);
+    Py_XDECREF(url);
+    return out;
+}
+
+/* Return the digest in hex digits, as `bytes`. */
+static PyObject *digest_request(const struct request *r)
+{
+    PyObject *encoded = encode_request(r);
+    PyObject *hasher = encoded ? PyObject_CallMethodNoArgs(r->hasher, text_copy) : NULL;
+    PyObject *fed = hasher ? PyObject_CallMethodOneArg(hasher, text_update, encoded) : NULL;
+    PyObject *hex = fed ? PyObject_CallMethodNoArgs(hasher, text_hexdigest) : NULL;
+    PyObject *digest = hex ? PyUnicode_AsASCIIString(hex) : NULL;
+
+    Py_XDECREF(encoded);
+    Py_XDECREF(hasher);
+    Py_XDECREF(fed);
+    Py_XDECREF(hex);
+    return digest;
+}
+
+/* The key. */
+
+static bool ends_with(struct span text, struct span end)
+{
+    return text.bytes >= end.bytes && span_equal(span_of(text.at + text.bytes - end.bytes, end.bytes), end);
+}
+
+/* Append the generation that this process has under a key. Returns false if it has none, or with an exception. */
+static bool put_generation(struct writer *w, struct native_node *native, const struct place *place, PyObject *key)
+{
+    struct peerage_answer answer;
+    char *at;
+    Py_ssize_t bytes;
+
+    if (PyBytes_AsStringAndSize(key, &at, &bytes) < 0)
+        return false;
+    PyObject *value = answer_here(native, at, (size_t)bytes, place->reading, &answer);
+    bool is_found = value && PyBytes_Check(value) && ends_with(span_of_bytes(value), place->generation_end);
+    if (is_found)
+        put_span(w, span_of_bytes(value));
+    Py_XDECREF(value);
+    return is_found;
+}
+
+/* Return the key of a request's entry. NULL without an exception: a generation is missing. */
+static PyObject *make_key(struct native_node *native, const struct place *place, PyObject *digest)
+{
+    char room[KEY_MAX];
+    struct writer w = writer_of(room, sizeof room);
+
+    put_span(&w, place->start);
+    put_span(&w, span_of_bytes(digest));
+    for (Py_ssize_t i = 0; i < PyTuple_GET_SIZE(place->generation_keys); i++) {
+        if (!put_generation(&w, native, place, PyTuple_GET_ITEM(place->generation_keys, i)))
+            return NULL;
+    }
+    return w.failed ? NULL : PyBytes_FromStringAndSize(room, (Py_ssize_t)writer_bytes(&w));
+}
+
+/* The age. */
+
+/* Return whether a value is an entry whose lifetime comes from these terms, or -1. */
+static int is_entry_of(PyObject *value, PyObject *terms)
+{
+    if (!PyTuple_Check(value) || PyTuple_GET_SIZE(value) != ITEM_COUNT)
+        return false;
+    PyObject *format = PyTuple_GET_ITEM(value, ITEM_FORMAT), *basis = PyTuple_GET_ITEM(value, ITEM_BASIS);
+    if (!PyLong_Check(format) || PyLong_AsUnsignedLongMask(format) != ENTRY_FORMAT || !PyTuple_Check(basis) || !PyTuple_GET_SIZE(basis))
+        return false;
+    return PyObject_RichCompareBool(PyTuple_GET_ITEM(basis, 0), terms, Py_EQ);
+}
+
+/* The last step of a refresh lets the engine count the age anew, but it keeps the time of expiry. */
+static double age_s_of(PyObject *hit)
+{
+    PyObject *entry = PyStructSequence_GetItem(hit, HIT_VALUE), *left_ms = PyStructSequence_GetItem(hit, HIT_TTL_MS);
+    double counted_s = PyFloat_AsDouble(PyStructSequence_GetItem(hit, HIT_AGE_MS)) / 1000;
+    double spent_s = PyFloat_AsDouble(PyTuple_GET_ITEM(entry, ITEM_STORED)) - (left_ms == Py_None ? 0 : PyFloat_AsDouble(left_ms) / 1000);
+
+    return PyFloat_AsDouble(PyTuple_GET_ITEM(entry, ITEM_AGE)) + (counted_s > spent_s ? counted_s : spent_s);
+}
+
+/* Return the age of an entry that is fresh under these terms, or else None. */
+static PyObject *judge_age(PyObject *hit, PyObject *terms)
+{
+    PyObject *entry = PyStructSequence_GetItem(hit, HIT_VALUE);
+    int fits = is_entry_of(entry, terms);
+
+    if (fits <= 0)
+        return fits < 0 ? NULL : Py_NewRef(Py_None);
+    double age_s = age_s_of(hit), fresh_s = PyFloat_AsDouble(PyTuple_GET_ITEM(entry, ITEM_FRESH));
+    if (PyErr_Occurred())
+        return NULL;
+    return age_s < fresh_s ? PyFloat_FromDouble(age_s) : Py_NewRef(Py_None);
+}
+
+/* entry_age(hit) -> the present age of its entry, in seconds */
+static PyObject *read_age(PyObject *module, PyObject *args)
+{
+    PyObject *hit;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!", state.hit, &hit))
+        return NULL;
+    PyObject *entry = PyStructSequence_GetItem(hit, HIT_VALUE);
+    if (!PyTuple_Check(entry) || PyTuple_GET_SIZE(entry) != ITEM_COUNT)
+        return PyErr_Format(PyExc_TypeError, "the value is no entry; pass a tuple of %d", ITEM_COUNT);
+    double age_s = age_s_of(hit);
+    return PyErr_Occurred() ? NULL : PyFloat_FromDouble(age_s);
+}
+
+/* The whole lookup. */
+
+static PyObject *look_here(struct node_object *node, const struct place *place, PyObject *digest, PyObject *keyed)
+{
+    struct native_node *native = node ? node_enter(node) : NULL;
+    PyObject *key = native ? make_key(native, place, digest) : NULL;
+    PyObject *hit = key ? answer_peek(native, span_of_bytes(key), place->reading) : NULL;
+    bool is_found = hit && hit != state.miss;
+    PyObject *age_s = is_found ? judge_age(hit, place->terms) : NULL;
+
+    if (native)
+        node_leave(native);
+    PyObject *out = PyErr_Occurred() ? NULL
+                                     : PyTuple_Pack(5, digest, keyed, key ? key : Py_None, is_found ? hit : Py_None, age_s ? age_s : Py_None);
+    Py_XDECREF(key);
+    Py_XDECREF(hit);
+    Py_XDECREF(age_s);
+    return out;
+}
+
+/* find_response(node or None, (start, generation_end, reading), generation_keys, terms,
+ *               (hasher, rules, method, url, headers, body_digest, tenant))
+ * -> (digest, keyed headers, key or None, Hit or None, the age if that is fresh or None) */
+static PyObject *find_response(PyObject *module, PyObject *args)
+{
+    struct request r;
+    struct place place;
+    PyObject *node, *rules, *headers;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O(y#y#I)O!O(OOUUOSS)", &node, &place.start.at, &place.start.bytes, &place.generation_end.at,
+                          &place.generation_end.bytes, &place.reading, &PyTuple_Type, &place.generation_keys, &place.terms,
+                          &r.hasher, &rules, &r.method, &r.url, &headers, &r.body_digest, &r.tenant))
+        return NULL;
+    if (node != Py_None && !PyObject_TypeCheck(node, state.node))
+        return PyErr_Format(PyExc_TypeError, "the argument has the wrong type; pass a Node");
+    r.keyed = http_headers_keyed(headers, rules);
+    PyObject *digest = r.keyed ? digest_request(&r) : NULL;
+    PyObject *out = digest ? look_here(node == Py_None ? NULL : (struct node_object *)node, &place, digest, r.keyed) : NULL;
+    Py_XDECREF(digest);
+    Py_XDECREF(r.keyed);
+    return out;
+}
+
+static PyMethodDef functions[] = {
+    {"find_response", find_response, METH_VARARGS, NULL},
+    {"entry_age", read_age, METH_VARARGS, NULL},
+    {NULL, NULL, 0, NULL},
+};
+
+int http_hits_add(PyObject *module)
+{
+    text_copy = PyUnicode_InternFromString("copy");
+    text_update = PyUnicode_InternFromString("update");
+    text_hexdigest = PyUnicode_InternFromString("hexdigest");
+    if (!text_copy || !text_update || !text_hexdigest || PyModule_AddFunctions(module, functions) < 0)
+        return -1;
+    return lock_wrap(module, functions);
+}

@@ -1,0 +1,91 @@
+"""What requests cost a fleet: an unlimited throttle asks nobody, a 304 tells nobody, and a write starts no thread."""
+
+import threading
+
+import pytest
+from rig import until
+from rig.shielded import FRESH, status_of
+
+import peerage.testing
+from peerage.http._sending import waits
+
+BRIEF_S = 100
+
+
+def total(site, statistic):
+    return sum(node.stats()[statistic] for node in site.nodes)
+
+
+def expire():
+    peerage.testing.advance(BRIEF_S)
+
+
+def brief(state):
+    """Return an upstream's function that confirms its present version."""
+
+    def answer(visit):
+        headers = {"Cache-Control": f"max-age={BRIEF_S}, stale-if-error=9000", "ETag": f'"{state["version"]}"'}
+        if state.get("status"):
+            return state["status"], {}, "refused"
+        return 304 if visit.headers["If-None-Match"] == headers["ETag"] else 200, headers, state["version"]
+
+    return answer
+
+
+def test_a_throttle_without_limits_sends_no_message_and_still_pauses_all(site):
+    upstream = site.upstream(
+        lambda visit: (429, {"Retry-After": "600"}, "") if visit.path == "/busy" else (200, {}, "")
+    )
+    clients = site.clients(4, limits={})
+
+    def calls_of_a_round():
+        before = total(site, "throttles_calls")
+        assert [client.request("POST", upstream.url).status_code for client in clients * 3] == [200] * 12
+        return total(site, "throttles_calls") - before
+
+    until(lambda: calls_of_a_round() == 0)
+    assert clients[0].get(upstream.url + "/busy").status_code == 429
+    assert [status_of(client.request("POST", upstream.url)) for client in clients] == ["detail=paused"] * 4
+
+
+@pytest.mark.moves_clock
+@pytest.mark.parametrize("site", ["httpx-async", "requests"], indirect=True)
+def test_a_304_is_one_load_that_tells_nobody_and_any_other_outcome_ends_the_copies(site):
+    state = {"version": 1}
+    upstream = site.upstream(brief(state))
+    clients = site.clients(4)
+    for client in clients:
+        client.get(upstream.url)
+    for first in range(4):
+        expire()
+        before = total(site, "deletes_applied"), total(site, "loads")
+        answers = [client.get(upstream.url) for client in clients[first:] + clients[:first]]
+        assert [status_of(answer).split(";")[0] for answer in answers] == ["fwd=stale", "hit", "hit", "hit"]
+        assert (total(site, "deletes_applied"), total(site, "loads") - 1) == before
+
+    for client in clients:  # the later ones have missed several 304s
+        expire()
+        assert "fwd-status=304; stored" in status_of(client.get(upstream.url))
+    for client in clients:
+        assert status_of(client.get(upstream.url, headers={"Cache-Control": "only-if-cached"})).startswith("hit")
+    assert upstream.count() == 9
+
+    for old, change in ("1", {"version": 2}), ("2", {"status": 403}):
+        expire()
+        state.update({"status": 0, **change})
+        before = total(site, "deletes_applied")
+        clients[0].get(upstream.url)
+        assert total(site, "deletes_applied") > before
+        state["status"] = 500
+        assert old not in [client.get(upstream.url).text for client in clients]
+
+
+def test_a_write_with_a_short_timeout_invalidates_in_its_own_thread_or_task(site, monkeypatch):
+    upstream = site.upstream(lambda visit: (200, FRESH, visit.number))
+    writer, reader = site.clients()
+    writer.request("PUT", upstream.url)
+    assert reader.get(upstream.url).text == "2"
+    started = []
+    monkeypatch.setattr(waits, "ends_within", lambda *_, **__: started.append(threading.current_thread()))
+    assert writer.request("PUT", upstream.url, timeout=3).status_code == 200
+    assert (started, reader.get(upstream.url).text) == ([], "4")
