@@ -30,6 +30,9 @@ from ._base.durations import to_ttl_ms
 FIRST_PORT, PORTS_END = 24576, 32768    # Linux uses the higher ones for outgoing connections
 PORTS_OF_ONE = 32                       # and so many of a fleet's may be taken
 MEET_S = 20.0
+ARRIVAL_S = 0.05  # for the messages between the nodes of a fleet
+
+_fleets: list[list[Peers]] = []  # those that run
 
 
 def clean() -> None:
@@ -51,6 +54,8 @@ def clean() -> None:
 def advance(by: Seconds) -> None:
     """Move the clock of this process forward, for all caches, counters and throttles: `advance("10m")`. There is no way
     back. Other processes and Redis keep their time, so use it without them."""
+    if _fleets:  # a node refuses a message from before a long jump, and the last result may still be on its way
+        time.sleep(ARRIVAL_S)
     # A hit reads a clock that may be some ms behind the one that its ttl was counted from.
     _native.advance_clock(to_ttl_ms(durations.duration("by", by)) + 10)
     holders.forget_results()
@@ -130,4 +135,6 @@ def fleet(count: int = 3, **settings: Any) -> Iterator[list[Peers]]:
             if time.monotonic() > until:
                 raise TimeoutError(f"{count} nodes did not meet within {MEET_S:.0f} s")
             time.sleep(0.01)
+        _fleets.append(nodes)
+        stack.callback(_fleets.remove, nodes)
         yield nodes
