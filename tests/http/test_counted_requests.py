@@ -4,11 +4,12 @@ import asyncio
 import contextlib
 import json
 import re
+import subprocess
 import threading
 
 import pytest
 from every_client import LIBRARIES, Process
-from rig import DEADLINE_S, until
+from rig import DEADLINE_S, releases, until
 from rig.shielded import FRESH, MAIN_LIBRARIES, begin, outcome
 
 import peerage
@@ -245,3 +246,19 @@ def test_counting_a_hit_sends_no_message(peer_env, stack):
 
     until(lambda: messages_of_hits() == 0)
     assert row_of(nodes[1], server.url)["hits"] >= 20
+
+
+def test_the_monitors_of_the_last_release_see_an_outage_of_posts_too(peer_env, stack):
+    top = [*releases.python(releases.LAST, "import runpy; runpy.run_module('peerage', run_name='__main__')"), "top"]
+    node = stack.enter_context(peerage.Peers.from_env(peer_env(PEER_ROLE="worker"))).start()
+    process = stack.enter_context(Process("httpx", [node]))
+    server = process.named(by_path)
+    caller = process.caller()
+
+    def line():
+        for _ in range(5):
+            caller.post(f"{server.url}/down", b"")
+        done = subprocess.run([*top, "--json"], env=peer_env(), stdout=subprocess.PIPE, check=True)
+        return json.loads(done.stdout)["verdict"][1]
+
+    until(lambda: f"{server.url} fails in 100 % of its runs, last with HTTP 500" in line())

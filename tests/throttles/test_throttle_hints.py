@@ -60,6 +60,19 @@ def test_a_row_has_the_failure_that_opened_the_breaker(alone):
     assert "secret" not in str(row)
 
 
+def test_the_failure_of_a_later_trial_replaces_that_one(alone, monkeypatch):
+    monkeypatch.setattr(_reports, "STRAGGLERS_MS", 0)
+    origin = alone.throttle("changing", failures=1, rest="10ms", wait=0)
+
+    def failure_after(error):
+        with contextlib.suppress(OSError, peerage.ThrottledError), origin:
+            raise error
+        return row_of(alone, "changing")["failure"]
+
+    assert failure_after(TimeoutError) == "TimeoutError"
+    until(lambda: failure_after(ConnectionError) == "ConnectionError")
+
+
 def test_a_row_has_the_call_whose_pause_ends_last(alone):
     origin = alone.throttle("pauses", concurrency=3)
     place = next_line()

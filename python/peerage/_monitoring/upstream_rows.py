@@ -44,6 +44,7 @@ class Row(TypedDict):
     hits: float  # of those, with the ones that have waited for another's fetch
     outcomes: dict[str, int]  # of the others, the commonest first,
     reasons: dict[str, int]  # and why they were no hits
+    reasons_say: str
     open: int | None  # the requests and streams that hold a slot. None: without limits, a stream holds none
     paused_seconds: float
     quota_says: str  # what is left of its quota, or ""
@@ -113,13 +114,15 @@ def _sum_up(
     states += _of_parts(origin, [row for row in throttles if not row["parent"] and _name_of(origin, row)])
     states += _of_keys(throttles)
     level = max(map(_level_of, throttles), key=LEVELS.index, default="well")
+    reasons = commonest_first(sum((Counter(each["reasons"]) for each in recent), Counter()))
     return Row(
         origin=origin,
         is_called=is_called,
         requests=sum(requests for requests, _ in counts),
         hits=sum(min(hits, requests) for requests, hits in counts),
         outcomes=commonest_first(sum((Counter(each["outcomes"]) for each in recent), Counter())),
-        reasons=commonest_first(sum((Counter(each["reasons"]) for each in recent), Counter())),
+        reasons=reasons,
+        reasons_say=listed(reasons),
         open=_count_open(declared),
         paused_seconds=max((row["paused_seconds"] for row in declared), default=0.0),
         quota_says=throttle_text.quota_line(least) if least else "",
@@ -220,7 +223,7 @@ def summary(line: Mapping[str, Any]) -> list[str]:
     outcomes = "".join(f", {count:,} {outcome}" for outcome, count in line["outcomes"].items())
     counts = f"{counted(line['requests'], 'request')} in five minutes: {counted(line['hits'], 'hit')}{outcomes}"
     if line["reasons"]:
-        counts += f". No hit: {listed(line['reasons'])}"
+        counts += f". No hit: {line['reasons_say']}"
     return [f"{line['origin']}: {line['says']}", counts, line["advice"]]
 
 

@@ -18,7 +18,8 @@ word "session".
 """
 
 # `answers.py` has the responses that all three frameworks share. The page is `page.html`, and `page.js` draws it with
-# the other scripts.
+# the other scripts. During an upgrade, each file and each snapshot may come from a worker of either release. So a script
+# imports only names that the last release has too.
 
 from __future__ import annotations
 

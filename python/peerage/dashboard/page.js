@@ -3,7 +3,7 @@
 import { get } from "./asking.js";
 import { Chart } from "./charts.js";
 import { poll } from "./polling.js";
-import { ago, bytes, clock, count, counted, duration, part, rate, span, text } from "./say.js";
+import { ago, bytes, clock, count, duration, part, rate, span, text } from "./say.js";
 import { showSchedules } from "./schedules.js";
 import { showThrottles } from "./throttles.js";
 import { showUncached } from "./uncached.js";
@@ -144,12 +144,12 @@ const workers = new Table(find("#workers"), {
     (now) => [
       now.says,
       now.host && `process ${now.pid} on ${now.host}`,
-      now.entries !== undefined && `${counted(now.entries, "entry", "entries")} in ${text(bytes(now.cache_bytes))} of ${text(bytes(now.cache_bytes_max))}`,
+      now.entries !== undefined && `${count(now.entries, "entry", "entries")} in ${text(bytes(now.cache_bytes))} of ${text(bytes(now.cache_bytes_max))}`,
       now.evicted > 0 && `drops ${text(rate(now.evicted))} entries a second, because its memory is full`,
       now.under_replicated > 0 && `${count(now.under_replicated)} without a second replica`,
-      now.evicted_sets > 0 && `${counted(now.evicted_sets, "set value")} evicted`,
-      now.sets_emptied > 0 && `${counted(now.sets_emptied, "set value")} dropped after an absence`,
-      now.repairs > 0 && `${counted(now.repairs, "repair")}, of ${counted(now.entries_repaired, "entry", "entries")}`,
+      now.evicted_sets > 0 && `${count(now.evicted_sets, "set value")} evicted`,
+      now.sets_emptied > 0 && `${count(now.sets_emptied, "set value")} dropped after an absence`,
+      now.repairs > 0 && `${count(now.repairs, "repair")}, of ${count(now.entries_repaired, "entry", "entries")}`,
       now.horizon_seconds > 0 && `horizon ${text(duration(now.horizon_seconds))}`,
       now.release && `peerage ${now.release}`,
     ].filter(Boolean).join(" · ")),

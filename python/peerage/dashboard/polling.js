@@ -35,6 +35,8 @@ function sayFailure(error) {
 /* Calls `show` with each new snapshot, for as long as the page is visible. */
 export function poll(show) {
   let failures = 0, verdict = null;
+  document.querySelector("#unloaded")?.remove();
+  document.querySelector("main").hidden = false;
 
   async function ask() {
     const seen = await get("figures", { seen: version });

@@ -2,13 +2,11 @@
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 
-export const count = (value) => whole.format(value);
-
-/* Formats a count with its noun, as in "1 request" and "2 requests". */
-export const counted = (value, noun, plural = `${noun}s`) => `${count(value)} ${count(value) === "1" ? noun : plural}`;
-
-/* Formats counts by reason, such as "no-store (80), vary (3)". */
-export const listed = (counts = {}) => Object.entries(counts).map(([reason, value]) => `${reason} (${count(value)})`).join(", ");
+/* Formats a count, and its noun if one is given, as in "1 request" and "2 requests". */
+export function count(value, noun = "", plural = `${noun}s`) {
+  const number = whole.format(value);
+  return noun ? `${number} ${number === "1" ? noun : plural}` : number;
+}
 
 /* Formats a rate per second. The unit is left to the title, because behind the number it would move as the number changes. */
 export function rate(value) {

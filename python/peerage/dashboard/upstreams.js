@@ -1,18 +1,22 @@
 /* The table of named upstreams, each followed by its models and patterns. It is hidden if the application has named none. */
 
-import { count, counted, listed, part, text } from "./say.js";
+import { count, part, text } from "./say.js";
 import { Table, make, write, writeLines } from "./table.js";
 
 const section = document.querySelector("#upstreams");
 
-/* Each line of the table has its `upstream`, and the figures of either that or one of its parts. */
-const linesOf = (upstream) => [upstream, ...upstream.parts].map((line) => ({ name: upstream.origin, ...line, upstream }));
+/* Each line of the table has its `upstream`, and the figures of either that or one of its parts. A worker of 0.13.0 sends fewer fields. */
+function linesOf(row) {
+  const upstream = { name: row.origin, level: row.is_refusing ? "care" : "well", outcomes: {}, parts: [], ...row };
+  return [upstream, ...upstream.parts].map((line) => ({ ...line, upstream }));
+}
+
 const isPart = (line) => "throttle" in line;
 const needsCare = (line) => line.level !== "well" || line.is_called === false;
 
 function describeRequests({ requests, hits, outcomes }) {
   const others = Object.entries(outcomes).map(([outcome, value]) => `${count(value)} ${outcome}`);
-  return `${counted(requests, "request")} in the last five minutes: ${[counted(hits, "hit"), ...others].join(", ")}`;
+  return `${count(requests, "request")} in the last five minutes: ${[count(hits, "hit"), ...others].join(", ")}`;
 }
 
 const facts = (line) => [
@@ -22,7 +26,7 @@ const facts = (line) => [
 ].filter(Boolean).join(" · ");
 
 const noteOf = (line) => [
-  line.requests > 0 && `${counted(line.requests, "request")}.`, listed(line.reasons) && `No hit: ${listed(line.reasons)}.`, line.advice,
+  line.requests > 0 && `${count(line.requests, "request")}.`, line.reasons_say && `No hit: ${line.reasons_say}.`, line.advice,
 ].filter(Boolean).join(" ");
 
 function writeName(line, cell) {

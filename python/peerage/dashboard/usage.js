@@ -1,6 +1,6 @@
 /* The table "Memory and misses": what each function, view and cache stores and saves, and why it misses. */
 
-import { ago, bytes, count, counted, duration, listed, part, text } from "./say.js";
+import { ago, bytes, count, duration, part, text } from "./say.js";
 import { Table, make, write, writeLines } from "./table.js";
 
 const section = document.querySelector("#usage");
@@ -48,8 +48,10 @@ const KINDS = {
 function describeRequests({ requests, hits, waited, errors, outcomes = {} }) {
   const ofOrigin = Object.entries(outcomes).map(([outcome, value]) => `${count(value)} ${outcome}`).join(", ");
   const others = ofOrigin || `${count(Math.max(requests - hits - errors, 0))} missed, ${count(errors)} raised`;
-  return `${counted(requests, "request")}: ${count(hits - waited)} stored, ${count(waited)} waited, ${others}`;
+  return `${count(requests, "request")}: ${count(hits - waited)} stored, ${count(waited)} waited, ${others}`;
 }
+
+const listed = (counts = {}) => Object.entries(counts).map(([reason, value]) => `${reason} (${count(value)})`).join(", ");
 
 const noteOf = (row) => [
   listed(row.unstored) && `Not stored: ${listed(row.unstored)}.`, listed(row.uncached) && `Not cached: ${listed(row.uncached)}.`, row.says,
@@ -57,7 +59,7 @@ const noteOf = (row) => [
 
 const facts = (row) => [
   KINDS[row.kind] ?? `${row.kind} in the cache ${row.cache}`,
-  counted(row.entries, "entry", "entries"), counted(row.hits, "hit"), counted(row.runs, "run"),
+  count(row.entries, "entry", "entries"), count(row.hits, "hit"), count(row.runs, "run"),
   row.requests > 0 && `${hitRate(row)} from cache`,
   row.requests > 0 && describeRequests(row),
   row.failure && `last failed with ${row.failure.exception}, ${ago(row.failure.ago_seconds)}`,
@@ -106,6 +108,6 @@ export function showUsage({ usage }) {
 /* Returns the totals of a cache, which include its functions and views. */
 export function describeCache(cache) {
   const total = (field) => rows.reduce((sum, row) => sum + (row.cache === cache ? row[field] : 0), 0);
-  const memory = `${counted(total("entries"), "entry", "entries")} in ${text(bytes(total("bytes")))}`;
+  const memory = `${count(total("entries"), "entry", "entries")} in ${text(bytes(total("bytes")))}`;
   return [memory, balance(total("saved_seconds"))].filter(Boolean).join(" · ");
 }
