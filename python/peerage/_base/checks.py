@@ -109,12 +109,13 @@ def optional_flag(what: str, value: Any) -> bool | None:
 
 
 def acknowledged(value: Any, *, tables: object) -> tuple[str, ...]:
-    """Return the warnings that an `acknowledge` names. `tables` is the option that it belongs to."""
-    names = list(several("warnings for acknowledge", value))
-    if unknown := [one for one in names if not (isinstance(one, str) and one in ("cache", "clock"))]:
-        raise ValueError(f'acknowledge knows no warning {shown(unknown[0])}; name "cache", "clock" or both')
-    if names and not tables:
-        raise ValueError("acknowledge needs tables=True, which is not set; pass that too, or leave acknowledge out")
+    """Return the inputs that an `acknowledge` names. "cache" and "clock" belong to the option `tables`."""
+    names = list(several("inputs for acknowledge", value))
+    known = "cache", "clock", "database", "headers", "request"
+    if unknown := [one for one in names if not (isinstance(one, str) and one in known)]:
+        raise ValueError(f"acknowledge knows no input {shown(unknown[0])}; name some of {', '.join(map(repr, known))}")
+    if not tables and (of_tables := sorted({"cache", "clock"}.intersection(names))):
+        raise ValueError(f"acknowledge={of_tables} needs tables=True, which is not set; pass that too, or leave it out")
     return tuple(sorted(set(names)))
 
 

@@ -19,6 +19,7 @@ class Outer(NamedTuple):
     signature: inspect.Signature  # what callers see, without the parameters that wrappers supply
     is_certain: bool = True  # true if the wrappers surely supply no further parameters
     may_fill: bool = False  # true if a wrapper may pass its own default for an omitted argument
+    keywords: frozenset[str] = frozenset()  # the arguments that a wrapper may add by name (_keys/added_keywords.py)
 
 
 if sys.version_info >= (3, 14):

@@ -41,8 +41,10 @@ class Options(TypedDict, total=False):
     - `tables`: a result is invalidated when the application commits a write to a table that its run has read. It implies
       `dependent`, and needs a `ttl` and a watched database.
     - `skip_tables`: names or patterns such as "workout_*" of tables that `tables` leaves to your own invalidations.
-    - `acknowledge`: the inputs that `tables` can't track, and the log need not warn of: "clock" for a query that uses
-      the present time, and "cache" for a value from Django's cache or Flask-Caching.
+    - `acknowledge`: inputs that are harmless. With "database", a result is stored although its key does not name a chosen
+      database, and with "request", although its run has read Flask's request. "headers" is for `ResponseCache`. With
+      `tables`, "clock" and "cache" silence the warnings of a query that uses the present time, and of a value from
+      Django's cache or Flask-Caching.
     - `ignore_locks`: declares that a dependent result decides no write. A transaction that holds database locks then gets
       its hits and waits for its runs, although they may be older than the lock."""
 

@@ -8,13 +8,16 @@ from __future__ import annotations
 import functools
 import inspect
 import os
+import re
 import secrets
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Mapping, Set
 from typing import Any
 
 SCHEMAS = "schema_translate_map"
-ADDRESS = "_peerage_address"  # in the `__dict__` of an engine
+ADDRESS = "_peerage_address"  # an attribute of an engine
+BETWEEN = "\n"  # separates the addresses of an object that uses several databases
 REPLICAS_MAX = 32
+PASSWORD = re.compile(r"(?<=:)[^:@/\s]*(?=@)|(?<=password=)[^\s&]*")  # in a connection string
 # The drivers' arguments that choose a server, a database, a schema or a user
 CHOOSING = (
     *("host", "hostaddr", "server", "port", "unix_socket", "unix_sock", "dsn", "service", "service_name", "sid"),
@@ -23,6 +26,8 @@ CHOOSING = (
 )
 
 Addresser = Callable[[Any], str]
+
+_replicas: dict[str, Set[str]] = {}  # by the address of each of them
 
 
 @functools.lru_cache(maxsize=1024)
@@ -47,14 +52,15 @@ def _of_plain_session(session: Any) -> str:
     """Return what `_of_session` does. For a session with one engine and no schemas, it takes a fifth of the time."""
     try:
         held = session.__dict__
-        bind = held["bind"]
-        transaction = held["_transaction"]
-        if transaction is not None and (connections := transaction._connections):
-            bind = connections[bind][0]
-        is_nested = transaction is not None and transaction._parent is not None
+        bind = engine = held["bind"]
+        if (transaction := held["_transaction"]) is not None:
+            if transaction._parent is not None:
+                return _of_session(session)
+            if connections := transaction._connections:
+                bind = connections[bind][0]
         has_more = held.get("binds") or held.get("_Session__binds") or held.get("execution_options")
-        if not (is_nested or has_more or SCHEMAS in bind._execution_options):
-            address: str = held["bind"].__dict__[ADDRESS]
+        if not (has_more or SCHEMAS in bind._execution_options):
+            address: str = engine._peerage_address
             return address
     except (AttributeError, KeyError):  # its engine is new, or it has none
         pass
@@ -64,15 +70,21 @@ def _of_plain_session(session: Any) -> str:
 def _of_session(session: Any) -> str:
     """Return the addresses of all binds of a session. One with its own `get_bind` may choose by the tenant."""
     connections = getattr(session.get_transaction(), "_connections", {})  # by connection, and by its engine
-    if type(session).get_bind.__module__ in ("sqlalchemy.orm.session", "sqlalchemy.ext.horizontal_shard"):
+    library = type(session).get_bind.__module__
+    if library in ("sqlalchemy.orm.session", "sqlalchemy.ext.horizontal_shard"):
         binds = [session.bind, *vars(session).get("_ShardedSession__shards", {}).values()]
+    elif library == "flask_sqlalchemy.session":
+        binds = [*session._db.engines.values()]
     else:
         binds = [_routed_bind(session, connections)]
     binds += (vars(session).get("binds") or vars(session).get("_Session__binds") or {}).values()
     if connections:  # they may have other schemas than their engines
         binds = [connections.get(bind, (bind,))[0] for bind in binds]
-    address = " ".join([_of_bind(bind) for bind in binds if bind is not None])
-    return _with_schemas(address, getattr(session, "execution_options", None) or {})
+    options = getattr(session, "execution_options", None) or {}
+    between = (
+        " " if library == "sqlalchemy.ext.horizontal_shard" else BETWEEN
+    )  # a list of all shards names no chosen one
+    return between.join([of_bind(bind, options) for bind in binds if bind is not None])
 
 
 def _routed_bind(session: Any, connections: Container[Any]) -> Any:
@@ -83,34 +95,58 @@ def _routed_bind(session: Any, connections: Container[Any]) -> Any:
     first, bind = session.get_bind(), session.get_bind()
     if bind is first:
         return first
-    replicas = {_of_bind(first): first}
-    while (address := _of_bind(bind)) not in replicas and len(replicas) < REPLICAS_MAX:
+    replicas = {of_bind(first): first}
+    while (address := of_bind(bind)) not in replicas and len(replicas) < REPLICAS_MAX:
         replicas[address] = bind
         bind = session.get_bind()
+    group = {each for address in replicas for each in replicas_of(address)}
+    if len(group) < REPLICAS_MAX:
+        _replicas.update(dict.fromkeys(group, group))
     for _ in range(len(replicas) - 1):  # the repeated answer has begun a second round
         session.get_bind()
     return replicas[min(replicas, key=lambda address: (replicas[address] not in connections, address))]
 
 
-def _of_bind(bind: Any) -> str:
-    engine = bind.engine
+def replicas_of(address: str) -> Set[str]:
+    """Return this address, and those that a session has taken in turns with it."""
+    return _replicas.get(address) or {address}
+
+
+def of_bind(bind: Any, options: Mapping[str, Any] | None = None) -> str:
+    """Return the address of SQLAlchemy's engine or connection, with its schemas or those of these options."""
+    address = of_engine(bind.engine)
+    if schemas := (options and options.get(SCHEMAS)) or bind.get_execution_options().get(SCHEMAS):
+        pairs = [str(pair) for pair in schemas.items() if pair[0] != "_none"]  # the first statement adds that name
+        return f"{address} {sorted(pairs)}"
+    return address
+
+
+def of_engine(engine: Any) -> str:
+    """Return the address of an engine, without any schemas."""
+    address: str | None
     if (address := vars(engine).get(ADDRESS)) is None:
         url = engine.url
         address = url.difference_update_query(["password"]).render_as_string(hide_password=True).partition("://")[2]
         address += _of_connect_args(engine)
         if url.get_backend_name() == "sqlite" and url.database in (None, "", ":memory:"):
-            address += vars(engine.pool).setdefault("_peerage_name", secrets.token_hex(8))
+            address += _random_name(engine)
         vars(engine)[ADDRESS] = address
-    return _with_schemas(address, bind.get_execution_options())
+    return address
+
+
+def _random_name(engine: Any) -> str:
+    """Return a name for a database that has no address. Engines that are made by `execution_options` share it."""
+    while "_proxied" in vars(engine):
+        engine = engine._proxied
+    name: str = vars(engine).setdefault("_peerage_name", secrets.token_hex(8))
+    return name
 
 
 def _of_connect_args(engine: Any) -> str:
     """Return those of an engine's `connect_args` that choose its data. Only the closure of its creator has them."""
-    from .creators import PASSWORD, digest_of
-
     creator = getattr(engine.pool, "_creator", None)
-    if getattr(creator, "__module__", "") != "sqlalchemy.engine.create":  # the application's own
-        return f" creator={digest_of(creator)}"
+    if getattr(creator, "__module__", "") != "sqlalchemy.engine.create":  # the application's own may connect anywhere
+        return f" creator={_random_name(engine)}"
     given = inspect.getclosurevars(creator).nonlocals.get("cparams", {})  # type: ignore[arg-type]
     url = engine.url  # its dialect could translate it, but may warn or log in while it does
     of_url = {"host": url.host, "port": url.port, "user": url.username}
@@ -120,21 +156,19 @@ def _of_connect_args(engine: Any) -> str:
     return PASSWORD.sub("", "".join(chosen))
 
 
-def _with_schemas(address: str, options: Any) -> str:
-    if schemas := options.get(SCHEMAS):
-        return f"{address} {sorted(map(str, schemas.items()))}"
-    return address
-
-
 def _of_django(connection: Any) -> str:
     """Return the address of Django's connection, with the schema that django-tenants has set."""
-    settings = connection.settings_dict
+    return of_alias(connection.alias, connection.settings_dict) + str(getattr(connection, "schema_name", ""))
+
+
+def of_alias(alias: str, settings: Mapping[str, Any]) -> str:
+    """Return the address of an entry in Django's DATABASES."""
     options = settings.get("OPTIONS", {})
-    parts = [settings.get(name) for name in ("USER", "HOST", "PORT", "NAME")]
+    parts = [settings.get(name, "") for name in ("USER", "HOST", "PORT", "NAME")]
     parts += [options.get(name) for name in ("options", "service", "read_default_file")]
     if settings.get("NAME") == ":memory:":
-        parts += [connection.alias, os.getpid()]
-    return f"{parts} {getattr(connection, 'schema_name', '')}"
+        parts += [alias, os.getpid()]
+    return f"{parts} "
 
 
 def _of_sqlite(connection: Any) -> str:
@@ -187,13 +221,11 @@ ADDRESSERS: dict[tuple[str, str], Addresser] = {
     ("psycopg2", "cursor"): _through("connection"),
     ("pymysql", "Connection"): _of_mysql,
     ("pymysql", "Cursor"): _through("connection"),
-    ("sqlalchemy", "AsyncConnection"): lambda connection: _of_bind(
-        connection.sync_connection or connection.sync_engine
-    ),
+    ("sqlalchemy", "AsyncConnection"): lambda connection: of_bind(connection.sync_connection or connection.sync_engine),
     ("sqlalchemy", "AsyncEngine"): _through("sync_engine"),
     ("sqlalchemy", "AsyncSession"): _through("sync_session"),
-    ("sqlalchemy", "Connection"): _of_bind,
-    ("sqlalchemy", "Engine"): _of_bind,
+    ("sqlalchemy", "Connection"): of_bind,
+    ("sqlalchemy", "Engine"): of_bind,
     ("sqlalchemy", "Session"): _of_session,
     ("sqlalchemy", "async_scoped_session"): lambda scoped: address_of(scoped()),
     ("sqlalchemy", "scoped_session"): lambda scoped: address_of(scoped()),

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 from .._base.interruptions import expected
 from .attributes import attributes_of, may_hold
-from .databases import Addresser, address_of, addresser_of
+from .databases import BETWEEN, Addresser, address_of, addresser_of
 
 DEPTH = 3  # as in `self.service.repository.session`
 OBJECTS_MAX = 200
@@ -54,6 +54,6 @@ def addresser_for(paths: Iterable[str]) -> Addresser:
                 addresses.append(address_of(getter(holder)))
             except expected(Exception):  # this object lacks the attribute, or the connection is closed
                 continue
-        return " ".join(filter(None, addresses))
+        return BETWEEN.join(filter(None, addresses))
 
     return addresses_in

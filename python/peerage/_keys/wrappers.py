@@ -18,6 +18,7 @@ from typing import Any
 
 from .._base.interruptions import expected
 from .._base.signatures import POSITIONAL, Outer, signature_of
+from .added_keywords import ANY, added_by
 
 # Functions of these names call their argument with the arguments that follow it.
 CALLERS = {"partial", "to_thread", "run_in_executor", "run_in_threadpool", "run_sync", "submit"}
@@ -51,10 +52,14 @@ def outer_signature(function: Any) -> Outer:
         return Outer(signature_of(function))
     is_known = _maker(function).partition(".")[0] in PASSING_ON or type(function) is LRU_CACHE
     if hasattr(function, "__signature__") or type(function) is not FunctionType:
-        may_fill = not is_known or outer_signature(function.__wrapped__).may_fill
-        return Outer(signature_of(function), hasattr(function, "__signature__"), may_fill)
+        inner = outer_signature(function.__wrapped__)
+        signature = signature_of(function)
+        keywords = inner.keywords
+        if type(function) is FunctionType:  # its own signature hides what it supplies
+            keywords |= {name for name in inner.signature.parameters if name not in signature.parameters}
+        return Outer(signature, hasattr(function, "__signature__"), not is_known or inner.may_fill, keywords)
     inner = outer_signature(vars(function)["__wrapped__"])
-    supplied, passes_on = _read_source(function.__code__, _maker(function), _name_of_inner(function))
+    supplied, passes_on, added = _read_source(function.__code__, _maker(function), _name_of_inner(function))
     defaults = _defaults(function)
     kept = [
         parameter.replace(default=defaults[parameter.name])
@@ -66,7 +71,17 @@ def outer_signature(function: Any) -> Outer:
     is_certain = inner.is_certain and supplied is not None
     has_other_names = not defaults.keys() - (function.__kwdefaults__ or ()) <= inner.signature.parameters.keys()
     may_fill = inner.may_fill or (not is_known and (supplied is None or not passes_on or has_other_names))
-    return Outer(inner.signature.replace(parameters=kept), is_certain, may_fill)
+    keywords = inner.keywords if is_known else inner.keywords | _names_among(added, function, inner.signature)
+    return Outer(inner.signature.replace(parameters=kept), is_certain, may_fill, keywords)
+
+
+def _names_among(added: Iterable[str], wrapper: FunctionType, inner: inspect.Signature) -> set[str]:
+    """Return those results of `added_by` that the inner function takes. A decorator's argument may hold the name."""
+    held = {ANY + variable: value for variable, value in settings_of(wrapper).items() if type(value) is str}
+    names = {held.get(name, ANY) if name.startswith(ANY) else name for name in added}
+    if any(parameter.kind is parameter.VAR_KEYWORD for parameter in inner.parameters.values()):
+        return names
+    return names & {ANY, *inner.parameters}
 
 
 def _maker(wrapper: Any) -> str:
@@ -106,20 +121,21 @@ def _variables(wrapper: FunctionType) -> list[tuple[str, Any]]:
 
 
 @functools.lru_cache(maxsize=256)
-def _read_source(wrapper: CodeType, module: str, inner: str) -> tuple[frozenset[int] | None, bool]:
+def _read_source(wrapper: CodeType, module: str, inner: str) -> tuple[frozenset[int] | None, bool, frozenset[str]]:
     """Return which positional arguments the wrapper adds when it calls `inner`, or None if that is unknown.
 
-    Also return whether it passes on the other arguments unchanged.
+    Also return whether it passes on the other arguments unchanged, and which ones it adds by name.
     """
     # The code is wrapped in a function, since for bare code `inspect` would search all modules and import lazy ones.
     function = FunctionType(wrapper, {"__name__": module}, closure=tuple(CellType() for _ in wrapper.co_freevars))
     try:
         tree = ast.parse(textwrap.dedent(inspect.getsource(function))).body[0]
     except expected(OSError, SyntaxError, IndexError):
-        return None, False
+        return None, False, frozenset()
     if not isinstance(tree, ast.FunctionDef | ast.AsyncFunctionDef):
-        return None, False
-    return _supplied(tree, inner), _only_passes_on(tree, inner)
+        return None, False, frozenset()
+    calls = [node for node in ast.walk(tree) if isinstance(node, ast.Call) and _passed(node, inner) is not None]
+    return _supplied(tree, inner), _only_passes_on(tree, inner), added_by(tree, calls)
 
 
 def _supplied(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> frozenset[int] | None:

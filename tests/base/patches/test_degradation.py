@@ -225,6 +225,24 @@ def test_without_a_patch_for_requests_calls_are_invalidated_and_keep_their_hits(
     )
 
 
+TEMPLATES = [("flask.templates", "import flask, jinja2.runtime\n", "del jinja2.runtime.Context.get_all")]
+
+
+@cases(TEMPLATES)
+def test_without_the_patch_for_templates_each_context_processor_counts(patch, setting, change):
+    assert run(
+        setting
+        + change
+        + """
+import peerage
+app = flask.Flask("shop")
+app.context_processor(lambda: {"user": flask.request.args["user"]})
+app.get("/")(peerage.cache().cached(name="page")(lambda: flask.render_template_string("{{ user }}")))
+print(*(app.test_client().get(f"/?user={user}").text for user in ("ann", "bob")))
+"""
+    ) == (["ann", "bob"], [patch])
+
+
 RENEWAL = [("sqlalchemy.renewal", SQLALCHEMY, "del Product.__cache_key__, sa.event.attr._EmptyListener.for_modify")]
 
 
@@ -518,5 +536,5 @@ def test_a_program_goes_on_without_a_patch(patch, setting, change):
 @pytest.mark.quick
 def test_each_patch_is_broken_by_a_case_of_this_file():
     tables = TRANSACTIONS + TABLES + SLICES + ANNOTATIONS + ROWS + RENEWAL + EXPIRY + EDITS
-    tables += REQUESTS + SERVERS + OTHERS
+    tables += REQUESTS + TEMPLATES + SERVERS + OTHERS
     assert {case[0] for case in tables} == set(CATALOG)

@@ -61,7 +61,7 @@ def test_each_visitor_gets_their_own_result(app, cache, read, caplog):
     page = cache.cached(name="page")(lambda: READS[read]())
     assert visits(app, page, logs_in="user" in read) == ["ann", "bob"] * 2
     [line] = caplog.messages
-    assert "Flask's request" in line and "vary=" in line
+    assert "it reads Flask" in line and "vary=" in line and line.endswith('acknowledge=["request"]')
 
 
 def test_that_holds_for_each_kind_of_call_and_for_its_callers(app, cache):
@@ -85,7 +85,7 @@ def test_flashed_messages_and_the_host_belong_to_the_request(app, cache, call, c
             flask.get_flashed_messages()
             assert name in page()
     [line] = caplog.messages
-    assert "Flask's request" in line
+    assert "it reads Flask's" in line
 
 
 @pytest.mark.parametrize("vary", [(), lambda: None])
@@ -142,13 +142,6 @@ def test_counting_in_g_costs_no_hits_unless_the_count_is_read(app, cache):
 def test_a_miss_adds_no_vary_header(app, cache):
     app.get("/news")(cache.cached(name="news")(lambda: "news"))
     assert "Vary" not in app.test_client().get("/news").headers
-
-
-def test_a_function_with_vary_is_stored(app, peers):
-    runs = []
-    personal = peers.cache("personal", vary=READS["session"])
-    page = personal.cached(name="page")(lambda: runs.append(1) or READS["arguments"]())
-    assert visits(app, page) == ["ann", "bob"] * 2 and len(runs) == 2
 
 
 CHANGES = {

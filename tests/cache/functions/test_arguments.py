@@ -370,7 +370,7 @@ def test_an_argument_of_the_caller_does_not_pass_for_a_supplied_and_ignored_one(
 
 @quick
 def test_tags_are_filled_with_the_arguments_of_the_caller(cache):
-    orders = cache.cached(tags=["user:{user}"])(with_db(orders_of))
+    orders = cache.cached(tags=["user:{user}"], ignore=["db"])(with_db(orders_of))
     assert [orders("ann"), orders.lookup(user="ann").tier] == ["ann", "local"]
     cache.invalidate_tag("user:ann")
     assert orders.lookup("ann").tier == "load"
@@ -434,7 +434,7 @@ def in_thread(function):
 @quick
 @pytest.mark.parametrize("options", [{}, {"retries": 2}])
 def test_tags_work_above_a_decorator_that_calls_indirectly_or_has_keywords(cache, options):
-    orders = cache.cached(tags=["user:{user}"])(in_thread(orders_of))
+    orders = cache.cached(tags=["user:{user}"], ignore=["db"])(in_thread(orders_of))
 
     async def tiers():
         before = [(await orders.lookup("ann", **options)).tier for _ in range(2)]

@@ -51,11 +51,11 @@ def test_acknowledge_names_known_warnings_and_needs_tables(cache):
         functools.partial(ResponseCache, print, cache),
     ):
         assert declare(tables=True, acknowledge=["clock", "cache"])
-        with pytest.raises(ValueError, match="knows no warning 'time'"):
+        with pytest.raises(ValueError, match="knows no input 'time'"):
             declare(tables=True, acknowledge=["time"])(lambda: 1)
-        with pytest.raises(TypeError, match="pass several warnings for acknowledge"):
+        with pytest.raises(TypeError, match="pass several inputs for acknowledge"):
             declare(tables=True, acknowledge="clock")(lambda: 1)
-        with pytest.raises(ValueError, match="acknowledge needs tables=True"):
+        with pytest.raises(ValueError, match="acknowledge=.* needs tables=True"):
             declare(acknowledge=["clock"])(lambda: 1)
 
 

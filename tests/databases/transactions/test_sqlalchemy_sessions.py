@@ -122,7 +122,7 @@ def test_the_rules_hold_for_statements_that_a_pool_s_thread_sends(make_shop, dat
 @pytest.mark.quick
 def test_a_second_bind_keeps_its_hits(shop):
     second = {"bind": shop.engine}
-    price = shop.cached(name="second", ignore=["db"])(
+    price = shop.cached(name="second", ignore=["db"], acknowledge=["database"])(
         lambda db: shop.runs.append(1) or db.scalar(QUERY, bind_arguments=second)
     )
     first = sa.create_engine("sqlite://")

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import dataclasses
-import functools
 import itertools
 import sqlite3
 import threading
@@ -12,7 +11,6 @@ from unittest import mock
 
 import pytest
 import sqlalchemy as sa
-from django.utils.functional import SimpleLazyObject
 from rig.workers import until_waiting
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session, scoped_session
@@ -197,55 +195,18 @@ def test_a_dialect_is_not_asked_again_for_its_arguments(cache, tmp_path):
     assert function.key(north) != function.key(south)
 
 
-def connect(database, password=None):
-    return sqlite3.connect(database)
-
-
-@dataclasses.dataclass(slots=True)
-class Tenant:
-    database: str
-    password: str
-
-    def connect(self):
-        return connect(self.database)
-
-
-def awaiting(tenant):
-    async def creator():
-        return tenant.connect()
-
-    return creator
-
-
-CREATORS = {
-    "closure": lambda name, password: {"creator": lambda: connect(name, password)},
-    "default": lambda name, password: {"creator": lambda name=name, password=password: connect(name)},
-    "partial": lambda name, password: {"creator": functools.partial(connect, name, password=password)},
-    "string": lambda name, password: {"creator": functools.partial(connect, f"//ann:{password}@db/{name}")},
-    "settings": lambda name, password: {"creator": functools.partial(connect, {"db": name, "password": password})},
-    "method": lambda name, password: {"creator": Tenant(name, password).connect},
-    "pool": lambda name, password: {"pool": sa.NullPool(lambda: connect(name))},
-    "async": lambda name, password: {"async_creator": awaiting(Tenant(name, password))},
-    "class": lambda name, password: {"creator": type(name, (Tenant,), {})("", password).connect},
-    "inherited": lambda name, password: {"creator": type("Shop", (Tenant,), {})(name, password).connect},
-    "private": lambda name, password: {"creator": functools.partial(connect, types.SimpleNamespace(_db=name))},
-    "secret_id": lambda name, password: {"creator": functools.partial(print, secret_id=name)},
-    "proxy": lambda name, password: {"creator": functools.partial(connect, name, LocalProxy(lambda: 1 / 0))},
-    "lazy": lambda name, password: {"creator": functools.partial(connect, name, SimpleLazyObject(lambda: 1 / 0))},
-    "constant": lambda name, password: {
-        "creator": {"north": lambda: connect("north"), "south": lambda: connect("south")}[name]
-    },
-}
-
-
-@pytest.mark.parametrize("form", CREATORS)
-def test_what_an_own_creator_holds_counts_except_for_a_password(cache, form):
-    def key(name, password):
-        create = create_async_engine if form == "async" else sa.create_engine
-        return function.key(create("postgresql+psycopg://", **CREATORS[form](name, password)))
-
-    function = cache.cached(ignore=["db"])(lambda db: 1)
-    assert key("north", "old") == key("north", "new") != key("south", "new")
+def test_each_engine_with_its_own_creator_has_its_own_results(cache, engines):
+    company = cache.cached(ignore=["db"])(lambda db: db.scalar(NAME))
+    current = types.SimpleNamespace(path="")
+    made = {
+        tenant: sa.create_engine("sqlite:///cloud", creator=lambda: sqlite3.connect(current.path)) for tenant in TENANTS
+    }
+    for tier in "load", "local":
+        for tenant in TENANTS:
+            current.path = engines[tenant].url.database
+            with Session(made[tenant].execution_options(stream_results=True)) as db:
+                assert company.lookup(db)[:2] == (tenant, tier)
+            made[tenant].dispose()
 
 
 def test_an_omitted_session_means_the_only_database_of_the_process(cache, engines):

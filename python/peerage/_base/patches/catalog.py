@@ -55,6 +55,10 @@ CATALOG = {
     "django.tables": Patch("watches the tables of each statement", _NO_TABLES),
     "django.transactions": Patch("watches the statements and transactions of each connection", _UNCACHED),
     "flask.requests": Patch("notes when each request begins", _UNDATED_REQUESTS),
+    "flask.templates": Patch(
+        "notices which values of context processors a template uses",
+        "A function that renders a template runs uncached if any context processor reads the request",
+    ),
     "gevent.dependent_greenlets": Patch("lets greenlets work for the run that starts them", _INDEPENDENT),
     "granian.exit": Patch(_HANDS_OFF, _LIKE_A_CRASH),
     "granian.lifespan": Patch(_ENDS_RUNS_FIRST, _EARLY_LIFESPAN),

@@ -139,7 +139,7 @@ class ListCall:
         """Return the key and channel of each id, except for those that run uncached."""
         self._keys = keys
         is_plain = not self.has_tags and not bypassing.get() and is_readable(b"".join(keys.values()))
-        if is_plain and not self._signature.may_lack_source(self._args, self._kwargs):
+        if is_plain and not (self._signature.supplied or self._signature.may_lack_source(self._args, self._kwargs)):
             return {id_: (key, b"") for id_, key in keys.items()}
         self._calls = {id_: self._signature.call(key, *self.arguments(id_), self._end) for id_, key in keys.items()}
         runs_uncached = self._definition.runs_uncached

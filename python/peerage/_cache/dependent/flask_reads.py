@@ -1,4 +1,4 @@
-"""Notices that a run reads Flask's `request`, `session` or `g`. Flask-Login keeps its user in `g`.
+"""Notices what a run reads of Flask's `request`, `session` and `g`. Flask-Login keeps its user in `g`.
 The request's context has its flashed messages and callbacks, and its URL adapter has the visitor's host.
 
 Templates get the real objects, so watching Flask's proxies would not be enough. While a run goes on, each of these
@@ -7,87 +7,139 @@ objects therefore has a subclass of its class, which reports every access. Reque
 
 from __future__ import annotations
 
-import contextlib
 import dis
 import functools
 import itertools
-import logging
 import sys
 from collections.abc import Callable
+from contextvars import ContextVar
 from types import CodeType, FrameType
-from typing import Any
+from typing import Any, NamedTuple, TypeVar
 
-from ..._base.greenlets import real_lock
+from ..._base.greenlets import real_lock, restore
 from ..._native import collecting
-from .inputs import Input
 from .runs import Run, note_input
 
 # Python looks these methods up without `__getattribute__`.
 OPERATORS = "__contains__", "__delitem__", "__eq__", "__getitem__", "__iter__", "__len__", "__repr__", "__setitem__"
+BY_KEY = "__contains__", "__getitem__", "get"
+CONTAINERS = "args", "cookies", "form", "headers", "values"  # of the request. Their keys are read one by one
 # Flask's own reads don't count: it looks up the request's blueprint to render a template or to build a URL, and the
 # dict of `g` to set an attribute. Flask-SQLAlchemy keeps a list of the queries in `g`, for debugging.
 OWN_READERS = "flask.app", "flask.ctx", "flask.wrappers", "flask_sqlalchemy.record_queries"
-# What the use of an attribute of the request's context means. Flask 3.2 has renamed the first.
-OF_CONTEXT = {"flashes": Input.REQUEST, "_flashes": Input.REQUEST, "_after_request_functions": Input.CALLBACK}
+# What is read for these functions goes into a log line, or into an inner call's key, which is an input of its own.
+BYSTANDERS = {
+    ("logging", "_log"),
+    ("logging", "handle"),
+    ("logging", "log"),
+    ("loguru._logger", "_log"),
+    ("peerage._keys.vary.variation", "end"),
+    ("sentry_sdk.scope", "capture_event"),
+    ("structlog._base", "_process_event"),
+}
+PRESENCE = "in"  # the view of a read that only asks whether a key is there
+CONTAINER = "container"  # the view of a read that only fetches one of the CONTAINERS
 
-Members = Callable[[Any], dict[str, Any]]  # returns the methods with which a subclass of this class reports
+T = TypeVar("T")
+
+
+class Read(NamedTuple):
+    """An input of a run: a part of Flask's request, session or g, such as `request.args['page']`."""
+
+    holder: str  # "request.args"
+    part: str = ""  # "['page']"
+    view: str = ""  # what it gets if not the value itself: PRESENCE, CONTAINER or the name of a conversion
+
+
+CALLBACK = object()  # an input of a run that calls `after_this_request`
+HOST = Read("request", ".host")
+FLASHES = Read("flashed messages")
+# What the use of an attribute of the request's context means. Flask 3.2 has renamed the first.
+OF_CONTEXT = {"flashes": FLASHES, "_flashes": FLASHES, "_after_request_functions": CALLBACK}
 
 _lock = real_lock()
 _watchers: dict[int, int] = {}  # how many runs watch each object, by its id
+_containers: dict[int, dict[int, object]] = {}  # the watched ones, by the ids of their request and of themselves
+_bases: dict[type, type] = {}  # the own class for each of our subclasses
+# A run, and the dict that takes its reads with their values while they are diverted.
+_diverted: ContextVar[tuple[Run, dict[Read, object]] | None] = ContextVar("peerage.flask_reads", default=None)
 
 
 def watch(run: Run) -> list[Any]:
     """Begin to watch the objects of the caller's Flask context, and return them for `unwatch`."""
     watched = []
-    for held, members in _objects_of_context(has_vary=run.terms.names.variation is not None):
-        with _lock:
-            count = _watchers.get(id(held), 0)
-            try:
-                cls: Any = type(held)
-                if "_peerage_base" not in vars(cls):
-                    object.__setattr__(held, "__class__", _watching(cls, members))
-            except TypeError:  # its class allows no such change, so any run may have read it
-                run.note_input(Input.REQUEST)
+    objects = _objects_of_context()
+    with _lock:
+        for held, holder in objects:
+            if held is None:
                 continue
-            _watchers[id(held)] = count + 1
-        watched.append(held)
+            if _give_subclass(held, holder):
+                _watchers[id(held)] = _watchers.get(id(held), 0) + 1
+                watched.append(held)
+            else:  # any run may have read it
+                run.note_input(Read(holder))
     return watched
 
 
 def unwatch(watched: list[Any]) -> None:
     """Give these objects their own classes back, unless another run still watches them."""
-    for held in watched:
-        with _lock:
+    with _lock:
+        for held in watched:
             if count := _watchers.pop(id(held), 1) - 1:
                 _watchers[id(held)] = count
-            elif base := vars(type(held)).get("_peerage_base"):
-                object.__setattr__(held, "__class__", base)
+                continue
+            for each in (held, *_containers.pop(id(held), {}).values()) if _containers else (held,):
+                if base := _bases.get(type(each)):
+                    object.__setattr__(each, "__class__", base)
 
 
-def _objects_of_context(*, has_vary: bool) -> list[tuple[Any, Members]]:
-    """Return the objects to watch. A `vary` covers all that a run reads, but not the callbacks that it adds."""
+def diverting(reads: dict[Read, object], function: Callable[..., T], *args: Any, **kwargs: Any) -> T:
+    """Call a function, and put what it reads into `reads`, with the values. That does not count for the run."""
+    token = _diverted.set((collecting.get(), reads))
+    try:
+        return function(*args, **kwargs)
+    finally:
+        restore(token)
+
+
+def _give_subclass(held: Any, holder: str) -> bool:
+    """Make an object report its use. Return False if its class allows no such change."""
+    cls: Any = type(held)
+    try:
+        if cls not in _bases:
+            object.__setattr__(held, "__class__", _watching(cls, holder))
+    except TypeError:
+        return False
+    return True
+
+
+def _watch_container(request: object, name: str, container: object) -> bool:
+    """Watch a container for as long as its request is watched. Return False if that is not possible."""
+    with _lock:
+        if id(request) not in _watchers or not _give_subclass(container, f"request.{name}"):
+            return False
+        _containers.setdefault(id(request), {})[id(container)] = container
+    return True
+
+
+def _objects_of_context() -> list[tuple[Any, str]]:
+    """Return the objects to watch, with their names. Some may be None."""
     flask: Any = sys.modules["flask"]
     if not flask.has_app_context():
         return []
-    context = _request_context(flask)
-    found: list[tuple[Any, Members]] = [(context, _for_context)]
-    if not has_vary:
-        found.append((flask.g._get_current_object(), _for_any_access))
-        if context is not None:
-            found += [
-                (context.request, _for_any_access),
-                (_session_of(context), _for_any_access),
-                (context.url_adapter, _for_url_adapter),
-            ]
-    return [(held, members) for held, members in found if held is not None]
+    found = [(flask.g._get_current_object(), "g")]
+    if (context := _request_context(flask)) is not None:
+        found += (context, "context"), (context.request, "request")
+        found += (_session_of(context), "session"), (context.url_adapter, "url_adapter")
+    return found
 
 
 def _request_context(flask: Any) -> Any:
     if not flask.has_request_context():
         return None
-    for name in "_cv_request", "_cv_app":
-        with contextlib.suppress(AttributeError, LookupError):
-            return getattr(flask.globals, name).get()
+    variables = vars(flask.globals)
+    if variable := variables.get("_cv_request") or variables.get("_cv_app"):
+        return variable.get()
     return flask.globals._request_ctx_stack.top  # before Flask 2.2
 
 
@@ -97,28 +149,75 @@ def _session_of(context: Any) -> Any:
 
 
 @functools.cache
-def _watching(base: Any, members: Members) -> type:
+def _watching(base: Any, holder: str) -> type:
     """Return the subclass that reports the use of an object of this class."""
+    if holder == "context":
+        members = _for_context(base)
+    elif holder == "url_adapter":
+        members = _for_url_adapter(base)
+    else:
+        members = _for_any_access(base, holder)
     names = {"__module__": base.__module__, "__qualname__": base.__qualname__}
-    own = {"__hash__": base.__hash__, "__slots__": (), "_peerage_base": base}
-    made: type = type(base)(base.__name__, (base,), members(base) | names | own)
+    own = {"__hash__": base.__hash__, "__slots__": ()}
+    made: type = type(base)(base.__name__, (base,), members | names | own)
+    _bases[made] = base
     return made
 
 
-def _for_any_access(base: Any) -> dict[str, Any]:
-    def get_attribute(held: object, name: str) -> Any:
-        if name != "__class__":
-            _note_read(sys._getframe(1))
-        return base.__getattribute__(held, name)
+def _for_any_access(base: Any, holder: str) -> dict[str, Any]:
+    methods = {name: _reporting(base, holder, name) for name in (*OPERATORS, "get") if hasattr(base, name)}
 
-    operators = {name: _reporting(getattr(base, name)) for name in OPERATORS if hasattr(base, name)}
-    return operators | {"__getattribute__": get_attribute}
+    def get_attribute(held: object, name: str) -> Any:
+        if name == "__class__":  # a copy must not get the subclass
+            return base
+        if name in methods:
+            return base.__getattribute__(held, name)
+        read, value = Read(holder, f".{name}"), None
+        try:
+            value = diverting({}, base.__getattribute__, held, name)  # what a property reads is a part of it
+            if holder == "request" and name in CONTAINERS and _watch_container(held, name, value):
+                read = Read(f"request.{name}", view=CONTAINER)
+            return value
+        finally:
+            _note(read, value, sys._getframe(1))
+
+    def reduce(held: object, protocol: int) -> Any:
+        """Let a pickle name the object's own class."""
+        maker, *rest = base.__reduce_ex__(held, protocol)
+        return base if maker is type(held) else maker, *rest
+
+    return methods | {"__getattribute__": get_attribute, "__reduce_ex__": reduce}
+
+
+def _reporting(base: Any, holder: str, method: str) -> Callable[..., Any]:
+    def report(held: object, *args: Any, **kwargs: Any) -> Any:
+        value = None
+        try:
+            value = diverting({}, getattr(base, method), held, *args, **kwargs)
+            return value
+        finally:
+            if method in BY_KEY and args and type(args[0]) is str:
+                conversion = kwargs.get("type") or args[2:]
+                view = PRESENCE if method == "__contains__" else repr(conversion) if conversion else ""
+                _note(Read(holder, _part_of(holder, args[0]), view), value, sys._getframe(1))
+            else:
+                _note(Read(holder), held, sys._getframe(1))
+
+    return report
+
+
+def _part_of(holder: str, key: str) -> str:
+    if holder == "g":
+        return f".{key}"
+    return f"[{key.lower() if holder == 'request.headers' else key!r}]"
 
 
 def _for_context(base: Any) -> dict[str, Any]:
     def get_attribute(context: object, name: str) -> Any:
-        if name in OF_CONTEXT:
-            note_input(OF_CONTEXT[name])
+        if (used := OF_CONTEXT.get(name)) is FLASHES:
+            _note(FLASHES, context, None)
+        elif used is not None:
+            note_input(used)
         return base.__getattribute__(context, name)
 
     return {"__getattribute__": get_attribute}
@@ -128,26 +227,23 @@ def _for_url_adapter(base: Any) -> dict[str, Any]:
     def build(*args: Any, **kwargs: Any) -> Any:
         url = base.build(*args, **kwargs)
         if url.startswith("//") or not url.startswith("/"):  # it has a host
-            note_input(Input.REQUEST)
+            _note(HOST, args[0], None)
         return url
 
     return {"build": build}
 
 
-def _reporting(operator: Callable[..., Any]) -> Callable[..., Any]:
-    def report(*arguments: Any) -> Any:
-        _note_read(sys._getframe(1))
-        return operator(*arguments)
-
-    return report
-
-
-def _note_read(reader: FrameType) -> None:
+def _note(read: Read, value: object, reader: FrameType | None) -> None:
+    """Note a read for the current run. `reader` is its frame, or None if Flask reads for the application."""
     run = collecting.get()
-    if run is None or Input.REQUEST in run.inputs or reader.f_globals.get("__name__") in OWN_READERS:
+    if run is None or (reader is not None and reader.f_globals.get("__name__") in OWN_READERS):
         return
-    if reader.f_lasti not in _augmenting_reads(reader.f_code) and not _is_logging(reader):
-        run.note_input(Input.REQUEST)
+    diverted = _diverted.get()
+    if diverted is not None and diverted[0] is run:  # an inner run has reads of its own
+        diverted[1][read] = value
+    elif read not in run.inputs and not _is_bystander(sys._getframe(1)):
+        if reader is None or reader.f_lasti not in _augmenting_reads(reader.f_code):
+            run.note_input(read)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -161,10 +257,13 @@ def _augmenting_reads(code: CodeType) -> set[int]:
     }
 
 
-def _is_logging(frame: FrameType | None) -> bool:
-    """Return whether the frame works for a handler or filter of the log, which can't affect the run's result."""
-    while frame is not None and not frame.f_globals.get("__name__", "").startswith("peerage._cache.loading"):
-        if frame.f_code.co_name == "handle" and frame.f_globals is vars(logging):
+def _is_bystander(frame: FrameType | None) -> bool:
+    """Return whether the frame works for one of the BYSTANDERS, which can't affect the run's result."""
+    while frame is not None:
+        module = frame.f_globals.get("__name__", "")
+        if module.startswith(("peerage._cache.loading", "peerage._cache.batches")):
+            break
+        if (module, frame.f_code.co_name) in BYSTANDERS:
             return True
         frame = frame.f_back
     return False

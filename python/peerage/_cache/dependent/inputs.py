@@ -1,7 +1,7 @@
 """Says which inputs of a run keep its result from other callers, because the key lacks them or a hit would skip them.
 
-An input is an `Input`, or the `Variation` of a cache whose key the run has made. A run passes all its inputs on to the
-run around it, whose own key then decides.
+An input is an `Input`, a chosen `Database`, a `Read` of Flask's request, or the `Variation` of a cache whose key the
+run has made. A run passes its inputs on to the run around it, whose own key then decides.
 """
 
 from __future__ import annotations
@@ -12,8 +12,12 @@ from collections.abc import Iterable
 from typing import Any
 
 from ..._keys import responses
+from ..._keys.chosen_databases import Chooser, Database, note_database
 from ..._keys.vary.variation import Supplied, Variation
 from ..terms import Terms
+from . import flask_reads, flask_vary
+from .flask_reads import Read
+from .runs import Run
 
 
 class Input(enum.Enum):
@@ -21,27 +25,66 @@ class Input(enum.Enum):
 
     LOCK = "it takes a database lock, which a hit would skip. Take the lock outside of the function"
     RESPONSE = f"it changes a response that its key ignores, and {responses.LOSS}"
-    CALLBACK = "it calls Flask's after_this_request, which a hit would skip. Call that outside of the function"
-    REQUEST = (
-        "it reads Flask's request, session or g, which its key lacks. Pass what it needs as an argument, or name that "
-        "in its cache's vary="
+    SUPPLIED = (
+        "it calls a cached function to which a decorator supplies an argument. Follow the log line of that function"
     )
+
+
+CALLBACK = "it calls Flask's after_this_request, which a hit would skip. Call that outside of the function"
+ACKNOWLEDGED_AS: dict[type, str] = {Database: "database", Read: "request"}
 
 
 def refusal_for(terms: Terms, inputs: Iterable[Any]) -> str:
     """Return why no other caller may get the result of a run with these inputs, or an empty text."""
+    used = _unacknowledged(terms, inputs)
+    if flask_reads.CALLBACK in used:
+        return CALLBACK
+    for each in used:
+        if type(each) is Input and not (each is Input.SUPPLIED and terms.is_page):
+            return str(each.value)
+    if terms.is_page:  # it varies on what it reads of its request, from which any `vary` or database follows
+        return ""
     own = terms.names.variation
-    for used in list(inputs):
-        if used is Input.LOCK or used is Input.RESPONSE or used is Input.CALLBACK:
-            return str(used.value)
-        if terms.is_page:  # it varies on what it reads of its request, from which any `vary` follows
-            continue
-        if used is Input.REQUEST:
-            if own is None:
-                return str(used.value)
-        elif used is not own and (reason := _lacking_vary(used, own)):
+    for each in used:
+        if type(each) is Variation and each is not own and (reason := _lacking_vary(each, own)):
             return reason
-    return ""
+    return _lacking_caller(terms, used)
+
+
+def pass_on(run: Run, outer: Run) -> None:
+    """Give the inputs of a run to the run around it, except for those that it acknowledges."""
+    for used in _unacknowledged(run.terms, run.inputs):
+        if type(used) is Database:
+            note_database(outer, *used)
+        else:
+            outer.note_input(used)
+
+
+def _unacknowledged(terms: Terms, inputs: Iterable[Any]) -> list[Any]:
+    return [used for used in list(inputs) if ACKNOWLEDGED_AS.get(type(used)) not in terms.acknowledge]
+
+
+def _lacking_caller(terms: Terms, used: list[Any]) -> str:
+    """Return which database or part of Flask's request the key lacks, with the options that end that."""
+    own = terms.names.variation
+    causes = {}  # by their names in `acknowledge`
+    choosers = {each.chooser for each in used if type(each) is Database}
+    if choosers and not (own and own.has_tenant()):
+        chooser = next(each for each in Chooser if each in choosers)
+        causes["database"] = (
+            f"{chooser.value}, and its key does not say which. Return the tenant from its cache's vary="
+        )
+    if (reads := [each for each in used if type(each) is Read]) and (lacking := flask_vary.uncovered(reads, own)):
+        causes["request"] = (
+            f"it reads {flask_vary.name_of(lacking)}, which its key lacks. Pass what it needs as an argument, or "
+            "return that from its cache's vary="
+        )
+    if not causes:
+        return ""
+    names = ", ".join(f'"{name}"' for name in sorted({*terms.acknowledge, *causes}))
+    return (
+        f"{'. Also, '.join(causes.values())}. If callers with equal keys may share a result, pass acknowledge=[{names}]"
+    )
 
 
 def _lacking_vary(used: Variation, own: Variation | None) -> str:

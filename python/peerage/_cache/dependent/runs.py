@@ -35,6 +35,8 @@ class Run(Collector):
     outer: Run | None = None  # the run around this one, until this one ends
     inputs: Set[object] = frozenset()  # what it has used besides arguments and results (inputs.py)
     locks: Set[Callable[[], bool]] = frozenset()  # each says whether a transaction still holds a lock that it took
+    databases: Set[str] = frozenset()  # the addresses of the databases that its key names
+    has_ignoring_call = False  # an inner function with `ignore` has run uncached, and so as a part of this run
     tables: Any = None  # with `tables=True`, the tables that it has read (`Reads` in _databases/tables/run_reads.py)
     is_private = False  # it has used data that only its caller may see
     oldest_moment: int | None = None  # when the oldest data that it may have used was read (isolation/moments.py)
@@ -63,6 +65,11 @@ class Run(Collector):
     def holds_lock(self) -> bool:
         """Return whether a database lock that the run has taken is still held, so that a hit would skip it."""
         return any(is_held() for is_held in list(self.locks))
+
+    @property
+    def ignores_arguments(self) -> bool:
+        """Whether an argument that no key has may choose the databases that it reads."""
+        return self.terms.ignores_arguments or self.has_ignoring_call
 
     @property
     def follows_all_reads(self) -> bool:
@@ -117,6 +124,7 @@ class Run(Collector):
 
     def note_uncached(self, node: Node, terms: Terms, place: Place, tags: Iterable[str]) -> None:
         """Add an inner call that is about to run without the cache, and so as a part of this run. It may raise."""
+        self.has_ignoring_call |= terms.ignores_arguments
         if terms.tables and (self.tables is None or not {*self.terms.skip_tables} <= {*terms.skip_tables}):
             self.refuse(f"it uses {terms.function_name}, whose tables are not tracked while that runs uncached")
         self._note_call(node, terms, place, tags, FOREVER_MS)

@@ -11,6 +11,7 @@ from ..._node.node import Node
 from ..._node.processes._source_digest import origin_of_function
 from ..terms import Terms
 from .descriptions import describe_returned
+from .risks import risks_of
 
 log = logging.getLogger("peerage")
 
@@ -43,6 +44,7 @@ class Stamp:
         self._origin = None
         if declared is not None and not has_version:
             self._origin = origin_of_function(function)
+        self._is_private = is_private
         self.is_defined = is_private
         self._terms = terms
         self._has_warned = False
@@ -79,8 +81,18 @@ class Stamp:
             description = ["dependent", description]
         if self._terms.tables:
             description = ["tables", list(self._terms.skip_tables), description]
+        if risks := risks_of(self._terms):
+            description = ["risks", risks, description]
         cache = self._start.partition(b":")[0]
         self.is_defined = self._node.stamps.define(cache, self._start, description, self._origin)
+
+    def renew(self) -> None:
+        """Register the definition again, or invalidate the results of a private function."""
+        if not self._is_private:
+            self.is_defined = False
+            self.define(is_early=True)
+        elif self._terms.usage.runs:
+            self._node.stamps.invalidate({self._start[:-1].replace(b":", b",")})
 
     def warn_guest(self, label: str) -> None:
         """Warn once if this guest has another definition of the function than the workers.

@@ -8,10 +8,12 @@ loader as without a cache.
 from __future__ import annotations
 
 from ..._base.interruptions import ignoring
+from ..._keys.chosen_databases import Chooser, note_database
 from ..._keys.databases import address_of
 from ..._keys.sources import digest_of
 from ..._keys.variants import GROUP_TAG
 from ..._native import Node, has_tag
+from ..dependent.runs import current
 from .screen import Receiver
 from .work import Work
 
@@ -22,8 +24,10 @@ def tag_result(work: Work, session: object) -> None:
     """Give a call the tags of its session's database."""
     with ignoring(Exception):  # the session picks its database for each query
         if address := address_of(session):
-            work.database_tag = digest_of(address).decode()
-            work.tags = (*work.tags, OF_A_DATABASE, work.database_tag)
+            work.database = address
+            work.tags = (*work.tags, OF_A_DATABASE, digest_of(address).decode())
+            if (outer := current()) is not None:
+                note_database(outer, address, Chooser.INNER_KEY)
 
 
 class DatabaseScreen:
@@ -31,7 +35,7 @@ class DatabaseScreen:
 
     def __init__(self, work: Work, following: Receiver | None) -> None:
         self._terms = work.terms
-        self._tag = work.database_tag
+        self._tag = digest_of(work.database).decode()
         self._following = following
 
     def add_answer(self, node: Node, key: bytes, channel: bytes, origin: bytes, /) -> bool | None:

@@ -44,7 +44,7 @@ class Work(Judge):
         "has_raised",
         "is_for_others",
         "is_refused",
-        "database_tag",
+        "database",
     )
 
     def __init__(
@@ -79,7 +79,7 @@ class Work(Judge):
         self.is_result = True  # False: an integration loads it for itself, so no run uses it
         self.outer: Run | None = None  # the run that has made this call
         self.is_private = False  # only the caller's transactions have got the result of its run
-        self.database_tag = ""  # names its caller's database, if the key can't (other_databases.py)
+        self.database = ""  # the address of its caller's database, if the key can't (other_databases.py)
         self.inputs: Inputs | None = None  # the arguments that may be older than its run
 
     def count_unshared(self, *, held: bool) -> None:

@@ -25,6 +25,7 @@ from ..._base.interruptions import INTERRUPTIONS, expected, ignoring, is_interru
 from ..._base.patches import failures, install
 from ..._cache.isolation import own_invalidations
 from ..._cache.isolation.moments import Moments, moments
+from ..._keys.chosen_databases import known
 from ..._native import collecting
 from ..._node.diagnosis.usage import begin_overhead, end_overhead
 from ..drivers import Driver, LostConnection, is_snapshot, level_of_psycopg, text_of
@@ -34,7 +35,7 @@ from ..transactions import unseen_effects
 from ..transactions.callers import keep_from_new_threads
 from ..transactions.invalidations import PastInvalidation, repeat
 from ..transactions.transaction import Transaction, entered, note_lock, note_query, watchers
-from . import LIBRARY, cursor_methods
+from . import LIBRARY, choices, cursor_methods
 
 if TYPE_CHECKING:
     from .tables import WatchedConnection
@@ -389,6 +390,8 @@ class _ConnectionWatch:
             facts = facts_of(sql)
         else:
             facts = facts_of(text_of(sql, connection.connection))
+        if facts.is_switch:
+            choices.note_switch(connection)
         transaction = None
         if self._open is not None or not connection.autocommit or collecting.get() is not None or watchers.get():
             transaction = self._note_statement(connection, facts)
@@ -442,6 +445,7 @@ class _ConnectionWatch:
 
     @guarded
     def _note_statement(self, connection: BaseDatabaseWrapper, sql: SqlFacts) -> _Atomic | None:
+        choices.note_read(connection)
         transaction = self.transaction(connection)
         if sql.lock:
             note_lock(sql.lock, transaction or driver_of(connection))
@@ -502,6 +506,7 @@ def transactions_in(_given: object) -> None:
 def _on_connect(connection: BaseDatabaseWrapper, **_: object) -> None:
     if watch := _watch_of(connection) or _begin_watch(connection):
         watch.reconnect()
+    known.count_again()
 
 
 def enter_open() -> None:

@@ -9,7 +9,7 @@ import functools
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
-from . import clock, lexer, locks, restrictions, system_catalog, transaction_effects
+from . import clock, lexer, locks, restrictions, switches, system_catalog, transaction_effects
 from .outline import outline_of
 from .statement_kinds import kind_of
 from .two_phase import step_of
@@ -82,6 +82,7 @@ class SqlFacts:
     two_phase_step = _Fact(step_of)
     lock = _Fact(locks.lock_of)
     level_set = _Fact(locks.level_set_by)
+    is_switch = _Fact(switches.is_switch)
     changes_catalog = _Fact(system_catalog.changes_catalog)
     shows_catalog = _Fact(system_catalog.shows_catalog)
     reads_clock = _Fact(clock.reads_clock)

@@ -28,6 +28,7 @@ from sqlalchemy.util import await_only, greenlet_spawn
 from ..._base.interruptions import INTERRUPTIONS, ignoring, is_interruption
 from ..._base.patches import failures, install
 from ..._cache.isolation.moments import Moments
+from ..._native import collecting
 from ..._node.diagnosis.usage import begin_overhead, end_overhead
 from ..drivers import Driver, Fate, is_snapshot, text_of
 from ..listeners import calling, guarded
@@ -37,7 +38,7 @@ from ..transactions.callers import followed, keep_from_new_threads
 from ..transactions.held_results import HeldResult
 from ..transactions.invalidations import PastInvalidation
 from ..transactions.transaction import Savepoint, Transaction, note_lock, note_query, numbers, watchers
-from . import LIBRARY, sessions
+from . import LIBRARY, choices, sessions
 from .connections import (
     KEY,
     ConnectionRecord,
@@ -296,6 +297,10 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
         sql = facts_of(given)
     else:
         sql = facts_of(text_of(given, connection.connection.driver_connection))
+    if sql.is_switch:
+        choices.note_switch(connection)
+    if (run := collecting.get()) is not None:
+        choices.note_read(run, connection, context)
     record.has_own_begin |= sql.begins
     if connection.get_transaction() is None:
         transaction = None
@@ -495,6 +500,7 @@ def _on_session_begin(session: Session, transaction: SessionTransaction) -> None
 
 
 def _on_session_connect(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
+    choices.note_session(session, connection)
     own = record_of_session(session).transaction
     record = record_of(connection)
     other = record.transaction
@@ -554,6 +560,7 @@ def snapshot_of(session: Session) -> Moments | None:
 def _on_get(session: Session, /, *_: object, **__: object) -> None:
     own = record_of_session(session).transaction
     if own is not None and (since := own.memory()) is not None:
+        choices.note_objects(session)
         for watcher in watchers.get():
             watcher.note_reads({own: since}, has_queried=False, has_used_objects=True)
 
@@ -590,5 +597,6 @@ keep_from_new_threads()
 for _listener in LISTENERS:
     _listen(*_listener)
 with install("sqlalchemy.transactions", fall_back=LIBRARY.turn_cache_off) as _patch:
+    choices.watch_engines(_patch)
     for _name in "begin", "begin_twophase":  # a listener of their events would slow every statement down
         _patch.wrap(Connection, _name, calling(after=_on_begin))

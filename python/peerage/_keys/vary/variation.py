@@ -47,7 +47,7 @@ class Variation:
         scopes = [(one.is_tenant, one.needs_thread) for one in functions if type(one) is Supplied and one.is_tenant]
         [(self._supplies_tenant, self._scope_needs_thread)] = scopes or [(bool, bool)]  # there is at most one
         own = [one for one in functions if type(one) is not Supplied]
-        self._has_own = bool(own)
+        self.has_own = bool(own)
         self._has_locale = any(type(one) is Supplied and one.restore for one in functions)
         self._fixed_end = b""  # the end of all keys while there is neither a locale nor a tenant
         self._may_read_thread = not all(map(is_thread_free, own))
@@ -75,7 +75,7 @@ class Variation:
             return b""
 
     def has_tenant(self) -> bool:
-        return self._has_own or self._supplies_tenant()
+        return self.has_own or self._supplies_tenant()
 
     def lacking_in(self, other: Variation | None) -> list[Callable[[], Any]]:
         """Return the functions that may tell callers apart here, and that another cache's `vary` does not have."""
@@ -130,7 +130,7 @@ class Variation:
         An ignored argument may belong to the tenant of that place. A locale counts only where the call is awaited, so
         without a tenant the result is None.
         """
-        if self._has_own or self._supplies_tenant():
+        if self.has_own or self._supplies_tenant():
             return self.end_if_any()
         return None
 
