@@ -272,7 +272,7 @@ def test_a_page_for_another_origin_has_headers_of_its_own():
 
 def test_an_empty_header_is_not_a_missing_one():
     page = Page()
-    for headers in [], [(b"x-browser", b"")], [], [(b"x-browser", b"")]:
+    for headers in [], [(b"origin", b"")], [], [(b"origin", b"")]:
         asyncio.run(page.ask(*headers))
     assert page.runs == 2
 

@@ -68,6 +68,10 @@ class _Name(bytes):
         self.compared_with.add(ALL_NAMES)
         return super().decode(encoding, errors)
 
+    def lower(self) -> bytes:
+        """Stay in the list if middleware lowers all names, as they are already."""
+        return self if self.islower() else super().lower()
+
 
 class _Value(bytes):
     """A header's value that records the header's name when it is decoded."""

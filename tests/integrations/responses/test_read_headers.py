@@ -52,7 +52,7 @@ def client(cache, **options):
         return await call_next(request)
 
     app.include_router(guarded)
-    app.add_middleware(ResponseCache, cache=cache, **options)
+    app.add_middleware(ResponseCache, cache=cache, acknowledge=["headers"], **options)
     ids = map(str, itertools.count())
 
     async def get(path, token, method="GET", root_path="", address="127.0.0.1", **further):
@@ -146,7 +146,7 @@ def test_a_header_that_is_read_while_the_body_is_sent_counts(cache, is_compresse
 
     if is_compressed:
         app.add_middleware(GZipMiddleware)
-    app.add_middleware(ResponseCache, cache=cache)
+    app.add_middleware(ResponseCache, cache=cache, acknowledge=["headers"])
 
     async def ask():
         async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://site") as http:

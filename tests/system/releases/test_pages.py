@@ -57,6 +57,7 @@ from django.test import RequestFactory
 from peerage.integrations.django import cache_page
 from peerage.integrations.responses import ResponseCache
 peerage.get_peers().start()
+OPTIONS = {"acknowledge": ["headers"]} if IS_PRESENT else {}
 
 def headers(kind):
     return {"cache-control": "private" if kind == "member" else "max-age=600", "vary": "x-kind", "content-length": "6"}
@@ -71,7 +72,7 @@ async def application(scope, receive, send):
                 "headers": [(name.encode(), value.encode()) for name, value in headers(kind).items()]})
     await send({"type": "http.response.body", "body": WHO.encode()})
 
-async def ask(kind, cached=ResponseCache(application)):
+async def ask(kind, cached=ResponseCache(application, **OPTIONS)):
     sent, received = asyncio.Queue(), asyncio.Queue()
     received.put_nowait({"type": "http.request"})
     await cached({"type": "http", "method": "GET", "scheme": "http", "path": "/", "raw_path": b"/", "query_string": b"",
@@ -91,6 +92,9 @@ for cache in results(), peerage.cache("responses"):
 @pytest.mark.parametrize(("writer", "reader"), [*((release, PRESENT) for release in since(V0_5)), (PRESENT, LAST)])
 def test_signposts_lead_to_the_pages_of_the_other_release(writer, reader, recorded, run, peer_env, tmp_path):
     env = peer_env(PEER_STATE_DIR=tmp_path / "state")
-    recorded(lambda: run(writer, f"WHO, KINDS = 'writer', ['member', 'guest', 'guest']{SIGNPOSTS}{HAS_SIGNPOSTS}", env))
-    said = run(reader, f"WHO, KINDS = 'reader', ['guest', 'member', 'guest']{SIGNPOSTS}", env)
-    assert said.split() == ["writer"] * 2 + ["reader"] * 2 + ["writer"] * 2
+    writes = "writer", ["member", "guest", "guest"], writer == PRESENT
+    reads = "reader", ["guest", "member", "guest"], reader == PRESENT
+    recorded(lambda: run(writer, f"WHO, KINDS, IS_PRESENT = {writes}{SIGNPOSTS}{HAS_SIGNPOSTS}", env))
+    said = run(reader, f"WHO, KINDS, IS_PRESENT = {reads}{SIGNPOSTS}", env)
+    assert said.split()[::2] == ["writer", "reader", "writer"]
+    assert said.split()[1::2] == ["reader"] * 3  # until 0.13.0, ResponseCache has also stored pages for unknown headers

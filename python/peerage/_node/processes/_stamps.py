@@ -52,9 +52,9 @@ class Stamps:
         self._digests[start] = digest
         return True
 
-    def define_pages(self, cache: bytes, start: bytes, app: object) -> None:
+    def define_pages(self, cache: bytes, start: bytes, app: object, description: Any) -> None:
         """Define pages of the ASGI application `app`, or of Django's project if that is None."""
-        self.define(cache, start, None, _source_digest.origin_of_pages(app))
+        self.define(cache, start, description, _source_digest.origin_of_pages(app))
 
     def read_sources_at(self, origin: Origin | None) -> None:
         """Take the digest of an application now, since a deploy may replace its files later."""
