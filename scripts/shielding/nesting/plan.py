@@ -14,20 +14,33 @@ STEPS = 300
 # The caches, with the parts of a visitor that each has in its `vary`.
 CACHES = {"plain": (), "tenants": ("tenant",), "users": ("user",), "both": ("tenant", "user")}
 TENANTS = "north", "south"
+# The ways in which a function may learn a part of its visitor, whether or not its cache varies on that.
+SOURCES = {"router": "tenant", "inner_key": "tenant", "ignored": "tenant", "session": "user", "decorator": "user"}
+# How the functions of `vary` find the visitor.
+VARY_FORMS = "context", "flask", "flask_ids"
 VISITORS = [{"tenant": tenant, "user": user} for tenant in TENANTS for user in ("ann", "bob")]
 
 
 class Function(NamedTuple):
-    """Its result shows its row, the visitor as far as its cache varies, and the results of its inner functions."""
+    """Its result shows its row, its source, the visitor as far as its cache varies, and its inner results."""
 
     name: str
     cache: str
     kind: str  # cached, closure, cached_many, get_or_load or at_owner
     inner: list[Function]
+    source: str = ""  # one of SOURCES
 
     @property
     def reads_row(self) -> bool:
         return not self.inner
+
+    @property
+    def has_source(self) -> bool:
+        return bool(self.source) or any(each.has_source for each in self.inner)
+
+    @property
+    def reads_database_of_tenant(self) -> bool:
+        return SOURCES.get(self.source) == "tenant" or any(each.reads_database_of_tenant for each in self.inner)
 
     @property
     def stays_with_caller(self) -> bool:
@@ -36,7 +49,8 @@ class Function(NamedTuple):
     def answer(self, item: int, visitor: Mapping[str, str], rows: Mapping[tuple[str, int], int]) -> str:
         """Return what a call gives without a cache."""
         inner = [each.answer(item, visitor, rows) for each in self.inner]
-        return self.text(visitor, [str(rows.get((self.name, item), 0))] if self.reads_row else inner)
+        parts = [str(rows.get((self.name, item), 0))] if self.reads_row else inner
+        return self.text(visitor, [*parts, visitor[SOURCES[self.source]]] if self.source else parts)
 
     def text(self, visitor: Mapping[str, str], parts: list[str]) -> str:
         return f"{self.name}({' '.join([*(visitor[part] for part in CACHES[self.cache]), *parts])})"
@@ -57,6 +71,7 @@ class Plan:
         self._random = random.Random(seed)
         self._fleet = fleet
         self.is_async = seed % 3 == 2
+        self.vary_form = self._random.choice(VARY_FORMS)
         self.functions: dict[str, Function] = {}
         for number in range(FUNCTIONS):
             self.functions[f"part_{number}"] = self._draw_function(number)
@@ -74,9 +89,16 @@ class Plan:
         kinds = ["cached", "cached", "closure", "cached_many"]
         if not (inner and self._fleet.has_older_worker):  # nothing shows that an older release has loaded a key
             kinds.append("get_or_load")
-        if cache == "plain" and not self.is_async:
+        source = choice([""] * 2 * len(SOURCES) + [*SOURCES])
+        if cache == "users" and (
+            SOURCES.get(source) == "tenant" or any(each.reads_database_of_tenant for each in inner)
+        ):
+            cache = "both"  # any `vary` declares that it names the tenant
+        if self._fleet.has_older_worker and kinds[-1] == "get_or_load" and source:
+            kinds.pop()
+        if cache == "plain" and not (self.is_async or source or any(each.has_source for each in inner)):
             kinds.append("at_owner")
-        return Function(f"part_{number}", cache, choice(kinds), inner)
+        return Function(f"part_{number}", cache, choice(kinds), inner, source)
 
     def _add_calls(self, writer: int | None = None) -> None:
         choice = self._random.choice

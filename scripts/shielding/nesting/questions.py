@@ -36,7 +36,7 @@ def _article(_item: int, exists: bool) -> str:
 
 class Questions:
     def __init__(self, peers: peerage.Peers, folder: Path) -> None:
-        self._engines = {tenant: sa.create_engine(f"sqlite:///{folder / tenant}.db") for tenant in TENANTS}
+        self.engines = {tenant: sa.create_engine(f"sqlite:///{folder / tenant}.db") for tenant in TENANTS}
         self._cache = peers.cache("questions", pickle=True)
         self._ignored = self._cache.cached(name="ignored", ignore=["db"])(_ignored)
         self._named = self._cache.cached(name="named", session="db")(_ignored)
@@ -45,7 +45,7 @@ class Questions:
 
     def company(self, way: str, tenant: str, item: int) -> Any:
         """Return the name in a tenant's database. No key has the tenant."""
-        with Session(self._engines[tenant]) as db:
+        with Session(self.engines[tenant]) as db:
             if way == "get_or_load":
                 return self._cache.get_or_load(f"company:{item}", lambda: _company(db), session=db)
             if way == "held":

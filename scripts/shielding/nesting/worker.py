@@ -16,10 +16,10 @@ from sqlalchemy.orm import Session
 import peerage
 from shielding.nesting.plan import CACHES, VISITORS, Function, Plan
 from shielding.nesting.questions import Questions
+from shielding.nesting.sources import PARTS, Sources, in_request, vary_on
 from shielding.plan import FLEETS
 from shielding.serving import members_of, serve
 
-PARTS = {name: contextvars.ContextVar(name, default="nobody") for name in ("tenant", "user")}
 session: contextvars.ContextVar[Session | None] = contextvars.ContextVar("session", default=None)
 
 # A function without `name=` must stand in a module's source. So each worker writes one.
@@ -45,11 +45,13 @@ class Commands:
         self._engine = sa.create_engine(f"sqlite:///{folder / 'rows.db'}")
         self._peers = peerage.Peers.from_env()
         self._caches = {
-            name: self._peers.cache(name, vary=[PARTS[part].get for part in parts]) for name, parts in CACHES.items()
+            name: self._peers.cache(name, vary=[vary_on(part, self._plan.vary_form) for part in parts])
+            for name, parts in CACHES.items()
         }
         self._writer = contextvars.Context()  # of the request that has the open transaction
         self._runs = 0
         self._questions = Questions(self._peers, folder)
+        self._sources = Sources(self._peers, self._questions.engines)
         self._module = self._define(folder / f"worker_{number}")
 
     def _define(self, folder: Path) -> Any:
@@ -91,6 +93,8 @@ class Commands:
             query = sa.text("SELECT count(*) FROM change WHERE name = :name AND item = :item")
             with Session(self._engine) as own:
                 parts = [str((session.get() or own).scalar(query, {"name": function.name, "item": item}))]
+        if function.source:
+            parts = [*parts, self._sources.read(function.source)]
         return function.text({name: variable.get() for name, variable in PARTS.items()}, parts)
 
     def _send(self, function: Function, item: int) -> Any:
@@ -122,9 +126,9 @@ class Commands:
             self._writer = contextvars.Context()
             return context.run(getattr(context[session], verb))
         if verb == "invalidate_text":
-            return context.run(self._invalidate, self._plan.functions[name], str(item))
+            return context.run(in_request, self._invalidate, self._plan.functions[name], str(item))
         actions = {"write": self._write, "invalidate": self._invalidate, "refresh": self._refresh}
-        return context.run(actions.get(verb, self._call), self._plan.functions[name], item)
+        return context.run(in_request, actions.get(verb, self._call), self._plan.functions[name], item)
 
     def _call(self, function: Function, item: int) -> Any:
         return asyncio.run(self._aget(function, item)) if self._plan.is_async else self._get(function, item)
