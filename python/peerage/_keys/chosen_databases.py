@@ -69,16 +69,16 @@ class Known:
             self.on_change()
 
     def are_several(self) -> bool:
-        """Return whether there are two addresses, even if they turn out to be replicas."""
-        return len(self._of_engines | _of_django()) > 1
+        """Return whether one library has two addresses, even if they turn out to be replicas."""
+        return len(self._of_engines) > 1 or len(_of_django()) > 1
 
     def is_only(self, address: str, chooser: Chooser) -> bool:
-        """Return whether no other database could have been chosen.
+        """Return whether no other database of its library could have been chosen.
 
         The address of a driver's own connection or of a schema is never known, so it may be one of several."""
         if address in self._made_in_runs and chooser is not Chooser.ARGUMENT:
             return False
-        addresses = self._of_engines | _of_django()
+        addresses = self._of_engines if address in self._of_engines else _of_django()
         return bool(addresses) and addresses <= replicas_of(address)
 
     def forget(self) -> None:

@@ -38,9 +38,12 @@ class SuppliedArguments:
         if not names:
             return ""
         ignore = ", ".join(f'"{name}"' for name in [*self._ignore, *names])
+        which = " and ".join(map(repr, names))
+        if missing and args and not self._is_certain:
+            which += " or an earlier one"
         return (
-            f"a decorator supplies its argument {' and '.join(map(repr, names))}, which its key lacks. Put `cached` "
-            f"below that decorator. If the result does not depend on what it supplies, pass ignore=[{ignore}]"
+            f"a decorator supplies its argument {which}, which its key lacks. Put `cached` below that decorator. If "
+            f"the result does not depend on what it supplies, pass ignore=[{ignore}]"
         )
 
 

@@ -323,7 +323,7 @@ def test_a_decorator_below_may_supply_arguments(cache):
         return user
 
     runs = []
-    cached = cache.cached(functools.wraps(orders)(lambda *args: orders(runs, *args)))
+    cached = cache.cached(ignore=["runs"])(functools.wraps(orders)(lambda *args: orders(runs, *args)))
     assert [cached("ann"), cached("bob"), cached("ann")] == ["ann", "bob", "ann"]
     cached.invalidate("ann")
     assert cached("ann") == "ann" and runs == ["ann", "bob", "ann"]
