@@ -125,6 +125,7 @@ void fleet_files_leave(struct fleet *f, unsigned i)
 
     if (!f->files)
         return;
+    fleet_posts_read(f, i);
     bool is_handed_off = cache_members(fleet_cache(f, i))->candidates && fleet_handed_off(f, i);
     bool is_journaled = f->journal && fleet_journal_stats(f, i).state == JOURNAL_WHOLE;
     while (!is_handed_off && !is_journaled && (page = replication_export(r, &entries, f->now_ms)))

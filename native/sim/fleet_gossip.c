@@ -239,6 +239,7 @@ static void sweep(struct fleet *f)
 
     f->gossip->sweep_ms = f->now_ms + SWEEP_EVERY_MS;
     FLEET_EACH(i, awake) {
+        fleet_posts_sweep(f, i);
         cache_sweep(fleet_cache(f, i), f->now_ms, SWEEP_STEPS);
         fleet_windows_follow(f, i);
     }

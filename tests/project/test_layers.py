@@ -120,6 +120,16 @@ def test_no_two_folders_include_each_other():
     assert circles(NATIVE) == []
 
 
+def test_the_nodes_lock_is_taken_only_where_posts_are_read_first():
+    """A thread that took it elsewhere could serve a value whose delete has returned (core/cache/posts.h)."""
+    takers = {
+        path.name
+        for path in [*sources(NATIVE, "shell"), *sources(NATIVE, "binding")]
+        if re.search(r"pthread_mutex_\w*lock\(&(p|\S*peerage)->lock\)", path.read_text().replace("_unlock", ""))
+    }
+    assert takers == {"locked.c", "runtime.h", "idle_connections.c"}  # the `p` of the last is a pool
+
+
 def test_each_folder_says_what_is_in_it():
     for layer in ("core", "shell"):
         for folder in sorted(p for p in (NATIVE / layer).iterdir() if p.is_dir()):

@@ -90,6 +90,7 @@ def refuse(name, verdict):
 def main():
     commands = (
         write_worker.call,
+        write_worker.each,
         write_worker.load,
         read,
         aread,

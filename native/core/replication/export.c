@@ -1,4 +1,5 @@
 /* Export and import of the store as pages, for a snapshot. A page is a byte for its kind, then marks or replicas. */
+#include "core/replication/posting.h"
 #include "core/replication/replication_state.h"
 #include "core/replication/side_record.h"
 
@@ -120,7 +121,12 @@ bool replication_import(struct replication *r, struct span page, uint64_t elapse
 }
 
 void replication_skip_results(struct replication *r, bool skips) { r->skips_results = skips; }
-void replication_set_journal(struct replication *r, bool on) { r->journals = on; }
+
+void replication_set_journal(struct replication *r, bool on)
+{
+    r->journals = on;
+    posting_follow(r, r->now_ms);       /* a post would reach the file only after its write has returned */
+}
 
 void export_journal(struct replication *r, const struct replica *e)
 {

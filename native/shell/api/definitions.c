@@ -9,7 +9,7 @@ int peerage_define(peerage *p, const void *prefix, size_t bytes, uint64_t digest
         return ERR_FORKED;
     if (bytes < 1 || bytes > KEY_BYTES_MAX)
         return ERR_TOO_BIG;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     bool is_added = store_define(cache_store(node_cache(p->node)), span_of(prefix, bytes), stamp_new(digest, is_strict));
     pthread_mutex_unlock(&p->lock);
     return is_added ? 0 : ERR_NOMEM;
@@ -19,7 +19,7 @@ int peerage_met_other_definition(peerage *p, const void *prefix, size_t bytes)
 {
     if (shell_is_foreign(p))
         return ERR_FORKED;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     bool has_met = definitions_have_refused(store_definitions(cache_store(node_cache(p->node))), span_of(prefix, bytes));
     pthread_mutex_unlock(&p->lock);
     return has_met;

@@ -12,7 +12,7 @@ int early_leave_overstay(struct peerage *p, uint32_t drain_ms)
     if (shell_is_foreign(p))
         return ERR_FORKED;
     pthread_mutex_lock(&p->life);
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     overstaying_take_up(node_replication(p->node), drain_ms ? OVERSTAYING_DRAINS : OVERSTAYING_SAVES);
     pthread_mutex_unlock(&p->lock);
     bool is_handed_off = drain_overstaying(p, drain_ms);
@@ -25,7 +25,7 @@ int early_leave_keep_replicas(struct peerage *p)
     if (shell_is_foreign(p))
         return ERR_FORKED;
     pthread_mutex_lock(&p->life);
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     struct replication *r = node_replication(p->node);
     overstaying_take_up(r, OVERSTAYING_OWNS);
     bool is_replicated = cache_view(node_cache(p->node))->settled && overstaying_duty_of(r) == OVERSTAYING_OWNS;
@@ -40,7 +40,7 @@ void early_leave_stay(struct peerage *p)
     if (shell_is_foreign(p))
         return;
     pthread_mutex_lock(&p->life);
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     overstaying_end(node_replication(p->node));
     pthread_mutex_unlock(&p->lock);
     drain_cancel(p);

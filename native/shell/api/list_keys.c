@@ -52,7 +52,7 @@ static void take_page(struct redis_listing *listing, struct blob *page)
 {
     struct redis_page_call *call = CONTAINER_OF(listing, struct redis_page_call, listing);
 
-    pthread_mutex_lock(&call->peerage->lock);
+    shell_lock(call->peerage);
     call->page = page;
     leave_call(call);
 }
@@ -76,7 +76,7 @@ static struct blob *ask_redis(struct peerage *p, redis_lister *list, struct blob
                                      .listing = {blob_ref(request), take_page}};
     if (!mailbox_post(&p->mailbox, &call->mail))
         call->is_half_released = true;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     while (!call->is_half_released && wait_until(&p->changed, &p->lock, until_ms))
         continue;
     struct blob *page = blob_ref(call->page);
@@ -128,7 +128,7 @@ int peerage_list_counts(peerage *p, const char *source, const void *request, siz
         page = ask_redis(p, redis_list_counts, copy);
         blob_unref(copy);
     } else if (!*source && ranking_read(&asked, encoded)) {
-        pthread_mutex_lock(&p->lock);
+        shell_lock(p);
         page = ranking_of_table(node_counter_table(p->node), &asked);
         pthread_mutex_unlock(&p->lock);
         if (!page)

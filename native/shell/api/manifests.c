@@ -14,7 +14,7 @@ int peerage_take_manifest(peerage *p, struct peerage_manifest *out)
 {
     if (shell_is_foreign(p))
         return ERR_FORKED;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     struct dropped_manifest *m = manifests_take(cache_store(node_cache(p->node)));
     pthread_mutex_unlock(&p->lock);
     if (!m)

@@ -72,7 +72,7 @@ static bool take_queue(struct client *c)
     list_init(&completed);
     list_init(&cancels);
     list_init(&permits);
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     list_move_all(&completed, &c->queue.waiters);
     list_move_all(&cancels, &c->queue.cancels);
     list_move_all(&permits, &c->permits);
@@ -359,13 +359,13 @@ struct client *client_borrow(struct peerage *p, int (*interrupted)(void *), void
 {
     struct client *c;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     if (list_empty(&p->idle_clients)) {
         pthread_mutex_unlock(&p->lock);
         c = client_new(p, false);
         if (!c)
             return NULL;
-        pthread_mutex_lock(&p->lock);
+        shell_lock(p);
     } else {
         c = CONTAINER_OF(p->idle_clients.next, struct client, queue.of_node);
         p->idle_count--;
@@ -387,13 +387,13 @@ void client_return(struct client *c)
 
     c->interrupted = NULL;
     connections_return_idle(&c->connections);
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     while (c->has_queued_results || !list_empty(&c->permits)) {
         pthread_mutex_unlock(&p->lock);
         finish_writing(c);
         c->has_queued_results = false;
         connections_return_idle(&c->connections);
-        pthread_mutex_lock(&p->lock);
+        shell_lock(p);
     }
     c->is_driven = false;
     bool used = --c->users > 0, kept = used || p->idle_count < IDLE_CLIENTS_MAX;
@@ -430,7 +430,7 @@ int peerage_client_new(peerage *p, struct client **out)
     struct client *c = client_new(p, true);
     if (!c)
         return ERR_SYSTEM;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     list_add_tail(&p->clients, &c->queue.of_node);
     c->queue.closed = p->closed;
     pthread_mutex_unlock(&p->lock);

@@ -200,7 +200,7 @@ uint32_t connection_trip_ms(struct connection *k)
     struct peerage *p = k->in->peerage;
     uint32_t ms = sockets_round_trip_ms(k->stream->fd);
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     if (ms)
         cache_round_trip(node_cache(p->node), &k->addr, ms);
     uint32_t trip_ms = cache_trip_ms(node_cache(p->node), &k->addr);
@@ -442,7 +442,7 @@ static bool is_gone(const struct connection *k)
 {
     struct peerage *p = k->in->peerage;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     const struct member_list *v = cache_members(node_cache(p->node));
     int at = v ? member_list_find(v, &k->addr) : -1;
     bool gone = v && (at < 0 || v->members[at].node_id != k->node_id);

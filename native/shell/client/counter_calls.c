@@ -27,7 +27,7 @@ static int count_here(struct peerage *p, const struct peerage_counter *in, uint6
     struct counter_name name = name_of(in);
     bool added = false;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     int rc = node_counter_add(p->node, &name, amount, limit, clock_wall_ms(), total, &added);
     bool wake = p->loop_wakes_ms != NEVER_MS && node_due_ms(p->node) < p->loop_wakes_ms;
     pthread_mutex_unlock(&p->lock);

@@ -10,7 +10,7 @@ static struct store *lock_store(peerage *p)
 {
     if (shell_is_foreign(p))
         return NULL;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     return cache_store(node_cache(p->node));
 }
 
@@ -45,7 +45,7 @@ bool joined_hits_add(peerage *p, const struct joined_name *name, const struct jo
     bool is_taken = joined_add(store, name, pieces, &(struct kept_object){object, bytes, item_release}, clock_coarse_ms());
     while (kept_trim(store)) {
         unlock_store(p, store);
-        pthread_mutex_lock(&p->lock);
+        shell_lock(p);
     }
     unlock_store(p, store);
     return is_taken;

@@ -81,7 +81,7 @@ int peerage_wait_for_load(peerage *p, uint32_t timeout_ms)
 
     if (shell_is_foreign(p))
         return ERR_FORKED;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     while (!p->closed && in_time && p->takes_owed == 0 && !cache_loads_wait(node_cache(p->node), clock_now_ms())) {
         p->takers_parked++;
         in_time = wait_until(&p->take, &p->lock, until_ms);
@@ -98,7 +98,7 @@ unsigned owner_runs_size_pool(peerage *p, unsigned pool_threads)
 {
     if (shell_is_foreign(p))
         return 0;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     cache_set_pool(node_cache(p->node), pool_threads);
     unsigned threads = cache_threads_wanted(node_cache(p->node), clock_now_ms());
     pthread_mutex_unlock(&p->lock);
@@ -109,7 +109,7 @@ bool owner_runs_hides_failure(peerage *p, uint64_t load_id)
 {
     if (shell_is_foreign(p))
         return false;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     bool hides = cache_hides_failure(node_cache(p->node), load_id, clock_now_ms());
     pthread_mutex_unlock(&p->lock);
     return hides;
@@ -457,7 +457,7 @@ void peerage_expect_error(peerage *p, uint64_t load_id)
 {
     if (shell_is_foreign(p))
         return;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     cache_expect_error(node_cache(p->node), load_id);
     struct permit *permit = find_permit(p, load_id);
     if (permit)
@@ -469,7 +469,7 @@ void owner_runs_decline(peerage *p, uint64_t load_id)
 {
     if (shell_is_foreign(p))
         return;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     cache_decline(node_cache(p->node), load_id);
     struct permit *permit = find_permit(p, load_id);
     if (permit)
@@ -483,7 +483,7 @@ void peerage_tag_error(peerage *p, uint64_t load_id, const char *tags, size_t ta
 
     if (shell_is_foreign(p) || !read_tags(p, &(struct peerage_item){.tags = tags, .tags_bytes = tags_bytes}, &hashed))
         return;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     cache_tag_error(node_cache(p->node), load_id, &hashed);
     struct permit *permit = find_permit(p, load_id);
     if (permit)

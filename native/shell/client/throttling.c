@@ -102,7 +102,7 @@ void throttling_close(peerage *p)
     locked_begin(p, &t);
     throttles_close(throttles, t.now_ms, &t.effects);
     locked_end(p, &t);
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     while (!throttles_are_flushed(throttles) && wait_until(&p->changed, &p->lock, t.now_ms + THROTTLE_SILENCE_MS_MIN))
         continue;
     pthread_mutex_unlock(&p->lock);
@@ -149,7 +149,7 @@ int64_t throttling_paused_ms(peerage *p, struct span name)
 
 bool throttling_has_pauses(peerage *p)
 {
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     bool has_pauses = throttles_stats(node_throttles(p->node)).paused != 0;
     pthread_mutex_unlock(&p->lock);
     return has_pauses;
@@ -157,7 +157,7 @@ bool throttling_has_pauses(peerage *p)
 
 bool throttling_has_former_release(peerage *p)
 {
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     bool has_former = throttles_have_former_release(node_throttles(p->node));
     pthread_mutex_unlock(&p->lock);
     return has_former;
@@ -165,7 +165,7 @@ bool throttling_has_former_release(peerage *p)
 
 uint64_t throttling_shard_changes(peerage *p, unsigned shard)
 {
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     uint64_t changes = throttles_shard_changes(node_throttles(p->node), shard);
     pthread_mutex_unlock(&p->lock);
     return changes;

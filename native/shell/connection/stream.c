@@ -117,7 +117,7 @@ struct stream *stream_new(int fd, const struct addr *peer, const struct seal *se
         return NULL;
     }
     c->fd = fd;
-    c->descriptor_in = c->descriptor_out = -1;
+    c->descriptors_in[0] = c->descriptors_in[1] = -1;
     c->in = in;
     c->peer = *peer;
     c->reading = server ? STREAM_HEAD : STREAM_CHALLENGE;
@@ -153,7 +153,8 @@ void stream_free(struct stream *c)
     end_value(c);
     blob_unref(c->value);
     record_layer_deinit(&c->records);
-    fork_close(c->descriptor_in);
+    fork_close(c->descriptors_in[0]);
+    fork_close(c->descriptors_in[1]);
     fork_close(c->fd);
     mem_free(c->in);
     mem_free(c);
@@ -161,22 +162,20 @@ void stream_free(struct stream *c)
 
 /* Reading. */
 
-int stream_take_descriptor(struct stream *c)
+void stream_take_descriptors(struct stream *c, int out[2])
 {
-    int fd = c->descriptor_in;
-
-    c->accepts_descriptor = false;
-    c->descriptor_in = -1;
-    return fd;
+    memcpy(out, c->descriptors_in, sizeof c->descriptors_in);
+    c->accepts_descriptors = false;
+    c->descriptors_in[0] = c->descriptors_in[1] = -1;
 }
 
 static ssize_t read_socket(struct stream *c, struct iovec *to, int count)
 {
-    if (c->accepts_descriptor && c->descriptor_in < 0) {
-        ssize_t n = sockets_receive_descriptor(c->fd, to, count, &c->descriptor_in);
+    if (c->accepts_descriptors && c->descriptors_in[0] < 0) {
+        ssize_t n = sockets_receive_descriptors(c->fd, to, count, c->descriptors_in);
         if (n >= 0 || errno == EAGAIN || errno == EINTR)
             return n;
-        c->accepts_descriptor = false;      /* a system call filter may refuse only that call */
+        c->accepts_descriptors = false;     /* a system call filter may refuse only that call */
     }
     return count == 1 ? recv(c->fd, to[0].iov_base, to[0].iov_len, 0) : readv(c->fd, to, count);
 }
@@ -434,15 +433,15 @@ static int gather(struct stream *c, struct iovec *out)
     return count;
 }
 
-/* The system may refuse a descriptor, for example if too many are in flight. The bytes then leave without it. */
+/* The system may refuse descriptors, for example if too many are in flight. The bytes then leave without them. */
 static ssize_t write_socket(struct stream *c, struct iovec *from, int count)
 {
     struct msghdr header = {.msg_iov = from};
 
     header.msg_iovlen = (size_t)count;
-    if (c->descriptor_out >= 0) {
-        ssize_t n = sockets_send_descriptor(c->fd, from, count, c->descriptor_out);
-        c->descriptor_out = -1;
+    if (c->descriptors_out) {
+        ssize_t n = sockets_send_descriptors(c->fd, from, count, c->descriptors_out);
+        c->descriptors_out = NULL;
         if (n >= 0)
             return n;
     }

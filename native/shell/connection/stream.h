@@ -50,10 +50,10 @@ struct stream {
     struct blob *value;             /* STREAM_VALUE: being filled */
     size_t value_at, value_wire_bytes;
     size_t opened;                  /* so much of it is checked and decrypted */
-    bool accepts_descriptor;        /* stream_fill keeps the next descriptor that the peer passes */
-    int descriptor_in;              /* that descriptor, until stream_take_descriptor; or -1 */
+    bool accepts_descriptors;       /* stream_fill keeps the next descriptors that the peer passes */
+    int descriptors_in[2];          /* those, until stream_take_descriptors; or -1 */
     /* Writing. */
-    int descriptor_out;             /* borrowed; the next bytes pass it to the peer, if the system allows. Or -1 */
+    const int *descriptors_out;     /* borrowed; the next bytes pass these two to the peer, if the system allows. Or NULL */
     struct list chunks;
     size_t queued_bytes;
     uint64_t frames_in, frames_out, bytes_in, bytes_out;
@@ -70,8 +70,8 @@ bool stream_challenge(struct stream *);
  * stream_next still returns the frames that came before. */
 int stream_fill(struct stream *);
 
-/* Accept no descriptor any more, and return the one that has come, or -1. The caller closes it with fork_close. */
-int stream_take_descriptor(struct stream *);
+/* Accept no descriptors any more, and take those that have come, or -1 for each. The caller closes them with fork_close. */
+void stream_take_descriptors(struct stream *, int out[2]);
 
 enum stream_next {
     STREAM_MORE,        /* nothing complete yet: stream_fill, or wait */

@@ -22,7 +22,7 @@ static bool await_work(struct peerage *p, enum journal_lane lane, pthread_cond_t
 {
     struct journaling *j = &p->journaling;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     while (!j->ends && !(j->lanes_due & lane) && wait_until(due, &p->lock, until_ms))
         ;
     j->lanes_due &= ~(unsigned)lane;
@@ -102,7 +102,7 @@ static void stop_lanes(struct peerage *p)
 {
     struct journaling *j = &p->journaling;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     const struct member_list *list = cache_members(node_cache(p->node));
     if (!list || list->self < 0 || !list->members[list->self].guest)
         journal_interrupt(j->core);
@@ -168,7 +168,7 @@ void keeper_await_whole(struct peerage *p, uint32_t ms)
 {
     uint64_t until_ms = clock_now_ms() + ms;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     while (is_filling(p) && wait_until(&p->changed, &p->lock, until_ms))
         ;
     pthread_mutex_unlock(&p->lock);

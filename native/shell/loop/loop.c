@@ -122,7 +122,7 @@ static uint64_t next_due(struct loop *loop, uint64_t now_ms)
         due = min_u64(due, swim_due_ms(swim));
     if (loop->server.by_id.count || pool_count(&p->pool))
         due = min_u64(due, loop->sweep_ms);
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     due = max_u64(min_u64(due, node_due_ms(p->node)), now_ms);    /* 0 means at once */
     due = journaling_sleep(&p->journaling, now_ms, due);
     due = stalls_renew_lease(p, now_ms, due);
@@ -135,7 +135,7 @@ static bool is_sending(struct loop *loop)
 {
     struct peerage *p = loop->peerage;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     bool sends = p->outbox.count || node_counter_is_telling(p->node);
     pthread_mutex_unlock(&p->lock);
     return sends || server_is_writing(loop) || links_are_sending(loop) || !redis_has_left(loop->redis);

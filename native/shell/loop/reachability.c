@@ -45,7 +45,7 @@ static void end_trial(struct trial *trial, enum reach_fault fault)
 
     request_leave(&trial->request, false);
     trial->loop = NULL;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     struct listed_member *m = find_member(p, &trial->addr, trial->node_id);
     uint64_t now_ms = clock_now_ms();
     if (m && m->health.reach.has_trial) {
@@ -112,7 +112,7 @@ static bool plan_trial(struct loop *loop, struct trial *trial, uint64_t now_ms)
 {
     struct peerage *p = loop->peerage;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     struct member_list *list = members_of(p);
     for (unsigned n = 0; list && n < list->count && !trial->loop; n++) {
         struct listed_member *m = &list->members[loop->reachability.next_member++ % list->count];
@@ -134,7 +134,7 @@ void reachability_note_failure(struct loop *loop, const struct addr *addr, uint6
 {
     struct peerage *p = loop->peerage;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     struct listed_member *m = find_member(p, addr, node_id);
     if (m && !m->health.reach.failing_since_ms)
         m->health.reach.failing_since_ms = clock_now_ms();

@@ -99,7 +99,7 @@ static void send_queued(struct redis *r, struct queued_write *w)
 
 static bool is_alone(struct peerage *p)
 {
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     bool alone = cache_is_alone(node_cache(p->node));
     pthread_mutex_unlock(&p->lock);
     return alone;

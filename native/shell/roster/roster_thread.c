@@ -129,7 +129,7 @@ static uint64_t look(struct roster_thread *c)
     struct roster *r = &c->shared.core;
     struct locked t;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     struct card own = r->own;
     pthread_mutex_unlock(&p->lock);
     if (!p->settings.observer)
@@ -156,7 +156,7 @@ static uint64_t look(struct roster_thread *c)
 /* Wait until the next look is due. Returns false if the thread must end. */
 static bool await_look(struct roster_thread *c, uint64_t until_ms)
 {
-    pthread_mutex_lock(&c->peerage->lock);
+    shell_lock(c->peerage);
     while (!c->ends && !c->shared.is_due && wait_until(&c->shared.due, &c->peerage->lock, until_ms))
         ;
     c->shared.is_due = false;
@@ -204,7 +204,7 @@ static uint64_t find_place(const struct peerage *p)
 
 static void free_thread(struct roster_thread *c)
 {
-    pthread_mutex_lock(&c->peerage->lock);
+    shell_lock(c->peerage);
     c->peerage->rostering = NULL;
     pthread_mutex_unlock(&c->peerage->lock);
     cards_withdraw(&c->files);
@@ -231,7 +231,7 @@ int roster_thread_open(struct peerage *p, const char *folder)
     c->peerage = p;
     c->files = (struct card_files){.folder = c->folder, .node_id = p->node_id, .boot_id = boot_id, .fd = -1};
     wait_init(&c->shared.due);
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     if (!p->settings.observer)
         roster_init(&c->shared.core, p->node, &own);
     p->rostering = &c->shared;
@@ -250,7 +250,7 @@ void roster_thread_announce(struct peerage *p)
 {
     if (!p->rostering)
         return;
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     p->rostering->core.own.addr = p->self;
     rostering_wake(p->rostering);
     pthread_mutex_unlock(&p->lock);
@@ -261,7 +261,7 @@ void roster_thread_close(struct peerage *p)
     if (!p->rostering)
         return;
     struct roster_thread *c = CONTAINER_OF(p->rostering, struct roster_thread, shared);
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     c->ends = true;
     rostering_wake(p->rostering);
     pthread_mutex_unlock(&p->lock);

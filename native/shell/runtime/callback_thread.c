@@ -26,7 +26,7 @@ static void sweep(struct peerage *p, uint64_t now_ms)
     struct store_stats before, after;
     struct sweep *s = &p->sweep;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     store_stats(store, &before);
     cache_sweep(node_cache(p->node), now_ms, STEP_ENTRIES);
     store_stats(store, &after);
@@ -56,7 +56,7 @@ static uint64_t tick_early(struct peerage *p, uint64_t now_ms)
 {
     struct locked t;
 
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     bool is_ours = p->loop_wakes_ms == NEVER_MS && !p->closed;
     uint64_t due_ms = is_ours ? locked_background_due_ms(p) : NEVER_MS;
     p->early_wakes_ms = due_ms;
@@ -72,7 +72,7 @@ static uint64_t tick_early(struct peerage *p, uint64_t now_ms)
  * or from another thread's arena, can't reuse that memory. So evicted entries count as expired ones do. */
 static void give_back(struct peerage *p)
 {
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     bool has_freed = store_has_freed(cache_store(node_cache(p->node)), GIVE_BACK_BYTES);
     pthread_mutex_unlock(&p->lock);
     if (!has_freed && p->sweep.freed_bytes < GIVE_BACK_BYTES)

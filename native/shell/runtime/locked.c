@@ -2,6 +2,7 @@
 #include "shell/runtime/locked.h"
 
 #include "core/base/memory.h"
+#include "core/replication/posting.h"
 #include "shell/runtime/snapshot_file.h"
 #include "shell/runtime/stalls.h"
 #include "shell/runtime/throttle_log.h"
@@ -18,6 +19,8 @@ static void lock_node(struct peerage *p, struct locked *t, uint64_t now_ms)
     pthread_mutex_lock(&p->lock);
     stalls_notice(p, t->now_ms);
     journaling_begin(&p->journaling, t->now_ms);
+    if (!shell_is_foreign(p) && posts_are_due(&p->windows.core.posts))
+        posting_read(node_replication(p->node), t->now_ms, &t->effects);
     /* Without a loop thread, each section checks the deadlines. */
     if (p->loop_wakes_ms == NEVER_MS && node_due_ms(p->node) <= t->now_ms)
         node_tick(p->node, t->now_ms, clock_wall_ms(), &t->effects);
@@ -26,6 +29,14 @@ static void lock_node(struct peerage *p, struct locked *t, uint64_t now_ms)
 void locked_begin(struct peerage *p, struct locked *t)
 {
     lock_node(p, t, 0);
+}
+
+void locked_catch_up(struct peerage *p)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    locked_end(p, &t);
 }
 
 void locked_begin_loop(struct peerage *p, uint64_t now_ms, struct locked *t)
@@ -129,7 +140,7 @@ static bool deliver(struct peerage *p, struct locked *t)
 
 struct effects locked_take_outbox(struct peerage *p)
 {
-    pthread_mutex_lock(&p->lock);
+    shell_lock(p);
     struct effects out = p->outbox;
     effects_init(&p->outbox);
     pthread_mutex_unlock(&p->lock);
@@ -166,6 +177,7 @@ static void wake_for_early(struct peerage *p)
 void locked_end(struct peerage *p, struct locked *t)
 {
     window_sharing_follow(&p->windows, t->on_loop ? t->now_ms : 0);
+    posting_follow(node_replication(p->node), t->now_ms);
     bool wake_loop = deliver(p, t);
 
     if (p->journal)

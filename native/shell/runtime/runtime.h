@@ -2,7 +2,8 @@
  *
  *   lock          guards the store, flights and member list of `node`, the clients' queues and the
  *                 permits. It is held for microseconds: nobody hashes, sends, waits or calls the
- *                 application under it. Take it through locked.h, which delivers the effects.
+ *                 application under it. Take it through locked.h, which delivers the effects, or
+ *                 by shell_lock if there are none. Both first apply the neighbours' posts.
  *   loop thread   alone uses the membership of `node` and struct loop.
  *   life          guards start and close, and what only they change.
  *   bus_lock      guards `bus`, `relays` and the inboxes. Take it through inbox.h. Only one function of the
@@ -107,6 +108,18 @@ static inline uint32_t shell_grace_ms(struct peerage *p, uint64_t now_ms)
 static inline bool shell_is_foreign(const struct peerage *p)
 {
     return p->fork_count != peerage_fork_count;
+}
+
+/* Run an empty locked section, which applies the posts (locked.c). */
+void locked_catch_up(struct peerage *);
+
+/* Take the node's lock, once the node has applied every write that has returned (core/cache/posts.h). A forked child
+ * has no bell to look at. */
+static inline void shell_lock(struct peerage *p)
+{
+    if (!shell_is_foreign(p) && posts_are_due(&p->windows.core.posts))
+        locked_catch_up(p);
+    pthread_mutex_lock(&p->lock);
 }
 
 #endif

@@ -1,9 +1,10 @@
 /* How a node's window reaches its neighbours. core/cache/windows.h has the argument, of which this is rule 7.
  *
- * The descriptor travels in the greeting on the Unix socket:
+ * The node's board (core/cache/posts.h) follows the window in the same sealed memory. Its bell has a memory of its own,
+ * because the neighbours write it. Both descriptors travel in the greeting on the Unix socket:
  *
  *     client -- HELLO, its process id ----------------------> server     if the client lacks this node's window
- *            <- WELCOME, its process id, and the descriptor --
+ *            <- WELCOME, its process id, and the descriptors --
  *
  * Both frames are sealed with the secret, and each side compares the id in the frame with the one that the kernel
  * reports for the socket. So a process without the secret can't stand in between, to take a window or to pass one of
@@ -22,7 +23,9 @@ struct peerage;
 struct window_sharing {
     struct windows core;        /* under the node's lock */
     uint64_t time_namespace;    /* under the node's lock. 0: this node uses no windows now */
-    int fd;                     /* of this node's window, for the loop thread. -1: it has none */
+    int fds[2];                 /* of this node's window and bell, for the loop thread. -1: it has none */
+    _Atomic uint64_t *bell;     /* it stays mapped after a stop, because some hits read it without the lock */
+    uint64_t starts;            /* of the loop thread, each of which makes a new board */
 };
 
 /* Call these two when the node is made, and when no thread uses it any more. */

@@ -21,7 +21,11 @@ void shared_memory_unmap(const void *memory, size_t bytes)
 #ifndef F_SEAL_FUTURE_WRITE
 #define F_SEAL_FUTURE_WRITE 0x10
 #endif
-#define SEALS (F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_FUTURE_WRITE | F_SEAL_SEAL)
+
+static int seals_of(const struct shared_memory_kind *kind)
+{
+    return F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL | (kind->is_open ? 0 : F_SEAL_FUTURE_WRITE);
+}
 
 /* The kernel's struct robust_list_head, followed by the list's only entry. musl comes without <linux/futex.h>. */
 struct robust_futexes {
@@ -49,14 +53,16 @@ static void *map_for_this_process(int fd, size_t bytes, int protection)
 }
 
 /* The pages are allocated at once. Otherwise a write to one would raise SIGBUS if memory is short by then. */
-void *shared_memory_create(size_t bytes, int *fd)
+void *shared_memory_create(const struct shared_memory_kind *kind, int *fd)
 {
+    size_t bytes = kind->bytes;
+
     fork_hold();
-    *fd = fork_keep(memfd_create("peerage-window", MFD_CLOEXEC | MFD_ALLOW_SEALING));
+    *fd = fork_keep(memfd_create(kind->name, MFD_CLOEXEC | MFD_ALLOW_SEALING));
     fork_release();
     bool is_allocated = *fd >= 0 && fallocate(*fd, 0, 0, (off_t)bytes) == 0;
     void *memory = is_allocated ? map_for_this_process(*fd, bytes, PROT_READ | PROT_WRITE) : NULL;
-    if (memory && fcntl(*fd, F_ADD_SEALS, SEALS) == 0)
+    if (memory && fcntl(*fd, F_ADD_SEALS, seals_of(kind)) == 0)
         return memory;
     shared_memory_unmap(memory, bytes);
     fork_close(*fd);
@@ -64,14 +70,14 @@ void *shared_memory_create(size_t bytes, int *fd)
     return NULL;
 }
 
-const void *shared_memory_map(int fd, size_t bytes)
+void *shared_memory_map(const struct shared_memory_kind *kind, int fd)
 {
-    int seals = fcntl(fd, F_GET_SEALS);
+    int seals = fcntl(fd, F_GET_SEALS), needed = seals_of(kind);
     struct stat status;
 
-    if (seals < 0 || (seals & SEALS) != SEALS || fstat(fd, &status) < 0 || status.st_size != (off_t)bytes)
+    if (seals < 0 || (seals & needed) != needed || fstat(fd, &status) < 0 || status.st_size != (off_t)kind->bytes)
         return NULL;
-    return map_for_this_process(fd, bytes, PROT_READ);
+    return map_for_this_process(fd, kind->bytes, kind->is_open ? PROT_READ | PROT_WRITE : PROT_READ);
 }
 
 /* The list stands in the shared memory, because the OOM killer may free private memory before the thread ends. */
@@ -96,16 +102,16 @@ void shared_memory_unwatch_thread(void)
 
 #else
 
-void *shared_memory_create(size_t bytes, int *fd)
+void *shared_memory_create(const struct shared_memory_kind *kind, int *fd)
 {
-    (void)bytes;
+    (void)kind;
     *fd = -1;
     return NULL;
 }
 
-const void *shared_memory_map(int fd, size_t bytes)
+void *shared_memory_map(const struct shared_memory_kind *kind, int fd)
 {
-    (void)fd, (void)bytes;
+    (void)kind, (void)fd;
     return NULL;
 }
 

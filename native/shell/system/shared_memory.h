@@ -1,4 +1,4 @@
-/* Memory that one process writes and others may only read: a sealed memfd (Linux 5.1 and later).
+/* Memory that several processes map: a sealed memfd (Linux 5.1 and later).
  *
  * On other systems, and where a system call filter refuses a call, these functions fail and leave nothing behind.
  * No mapping is inherited by a forked child or written to a core dump.
@@ -13,12 +13,19 @@
 #define SHARED_MEMORY_ENDED 0x40000000u     /* the kernel's FUTEX_OWNER_DIED */
 #define SHARED_MEMORY_WATCH_WORDS 4u
 
-/* Make zeroed memory, and return its only writable mapping. *fd gets a descriptor for readers, which is kept for fork
- * (fork.h). Returns NULL if that fails. */
-void *shared_memory_create(size_t bytes, int *fd);
-/* Map the memory of another process for reading. Returns NULL unless it has exactly this size, and is sealed so that it
- * can't shrink and nobody can map it for writing. The caller still closes `fd`. */
-const void *shared_memory_map(int fd, size_t bytes);
+/* A kind of shared memory. */
+struct shared_memory_kind {
+    const char *name;           /* as /proc shows it */
+    size_t bytes;
+    bool is_open;               /* every process that has the descriptor may write it, and not only its maker */
+};
+
+/* Make zeroed memory, and return a writable mapping. *fd gets a descriptor for others, which is kept for fork (fork.h).
+ * Returns NULL if that fails. */
+void *shared_memory_create(const struct shared_memory_kind *, int *fd);
+/* Map the memory of another process, for reading only unless it is open. Returns NULL unless it has exactly the kind's
+ * size and seals: it can't shrink, and nobody can map it for writing unless it is open. The caller still closes `fd`. */
+void *shared_memory_map(const struct shared_memory_kind *, int fd);
 /* Unmap what either function has returned. NULL is fine. */
 void shared_memory_unmap(const void *, size_t bytes);
 

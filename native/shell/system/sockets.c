@@ -403,32 +403,32 @@ uint64_t sockets_peer_process(int fd)
 
 union descriptor_message {
     struct cmsghdr header;
-    char bytes[CMSG_SPACE(sizeof(int))];
+    char bytes[CMSG_SPACE(2 * sizeof(int))];
 };
 
-/* The control buffer has no padding, so that the kernel puts at most one descriptor into it. */
+/* The control buffer has no padding, so that the kernel puts at most two descriptors into it. */
 static struct msghdr with_descriptor(struct iovec *parts, int count, union descriptor_message *control)
 {
-    struct msghdr message = {.msg_iov = parts, .msg_control = control, .msg_controllen = CMSG_LEN(sizeof(int))};
+    struct msghdr message = {.msg_iov = parts, .msg_control = control, .msg_controllen = CMSG_LEN(2 * sizeof(int))};
 
     message.msg_iovlen = (size_t)count;
     memset(control, 0, sizeof *control);
     return message;
 }
 
-ssize_t sockets_send_descriptor(int fd, struct iovec *from, int count, int passed)
+ssize_t sockets_send_descriptors(int fd, struct iovec *from, int count, const int passed[2])
 {
     union descriptor_message control;
     struct msghdr message = with_descriptor(from, count, &control);
 
     control.header.cmsg_level = SOL_SOCKET;
     control.header.cmsg_type = SCM_RIGHTS;
-    control.header.cmsg_len = CMSG_LEN(sizeof passed);
-    memcpy(control.bytes + CMSG_LEN(0), &passed, sizeof passed);
+    control.header.cmsg_len = CMSG_LEN(2 * sizeof(int));
+    memcpy(control.bytes + CMSG_LEN(0), passed, 2 * sizeof(int));
     return sendmsg(fd, &message, MSG_NOSIGNAL);
 }
 
-ssize_t sockets_receive_descriptor(int fd, struct iovec *to, int count, int *passed)
+ssize_t sockets_receive_descriptors(int fd, struct iovec *to, int count, int passed[2])
 {
     union descriptor_message control;
     struct msghdr message = with_descriptor(to, count, &control);
@@ -436,10 +436,10 @@ ssize_t sockets_receive_descriptor(int fd, struct iovec *to, int count, int *pas
     fork_hold();
     ssize_t n = recvmsg(fd, &message, MSG_CMSG_CLOEXEC);
     int why = errno;
-    if (n >= 0 && control.header.cmsg_level == SOL_SOCKET && control.header.cmsg_type == SCM_RIGHTS &&
-        control.header.cmsg_len == CMSG_LEN(sizeof *passed)) {
-        memcpy(passed, control.bytes + CMSG_LEN(0), sizeof *passed);
-        *passed = fork_keep(*passed);
+    bool has_rights = n >= 0 && control.header.cmsg_level == SOL_SOCKET && control.header.cmsg_type == SCM_RIGHTS;
+    for (size_t i = 0; has_rights && i < 2 && control.header.cmsg_len >= CMSG_LEN((i + 1) * sizeof(int)); i++) {
+        memcpy(&passed[i], control.bytes + CMSG_LEN(i * sizeof(int)), sizeof(int));
+        passed[i] = fork_keep(passed[i]);
     }
     fork_release();
     errno = why;
@@ -452,14 +452,14 @@ uint64_t sockets_peer_process(int fd)
     return 0;
 }
 
-ssize_t sockets_send_descriptor(int fd, struct iovec *from, int count, int passed)
+ssize_t sockets_send_descriptors(int fd, struct iovec *from, int count, const int passed[2])
 {
     (void)fd, (void)from, (void)count, (void)passed;
     errno = ENOSYS;
     return -1;
 }
 
-ssize_t sockets_receive_descriptor(int fd, struct iovec *to, int count, int *passed)
+ssize_t sockets_receive_descriptors(int fd, struct iovec *to, int count, int passed[2])
 {
     (void)fd, (void)to, (void)count, (void)passed;
     errno = ENOSYS;

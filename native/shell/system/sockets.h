@@ -48,10 +48,10 @@ int sockets_connect_unix(const struct addr *known_as);
 
 /* Return the id of the process at the other end of a Unix socket, in this process's PID namespace. 0: it is unknown. */
 uint64_t sockets_peer_process(int fd);
-/* Write like writev, and pass a descriptor with the first byte. Only on Linux; elsewhere it fails with ENOSYS. */
-ssize_t sockets_send_descriptor(int fd, struct iovec *from, int count, int passed);
-/* Read like readv. If a descriptor comes with the bytes, *passed gets it, kept for fork. Only on Linux, as above. */
-ssize_t sockets_receive_descriptor(int fd, struct iovec *to, int count, int *passed);
+/* Write like writev, and pass two descriptors with the first byte. Only on Linux; elsewhere it fails with ENOSYS. */
+ssize_t sockets_send_descriptors(int fd, struct iovec *from, int count, const int passed[2]);
+/* Read like readv. `passed` gets up to two descriptors that come with the bytes, kept for fork. Only on Linux, as above. */
+ssize_t sockets_receive_descriptors(int fd, struct iovec *to, int count, int passed[2]);
 
 /* The local address from which the system reaches `to`. False: there is no route. */
 bool sockets_source_towards(const struct addr *to, struct addr *out);

@@ -16,7 +16,7 @@
 void assert_rule_is_needed(uint64_t first_seed, struct write_options options)
 {
     uint32_t rule = options.broken_rules | options.broken_journal_rules | options.broken_torn_rules |
-                    options.broken_window_rules | options.broken_ledger_rules;
+                    options.broken_window_rules | options.broken_post_rules | options.broken_ledger_rules;
     uint64_t seed = first_seed;
 
     if (!BREAKS_RULES)
@@ -30,7 +30,7 @@ void assert_rule_is_needed(uint64_t first_seed, struct write_options options)
     if (seed != first_seed)
         print_message("the search for rule %u can begin at seed %" PRIu64 "\n", rule, seed);
     options.broken_rules = options.broken_journal_rules = options.broken_torn_rules = 0;
-    options.broken_window_rules = options.broken_ledger_rules = 0;
+    options.broken_window_rules = options.broken_post_rules = options.broken_ledger_rules = 0;
     assert_true(write_chaos(seed, 1, &options));
     fclose(options.out);
 }

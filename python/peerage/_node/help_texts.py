@@ -60,6 +60,7 @@ TEXTS = {
     "expired": "Entries removed because their time was over",
     "evicted_sets": "Values that were set and are lost because memory was full. Above 0, raise PEER_CACHE_BYTES",
     "deletes_applied": "Writes of any kind applied here",
+    "writes_posted": "Writes that this worker has told the others of its host through shared memory, without a request",
     "writes_unconfirmed": "Writes that a replica did not acknowledge. It gets them when it answers again",
     "repairs": "Times that another worker told this one that it may have missed writes",
     "entries_repaired": "Entries that a repair replaced or deleted",

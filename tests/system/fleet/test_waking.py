@@ -32,6 +32,7 @@ def assert_unseen_after_a_stall(sleeper, poll, delete):
     assert polled.result(60) < deleted_at, poll
 
 
+@pytest.mark.both_ways
 def test_a_worker_that_resumes_serves_no_deleted_copy(workers):
     writer, *_, sleeper = workers
     for delete in ("delete_many", KEYS), ("clear",):
@@ -39,6 +40,7 @@ def test_a_worker_that_resumes_serves_no_deleted_copy(workers):
         assert_unseen_after_a_stall(sleeper, ("poll", "pages", "get", KEYS), partial(writer, "call", "pages", *delete))
 
 
+@pytest.mark.both_ways
 @pytest.mark.parametrize(
     "cache, read, value",
     [
@@ -58,6 +60,7 @@ def test_no_way_to_a_local_hit_finds_a_deleted_value(workers, cache, read, value
     )
 
 
+@pytest.mark.both_ways
 def test_a_worker_that_resumes_serves_no_invalidated_result(workers):
     writer, *_, sleeper = workers
     for key in KEYS[:3]:

@@ -1,0 +1,218 @@
+/* Delivering posts. The numbers of the rules are those of posts.h. */
+#include "core/cache/posts.h"
+
+#include "core/base/memory.h"
+
+/* The board and the bell of another node. */
+struct neighbour_board {
+    struct map_link of_node;
+    const struct window_head *window;
+    struct board board;
+    _Atomic uint64_t *bell;
+    struct board_slot *ours;            /* on this node's board */
+    const struct board_slot *theirs;    /* on the neighbour's board; NULL: it has not been found there yet */
+};
+
+#define neighbour_at(l) MAP_ELEMENT(l, struct neighbour_board, of_node)
+
+static uint64_t load_relaxed(const _Atomic uint64_t *word) { return atomic_load_explicit(word, memory_order_relaxed); }
+static uint64_t load_acquire(const _Atomic uint64_t *word) { return atomic_load_explicit(word, memory_order_acquire); }
+static void ring(_Atomic uint64_t *bell) { atomic_fetch_add_explicit(bell, 1, memory_order_seq_cst); }
+
+static bool has_ended(const struct neighbour_board *n)
+{
+    return atomic_load_explicit(&n->window->life, memory_order_seq_cst) & WINDOW_ENDED;
+}
+
+/* Return whether the neighbour has mapped this node's board too. */
+static bool is_mutual(const struct posts *all, struct neighbour_board *n)
+{
+    if (!n->theirs)
+        n->theirs = board_find_slot(&n->board, all->own.head->id);
+    return n->theirs;
+}
+
+void posts_init(struct posts *all)
+{
+    *all = (struct posts){.own.head = NULL};
+    atomic_init(&all->bell, &all->answered);
+    map_init(&all->neighbours);
+}
+
+void posts_deinit(struct posts *all)
+{
+    posts_end_own(all);
+    while (posts_detach_next(all))
+        ;
+    map_deinit(&all->neighbours);
+}
+
+/* This node's board. */
+
+void posts_create_own(struct posts *all, const struct posts_memory *memory, uint64_t board_id)
+{
+    assert(!all->own.head && !all->neighbours.count);
+    board_create(&all->own, memory->board, memory->board_bytes, board_id);
+    atomic_store_explicit(&all->bell, memory->bell, memory_order_release);
+}
+
+void posts_end_own(struct posts *all) { all->own.head = NULL; }
+
+void posts_show_accord(struct posts *all, uint64_t accord)
+{
+    if (all->own.head && accord != load_relaxed(&all->own.head->accord))
+        atomic_store_explicit(&all->own.head->accord, accord, memory_order_seq_cst);
+}
+
+void posts_show_version(struct posts *all, uint64_t version)
+{
+    if (all->own.head && version > load_relaxed(&all->own.head->version))
+        atomic_store_explicit(&all->own.head->version, version, memory_order_seq_cst);
+}
+
+/* The neighbours. */
+
+bool posts_has_neighbour(const struct posts *all, uint64_t node_id) { return map_find(&all->neighbours, node_id); }
+
+bool posts_attach(struct posts *all, const struct posts_memory *memory, uint64_t node_id)
+{
+    struct board board;
+
+    if (!all->own.head || posts_has_neighbour(all, node_id) || !board_open(&board, memory->board, memory->board_bytes))
+        return false;
+    uint64_t board_id = board.head->id;
+    struct neighbour_board *n = board_id ? mem_alloc(sizeof *n) : NULL;
+    struct board_slot *slot = n ? board_take_slot(&all->own, board_id) : NULL;
+    if (!slot) {
+        mem_free(n);
+        return false;
+    }
+    *n = (struct neighbour_board){.window = memory->window, .board = board, .bell = memory->bell, .ours = slot};
+    map_add(&all->neighbours, &n->of_node, node_id);
+    return true;
+}
+
+/* Return the position of the neighbour's first post that this node has yet to apply, or UINT64_MAX if it keeps none
+ * for this node. Load the board's end first: the neighbour sets `kept_from` before it posts. */
+static uint64_t first_unread(const struct posts *all, struct neighbour_board *n)
+{
+    uint64_t kept_from = is_mutual(all, n) ? load_acquire(&n->theirs->kept_from) : 0;
+
+    return kept_from ? max_u64(kept_from, load_relaxed(&n->ours->read)) : UINT64_MAX;
+}
+
+/* Rule 4. A neighbour may have died before it has rung, so this node rings for it. */
+static bool may_forget(struct posts *all, struct neighbour_board *n)
+{
+    if (!has_ended(n))
+        return false;
+    uint64_t end = board_end(&n->board);
+    if (first_unread(all, n) >= end)
+        return true;
+    ring(atomic_load_explicit(&all->bell, memory_order_relaxed));
+    return false;
+}
+
+_Atomic uint64_t *posts_detach_next(struct posts *all)
+{
+    LIST_FOREACH(&all->neighbours.all, l) {
+        struct neighbour_board *n = neighbour_at(l);
+        if (all->own.head && !may_forget(all, n))
+            continue;
+        _Atomic uint64_t *bell = n->bell;
+        if (all->own.head)
+            board_free_slot(n->ours);
+        map_remove(&all->neighbours, &n->of_node);
+        mem_free(n);
+        return bell;
+    }
+    return NULL;
+}
+
+/* Writing. */
+
+static bool is_reader(const struct neighbour_board *n) { return load_relaxed(&n->ours->kept_from) && !has_ended(n); }
+
+/* Rule 4. This is also where a neighbour that has mapped this node's board becomes a reader. */
+bool posts_have_room(struct posts *all, size_t payload_bytes)
+{
+    if (!all->own.head)
+        return false;
+    uint64_t end = board_end(&all->own), oldest = end;
+    LIST_FOREACH(&all->neighbours.all, l) {
+        struct neighbour_board *n = neighbour_at(l);
+        if (!load_relaxed(&n->ours->kept_from) && is_mutual(all, n))
+            atomic_store_explicit(&n->ours->kept_from, end, memory_order_release);
+        if (is_reader(n))
+            oldest = min_u64(oldest, max_u64(load_relaxed(&n->ours->kept_from), load_acquire(&n->theirs->read)));
+    }
+    return board_has_room(&all->own, posts_apply_rule(all, POSTS_RULE_ROOM) ? oldest : end, payload_bytes);
+}
+
+bool posts_add(struct posts *all, struct post post, struct span payload)
+{
+    if (!posts_have_room(all, payload.bytes)) {
+        all->refused++;
+        return false;
+    }
+    board_append(&all->own, post, payload);
+    all->added++;
+    LIST_FOREACH(&all->neighbours.all, l) {
+        if (is_reader(neighbour_at(l)) && posts_apply_rule(all, POSTS_RULE_BELL))
+            ring(neighbour_at(l)->bell);
+    }
+    return true;
+}
+
+static bool shows_accord(const struct posts *all, const struct neighbour_board *n, uint64_t accord)
+{
+    return atomic_load_explicit(&n->board.head->accord, memory_order_seq_cst) == accord ||
+           !posts_apply_rule(all, POSTS_RULE_ACCORD);
+}
+
+bool posts_reach(const struct posts *all, uint64_t node_id, uint64_t accord)
+{
+    struct map_link *link = all->own.head && accord ? map_find(&all->neighbours, node_id) : NULL;
+
+    return link && is_reader(neighbour_at(&link->of)) && shows_accord(all, neighbour_at(&link->of), accord);
+}
+
+uint64_t posts_greatest_version(const struct posts *all, uint64_t accord)
+{
+    uint64_t greatest = 0;
+
+    LIST_FOREACH(&all->neighbours.all, l) {
+        if (shows_accord(all, neighbour_at(l), accord) && posts_apply_rule(all, POSTS_RULE_VERSIONS))
+            greatest = max_u64(greatest, atomic_load_explicit(&neighbour_at(l)->board.head->version, memory_order_seq_cst));
+    }
+    return greatest;
+}
+
+/* Reading. */
+
+static bool read_board(struct posts *all, struct neighbour_board *n, posts_reader *apply, void *context)
+{
+    uint64_t end = board_end(&n->board), position = first_unread(all, n);
+    bool is_intact = true;
+    struct post post;
+
+    if (position >= end)
+        return true;
+    while (is_intact && position < end) {
+        is_intact = board_copy(&n->board, &position, end, &post, all->payload) &&
+                    apply(context, &post, span_of(all->payload, post.bytes));
+    }
+    atomic_store_explicit(&n->ours->read, end, memory_order_release);
+    return is_intact;
+}
+
+bool posts_read(struct posts *all, posts_reader *apply, void *context)
+{
+    uint64_t rung = atomic_load_explicit(atomic_load_explicit(&all->bell, memory_order_relaxed), memory_order_seq_cst);
+    bool is_intact = true;
+
+    LIST_FOREACH(&all->neighbours.all, l)
+        is_intact &= !all->own.head || read_board(all, neighbour_at(l), apply, context);
+    atomic_store_explicit(&all->answered, rung, memory_order_release);
+    return is_intact;
+}

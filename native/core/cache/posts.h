@@ -1,0 +1,132 @@
+/* Posts: a worker tells its neighbours of a write through shared memory, without waking them.
+ *
+ * A message costs a wake-up at both ends. But a worker need not know of a write when the write returns, only before the
+ * worker next answers anything. So the writer appends a *post* to its *board*, a ring that only it can write
+ * (store/board.h), and rings each neighbour's *bell*, a counter in a memory of its own.
+ *
+ *     writer --- appends ---> its board <--- reads --- neighbour, when it next takes its lock
+ *            `-- rings -----> the neighbour's bell
+ *
+ * A post stands for a REPLICATE that arrives just after the reader's current step, and is answered with DONE. Versions,
+ * tombstones, marks and the journal keep their meaning. These rules make that true:
+ *
+ * 1. A node compares its bell with the count that it has answered whenever it takes its lock, and before each hit that
+ *    takes none (shell/runtime/runtime.h). If they differ, it first applies all new posts, and only then counts the
+ *    bell as answered. Its loop thread takes the lock once in each PEER_TIMEOUT, so an idle node reads too.
+ *
+ * 2. A member counts as *told* only if it reads this board, has not ended, and shows the writer's *accord* after the
+ *    post. Every other member gets the usual message: a worker of another host or container, a guest, an older release.
+ *    The accord is a digest of the member list, and of the use of the journal and Redis. A node shows it only while it
+ *    would do nothing but merge a write: it is a settled worker that has missed nothing, and awaits or saves no file.
+ *
+ * 3. Before its member list changes, a node withdraws its accord, and then reads all boards. So a post that has counted
+ *    as told is applied under the writer's list, and a reader ignores the posts of any other list. That also brings all
+ *    survivors the last post of a writer that was killed before it had rung all bells.
+ *
+ * 4. A writer overwrites no post that a living reader has yet to apply. Without room it sends messages, which make the
+ *    readers take their locks. So a stalled worker loses nothing, and applies all when it resumes. A node unmaps a
+ *    board only once it has read it. If a board is malformed, its reader acts as if it had missed writes.
+ *
+ * 5. A replica takes a post only if that is the whole write: a mark, or a delete of keys with copies. It gets a message
+ *    for a value, for receipts, for anything that its window may show, and if it must repeat the write in Redis.
+ *
+ * 6. A mark, or a delete that needs no report, may skip its owner if all workers are told. Each board shows the
+ *    greatest version that its node knows of, before the node acts on it. So the caller can choose a version above
+ *    those of all writes that have returned, and of all loads that have begun. If a worker then turns out not to be
+ *    told, the owner may know a member that the caller does not, so the caller repeats the write there.
+ *
+ * Rules 2 and 3 race as in Dekker's algorithm. The writer stores `end` and the bells, and then loads the accords. The
+ * reader stores its accord, and then loads its bell or `end`. All these accesses are sequentially consistent, so one of
+ * the two sees the other's store. Nobody waits for anybody, and nothing here rests on a timeout.
+ *
+ * This file has the delivery, and replication/posting.c says what is posted. Call these functions under the node's lock.
+ */
+#ifndef PEERAGE_CACHE_POSTS_H
+#define PEERAGE_CACHE_POSTS_H
+
+#include "core/base/map.h"
+#include "core/store/board.h"
+#include "core/store/window.h"
+
+/* What a post's payload means. It is a page of notices (replication/replica.h). */
+enum post_kind {
+    POST_NONE,
+    POST_NOTICES,               /* the replicas of a key get a message, and ignore its notice */
+    POST_DELETES,               /* they keep a tombstone (rule 5) */
+};
+
+/* The tests take these rules out, one at a time, to show that each is needed. */
+enum posts_rule {
+    POSTS_RULE_BELL = 1,        /* rule 1 */
+    POSTS_RULE_ACCORD = 2,      /* rule 2 */
+    POSTS_RULE_READ_FIRST = 4,  /* rule 3 */
+    POSTS_RULE_ROOM = 8,        /* rule 4 */
+    POSTS_RULE_VERSIONS = 16,   /* rule 6 */
+};
+
+/* The shared memory of one node, as this process has mapped it. */
+struct posts_memory {
+    const struct window_head *window;       /* it says whether the node has ended */
+    void *board;
+    size_t board_bytes;
+    _Atomic uint64_t *bell;
+};
+
+/* One node's own board and bell, and those of its neighbours. The caller owns this struct and all shared memory. */
+struct posts {
+    _Atomic(_Atomic uint64_t *) bell;       /* `answered` itself, while this node has no bell */
+    _Atomic uint64_t answered;
+    struct board own;           /* own.head is NULL while this node has none */
+    struct map neighbours;      /* by node id */
+    unsigned broken_rules;      /* enum posts_rule */
+    uint64_t added, refused;    /* how many posts this node has made, and for how many it had no room */
+    uint8_t payload[POST_BYTES_MAX];        /* a copy of the post that is being applied */
+};
+
+/* Return whether a neighbour may have posted something that this node has yet to apply. This needs no lock. */
+static inline bool posts_are_due(const struct posts *all)
+{
+    _Atomic uint64_t *bell = atomic_load_explicit(&all->bell, memory_order_acquire);
+    uint64_t rung = atomic_load_explicit(bell, memory_order_seq_cst);
+
+    return rung != atomic_load_explicit(&all->answered, memory_order_acquire);
+}
+
+static inline bool posts_apply_rule(const struct posts *all, enum posts_rule rule) { return !(all->broken_rules & rule); }
+
+/* Begin without a board or neighbours. Don't move the struct afterwards. */
+void posts_init(struct posts *);
+void posts_deinit(struct posts *);
+
+/* Make this node's board in zeroed memory (see board_create). Its bell must stay mapped until posts_deinit. */
+void posts_create_own(struct posts *, const struct posts_memory *, uint64_t board_id);
+/* Stop writing this node's board. Call it once the node has read all posts without an accord, and its window has ended. */
+void posts_end_own(struct posts *);
+/* Show this node's accord, or withdraw it with 0. */
+void posts_show_accord(struct posts *, uint64_t accord);
+/* Raise the version that this node's board shows. */
+void posts_show_version(struct posts *, uint64_t version);
+
+/* Exchange posts with this node from now on. Returns false if it has no board, or this node has no board or no room. */
+bool posts_attach(struct posts *, const struct posts_memory *, uint64_t node_id);
+bool posts_has_neighbour(const struct posts *, uint64_t node_id);
+/* Forget a neighbour that has ended and whose posts are read, or any neighbour once this node's own board has ended.
+ * Returns its bell for the caller to unmap, or NULL if there is no such neighbour. */
+_Atomic uint64_t *posts_detach_next(struct posts *);
+
+/* Return whether a post with so many bytes of payload would overwrite nothing that is unread. */
+bool posts_have_room(struct posts *, size_t payload_bytes);
+/* Append a post, and ring the bells. Returns false if there is no room. */
+bool posts_add(struct posts *, struct post, struct span payload);
+/* Return whether the node counts as told of the last post, or else would be of the next (rule 2). */
+bool posts_reach(const struct posts *, uint64_t node_id, uint64_t accord);
+/* Return the greatest version that a neighbour with this accord shows. */
+uint64_t posts_greatest_version(const struct posts *, uint64_t accord);
+
+/* Apply a post, and return false if its payload is malformed. */
+typedef bool posts_reader(void *context, const struct post *, struct span payload);
+/* Pass each new post of all boards to `apply`, and answer the bell. Returns false if a board was malformed, so that
+ * posts may be lost. */
+bool posts_read(struct posts *, posts_reader *apply, void *context);
+
+#endif

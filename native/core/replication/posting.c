@@ -1,0 +1,197 @@
+/* Posting writes, and applying the posts of others. The numbers of the rules are those of core/cache/posts.h. */
+#include "core/replication/posting.h"
+
+#include "core/cache/windows.h"
+#include "core/ownership/knowledge.h"
+#include "core/replication/replication_state.h"
+
+/* A write that skips its owner gets a version that is at least this much above all that it has seen. The owner may be
+ * deriving a version from the key's old one meanwhile (versions_successor), which must lose. */
+#define VERSION_MARGIN 512u
+
+static struct posts *posts_of(const struct replication *r) { return windows_posts(r->config.cache); }
+
+/* The accord (rule 2). */
+
+void posting_note_members(struct replication *r)
+{
+    const struct member_list *list = r->view->list;
+
+    r->members_digest = list ? list->placement : 0;
+    for (unsigned i = 0; list && i < list->count; i++)
+        r->members_digest += list->members[i].observer ? 0 : siphash_span(&(struct siphash_key){0}, span_of(&list->members[i].node_id, 8));
+}
+
+static bool is_settled_worker(const struct replication *r)
+{
+    const struct member_list *list = r->view->list;
+    const struct listed_member *self = list && list->self >= 0 ? &list->members[list->self] : NULL;
+
+    return self && list->phase == PHASE_READY && !self->guest && !self->overstays && r->view->settled && !r->lacks_partners;
+}
+
+static uint64_t accord_at(const struct replication *r, uint64_t now_ms)
+{
+    const struct view *v = r->view;
+    bool has_missed_nothing = !v->doubts && v->waking == WAKING_AWAKE && now_ms >= v->emptying_until_ms;
+    bool needs_no_file = !r->journals && v->waits == VIEW_NONE_WAIT && v->directory.access == ACCESS_GRANTED;
+
+    if (!is_settled_worker(r) || !has_missed_nothing || !needs_no_file || knowledge_of_share(v, now_ms) != KNOWLEDGE_FULL)
+        return 0;
+    return r->members_digest << 4 | (uint64_t)r->wal.mode << 2 | (uint64_t)*r->config.has_tier << 1 | 1;
+}
+
+static void show_version(const struct replication *r, struct posts *posts)
+{
+    posts_show_version(posts, max_u64(max_u64(r->last_version, r->greatest_version), store_marks(r->store)->last_id));
+}
+
+void posting_follow(struct replication *r, uint64_t now_ms)
+{
+    struct posts *posts = posts_of(r);
+
+    if (!posts)
+        return;
+    show_version(r, posts);
+    posts_show_accord(posts, accord_at(r, now_ms));
+}
+
+/* Who is told. */
+
+static bool reaches(const struct replication *r, const struct listed_member *m, uint64_t accord)
+{
+    return !m->standing.unreachable && posts_reach(posts_of(r), m->node_id, accord);
+}
+
+bool posting_has_told(const struct replication *r, const struct listed_member *m)
+{
+    return reaches(r, m, accord_at(r, r->now_ms));
+}
+
+bool posting_has_told_all(const struct replication *r)
+{
+    uint64_t accord = accord_at(r, r->now_ms);
+
+    FOREACH_PARTNER(r, p) {
+        if (partner_holds(p) && !reaches(r, p->member, accord))
+            return false;
+    }
+    return accord;
+}
+
+bool posting_would_tell_all(struct replication *r, size_t bytes)
+{
+    struct posts *posts = posts_of(r);
+
+    return posts && r->partners.count && !*r->config.has_tier && posts_have_room(posts, bytes) && posting_has_told_all(r);
+}
+
+/* Rule 6. */
+bool posting_hear_versions(struct replication *r)
+{
+    uint64_t greatest = max_u64(posts_greatest_version(posts_of(r), accord_at(r, r->now_ms)), r->greatest_version);
+
+    if (!versions_is_credible(r, greatest >> VERSION_TIME_SHIFT))
+        return false;
+    versions_hear(r, greatest + VERSION_MARGIN);
+    return true;
+}
+
+/* Writing. */
+
+/* Rule 5. */
+bool posting_suits_replicas(const struct replication *r, const struct replica *e)
+{
+    return e->is_mark || (!e->has_value && !e->of_channel && key_has_copies(e->item.key) && !receipts_of(r, e->item.key).bytes);
+}
+
+static size_t bytes_of_notices(const struct run *w)
+{
+    size_t bytes = 0;
+
+    for (const struct run_item *item = w->items; item < w->items + w->count; item++) {
+        struct replica notice = replica_notice(&item->it);
+        bytes += replica_bytes(&notice);
+    }
+    return bytes;
+}
+
+static void post(struct replication *r, struct run *w, enum post_kind kind, size_t bytes)
+{
+    struct post head = {.members = r->members_digest, .clock = versions_now(r), .kind = kind};
+    struct page page = {.blob = NULL};
+
+    page_reserve(&page, bytes);
+    for (const struct run_item *item = w->items; item < w->items + w->count; item++) {
+        struct replica notice = replica_notice(&item->it);
+        page_put_replica(&page, &notice, r->now_ms);
+    }
+    struct blob *payload = page_take(&page);
+    show_version(r, posts_of(r));
+    if (payload && posts_add(posts_of(r), head, blob_span(payload)))
+        w->spread.posted = kind;
+    blob_unref(payload);
+}
+
+/* Only the first round is posted, because another follows only if something has failed. */
+bool posting_may_post(const struct replication *r, const struct run *w)
+{
+    bool is_suited = w->spread.broadcasts && w->spread.rounds == 1 && !w->spread.delegates && !run_is_atomic(w);
+
+    return is_suited && posts_of(r) && posts_of(r)->neighbours.count && accord_at(r, r->now_ms);
+}
+
+void posting_post_deletes(struct replication *r, struct run *w)
+{
+    if (!posting_may_post(r, w))
+        return;
+    for (const struct run_item *item = w->items; item < w->items + w->count; item++) {
+        if (!posting_suits_replicas(r, &item->it))
+            return;
+    }
+    size_t bytes = bytes_of_notices(w);
+    if (posting_would_tell_all(r, bytes))
+        post(r, w, POST_DELETES, bytes);
+}
+
+void posting_post_notices(struct replication *r, struct run *w)
+{
+    size_t bytes = posting_may_post(r, w) ? bytes_of_notices(w) : 0;
+
+    if (bytes && bytes <= POST_BYTES_MAX)
+        post(r, w, POST_NOTICES, bytes);
+}
+
+/* Reading. */
+
+/* The post's member list is this node's, so both agree on who is a replica (rule 3). */
+static bool apply(void *context, const struct post *post, struct span payload)
+{
+    struct replication *r = context;
+    struct reader in = reader_of(payload);
+    struct replica e;
+
+    if (post->members != r->members_digest || !r->view->list)
+        return true;
+    versions_hear_clock(r, post->clock);
+    uint64_t elapsed_ms = (versions_now(r) - min_u64(post->clock, versions_now(r))) >> VERSION_TIME_SHIFT;
+    while (replica_decode(&in, r->now_ms, elapsed_ms, &e)) {
+        bool is_replica = view_keeps(r->view, e.item.channel_hash, true);
+        if (e.has_value || e.receipts.bytes)
+            return false;
+        if (is_replica && post->kind != POST_DELETES)
+            continue;
+        e.item.is_copy = e.is_mark || !is_replica;
+        replica_merge(r, &e, FROM_WRITE);
+        r->stats.writes_applied++;
+    }
+    return !in.failed;
+}
+
+void posting_apply_all(struct replication *r)
+{
+    struct posts *posts = posts_of(r);
+
+    if (posts && !posts_read(posts, apply, r))
+        partners_doubt(r);
+}

@@ -1,0 +1,91 @@
+/* The format of a board: a ring of posts in shared memory, which one node writes and its neighbours read without a lock.
+ * cache/posts.h says what posts are for.
+ *
+ *     +------+-----------------------------+---------------------------------------------+
+ *     | head | a slot for each neighbour   | ring:  post, payload, post, payload, ...    |
+ *     +------+-----------------------------+---------------------------------------------+
+ *
+ * A post's *position* is the number of bytes that came before it, so positions only grow, and the post stands at its
+ * position modulo the ring's size. It may wrap around the end of the ring. The writer raises the head's `end` after it
+ * has written a post, so a writer that is stopped or killed at any instruction leaves a valid board.
+ *
+ * No process can write another's board. So two neighbours tell each other how far they are by their slots:
+ *
+ *   1. Each takes a slot on its own board when it has mapped the other's.
+ *   2. A writer that finds its id on the reader's board sets `kept_from`, before its next post.
+ *   3. The reader reads from there on, and advances `read`. The writer overwrites nothing from there on.
+ *
+ * A reader treats the memory as untrusted bytes that may change at any moment. It computes the layout from the size
+ * that it has mapped, and checks each length on its own copy of the post.
+ *
+ * Integers have the host's byte order. A change of the format needs a new BOARD_FORMAT.
+ */
+#ifndef PEERAGE_STORE_BOARD_H
+#define PEERAGE_STORE_BOARD_H
+
+#include <stdatomic.h>
+
+#include "core/base/base.h"
+
+#define BOARD_FORMAT UINT64_C(0x5047424f41524401)       /* "PGBOARD" and the version, 1 */
+#define BOARD_SLOTS 128u
+#define POST_BYTES_MAX (16u << 10)      /* of a payload */
+
+/* What a node tells one neighbour. */
+struct board_slot {
+    _Atomic uint64_t board_id;      /* of the neighbour's board; 0: the slot is free */
+    _Atomic uint64_t read;          /* this node has applied the neighbour's posts up to this position */
+    _Atomic uint64_t kept_from;     /* this node keeps its own posts for the neighbour from this position on; 0: not yet */
+};
+
+/* The head of a board. The first two fields are constant, and cache/posts.c keeps the last two up to date. */
+struct board_head {
+    uint64_t format, id;
+    _Atomic uint64_t end;           /* the position of the next post */
+    _Atomic uint64_t accord;        /* a digest of what its node must have in common with a writer; 0: it takes no posts */
+    _Atomic uint64_t version;       /* its node knows of no greater version */
+    struct board_slot slots[BOARD_SLOTS];
+};
+
+/* The head of a post. Its payload follows. */
+struct post {
+    uint64_t members;               /* a digest of the writer's member list */
+    uint64_t clock;                 /* the writer's clock of versions */
+    uint32_t bytes;                 /* of the payload */
+    uint32_t kind;                  /* enum post_kind (cache/posts.h) */
+};
+
+/* A board as one process has mapped it. This struct is in private memory, so its fields can be trusted. */
+struct board {
+    struct board_head *head;
+    uint8_t *ring;
+    uint64_t ring_bytes;
+};
+
+/* The writer's functions. Call them under the node's lock. */
+
+/* Make an empty board in zeroed memory, which must be larger than the head. `id` is not 0, and no other board has it. */
+void board_create(struct board *, void *memory, size_t bytes, uint64_t id);
+/* Take a free slot for the neighbour whose board has this id. Returns NULL if there is none. */
+struct board_slot *board_take_slot(struct board *, uint64_t board_id);
+void board_free_slot(struct board_slot *);
+/* Return whether a post with so many bytes of payload leaves the posts from `position` on intact. */
+bool board_has_room(const struct board *, uint64_t position, size_t payload_bytes);
+/* Append a post, whose `bytes` this function sets. */
+void board_append(struct board *, struct post, struct span payload);
+
+/* The reader's functions. They write nothing to the shared memory. */
+
+/* Prepare to read the memory. Returns false if it is no board in this format. */
+bool board_open(struct board *, const void *memory, size_t bytes);
+/* Return the slot that the board's node has taken for the board with this id, or NULL. */
+const struct board_slot *board_find_slot(const struct board *, uint64_t board_id);
+/* Copy the post at *position, which is below `end`, and move *position beyond it. Returns false if it is malformed. */
+bool board_copy(const struct board *, uint64_t *position, uint64_t end, struct post *out, uint8_t payload[POST_BYTES_MAX]);
+
+static inline uint64_t board_end(const struct board *board)
+{
+    return atomic_load_explicit(&board->head->end, memory_order_seq_cst);
+}
+
+#endif

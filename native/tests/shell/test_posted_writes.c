@@ -1,0 +1,136 @@
+/* Posts between real nodes: threads keep hitting their copies while all nodes write, so that the sanitizers see the
+ * whole path. */
+#include <pthread.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdatomic.h>
+#include <stddef.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "tests/support/shell_nodes.h"
+
+#define COUNT 4
+#define WRITES 1500u
+#define KEY "pages=home"
+
+static peerage *nodes[COUNT];
+static atomic_uint_fast64_t source;         /* what a load returns. It rises before each write */
+static atomic_uint_fast64_t confirmed;      /* the source at the last write that has returned */
+static atomic_uint wrong_reads, hits_again;
+
+/* The last local hit of one reader. */
+struct last_hit {
+    uint64_t number, generation, until_ms;
+};
+
+static uint64_t load(peerage *node, uint64_t load_id)
+{
+    uint64_t number = source;
+    struct peerage_item item = {.at = &number, .bytes = sizeof number, .ttl_ms = 600000};
+
+    peerage_finish(node, load_id, &item, 1);
+    return number;
+}
+
+/* Read as a cached function does: without the lock, from the store, or from others. */
+static uint64_t read_number(peerage *node, struct last_hit *last)
+{
+    struct peerage_answer answer;
+    uint64_t number = 0;
+
+    if (peerage_hit_again(node, last->generation, last->until_ms)) {
+        hits_again++;
+        return last->number;
+    }
+    bool is_local = peerage_get(node, KEY, strlen(KEY), &answer) == 1;
+    if (!is_local)
+        answer = nodes_ask(node, KEY, PEERAGE_LOADS);
+    if (answer.kind == PEERAGE_LOAD)
+        return load(node, answer.load_id);
+    if (answer.kind == PEERAGE_VALUE && answer.bytes == sizeof number)
+        memcpy(&number, answer.at, sizeof number);
+    if (is_local)
+        *last = (struct last_hit){number, answer.generation, answer.until_ms};
+    peerage_blob_free(answer.blob);
+    return number;
+}
+
+static void *keep_reading(void *node)
+{
+    struct last_hit last = {0};
+
+    for (unsigned reads = 1; confirmed < WRITES; reads++) {
+        uint64_t at_least = confirmed;
+        wrong_reads += read_number(node, &last) < at_least;
+        if (reads % 64 == 0)
+            nodes_sleep_ms(1);
+    }
+    return NULL;
+}
+
+/* Delete the key at its owner or past it, or clear its cache. */
+static void invalidate(peerage *node, uint64_t number)
+{
+    static const struct peerage_ask names[] = {
+        {.key = KEY, .key_bytes = sizeof KEY - 1},
+        {.key = KEY, .key_bytes = sizeof KEY - 1, .flags = PEERAGE_HASTY | PEERAGE_NO_ADDRESSES},
+        {.key = "pages", .key_bytes = 5, .channel = PEERAGE_MARKS, .channel_bytes = PEERAGE_MARKS_BYTES},
+    };
+    const struct peerage_ask *name = &names[number % 3];
+    struct peerage_change change = {.verb = name->channel ? PEERAGE_DELETE_CHANNEL : PEERAGE_DELETE};
+    struct peerage_report report;
+
+    source = number;
+    assert_int_equal(peerage_change(node, name, &change, &report, NULL, NULL), 0);
+    assert_int_equal(report.unreached_count, 0);
+    peerage_report_free(&report);
+    confirmed = number;
+}
+
+static bool has_posted(void)
+{
+    invalidate(nodes[0], 1);
+    return nodes_stats_of(nodes, COUNT, "writes_posted") > 0;
+}
+
+static void no_hit_is_older_than_a_write_that_has_returned(void **state)
+{
+    struct peerage_options options;
+    pthread_t readers[COUNT];
+
+    (void)state;
+#ifndef __linux__
+    skip();
+#endif
+    nodes_options(&options);
+    nodes_fleet(nodes, COUNT, &options);
+    NODES_UNTIL(has_posted());
+    for (int i = 0; i < COUNT; i++)
+        assert_int_equal(pthread_create(&readers[i], NULL, keep_reading, nodes[i]), 0);
+    for (uint64_t number = 2; number <= WRITES; number++) {
+        invalidate(nodes[number % COUNT], number);
+        if (number % 4 == 0)
+            nodes_sleep_ms(1);
+    }
+    for (int i = 0; i < COUNT; i++)
+        pthread_join(readers[i], NULL);
+    assert_int_equal(wrong_reads, 0);
+    assert_true(hits_again > 0);
+    assert_true(nodes_stats_of(nodes, COUNT, "writes_posted") > WRITES / 10.0);
+    for (int i = 0; i < COUNT; i++)
+        peerage_free(nodes[i]);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(no_hit_is_older_than_a_write_that_has_returned),
+    };
+
+    nodes_child_main(argc, argv);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
