@@ -390,7 +390,7 @@ def test_a_set_row_is_written_unchecked_and_stays(peers, db):
     assert read(db, "select details from author") == ("{}",) and cache.get("author").id == 1
 
 
-@pytest.mark.parametrize("has_session", [True])
+@pytest.mark.parametrize("has_session", [True, False])
 def test_a_merge_into_another_database_raises_for_other_values_and_its_retry_copies_the_row(peers, db, has_session):
     @peers.cache("c", pickle=True).cached(ignore=["db"])
     def find(db):

@@ -47,7 +47,7 @@ CATALOG = {
         "ends owned names while the event loop still runs", "Owned names may not save their state when daphne stops"
     ),
     "django.annotations": Patch("notes the annotations of queries", "testing.verify compares no annotations of rows"),
-    "django.edits": Patch("keeps save() of a cached row from overwriting a newer value", _NO_ROWS),
+    "django.edits": Patch("keeps the write of a cached row from overwriting a newer value", _NO_ROWS),
     "django.models": Patch(_FINDS_MODELS, _UNDATED_ROWS),
     "django.requests": Patch("notes when each request begins", _UNDATED_REQUESTS),
     "django.rows": Patch("notes when rows are loaded and saved", _UNDATED_ROWS),

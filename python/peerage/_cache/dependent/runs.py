@@ -50,6 +50,7 @@ class Run(Collector):
     is_refused = False  # one of its `inputs` keeps its result from other callers
     is_sealed = False  # the run around it has heard of its result
     packed: tuple[Holder, ...] = ()  # the result that is being packed, for its rows (rows/holders.py)
+    sources_of_rows: Set[str] = frozenset()  # with `pickle=True`, the addresses that it has read by SQLAlchemy
     header = NO_HEADER  # the one with which its result is shared
     held: HeldHeader | None = None  # the header of a dependent result, for the commit that may share it
 
@@ -75,6 +76,9 @@ class Run(Collector):
     def follows_all_reads(self) -> bool:
         """Whether the result depends on each table that the run's own queries have read."""
         return self.tables is not None and not self.has_unfollowed_reads
+
+    def note_source_of_rows(self, address: str) -> None:
+        vars(self).setdefault("sources_of_rows", set()).add(address)
 
     def note_packing(self, place: Place) -> None:
         """Say which result is packed next."""

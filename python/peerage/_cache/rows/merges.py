@@ -15,7 +15,7 @@ from sqlalchemy import Column
 from sqlalchemy.orm import ColumnProperty, attributes
 from sqlalchemy.orm.base import NO_RAISE, PASSIVE_OFF
 
-from ..._keys.databases import address_of
+from ..._keys.databases import of_bind
 from . import conflicts, edits, notes
 from .checksums import checksum
 
@@ -67,7 +67,7 @@ def _is_other_database(session: Any, source: Any) -> bool:
     if not (read_from := source.info.get(notes.DATABASES)):
         return False
     connection = session.connection(bind_arguments={"mapper": source.mapper})
-    return not any(checksum(address_of(each)) in read_from for each in (connection, session))
+    return checksum(of_bind(connection)) not in read_from
 
 
 def _check_relation(link: Any, source: Any, target: Any) -> None:

@@ -14,10 +14,9 @@ from typing import Any
 from sqlalchemy import JSON
 from sqlalchemy.orm.base import NO_VALUE
 
-from ..._base.interruptions import ignoring
 from ..._base.patches import install
-from ..._keys.databases import address_of
 from ..._keys.rows.versions import ATOMS
+from ..._native import collecting
 from . import holders
 from .checksums import CONTAINERS, checksum, fingerprint, is_computed, matches
 
@@ -31,6 +30,7 @@ OF_VALUES = CHECKSUMS, FINGERPRINTS, DATABASES
 
 # The keys in the `__dict__` of a state, of which pickle takes only SQLAlchemy's own entries.
 _ADDED_HOLDERS = "_peerage_holders"  # those that the row has got in this process
+_READ_FROM = "_peerage_read_from"  # the DATABASES of the row of a miss, which an outer function may return too
 _RENEWED = "_peerage_renewed"  # the attributes that no longer have their cached values
 
 _IS_WATCHED = "_peerage_notes_reloads"  # an attribute of a class manager
@@ -47,33 +47,23 @@ def noted(states: list[Any], function_name: str | None) -> Iterator[None]:
     Afterwards the rows keep only their new holder, and the row of an inner hit its own notes."""
     earlier = [dict(state.info) for state in states]
     is_tracked = holders.tracks_tables()
-    databases: dict[Any, tuple[int, ...]] = {}  # by session
+    databases = tuple(map(checksum, list(getattr(collecting.get(), "sources_of_rows", ()))))
     try:
         for state in states:
             info = state.info
-            session = state.session
             held_by = holders_of(state)
             if held_by or CHECKSUMS in info or not is_tracked:
                 held_by = vars(state)[_ADDED_HOLDERS] = holders.with_packed(held_by)
                 note_values(state)
-                if session not in databases:
-                    databases[session] = _databases_of(session)
-                info.setdefault(DATABASES, databases[session])
+                info.setdefault(DATABASES, vars(state).setdefault(_READ_FROM, databases))
             info[HOLDERS] = held_by
-            if session is not None and function_name is not None:
+            if function_name is not None and state.session is not None:
                 info[FUNCTION] = function_name
         yield
     finally:
         for state, info in zip(states, earlier, strict=True):
             state.info.clear()
             state.info.update(info)
-
-
-def _databases_of(session: Any) -> tuple[int, ...]:
-    with ignoring(Exception):  # the session picks its database for each query
-        if address := address_of(session):
-            return (checksum(address),)
-    return ()
 
 
 def note_values(state: Any, names: Collection[str] | None = None) -> None:

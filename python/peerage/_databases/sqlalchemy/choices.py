@@ -50,6 +50,8 @@ def note_switch(connection: Connection) -> None:
 
 def note_read(run: Run, connection: Connection, context: DefaultExecutionContext | None = None) -> None:
     """Note that a run reads through this connection."""
+    if run.terms.pickle:
+        run.note_source_of_rows(of_bind(connection))
     chooser = vars(connection).get(CHOOSER, Chooser.ARGUMENT if run.ignores_arguments else None)
     if known.switched and of_engine(connection.engine) in known.switched:
         chooser = Chooser.STATEMENT
