@@ -67,7 +67,9 @@ static PyObject *encode_headers(PyObject *module, PyObject *args)
     (void)module;
     if (!PyArg_ParseTuple(args, "O|pss", &pairs, &lowers, &codec.name, &codec.errors))
         return NULL;
-    PyObject *out = PySequence_List(pairs);
+    PyObject *iterator = PyObject_GetIter(pairs);       /* a view's length would take calls of Python */
+    PyObject *out = iterator ? PySequence_List(iterator) : NULL;
+    Py_XDECREF(iterator);
     for (Py_ssize_t i = 0; out && i < PyList_GET_SIZE(out); i++) {
         PyObject *header = encode_header(PyList_GET_ITEM(out, i), lowers, codec);
         if (!header || PyList_SetItem(out, i, header) < 0)

@@ -33,6 +33,7 @@ class ReadFetch(Fetch):
 
     def __init__(self, call: Call, limits: Limits, resource: Resource, name: Name) -> None:
         super().__init__(call, limits)
+        call.may_be_stored = True
         self._resource = resource
         self._name = name
         self._has_own_conditions = not CONDITIONS.isdisjoint(dict(call.headers))

@@ -30,7 +30,7 @@ class ClientCall(Call):
         """Record the lines that a connection sends. Tracers patch its class, which is below the hook."""
         lines: list[bytes] = []
         output = getattr(connection, "_output", None)
-        if output is None:  # a mock
+        if output is None or not self.may_be_stored:  # a mock has none
             return
 
         def record_and_output(line: bytes) -> None:

@@ -88,6 +88,12 @@ class StreamBody(Body):
     def content(self) -> bytes:
         return b"".join(self._parts)
 
+    def stream_for_caller(self) -> MadeStream | OwnStream:
+        """Return a stream with the same parts as the first. A body that has ended needs us no longer."""
+        if self._stream is not None or not self.is_whole:
+            return OwnStream(self)
+        return MadeStream(map(collections.deque.popleft, [self._parts] * len(self._parts)), None)  # it keeps no part
+
     # The caller's reads.
 
     async def next_part(self) -> bytes | None:
@@ -183,5 +189,7 @@ class MadeStream:
             raise self._error
 
     async def __aiter__(self) -> AsyncIterator[bytes]:
-        for part in self:
+        for part in self._parts:
             yield part
+        if self._error is not None:
+            raise self._error

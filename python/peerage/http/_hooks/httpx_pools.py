@@ -28,7 +28,7 @@ from .._model.calls import Detached, Errors
 from .._model.routes import Route, foreign_name, is_local
 from .._sending.answers import Answer
 from . import senders
-from .httpx_bodies import MadeStream, OwnStream, bytes_of
+from .httpx_bodies import MadeStream, bytes_of
 from .httpx_calls import StreamCall, errors_of, extensions_of
 
 PACKAGES = "httpcore", "httpcore2"
@@ -168,7 +168,7 @@ class _Call(StreamCall):
         if answer.is_own:
             response = self.response
             if (body := self.touched_body) is not None:
-                response.stream = OwnStream(body)
+                response.stream = body.stream_for_caller()
         else:
             response = self._library.core.Response(reply.status, extensions=extensions_of(reply))
             is_streamed = len(reply.body) > PART_BYTES and not self.reads_all()

@@ -112,6 +112,11 @@ def _open_tunnel(library: _Library, pool: Any, connection: Any, target: str) -> 
             raise
 
 
+def _seconds(timeout: object) -> float | None:
+    """Return one of urllib3's timeouts, which may be its sentinel for the default."""
+    return timeout if timeout is None or isinstance(timeout, (int, float)) else socket.getdefaulttimeout()
+
+
 class _Call(ClientCall):
     def __init__(
         self, library: _Library, pool: Any, connection: Any, line: tuple[str, str], options: dict[str, Any]
@@ -129,7 +134,8 @@ class _Call(ClientCall):
         self.method, self.target = line
         is_whole_url = not self.target.startswith("/")
         self.url = self.target if is_whole_url else origin_of(pool.scheme, pool.host, pool.port) + self.target
-        self.headers = encode_headers((options.get("headers") or {}).items())
+        headers = options.get("headers")
+        self.headers = [] if headers is None else encode_headers(getattr(headers, "lower_items", headers.items)())
         self.body = whole_body(options.get("body"))
         self.route = urllib3_routes.route_of(pool, connection)
         if pool.proxy is not None:
@@ -140,11 +146,10 @@ class _Call(ClientCall):
         timeout = self._options.get("timeout", self.pool.timeout)
         if not isinstance(timeout, self._library.module.Timeout):
             timeout = self.pool._get_timeout(timeout)
-        read_s, connect_s, total_s = (
-            each if each is None or isinstance(each, (int, float)) else socket.getdefaulttimeout()
-            for each in (timeout._read, timeout._connect, timeout.total)
-        )
-        return min(filter(None, (read_s, total_s)), default=None), min(filter(None, (connect_s, total_s)), default=None)
+        read_s, connect_s, total_s = _seconds(timeout._read), _seconds(timeout._connect), _seconds(timeout.total)
+        if not total_s:
+            return read_s or None, connect_s or None
+        return min(read_s or total_s, total_s), min(connect_s or total_s, total_s)
 
     @property
     def _preloads(self) -> bool:

@@ -82,6 +82,7 @@ class Call(abc.ABC):
 
     is_async = False
     can_read_ahead = True  # it may turn false in `send`
+    may_be_stored = False  # set before `send`. Otherwise nobody asks for its `added_headers`
     errors: Errors
     method: str
     url: str
