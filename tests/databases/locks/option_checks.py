@@ -246,7 +246,7 @@ def around_leaves_no_session_open():
         sql(db, LOCK)
         connections = orm.engine.pool.checkedout()
         assert leaving_open(table.read) == 0
-        leaving_open("SET LOCAL search_path = public")
+        leaving_open("SET LOCAL work_mem = '8MB'")
         with pytest.raises(RuntimeError, match="has not committed its writes"):
             leaving_open(table.bump)
         assert orm.engine.pool.checkedout() == connections

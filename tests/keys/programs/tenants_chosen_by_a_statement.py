@@ -33,6 +33,7 @@ def with_sqlalchemy(cache):
     def request():
         with engine.connect() as db:
             db.exec_driver_sql(SWITCH + SCHEMAS[tenant.get()])
+            db.commit()
             return company.lookup(db)
 
     return request

@@ -27,8 +27,7 @@ def ask():
     "decorator": """
 def orders(user):
     return user
-inner = cache.cached(name="orders")(functools.wraps(orders)(lambda: orders(user=visitor.get())))
-ask = inner
+ask = cache.cached(name="orders")(functools.wraps(orders)(lambda: orders(user=visitor.get())))
 """,
     "router": """
 import sqlalchemy as sa, sqlalchemy.orm

@@ -1,77 +1,74 @@
 """Keeps a function from using results that were stored without a check which this process needs.
 
 A hit runs none of the checks in dependent/inputs.py. But its result may be from a worker of 0.13.0, or from one that
-did not know of a second database yet. So each *risk* that the process knows of is a part of the function's stamp.
+did not know of a second database yet. So each *risk* of a function is a part of its stamp. No risk depends on what
+else a process has imported, because commands and task workers must get the same stamps as web workers.
 """
 
 from __future__ import annotations
 
 import contextlib
-import functools
-import sys
+import inspect
 import weakref
-from typing import Protocol
+from collections.abc import Callable
+from types import FunctionType, ModuleType
+from typing import Any
 
-from ..._base.after_import import after_import
 from ..._keys.chosen_databases import known
 from ..._native import Error
 from ..terms import Terms
 
-
-class Stamped(Protocol):
-    terms: Terms
-
-    def restamp(self) -> None: ...
+_all: weakref.WeakValueDictionary[int, Risks] = weakref.WeakValueDictionary()
 
 
-_functions: weakref.WeakKeyDictionary[Stamped, list[str]] = weakref.WeakKeyDictionary()  # with their last risks
-_supplied: set[str] = set()  # the functions to which a decorator supplies an argument. Any other may call them
+class Risks:
+    """Has the `names` of one function's risks, and calls `on_change` when the process learns of another."""
 
+    def __init__(
+        self, function: Callable[..., Any], terms: Terms, on_change: Callable[[], None], *, has_supplied: bool
+    ) -> None:
+        self._terms = terms
+        self._on_change = on_change
+        self._of_source = ["decorator"] if has_supplied else []
+        variation = terms.names.variation
+        if variation and "request" not in terms.acknowledge and any(map(_sees_flask, (function, *variation.functions))):
+            self._of_source.append("flask")
+        self.names = self._find()
+        _all[id(self)] = self
 
-def risks_of(terms: Terms) -> list[str]:
-    """Return the risks that this process knows for a function with these terms."""
-    variation = terms.names.variation
-    risks = ["decorator"] if _supplied else []
-    if "database" not in terms.acknowledge:
-        if known.are_several() and not (variation and variation.has_own):
-            risks.append("databases")
-        if known.switched and not (variation and variation.has_tenant()):
-            risks.append("schemas")
-    if variation and "flask" in sys.modules and "request" not in terms.acknowledge:
-        risks.append("flask")
-    return risks
-
-
-def watch(function: Stamped) -> None:
-    """Stamp a function again whenever its risks change."""
-    if function.terms.names.variation:
-        _watch_flask()
-    _functions[function] = risks_of(function.terms)
-
-
-def note_supplied(function_name: str) -> None:
-    """Note that a decorator supplies an argument to this function."""
-    _supplied.add(function_name)
-    if len(_supplied) == 1:
-        _restamp()
-
-
-def forget() -> None:
-    _supplied.clear()
-    known.forget()
-
-
-@functools.cache
-def _watch_flask() -> None:
-    after_import("flask", _restamp)
-
-
-def _restamp() -> None:
-    for reference in _functions.keyrefs():
-        if (function := reference()) is not None and (risks := risks_of(function.terms)) != _functions[function]:
-            _functions[function] = risks
+    def update(self) -> None:
+        if (names := self._find()) != self.names:
+            self.names = names
             with contextlib.suppress(Error):
-                function.restamp()
+                self._on_change()
+
+    def _find(self) -> list[str]:
+        variation = self._terms.names.variation
+        names = list(self._of_source)
+        if "database" not in self._terms.acknowledge:
+            if known.are_several() and not (variation and variation.has_own):
+                names.append("databases")
+            if known.switched and not (variation and variation.has_tenant()):
+                names.append("schemas")
+        return names
 
 
-known.on_change = _restamp
+def _sees_flask(function: Callable[..., Any]) -> bool:
+    """Return whether the module of a function has imported a part of Flask or of an extension, such as `request`."""
+    for value in list(getattr(inspect.unwrap(function), "__globals__", {}).values()):
+        if type(value) is ModuleType:
+            module = value.__name__
+        else:
+            module = value.__module__ if type(value) is FunctionType else type(value).__module__
+        if type(value).__name__ == "LocalProxy" or str(module).startswith("flask"):
+            return True
+    return False
+
+
+def _update_all() -> None:
+    for reference in _all.valuerefs():
+        if (risks := reference()) is not None:
+            risks.update()
+
+
+known.on_change = _update_all

@@ -11,7 +11,7 @@ from ..._node.node import Node
 from ..._node.processes._source_digest import origin_of_function
 from ..terms import Terms
 from .descriptions import describe_returned
-from .risks import risks_of
+from .risks import Risks
 
 log = logging.getLogger("peerage")
 
@@ -36,6 +36,7 @@ class Stamp:
         is_private: bool,
         has_version: bool,
         terms: Terms,
+        risks: Risks,
     ) -> None:
         self._node = node
         self._start = prefix + b":"
@@ -47,6 +48,7 @@ class Stamp:
         self._is_private = is_private
         self.is_defined = is_private
         self._terms = terms
+        self._risks = risks
         self._has_warned = False
 
     def digest(self) -> int | None:
@@ -81,8 +83,8 @@ class Stamp:
             description = ["dependent", description]
         if self._terms.tables:
             description = ["tables", list(self._terms.skip_tables), description]
-        if risks := risks_of(self._terms):
-            description = ["risks", risks, description]
+        if self._risks.names:
+            description = ["risks", self._risks.names, description]
         cache = self._start.partition(b":")[0]
         self.is_defined = self._node.stamps.define(cache, self._start, description, self._origin)
 
@@ -103,7 +105,8 @@ class Stamp:
             self._has_warned = True
             log.warning(
                 "%s() has another definition here than in the workers, so they share no results. Give this "
-                "process their code and their PEER_RELEASE",
+                "process their code and their PEER_RELEASE. If it has those, only one side has used several databases "
+                'or schemas, and the function needs vary= or acknowledge=["database"]',
                 label,
             )
 
