@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import signal
 
 import pytest
@@ -81,7 +82,8 @@ def test_what_blocks_callers_is_shown_with_its_cause_after_a_reload(site, overla
     assert causes == dict(site.workers[0](CAUSES))
     assert causes.pop("paused").startswith(f"pause() at {site.folder}")
     assert causes == {"broken": "KeyError", "model": "quota spent"}
-    assert findings(site) == [(problem["kind"], problem["said"]) for problem in found["problems"]]
+    said = [(problem["kind"], problem["said"]) for problem in found["problems"]]
+    assert re.sub(r", \d+ s ago", "", str(findings(site))) == re.sub(r", \d+ s ago", "", str(said))
     assert [kind for kind, _ in findings(site)] == ["breaker-open", "paused", "quota-spent"]
     assert "shop.py:" in site.command("throttle", "paused").stdout
 

@@ -101,7 +101,7 @@ def test_the_doctor_names_each_throttle_that_refuses(fleet, command):
     second("fail", "origin", **BREAKER)
     notes = [found for found in json.loads(command("doctor", "--json"))["findings"] if found["about"] == "throttles"]
     assert [found["kind"] for found in notes] == ["breaker-open", "paused", "throttle-limit"]
-    assert notes[0]["said"].endswith('"origin" is open, after failures with KeyError')
+    assert '"origin" is open, after failures with KeyError' in notes[0]["said"]
     assert ["raise" in found["fix"] for found in notes] == [False, False, True]
     assert command("doctor").endswith("3 notes need attention\n")
 

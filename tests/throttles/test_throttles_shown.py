@@ -102,9 +102,7 @@ def test_an_outage_is_visible_without_scrolling(open_page, tmp_path, name):
                 assert line.inner_text().startswith(f'The circuit breaker of the throttle "{printable(name)[:40]}')
                 assert '" is open, after failures with urllib.error.HTTPError' in line.inner_text()
                 assert page.locator("#throttles tr.row bdi").first.inner_text() == printable(name)
-                assert (
-                    page.locator("#throttles tr.note").inner_text().strip().startswith("Cause: urllib.error.HTTPError")
-                )
+                assert page.locator("#throttles tr.note").inner_text().strip() == "Cause: urllib.error.HTTPError"
                 page.locator("#throttles tr.row").first.click()
                 assert "failures=10" in page.locator("#throttles .facts").inner_text()
                 assert not re.search("\u202e|token=secret", page.content())
@@ -126,7 +124,7 @@ def test_top_puts_a_throttle_first_once_it_is_blocked(peers):
                 raise KeyError
             await auntil(lambda: table.get_row_at(0)[0].plain == "b")
             assert [cell.plain for cell in table.get_row_at(0)] == ["b", "breaker open", "0", "0", "2", "0", "KeyError"]
-            assert str(top.query_one("#state").render()).endswith('"b" is open, after failures with KeyError')
+            assert '"b" is open, after failures with KeyError' in str(top.query_one("#state").render())
             assert "\u202e" not in table.get_row(TURNED)[0].plain
 
     asyncio.run(main())

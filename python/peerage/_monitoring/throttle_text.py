@@ -71,7 +71,7 @@ def _debt(row: Row) -> str:
 def _of_breaker(row: Row) -> Trouble:
     said = f"The circuit breaker of the throttle {_quoted(row['name'])} is open"
     if row["failure"]:
-        said += f", after failures with {cause(row)}"
+        said += f", after failures with {last_failure(row)}"
     if row["paused_seconds"]:
         said += f". It is also paused for {span(row['paused_seconds'])}"
     return Trouble("breaker-open", said, "Check its upstream. The breaker closes by itself once a trial succeeds")
@@ -118,7 +118,7 @@ def refusal_advice(rows: Sequence[Row], ago_s: float) -> str:
 def cause(row: Row) -> str:
     """Return a few words on what keeps callers out, to stand beside the throttle's name and state."""
     if row["breaker_open"]:
-        return _cause_of_breaker(row)
+        return row["failure"]["exception"] if row["failure"] else ""
     if row["paused_seconds"]:
         return _cause_of_pause(row)
     if block := slot_keeper(row):
@@ -130,7 +130,8 @@ def cause(row: Row) -> str:
     return ""
 
 
-def _cause_of_breaker(row: Row) -> str:
+def last_failure(row: Row) -> str:
+    """Return the class of the last failure, with its age unless it is the present one."""
     if not (failure := row["failure"]):
         return ""
     is_old = failure["ago_seconds"] > TRIAL_S

@@ -169,7 +169,7 @@ def _describe_part(name: str, throttles: Sequence[throttle_rows.Row]) -> Part:
 def _trouble_of(throttle: throttle_rows.Row) -> str:
     """Return in a few words why a throttle keeps callers out, or ""."""
     if throttle["breaker_open"] and throttle["failure"]:
-        return f"{throttle['says']} ({throttle_text.cause(throttle)})"
+        return f"{throttle['says']} ({throttle_text.last_failure(throttle)})"
     if throttle_rows.is_blocked(throttle):
         return throttle["says"]
     if throttle_rows.is_spent(throttle):
