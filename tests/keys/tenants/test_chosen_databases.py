@@ -160,6 +160,15 @@ def test_a_second_database_ends_the_results_from_before(cache, engine_of, name):
     assert visits(outer) == TENANTS * 2
 
 
+def test_a_second_database_ends_the_results_of_loaders_and_no_set_value(peers, engine_of):
+    cache = peers.cache("shop")
+    load = ways_of(cache, engine_of, [])["loader"]
+    tenant.set("north"), engine_of("north"), cache.set("motto", "kept")
+    assert load() == cache.get("name") == "north"
+    engine_of("south")
+    assert visits(load) == TENANTS * 2 and cache.get("motto") == "kept"
+
+
 def test_schemas_count_as_databases(cache, engine_of):
     engine, paths = engine_of("main"), {name: engine_of("main").url.database.replace("main", name) for name in TENANTS}
     sa.event.listen(

@@ -15,24 +15,33 @@ from types import FunctionType, ModuleType
 from typing import Any
 
 from ..._keys.chosen_databases import known
+from ..._keys.keys import LOADED_TAG
 from ..._native import Error
+from ..._node.node import Node
 from ..terms import Terms
 
 _all: weakref.WeakValueDictionary[int, Risks] = weakref.WeakValueDictionary()
 
 
 class Risks:
-    """Has the `names` of one function's risks, and calls `on_change` when the process learns of another."""
+    """Has the `names` of one function's risks, and calls `on_change` when the process learns of another.
+
+    The loaders of a cache count as one function, which is None."""
 
     def __init__(
-        self, function: Callable[..., Any], terms: Terms, on_change: Callable[[], None], *, has_supplied: bool
+        self,
+        function: Callable[..., Any] | None,
+        terms: Terms,
+        on_change: Callable[[], None],
+        *,
+        has_supplied: bool = False,
     ) -> None:
         self._terms = terms
         self._on_change = on_change
         self._of_source = ["decorator"] if has_supplied else []
         variation = terms.names.variation
-        if variation and "request" not in terms.acknowledge and any(map(_sees_flask, (function, *variation.functions))):
-            self._of_source.append("flask")
+        if function and variation and "request" not in terms.acknowledge:
+            self._of_source += ["flask"] * any(map(_sees_flask, (function, *variation.functions)))
         self.names = self._find()
         _all[id(self)] = self
 
@@ -51,6 +60,16 @@ class Risks:
             if known.switched and not (variation and variation.has_tenant()):
                 names.append("schemas")
         return names
+
+
+def of_loaders(node: Node, terms: Terms) -> Risks:
+    """Return the risks of a cache's loaders. Their results have no stamp, so a new risk invalidates them."""
+
+    def invalidate() -> None:
+        if terms.usage.runs:
+            node.stamps.invalidate({terms.names.tag(LOADED_TAG)})
+
+    return Risks(None, terms, invalidate)
 
 
 def _sees_flask(function: Callable[..., Any]) -> bool:
