@@ -279,6 +279,20 @@ def lock_counts_only_while_its_transaction_is_open():
                 assert counted(cached, None, text)[1] == (text in lasting), (function, has_tables, text)
 
 
+def write_that_only_the_database_knows_is_not_shared():
+    @orm.cached()
+    def plain(db, text):
+        return sql(db, text)
+
+    table = Spare()
+    before = alone(sql, table.read)
+    with contextlib.suppress(ZeroDivisionError), transaction() as db:
+        orm.raw_cursor(db).execute(table.bump)
+        assert plain(db, table.read) == before + 1
+        raise ZeroDivisionError
+    assert alone(plain, table.read) == before
+
+
 def holder_keeps_stale_results_and_cached_errors():
     @orm.cached(tables=True, ttl=0.01, stale="1h")
     def shaky(db):

@@ -61,6 +61,10 @@ def sql(_db, text):
     return rows[0][0] if rows else None
 
 
+def raw_cursor(_db):
+    return connection.connection.cursor()
+
+
 def count_tickets(_db, concert):
     return Seat.objects.filter(concert_id=concert).count()
 

@@ -74,6 +74,10 @@ def sql(db, text):
     return result.scalar() if result.returns_rows else None
 
 
+def raw_cursor(db):
+    return db.connection().connection.cursor()
+
+
 def count_tickets(db, concert):
     return db.scalar(sa.select(sa.func.count()).select_from(Seat).where(Seat.concert_id == concert))
 

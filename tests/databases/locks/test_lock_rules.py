@@ -42,6 +42,8 @@ def test_the_rules_hold(venue, library, kind):
     [worker], names, failures = venue(library, kind).fleet(1), list(ANYWHERE), []
     if kind != "sqlite":
         names += ON_SERVERS + (WITH_SESSIONS if library != "django" else [])
+    if kind != "mariadb":
+        names.append("write_that_only_the_database_knows_is_not_shared")
     if kind == "postgresql":
         names.append("bypass_cures_a_lock_of_the_session")
     for name in names:

@@ -219,8 +219,8 @@ def test_the_option_adds_no_lock_and_few_statements(start, direct, postgres):
         "exec",
     )
     worker("begin('django'), Cart(1, 3).save(), lines.create(cart_id=1), Line(2).delete(), end()")
-    # One message invalidates all slices. An announcement of the tables may come before it.
-    assert worker("[len({channel for _, channel in each.places}) for each in changes if '#' in str(each)]") == [1]
+    # One message invalidates all slices before the commit, and one after it. An announcement may come first.
+    assert worker("[len({channel for _, channel in each.places}) for each in changes if '#' in str(each)]") == [1, 1]
 
     # Another transaction holds what the write waits for, and then takes a lock that the write does not hold yet.
     direct.execute("UPDATE person SET n = id; CREATE UNIQUE INDEX ON person (n)")

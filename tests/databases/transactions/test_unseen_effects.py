@@ -13,6 +13,7 @@ import psycopg
 import psycopg2
 import pytest
 import sqlalchemy as sa
+import sqlalchemy.orm
 from psycopg.rows import scalar_row
 from shop_functions import KINDS, make_shop, reader, shop  # noqa: F401
 from shops import TABLES
@@ -38,6 +39,29 @@ def test_a_write_on_the_driver_s_cursor_reaches_nobody_after_a_rollback(make_sho
     assert "by statements that peerage can't see" in caplog.text
 
 
+@pytest.mark.quick
+@pytest.mark.parametrize("is_seen", [False, True])
+@pytest.mark.parametrize("kind", [sa.orm.Session, sa.Engine.connect])
+def test_a_function_that_reads_on_the_cursor_below_its_session_shares_no_uncommitted_row(
+    tmp_path, peers, kind, is_seen
+):
+    engine = sa.create_engine(f"sqlite:///{tmp_path}/shop")
+    with engine.begin() as db:
+        list(map(db.exec_driver_sql, TABLES))
+
+    def cursor_of(db):
+        return (db.connection() if kind is sa.orm.Session else db).connection.cursor()
+
+    price = peers.cache(ttl="1h").cached(name="price", ignore=["db"])(lambda db: cursor_of(db).execute(READ).fetchall())
+    with kind(engine) as db:
+        db.begin()
+        db.execute(sa.text(CHANGE)) if is_seen else cursor_of(db).execute(CHANGE)
+        assert price(db) == [(11,)]
+    with kind(engine) as db:
+        assert price(db) == [(10,)]
+    engine.dispose()
+
+
 def test_earlier_commits_of_a_connection_to_sqlite_cost_no_hit(shop):
     shop.change(1, 11)
     with shop.transaction(commits=False):
@@ -59,12 +83,14 @@ def test_no_hit_skips_the_lock_of_a_routine(make_shop, database):
 
 
 @pytest.mark.parametrize("database", ["postgresql"])
-def test_the_commit_shares_a_result_that_has_followed_a_seen_lock(make_shop, database):
+def test_a_seen_lock_withholds_no_result_and_hides_no_write(make_shop, database):
     shop = make_shop(database)
-    with shop.transaction():
+    with shop.transaction(commits=False):
         shop.sql(f"{READ} FOR UPDATE")
-        shop.price(2)
-    assert (shop.elsewhere(shop.price, 2), shop.runs) == (20, [2])
+        assert (shop.price(2), shop.elsewhere(shop.price, 2), shop.runs) == (20, 20, [2])
+        shop.driver().execute(CHANGE)
+        assert shop.price(1) == 11
+    assert shop.price(1) == 10
 
 
 @pytest.mark.parametrize("database", ["postgresql"])

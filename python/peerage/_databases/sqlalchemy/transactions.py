@@ -150,10 +150,10 @@ class Tracked(Transaction):
         is_inside = driver_of(connection).is_inside()
         return not (record_of(connection).has_own_begin if is_inside is None else is_inside)
 
-    async def _probe(self, driver: Driver, *, is_async: bool) -> bool:
+    async def _probe(self, driver: Driver, query: str, *, is_async: bool) -> bool:
         if self.is_async and is_async:
-            return await greenlet_spawn(unseen_effects.probe, driver)
-        return await super()._probe(driver, is_async=is_async)
+            return await greenlet_spawn(unseen_effects.probe, driver, query)
+        return await super()._probe(driver, query, is_async=is_async)
 
     def may_hold_locks(self) -> bool:
         return self.is_open() and not self._autocommits()

@@ -6,10 +6,12 @@ import weakref
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 
 from ..._base.greenlets import restore
+from ..._cache.dependent.inputs import handed_over
 from ..._cache.isolation.calls import ERROR, Calls, Made, Share, Sharer
 from ..._cache.isolation.moments import Moments
 from ..._cache.terms import Item
-from ..._native import PASS_TYPE, Hit, Node
+from ..._keys.databases import addresser_of
+from ..._native import PASS_TYPE, Hit, Node, collecting
 from ..._node.writes import Place
 from .. import libraries
 from ..ages.withheld_results import REPORTED_CALLS
@@ -191,11 +193,25 @@ class Watcher:
     def seemingly_clean(self) -> list[Transaction]:
         """Return the open transactions that the run has used, and in which no write was seen."""
         followed = self._terms.transactions
+        if self._terms.hides_arguments and not self._has_queried:
+            self._note_given_sessions()
         return [
             each
             for each in self._used
             if each.library in followed and each.isolates and each.is_open() and not each.has_written()
         ]
+
+    def _note_given_sessions(self) -> None:
+        """Count the sessions among the arguments as used, if the run seems to have used nothing at all.
+
+        It may have sent its statements on the driver's cursor."""
+        adapter = libraries.BY_NAME[libraries.SQLALCHEMY].transactions
+        if adapter is None or getattr(collecting.get(), "is_used", False):
+            return
+        for value in handed_over(self._calls.given):
+            cls: type = type(value)
+            for transaction in (addresser_of(cls) and adapter.transactions_in(value)) or ():
+                self.note_reads({transaction: None}, has_queried=False, has_used_objects=False)
 
     def oldest_moment(self) -> int | None:
         """Return when the oldest snapshot or session began that the run has read, or None if none predates the run."""

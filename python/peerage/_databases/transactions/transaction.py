@@ -239,19 +239,20 @@ class Transaction:
                 self.has_locked_in_greenlet = True
 
     async def ask_for_effects(self, *, is_async: bool) -> None:
-        """Ask the connection whether it has written or locked. Either counts as a write."""
+        """Ask the connection for a write or lock that no seen statement explains. Either counts as a write."""
         if (driver := self.driver()) is None:
             return
         if unseen_effects.needs_probe(driver):
-            has_effects = await self._probe(driver, is_async=is_async)
+            query = unseen_effects.WRITE_PROBE if self._has_locked else unseen_effects.PROBE
+            has_effects = await self._probe(driver, query, is_async=is_async)
         else:
             has_effects = unseen_effects.has_changed_rows(driver, self.changes_before)
         if has_effects:
             self.has_unseen_effects = not self._has_locked
             self.note_write()
 
-    async def _probe(self, driver: Driver, *, is_async: bool) -> bool:
-        return await unseen_effects.probe_blocking(driver, is_async=is_async)
+    async def _probe(self, driver: Driver, query: str, *, is_async: bool) -> bool:
+        return await unseen_effects.probe_blocking(driver, query, is_async=is_async)
 
     def note_write(self) -> None:
         self.writes += 1

@@ -17,6 +17,11 @@ from ..drivers import Driver
 
 # It returns no row for a transaction without an id, so the application's row factory does not matter.
 PROBE = "SELECT 1 AS assigned WHERE pg_catalog.txid_current_if_assigned() IS NOT NULL"
+# A row lock that peerage has seen explains that id. So this probe also asks for a table lock that only a write takes.
+WRITE_PROBE = (
+    f"{PROBE} AND EXISTS (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() "
+    "AND locktype = 'relation' AND mode NOT IN ('AccessShareLock', 'RowShareLock'))"
+)
 PROBE_VERSION_MIN = 10  # of PostgreSQL
 LIBPQ_IN_TRANSACTION = 2  # the connection is idle, and its transaction has not failed
 
@@ -50,19 +55,19 @@ def has_changed_rows(driver: Driver, changes_before: int) -> bool:
     return count_changes(driver.connection) > changes_before
 
 
-def probe(driver: Driver) -> bool:
-    """Ask PostgreSQL whether the transaction has written or locked. A failure counts as yes."""
+def probe(driver: Driver, query: str) -> bool:
+    """Return whether PostgreSQL answers one of the probes with a row. A failure counts as yes."""
     try:
         with contextlib.closing(driver.cursor()) as cursor:
-            cursor.execute(PROBE)
+            cursor.execute(query)
             return bool(cursor.fetchall())
     except expected():
         return True
 
 
-async def probe_blocking(driver: Driver, *, is_async: bool) -> bool:
+async def probe_blocking(driver: Driver, query: str, *, is_async: bool) -> bool:
     """Call `probe` for a driver that blocks. A task does that on another thread."""
-    return await asyncio.to_thread(probe, driver) if is_async else probe(driver)
+    return await asyncio.to_thread(probe, driver, query) if is_async else probe(driver, query)
 
 
 async def _probe_async(connection: Any) -> bool:
@@ -84,4 +89,4 @@ async def has_effects(database: str, connection: Any, *, is_async: bool) -> bool
         return has_changed_rows(driver, 0)
     if not hasattr(connection, "info") or inspect.iscoroutinefunction(connection.commit):
         return is_async and await _probe_async(connection)  # a sync function can't have used such a connection
-    return await probe_blocking(driver, is_async=is_async)
+    return await probe_blocking(driver, PROBE, is_async=is_async)
