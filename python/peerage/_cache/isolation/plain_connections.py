@@ -6,15 +6,16 @@ Classes are known by their package and name, so no driver is imported. The searc
 from __future__ import annotations
 
 import functools
+import itertools
+import sys
 import types
-from collections.abc import Iterable
 from typing import Any
 
 from ..._keys.attributes import attributes_of, may_hold
 from ..dependent.inputs import handed_over
 
 DEPTH = 3  # as in `self.service.repository.connection`
-OBJECTS_MAX = 200
+OBJECTS_MAX = 64  # at each depth
 
 _CURSOR = "cursor"
 # These drivers can say whether a transaction has written. Those of MySQL can't.
@@ -29,6 +30,7 @@ _KINDS = {
     ("sqlite3", "Connection"): "sqlite",
     ("sqlite3", "Cursor"): _CURSOR,
 }
+_DRIVERS = frozenset(package for package, _ in _KINDS)
 _HOLDER = "holder"
 # The connections in these packages' objects are tracked, or belong to a pool and so to other callers.
 _CLOSED_PACKAGES = "asyncpg", "django", "peerage", "psycopg2", "psycopg_pool", "sqlalchemy"
@@ -36,31 +38,29 @@ _CLOSED_PACKAGES = "asyncpg", "django", "peerage", "psycopg2", "psycopg_pool", "
 
 def among(given: tuple[Any, ...]) -> list[tuple[str, Any]]:
     """Return the connections among a call's arguments and their attributes, each after its database system."""
+    if sys.modules.keys().isdisjoint(_DRIVERS):
+        return []
+    level = handed_over(given)
+    if not level and type(given[0]) is types.MethodType:  # a loader such as `repository.count`
+        level = [given[0].__self__]
     found = []
-    level: Iterable[Any] = handed_over(given)
-    room = OBJECTS_MAX
-    for _ in range(DEPTH + 1):
+    depth = 0
+    while depth <= DEPTH and any(kinds := list(map(_kind_of, map(type, level)))):
         below: list[object] = []
-        for value in level:
-            cls: type = type(value)
-            if not (kind := _kind_of(cls)):
-                continue
-            if kind is _CURSOR:
-                below.append(value.connection)
-            elif kind is not _HOLDER:
-                found.append((kind, value))
-            elif (room := room - 1) >= 0:
+        for kind, value in itertools.islice(itertools.compress(zip(kinds, level, strict=True), kinds), OBJECTS_MAX):
+            if kind is _HOLDER:
                 below += attributes_of(value).values()
-        if not below:
-            break
+            elif kind is _CURSOR:
+                below.append(value.connection)
+            else:
+                found.append((kind, value))
         level = below
-    if type(given[0]) is types.MethodType and not (given[1] or given[2]):  # a loader such as `repository.count`
-        found += among((None, [given[0].__self__], {}))
+        depth += 1
     return found
 
 
 @functools.lru_cache(maxsize=1024)
-def _kind_of(cls: type) -> str:
+def _kind_of(cls: Any) -> str:
     """Return the database system of a class of connections, _CURSOR, _HOLDER, or "" for any other class."""
     names = [(str(base.__module__).partition(".")[0], base.__name__) for base in cls.__mro__]
     for name in names:

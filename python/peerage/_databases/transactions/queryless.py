@@ -25,7 +25,7 @@ def note_run(node: Node, terms: Terms, *, has_queried: bool) -> None:
         known = _has_queried.get(node) or _has_queried.setdefault(node, {})
         prefix = terms.usage.about
         if prefix not in known and len(known) < FUNCTIONS_MAX:
-            known.setdefault(prefix, False)
+            known.setdefault(prefix, has_queried)
         if has_queried and prefix in known:
             known[prefix] = True
 

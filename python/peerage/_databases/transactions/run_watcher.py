@@ -19,7 +19,7 @@ from . import queryless
 from .callers import all_open
 from .held_results import HeldResult
 from .invalidations import places_of
-from .transaction import Reads, Transaction, invalidating, latest, numbers, watchers
+from .transaction import Reads, Transaction, entered, invalidating, latest, numbers, watchers
 
 
 class Watcher:
@@ -192,9 +192,11 @@ class Watcher:
 
     def seemingly_clean(self) -> list[Transaction]:
         """Return the open transactions that the run has used, and in which no write was seen."""
-        followed = self._terms.transactions
-        if self._terms.hides_arguments and not self._has_queried:
+        if self._terms.hides_arguments and not self._has_queried and (self._all or entered.get()):
             self._note_given_sessions()
+        if not self._used:
+            return []
+        followed = self._terms.transactions
         return [
             each
             for each in self._used
