@@ -24,7 +24,8 @@ class SuppliedArguments:
         self._required = [name for name, each in parameters.items() if outer.may_fill and _is_required(each)]
         self._positional = [name for name, each in parameters.items() if each.kind in POSITIONAL]
         self._is_certain = outer.is_certain
-        self.is_possible = bool(self._hidden or self._named.union(self._required).difference(ignore))
+        self.is_evident = bool(self._hidden or self._named.difference(ignore))  # the source shows such an argument
+        self.is_possible = self.is_evident or bool(self._required)
 
     def why_uncached(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
         """Return the cause and the fix if a decorator supplies an argument of this call, or else an empty text."""

@@ -6,7 +6,7 @@ from rig.releases import LAST, PRESENT
 pytestmark = pytest.mark.timeout(600)
 
 VISIT = """
-import contextvars, functools, peerage
+import contextvars, functools, inspect, peerage
 visitor, cache = contextvars.ContextVar("visitor", default={visitor!r}), peerage.cache("shop", ttl="1h")
 {program}
 print(ask())
@@ -27,7 +27,9 @@ def ask():
     "decorator": """
 def orders(user):
     return user
-ask = cache.cached(name="orders")(functools.wraps(orders)(lambda: orders(user=visitor.get())))
+supplying = functools.wraps(orders)(lambda: orders(user=visitor.get()))
+supplying.__signature__ = inspect.Signature()
+ask = cache.cached(name="orders")(supplying)
 """,
     "router": """
 import sqlalchemy as sa, sqlalchemy.orm
