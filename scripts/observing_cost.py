@@ -29,6 +29,8 @@ REQUESTS = 100  # in one turn
 STARTS = 100
 BODY = b"x" * 2000
 RESPONSE = b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nServer: mock\r\nContent-Length: 2000\r\n\r\n" + BODY
+# Otherwise glibc maps asyncio's read buffer anew for each request, but only until a process has freed a large block.
+MALLOC = {"MALLOC_MMAP_THRESHOLD_": "4000000", "MALLOC_TRIM_THRESHOLD_": "8000000"}
 HEADERS = {"Authorization": "Bearer 0123456789abcdef"}
 
 
@@ -85,7 +87,7 @@ def measure_requests(library: str, origin: str) -> None:
         command = [sys.executable, __file__, "--send", library, origin]
         pair = [
             stack.enter_context(
-                subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+                subprocess.Popen(command, env=env | MALLOC, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
             )
             for env in (clean_environment(), new_fleet(ports.base, PEER_UPSTREAMS="observe", PEER_ROLE="worker"))
         ]
