@@ -1,27 +1,34 @@
 /* A node that reads a board which holds arbitrary bytes (core/cache/posts.h).
  *
- * Each edit of the input has four bytes:
+ * Each edit of the input has five bytes:
  *
- *     the offset in the board 2 | how many bytes 1 | the byte to write there 1
+ *     the part of the board 1 | the offset in that 2 | how many bytes 1 | the byte to write there 1
  *
- * Before each edit, the neighbour posts a delete and a mark, which makes its ring wrap. After each, the node reads the
- * board and deletes a key of its own. The board is a heap block, so the sanitizer sees any read beyond it.
+ * Before each edit, the neighbour posts a delete, a mark and a result, which makes its ring wrap. After each, the node reads
+ * the board, deletes a key of its own, and asks for the result. The board is a heap block, so the sanitizer sees any read
+ * beyond it.
  */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "core/base/bytes.h"
+#include "core/cache/claims.h"
 #include "core/cache/windows.h"
 #include "core/node/node.h"
 #include "core/replication/posting.h"
 #include "core/replication/replica.h"
 
-#define NOW_MS 1000000u
+#define START_MS 1000000u
+#define NOW_MS (START_MS + 100u)
 #define WALL_MS 1700000000000u
-#define RING_BYTES 512u
+#define RING_BYTES 1024u
 #define BOARD_BYTES (sizeof(struct board_head) + RING_BYTES)
+#define EDIT_BYTES 5u
 #define EDITS_MAX 64u
+#define CLEAN_ROUNDS 4u         /* without an edit. In some of them, the node is not the owner of the result */
 
 enum { READER, WRITER, NODES };
+enum part { PART_HEAD, PART_CLAIM, PART_RING, PARTS };
 
 int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes);
 
@@ -47,7 +54,7 @@ static void set_members(struct party *p, unsigned self, struct effects *fx)
     list->epoch = 1;
     list->phase = PHASE_READY;
     member_list_finish(list);
-    node_set_members(p->node, list, NOW_MS, fx);
+    node_set_members(p->node, list, START_MS, fx);
 }
 
 /* Show an accord, as if the node had heard from the other one. */
@@ -57,7 +64,7 @@ static void settle(struct party *p)
 
     view->settled = true;
     view->doubts = false;
-    posting_follow(node_replication(p->node), NOW_MS);
+    posting_follow(node_replication(p->node), START_MS);
 }
 
 static void start(struct party *p, unsigned self, struct effects *fx)
@@ -66,8 +73,9 @@ static void start(struct party *p, unsigned self, struct effects *fx)
         .cache = {.label = span_text("x"), .cache_bytes = 1u << 16, .timeout_ms = 250, .load_timeout_ms = 10000},
         .seed = self, .node_id = self + 1u, .wall_ms = WALL_MS};
 
+    p->window.node_id = config.node_id;
     p->memory = (struct posts_memory){&p->window, calloc(1, BOARD_BYTES), BOARD_BYTES, &p->bell};
-    if (!p->memory.board || node_new(&p->node, &config, NOW_MS) != 0)
+    if (!p->memory.board || node_new(&p->node, &config, START_MS) != 0)
         abort();
     windows_init(&p->windows, node_cache(p->node));
     posts_create_own(&p->windows.posts, &p->memory, config.node_id);
@@ -86,26 +94,78 @@ static void delete(struct party *p, const char *key, struct span channel, struct
 }
 
 /* Only the board's writer may trust it. So the neighbour writes a board of its own, and the node maps a copy. */
-static void post_two(struct party *parties, uint8_t *copy, struct effects *fx)
+static void post_three(struct party *writer, struct span key, uint8_t *copy, struct effects *fx)
 {
-    posting_read(node_replication(parties[WRITER].node), NOW_MS, fx);
-    settle(&parties[WRITER]);
-    delete(&parties[WRITER], "pages=home", SPAN_NONE, fx);
-    delete(&parties[WRITER], "pages:news", MARKS_CHANNEL, fx);
-    memcpy(copy, parties[WRITER].memory.board, BOARD_BYTES);
+    struct cache *cache = node_cache(writer->node);
+    struct message push = {.kind = MESSAGE_PUSH, .key = key, .channel_hash = cache_channel_hash(cache, key), .ttl_ms = 60000};
+
+    node_read_posts(writer->node, NOW_MS, fx);
+    settle(writer);
+    delete(writer, "pages=home", SPAN_NONE, fx);
+    delete(writer, "pages:news", MARKS_CHANNEL, fx);
+    push.clock = push.delete_id = cache_clock(cache, NOW_MS);
+    claims_post_result(cache, &push, span_text("a result"), NOW_MS);
+    memcpy(copy, writer->memory.board, BOARD_BYTES);
 }
 
-static void read_and_write(struct party *reader, struct effects *fx)
+static void ask(struct party *p, struct span key, struct effects *fx)
 {
-    posting_read(node_replication(reader->node), NOW_MS, fx);
+    struct question question = {.ask = {.kind = MESSAGE_ASK, .key = key, .channel = key}};
+    struct waiter waiter = {.client = p};
+    struct failover_rank ranks[RANKS_MAX];
+    struct answer answer;
+    unsigned count;
+
+    cache_ask(node_cache(p->node), &question, &waiter, NOW_MS, &answer, ranks, &count, fx);
+    blob_unref(answer.blob);
+    if (waiter.flight)
+        cache_leave(node_cache(p->node), &waiter, fx);
+}
+
+static void read_and_write(struct party *reader, struct span key, struct effects *fx)
+{
+    node_read_posts(reader->node, NOW_MS, fx);
     settle(reader);
     delete(reader, "pages=other", SPAN_NONE, fx);
+    ask(reader, key, fx);
     posts_detach_next(&reader->windows.posts);
+}
+
+static void edit(struct board_head *board, uint64_t key_hash, struct reader *edits)
+{
+    enum part part = take_u8(edits) % PARTS;
+    uint8_t *at = part == PART_RING ? (uint8_t *)(board + 1) : (uint8_t *)board;
+    size_t bytes = part == PART_RING ? RING_BYTES : offsetof(struct board_head, slots[2]);
+
+    for (unsigned i = 0; part == PART_CLAIM && i < BOARD_CLAIMS; i++) {
+        if (board->claims[i].key_hash == key_hash) {
+            at = (uint8_t *)&board->claims[i];
+            bytes = sizeof board->claims[i];
+        }
+    }
+    size_t offset = take_u16(edits) % bytes, count = min_size(take_u8(edits), bytes - offset);
+    memset(at + offset, take_u8(edits), count);
+}
+
+static void run_rounds(struct party *parties, void *copy, struct reader edits, struct effects *fx)
+{
+    const struct posts *of_reader = &parties[READER].windows.posts;
+    char text[32];
+
+    for (unsigned round = 0; round < CLEAN_ROUNDS || reader_left(&edits) >= EDIT_BYTES; round++) {
+        struct span key = span_of(text, (size_t)snprintf(text, sizeof text, "pages:peerage.http:=%u", round));
+        post_three(&parties[WRITER], key, copy, fx);
+        if (round >= CLEAN_ROUNDS)
+            edit(copy, cache_channel_hash(node_cache(parties[READER].node), key), &edits);
+        read_and_write(&parties[READER], key, fx);
+    }
+    if (!of_reader->results_taken || !store_marks(cache_store(node_cache(parties[READER].node)))->last_id)
+        abort();        /* the target would prove nothing */
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
 {
-    struct reader edits = reader_of(span_of(in, min_size(bytes, 4 * EDITS_MAX)));
+    struct reader edits = reader_of(span_of(in, min_size(bytes, EDIT_BYTES * EDITS_MAX)));
     struct party *parties = calloc(NODES, sizeof *parties);
     uint8_t *copy = malloc(BOARD_BYTES);
     struct effects fx;
@@ -119,16 +179,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
     mapped.board = memcpy(copy, mapped.board, BOARD_BYTES);
     posts_attach(&parties[READER].windows.posts, &mapped, WRITER + 1);
     posts_attach(&parties[WRITER].windows.posts, &parties[READER].memory, READER + 1);
-    post_two(parties, copy, &fx);
-    read_and_write(&parties[READER], &fx);
-    if (parties[WRITER].windows.posts.added != 2 || !store_marks(cache_store(node_cache(parties[READER].node)))->last_id)
-        abort();        /* the target would prove nothing */
-    while (reader_left(&edits) >= 4) {
-        post_two(parties, copy, &fx);
-        size_t offset = take_u16(&edits) % BOARD_BYTES, count = min_size(take_u8(&edits), BOARD_BYTES - offset);
-        memset(copy + offset, take_u8(&edits), count);
-        read_and_write(&parties[READER], &fx);
-    }
+    run_rounds(parties, copy, edits, &fx);
     effects_deinit(&fx);
     for (unsigned i = 0; i < NODES; i++) {
         windows_deinit(&parties[i].windows);

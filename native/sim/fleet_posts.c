@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 
-#include "core/replication/posting.h"
 #include "sim/fleet_gossip.h"
 
 /* The board and the bell of one start of a node. They outlive it, because its neighbours still use them. */
@@ -47,7 +46,7 @@ void fleet_posts_read(struct fleet *f, unsigned i)
     if (!at->posts || at->dead || fleet_is_mid_step(f, i) || !posts_are_due(&at->windows->posts))
         return;
     effects_init(&fx);
-    posting_read(node_replication(at->node), f->now_ms, &fx);
+    node_read_posts(at->node, f->now_ms, &fx);
     fleet_apply(f, i, &fx);
     effects_deinit(&fx);
 }
@@ -82,6 +81,8 @@ struct post_counts fleet_post_counts(const struct fleet *f)
     for (const struct station_posts *start = f->latest_posts; start; start = start->earlier) {
         sum.added += start->core->added;
         sum.refused += start->core->refused;
+        sum.loads_claimed += start->core->loads_claimed;
+        sum.results_taken += start->core->results_taken;
     }
     return sum;
 }

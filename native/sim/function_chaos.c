@@ -360,6 +360,16 @@ static void draw_function(struct function_site *s)
     s->pauses_ms[INVALIDATE] = below(s, 2) ? 2000 + below(s, 10000) : 0;
 }
 
+/* Every fourth seed has the key of a shielded HTTP client, whose loads the workers of one host claim. */
+static bool has_claims(uint64_t seed) { return seed % 4 == 3; }
+
+static void make_claimable(struct function_site *s)
+{
+    snprintf(s->key, sizeof s->key, "feed:peerage.http:%u", below(s, 1000));
+    s->at_owner = false;
+    s->stale_ms = s->negative_ms = s->early_ms = 0;
+}
+
 static void draw_fleet(struct function_site *s, uint64_t seed)
 {
     unsigned hosts[FLEET_NODES_MAX] = {0};
@@ -369,7 +379,9 @@ static void draw_fleet(struct function_site *s, uint64_t seed)
     s->config.latency_ms = 1 + below(s, 3);
     s->config.spread_ms = below(s, 4);
     s->config.load_timeout_ms = 400 + below(s, 1000);
-    for (unsigned i = 1; i < s->config.nodes; i++)
+    s->config.windows = has_claims(seed) ? UINT32_MAX : 0;
+    s->config.ring_bytes = 2048;
+    for (unsigned i = 1; i < s->config.nodes && !has_claims(seed); i++)
         hosts[i] = hosts[i - 1] + below(s, 2);
     s->all = (1u << s->config.nodes) - 1;
     s->change_pause_ms = below(s, 2) ? 6000 : 0;
@@ -387,6 +399,8 @@ void function_chaos(uint64_t seed, FILE *out, FILE *trace)
         abort();
     prng_seed(&s->prng, seed);
     draw_function(s);
+    if (has_claims(seed))
+        make_claimable(s);
     draw_fleet(s, seed);
     fleet_set_upstream(s->fleet, begin_run, s);
     if (trace)

@@ -189,6 +189,24 @@ def test_four_workers_fetch_and_revalidate_once_and_see_each_others_writes(calle
     check_fleet(callers(4), upstream)
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="claims need Linux")
+def test_on_one_host_a_miss_and_a_write_ask_nobody(callers, upstream):
+    first, *_ = fleet = callers(4)
+    numbers = itertools.count()
+
+    def requests_of_a_miss_and_a_write():
+        path, before = f"/claimed/{next(numbers)}", first.worker("stats")
+        assert first.get(path).text == FIRST
+        first.post(path)
+        after = first.worker("stats")
+        assert texts_of(fleet, [path]) == {SECOND}
+        assert_fetched(upstream, [path], 200, 200)
+        requests = sum(after[name] - before[name] for name in ("asks_by_threads", "asks_by_loops", "calls"))
+        return requests - (after["throttles_calls"] - before["throttles_calls"])
+
+    until(lambda: requests_of_a_miss_and_a_write() == 0 and first.worker("stats")["loads_claimed"])
+
+
 @pytest.mark.parametrize("kind", [*CLIENTS, "httpx2.Client", "httpx2.AsyncClient"])
 def test_a_fleet_shares_the_responses_of_each_client(callers, upstream, kind):
     check_fleet(callers(2, kind), upstream)

@@ -270,7 +270,7 @@ bool late_runs_tick(struct cache *s, struct flight *f, uint64_t now_ms, struct e
         if (!f->fresh)
             cache_redirect_if_passed(s, f, now_ms, fx);
         end_waits(s, f, now_ms, fx);
-    } else if (f->by_permit) {
+    } else if (f->by_permit || f->is_claimed) {
         late_runs_leave_to_owner(s, f, now_ms, fx);
     } else {
         return help_caller(s, f, now_ms, fx);

@@ -3,15 +3,22 @@
 
 #include "core/cache/cache_state.h"
 
-void cache_tally_miss(struct cache *s, struct flight *f, bool loads, uint64_t now_ms)
+static void tally(struct cache *s, struct flight *f, bool loads, const struct window *owner, uint64_t now_ms)
 {
-    struct tallied_miss miss = {.key = f->key, .loader = f->loader, .hash = f->key_hash, .loads = loads};
+    struct tallied_miss miss = {.key = f->key, .loader = f->loader, .hash = f->key_hash, .loads = loads, .owner = owner};
 
     if (f->is_tallied || f->fresh)
         return;
     f->is_tallied = true;
     f->unstored = loads ? MISS_NOT_STORED : MISS_NEW;
     tallies_count_miss(s->store, &miss, now_ms);
+}
+
+void cache_tally_miss(struct cache *s, struct flight *f, bool loads, uint64_t now_ms) { tally(s, f, loads, NULL, now_ms); }
+
+void cache_tally_claim(struct cache *s, struct flight *f, const struct window *owner, uint64_t now_ms)
+{
+    tally(s, f, true, owner, now_ms);
 }
 
 void cache_tally_outcome(struct flight *f, enum miss_cause unstored)

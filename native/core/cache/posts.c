@@ -53,15 +53,20 @@ void posts_create_own(struct posts *all, const struct posts_memory *memory, uint
 {
     assert(!all->own.head && !all->neighbours.count);
     board_create(&all->own, memory->board, memory->board_bytes, board_id);
+    all->node_id = memory->window->node_id;
     atomic_store_explicit(&all->bell, memory->bell, memory_order_release);
 }
 
 void posts_end_own(struct posts *all) { all->own.head = NULL; }
 
-void posts_show_accord(struct posts *all, uint64_t accord)
+uint64_t posts_accord(const struct posts *all) { return all->own.head ? load_relaxed(&all->own.head->accord) : 0; }
+
+void posts_show_accord(struct posts *all, uint64_t accord, uint64_t now_ms)
 {
-    if (all->own.head && accord != load_relaxed(&all->own.head->accord))
-        atomic_store_explicit(&all->own.head->accord, accord, memory_order_seq_cst);
+    if (!all->own.head || accord == posts_accord(all))
+        return;
+    atomic_store_explicit(&all->own.head->accord, accord, memory_order_seq_cst);
+    all->accord_since_ms = now_ms;
 }
 
 void posts_show_version(struct posts *all, uint64_t version)
@@ -73,6 +78,13 @@ void posts_show_version(struct posts *all, uint64_t version)
 /* The neighbours. */
 
 bool posts_has_neighbour(const struct posts *all, uint64_t node_id) { return map_find(&all->neighbours, node_id); }
+
+const struct board *posts_board_of(const struct posts *all, uint64_t node_id)
+{
+    struct map_link *link = map_find(&all->neighbours, node_id);
+
+    return link && !has_ended(neighbour_at(&link->of)) ? &neighbour_at(&link->of)->board : NULL;
+}
 
 bool posts_attach(struct posts *all, const struct posts_memory *memory, uint64_t node_id)
 {
@@ -134,11 +146,10 @@ _Atomic uint64_t *posts_detach_next(struct posts *all)
 static bool is_reader(const struct neighbour_board *n) { return load_relaxed(&n->ours->kept_from) && !has_ended(n); }
 
 /* Rule 4. This is also where a neighbour that has mapped this node's board becomes a reader. */
-bool posts_have_room(struct posts *all, size_t payload_bytes)
+uint64_t posts_oldest_unread(struct posts *all)
 {
-    if (!all->own.head)
-        return false;
     uint64_t end = board_end(&all->own), oldest = end;
+
     LIST_FOREACH(&all->neighbours.all, l) {
         struct neighbour_board *n = neighbour_at(l);
         if (!load_relaxed(&n->ours->kept_from) && is_mutual(all, n))
@@ -146,7 +157,13 @@ bool posts_have_room(struct posts *all, size_t payload_bytes)
         if (is_reader(n))
             oldest = min_u64(oldest, max_u64(load_relaxed(&n->ours->kept_from), load_acquire(&n->theirs->read)));
     }
-    return board_has_room(&all->own, posts_apply_rule(all, POSTS_RULE_ROOM) ? oldest : end, payload_bytes);
+    return posts_apply_rule(all, POSTS_RULE_ROOM) ? oldest : end;
+}
+
+bool posts_have_room(struct posts *all, size_t payload_bytes)
+{
+    return all->own.head && payload_bytes <= POST_BYTES_MAX &&
+           sizeof(struct post) + payload_bytes <= board_room(&all->own, posts_oldest_unread(all));
 }
 
 bool posts_add(struct posts *all, struct post post, struct span payload)
@@ -155,6 +172,7 @@ bool posts_add(struct posts *all, struct post post, struct span payload)
         all->refused++;
         return false;
     }
+    post.members = all->members;
     board_append(&all->own, post, payload);
     all->added++;
     LIST_FOREACH(&all->neighbours.all, l) {
@@ -188,20 +206,47 @@ uint64_t posts_greatest_version(const struct posts *all, uint64_t accord)
     return greatest;
 }
 
+uint64_t posts_least_version(const struct posts *all)
+{
+    uint64_t least = load_relaxed(&all->own.head->version);
+
+    LIST_FOREACH(&all->neighbours.all, l) {
+        if (!has_ended(neighbour_at(l)))
+            least = min_u64(least, load_acquire(&neighbour_at(l)->board.head->version));
+    }
+    return least;
+}
+
 /* Reading. */
+
+/* Rule 3. */
+static bool is_for_this_node(const struct posts *all, const struct post *post)
+{
+    return post->members == all->members && (!post->to[0] || post->to[0] == all->node_id || post->to[1] == all->node_id);
+}
+
+static bool read_posts(struct posts *all, const struct board *board, uint64_t position, uint64_t end, posts_reader *apply,
+                       void *context)
+{
+    for (struct post post; position < end; position += sizeof post + post.bytes) {
+        if (!board_copy_post(board, position, end, &post))
+            return false;
+        if (!is_for_this_node(all, &post))
+            continue;
+        board_copy_payload(board, position, &post, all->payload);
+        if (!apply(context, &post, span_of(all->payload, post.bytes)))
+            return false;
+    }
+    return true;
+}
 
 static bool read_board(struct posts *all, struct neighbour_board *n, posts_reader *apply, void *context)
 {
     uint64_t end = board_end(&n->board), position = first_unread(all, n);
-    bool is_intact = true;
-    struct post post;
 
     if (position >= end)
         return true;
-    while (is_intact && position < end) {
-        is_intact = board_copy(&n->board, &position, end, &post, all->payload) &&
-                    apply(context, &post, span_of(all->payload, post.bytes));
-    }
+    bool is_intact = read_posts(all, &n->board, position, end, apply, context);
     atomic_store_explicit(&n->ours->read, end, memory_order_release);
     return is_intact;
 }

@@ -48,11 +48,12 @@
 #include "core/store/board.h"
 #include "core/store/window.h"
 
-/* What a post's payload means. It is a page of notices (replication/replica.h). */
+/* What a post's payload means. That of a write is a page of notices (replication/replica.h). */
 enum post_kind {
     POST_NONE,
     POST_NOTICES,               /* the replicas of a key get a message, and ignore its notice */
     POST_DELETES,               /* they keep a tombstone (rule 5) */
+    POST_RESULT,                /* it stands for the PUSH of a result (claims.h) */
 };
 
 /* The tests take these rules out, one at a time, to show that each is needed. */
@@ -62,11 +63,17 @@ enum posts_rule {
     POSTS_RULE_READ_FIRST = 4,  /* rule 3 */
     POSTS_RULE_ROOM = 8,        /* rule 4 */
     POSTS_RULE_VERSIONS = 16,   /* rule 6 */
+    CLAIMS_RULE_BOARDS = 32,    /* rule 2 of claims.h */
+    CLAIMS_RULE_WINDOWS = 64,   /* its rule 2 */
+    CLAIMS_RULE_FOLLOW = 128,   /* its rule 3 */
+    CLAIMS_RULE_PENDING = 256,  /* its rule 4 */
+    CLAIMS_RULE_VERSION = 512,  /* its rule 5 */
+    CLAIMS_RULE_MEMORY = 1024,  /* its rule 6 */
 };
 
 /* The shared memory of one node, as this process has mapped it. */
 struct posts_memory {
-    const struct window_head *window;       /* it says whether the node has ended */
+    const struct window_head *window;       /* it has the node's id, and says whether the node has ended */
     void *board;
     size_t board_bytes;
     _Atomic uint64_t *bell;
@@ -78,9 +85,13 @@ struct posts {
     _Atomic uint64_t answered;
     struct board own;           /* own.head is NULL while this node has none */
     struct map neighbours;      /* by node id */
+    uint64_t node_id;
+    uint64_t members;           /* a digest of this node's member list (replication/posting.c) */
+    uint64_t accord_since_ms;   /* when its accord last changed */
     unsigned broken_rules;      /* enum posts_rule */
     uint64_t added, refused;    /* how many posts this node has made, and for how many it had no room */
-    uint8_t payload[POST_BYTES_MAX];        /* a copy of the post that is being applied */
+    uint64_t loads_claimed, results_taken;  /* claims.h */
+    uint8_t payload[POST_BYTES_MAX];        /* room for the post that is being made or applied */
 };
 
 /* Return whether a neighbour may have posted something that this node has yet to apply. This needs no lock. */
@@ -103,30 +114,37 @@ void posts_create_own(struct posts *, const struct posts_memory *, uint64_t boar
 /* Stop writing this node's board. Call it once the node has read all posts without an accord, and its window has ended. */
 void posts_end_own(struct posts *);
 /* Show this node's accord, or withdraw it with 0. */
-void posts_show_accord(struct posts *, uint64_t accord);
+void posts_show_accord(struct posts *, uint64_t accord, uint64_t now_ms);
+uint64_t posts_accord(const struct posts *);
 /* Raise the version that this node's board shows. */
 void posts_show_version(struct posts *, uint64_t version);
 
 /* Exchange posts with this node from now on. Returns false if it has no board, or this node has no board or no room. */
 bool posts_attach(struct posts *, const struct posts_memory *, uint64_t node_id);
 bool posts_has_neighbour(const struct posts *, uint64_t node_id);
+/* Return the board of a neighbour that has not ended, or NULL. */
+const struct board *posts_board_of(const struct posts *, uint64_t node_id);
 /* Forget a neighbour that has ended and whose posts are read, or any neighbour once this node's own board has ended.
  * Returns its bell for the caller to unmap, or NULL if there is no such neighbour. */
 _Atomic uint64_t *posts_detach_next(struct posts *);
 
+/* Return the position of the first post that a reader has yet to apply. */
+uint64_t posts_oldest_unread(struct posts *);
 /* Return whether a post with so many bytes of payload would overwrite nothing that is unread. */
 bool posts_have_room(struct posts *, size_t payload_bytes);
-/* Append a post, and ring the bells. Returns false if there is no room. */
+/* Append a post with this node's `members`, and ring the bells. Returns false if there is no room. */
 bool posts_add(struct posts *, struct post, struct span payload);
 /* Return whether the node counts as told of the last post, or else would be of the next (rule 2). */
 bool posts_reach(const struct posts *, uint64_t node_id, uint64_t accord);
 /* Return the greatest version that a neighbour with this accord shows. */
 uint64_t posts_greatest_version(const struct posts *, uint64_t accord);
+/* Return the least version that this node or a living neighbour shows. */
+uint64_t posts_least_version(const struct posts *);
 
 /* Apply a post, and return false if its payload is malformed. */
 typedef bool posts_reader(void *context, const struct post *, struct span payload);
-/* Pass each new post of all boards to `apply`, and answer the bell. Returns false if a board was malformed, so that
- * posts may be lost. */
+/* Pass each new post that is for this node to `apply`, and answer the bell. Returns false if a board was malformed, so
+ * that posts may be lost. */
 bool posts_read(struct posts *, posts_reader *apply, void *context);
 
 #endif

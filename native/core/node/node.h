@@ -68,6 +68,11 @@ void node_set_members(struct node *, struct member_list *, uint64_t now_ms, stru
 /* SWIM_NEWS_SUSPECTS: only whom this node suspects has changed. */
 void node_mark_suspects(struct node *);
 
+/* Apply all that the neighbours have posted (cache/posts.h). Call this first in each step, if posts_are_due. */
+void node_read_posts(struct node *, uint64_t now_ms, struct effects *);
+/* Stop counting as told by posts until the end of this step, and then apply them all. */
+void node_withdraw_accord(struct node *, uint64_t now_ms, struct effects *);
+
 /* A verified frame from a connection, with its whole value (borrowed, may be NULL). Not HELLO or
  * WELCOME, not TABLE (node_table) or COUNTER (node_counter_frame). Unknown kinds are answered
  * UNSUPPORTED. */

@@ -53,7 +53,8 @@ void posting_follow(struct replication *r, uint64_t now_ms)
     if (!posts)
         return;
     show_version(r, posts);
-    posts_show_accord(posts, accord_at(r, now_ms));
+    posts->members = r->members_digest;
+    posts_show_accord(posts, accord_at(r, now_ms), now_ms);
 }
 
 /* Who is told. */
@@ -118,7 +119,7 @@ static size_t bytes_of_notices(const struct run *w)
 
 static void post(struct replication *r, struct run *w, enum post_kind kind, size_t bytes)
 {
-    struct post head = {.members = r->members_digest, .clock = versions_now(r), .kind = kind};
+    struct post head = {.clock = versions_now(r), .kind = kind};
     struct page page = {.blob = NULL};
 
     page_reserve(&page, bytes);
@@ -165,14 +166,11 @@ void posting_post_notices(struct replication *r, struct run *w)
 /* Reading. */
 
 /* The post's member list is this node's, so both agree on who is a replica (rule 3). */
-static bool apply(void *context, const struct post *post, struct span payload)
+bool posting_apply(struct replication *r, const struct post *post, struct span payload)
 {
-    struct replication *r = context;
     struct reader in = reader_of(payload);
     struct replica e;
 
-    if (post->members != r->members_digest || !r->view->list)
-        return true;
     versions_hear_clock(r, post->clock);
     uint64_t elapsed_ms = (versions_now(r) - min_u64(post->clock, versions_now(r))) >> VERSION_TIME_SHIFT;
     while (replica_decode(&in, r->now_ms, elapsed_ms, &e)) {
@@ -186,12 +184,4 @@ static bool apply(void *context, const struct post *post, struct span payload)
         r->stats.writes_applied++;
     }
     return !in.failed;
-}
-
-void posting_apply_all(struct replication *r)
-{
-    struct posts *posts = posts_of(r);
-
-    if (posts && !posts_read(posts, apply, r))
-        partners_doubt(r);
 }

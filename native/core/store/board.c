@@ -1,7 +1,10 @@
-/* The slots and the ring of a board (see board.h). */
+/* The slots, the claims and the ring of a board (see board.h). */
 #include "core/store/board.h"
 
-static_assert(sizeof(struct board_head) == 40 + 24 * BOARD_SLOTS && sizeof(struct post) == 24, "the format has no padding");
+#define WAYS 4u                 /* claims that a hash selects */
+
+static_assert(sizeof(struct board_head) == 48 + 24 * (BOARD_SLOTS + BOARD_CLAIMS) && sizeof(struct post) == 40,
+              "the format has no padding");
 
 static void lay_out(struct board *board, uint8_t *memory, size_t bytes)
 {
@@ -10,6 +13,30 @@ static void lay_out(struct board *board, uint8_t *memory, size_t bytes)
         .ring = memory + sizeof(struct board_head),
         .ring_bytes = bytes - sizeof(struct board_head),
     };
+}
+
+static struct board_claim *claims_of(const struct board *board, uint64_t key_hash)
+{
+    return board->head->claims + key_hash / 2 % (BOARD_CLAIMS / WAYS) * WAYS;
+}
+
+static struct board_claim *find_claim(const struct board *board, uint64_t key_hash)
+{
+    struct board_claim *claims = claims_of(board, key_hash);
+
+    for (unsigned i = 0; i < WAYS; i++) {
+        if (atomic_load_explicit(&claims[i].key_hash, memory_order_acquire) == key_hash)
+            return &claims[i];
+    }
+    return NULL;
+}
+
+/* A load that has ended has stored its position first. */
+static struct claim load_claim(const struct board_claim *claim)
+{
+    uint64_t until_ms = atomic_load_explicit(&claim->until_ms, memory_order_acquire);
+
+    return (struct claim){until_ms, atomic_load_explicit(&claim->position, memory_order_acquire)};
 }
 
 /* Writing. */
@@ -37,12 +64,9 @@ struct board_slot *board_take_slot(struct board *board, uint64_t board_id)
 
 void board_free_slot(struct board_slot *slot) { atomic_store_explicit(&slot->board_id, 0, memory_order_release); }
 
-bool board_has_room(const struct board *board, uint64_t position, size_t payload_bytes)
+uint64_t board_room(const struct board *board, uint64_t position)
 {
-    uint64_t unread = board_end(board) - position;
-
-    return payload_bytes <= POST_BYTES_MAX && unread <= board->ring_bytes &&
-           sizeof(struct post) + payload_bytes <= board->ring_bytes - unread;
+    return board->ring_bytes - min_u64(board_end(board) - position, board->ring_bytes);
 }
 
 static void write_ring(struct board *board, uint64_t position, struct span from)
@@ -55,13 +79,51 @@ static void write_ring(struct board *board, uint64_t position, struct span from)
 
 void board_append(struct board *board, struct post post, struct span payload)
 {
-    uint64_t position = board_end(board);
+    uint64_t position = board_end(board), end = position + sizeof post + payload.bytes;
 
-    assert(payload.bytes && board_has_room(board, position, payload.bytes));
+    assert(payload.bytes && payload.bytes <= POST_BYTES_MAX && end - position <= board->ring_bytes);
     post.bytes = (uint32_t)payload.bytes;
+    atomic_store_explicit(&board->head->reserved, end, memory_order_relaxed);
+    atomic_thread_fence(memory_order_release);      /* a reader who sees a byte of this post sees `reserved` too */
     write_ring(board, position, span_of(&post, sizeof post));
     write_ring(board, position + sizeof post, payload);
-    atomic_store_explicit(&board->head->end, position + sizeof post + payload.bytes, memory_order_seq_cst);
+    atomic_store_explicit(&board->head->end, end, memory_order_seq_cst);
+}
+
+/* Return the claim with the oldest post among those that may be replaced, or NULL. */
+static struct board_claim *oldest_claim(struct board *board, uint64_t key_hash, uint64_t unread, uint64_t now_ms)
+{
+    struct board_claim *claims = claims_of(board, key_hash), *oldest = NULL;
+
+    for (unsigned i = 0; i < WAYS; i++) {
+        struct claim claim = load_claim(&claims[i]);
+        if (claim.until_ms <= now_ms && claim.position < unread) {
+            oldest = &claims[i];
+            unread = claim.position;
+        }
+    }
+    return oldest;
+}
+
+bool board_put_claim(struct board *board, uint64_t key_hash, struct claim claim, uint64_t unread, uint64_t now_ms)
+{
+    struct board_claim *at = find_claim(board, key_hash);
+
+    at = at ? at : oldest_claim(board, key_hash, unread, now_ms);
+    if (!at)
+        return false;
+    atomic_store_explicit(&at->position, claim.position, memory_order_release);
+    atomic_store_explicit(&at->until_ms, claim.until_ms, memory_order_release);
+    atomic_store_explicit(&at->key_hash, key_hash, memory_order_release);
+    return true;
+}
+
+void board_end_claim(struct board *board, uint64_t key_hash)
+{
+    struct board_claim *at = find_claim(board, key_hash);
+
+    if (at && load_claim(at).until_ms == NEVER_MS)
+        atomic_store_explicit(&at->until_ms, 0, memory_order_release);
 }
 
 /* Reading. */
@@ -92,16 +154,42 @@ static void read_ring(const struct board *board, uint64_t position, void *to, si
     atomic_signal_fence(memory_order_seq_cst);      /* the compiler must not read the ring again in place of the copy */
 }
 
-bool board_copy(const struct board *board, uint64_t *position, uint64_t end, struct post *out, uint8_t payload[POST_BYTES_MAX])
+bool board_copy_post(const struct board *board, uint64_t position, uint64_t end, struct post *out)
 {
-    uint64_t unread = end - *position;
+    uint64_t unread = end - position;
 
     if (unread < sizeof *out || unread > board->ring_bytes)
         return false;
-    read_ring(board, *position, out, sizeof *out);
-    if (out->bytes > POST_BYTES_MAX || out->bytes > unread - sizeof *out)
+    read_ring(board, position, out, sizeof *out);
+    return out->bytes <= POST_BYTES_MAX && out->bytes <= unread - sizeof *out;
+}
+
+void board_copy_payload(const struct board *board, uint64_t position, const struct post *post, uint8_t out[POST_BYTES_MAX])
+{
+    read_ring(board, position + sizeof *post, out, post->bytes);
+}
+
+bool board_copy_again(const struct board *board, uint64_t position, struct post *out, uint8_t payload[POST_BYTES_MAX])
+{
+    if (!board_copy_post(board, position, board_end(board), out))
         return false;
-    read_ring(board, *position + sizeof *out, payload, out->bytes);
-    *position += sizeof *out + out->bytes;
-    return true;
+    board_copy_payload(board, position, out, payload);
+    atomic_thread_fence(memory_order_acquire);
+    return atomic_load_explicit(&board->head->reserved, memory_order_relaxed) - position <= board->ring_bytes;
+}
+
+bool board_has_read(const struct board *reader, const struct board *writer, uint64_t position)
+{
+    const struct board_slot *slot = board_find_slot(reader, writer->head->id);
+
+    return slot && atomic_load_explicit(&slot->read, memory_order_acquire) > position;
+}
+
+bool board_find_claim(const struct board *board, uint64_t key_hash, struct claim *out)
+{
+    const struct board_claim *at = find_claim(board, key_hash);
+
+    if (at)
+        *out = load_claim(at);
+    return at;
 }

@@ -1,9 +1,9 @@
 /* The format of a board: a ring of posts in shared memory, which one node writes and its neighbours read without a lock.
  * cache/posts.h says what posts are for.
  *
- *     +------+-----------------------------+---------------------------------------------+
- *     | head | a slot for each neighbour   | ring:  post, payload, post, payload, ...    |
- *     +------+-----------------------------+---------------------------------------------+
+ *     +------+---------------------------+--------+------------------------------------------+
+ *     | head | a slot for each neighbour | claims | ring:  post, payload, post, payload, ... |
+ *     +------+---------------------------+--------+------------------------------------------+
  *
  * A post's *position* is the number of bytes that came before it, so positions only grow, and the post stands at its
  * position modulo the ring's size. It may wrap around the end of the ring. The writer raises the head's `end` after it
@@ -14,6 +14,10 @@
  *   1. Each takes a slot on its own board when it has mapped the other's.
  *   2. A writer that finds its id on the reader's board sets `kept_from`, before its next post.
  *   3. The reader reads from there on, and advances `read`. The writer overwrites nothing from there on.
+ *
+ * The *claims* say which keys the node loads, or has lately loaded (cache/claims.h). A key's hash selects four of them.
+ * A claim may name a post that all have read, so that the writer may be overwriting it. The writer raises `reserved`
+ * first, and whoever copies such a post checks that afterwards, as with a seqlock.
  *
  * A reader treats the memory as untrusted bytes that may change at any moment. It computes the layout from the size
  * that it has mapped, and checks each length on its own copy of the post.
@@ -29,7 +33,8 @@
 
 #define BOARD_FORMAT UINT64_C(0x5047424f41524401)       /* "PGBOARD" and the version, 1 */
 #define BOARD_SLOTS 128u
-#define POST_BYTES_MAX (16u << 10)      /* of a payload */
+#define BOARD_CLAIMS 2048u
+#define POST_BYTES_MAX (32u << 10)      /* of a payload */
 
 /* What a node tells one neighbour. */
 struct board_slot {
@@ -38,19 +43,33 @@ struct board_slot {
     _Atomic uint64_t kept_from;     /* this node keeps its own posts for the neighbour from this position on; 0: not yet */
 };
 
-/* The head of a board. The first two fields are constant, and cache/posts.c keeps the last two up to date. */
+/* What a node says about its load of one key. */
+struct claim {
+    uint64_t until_ms;              /* by the clock of versions, its result is on its way; NEVER_MS: the load still runs */
+    uint64_t position;              /* of the post with its result, or 0 */
+};
+
+/* The same in shared memory. */
+struct board_claim {
+    _Atomic uint64_t key_hash, until_ms, position;
+};
+
+/* The head of a board. The first two fields are constant, and cache/posts.c keeps `accord` and `version` up to date. */
 struct board_head {
     uint64_t format, id;
     _Atomic uint64_t end;           /* the position of the next post */
+    _Atomic uint64_t reserved;      /* the same, counting the post that is being written */
     _Atomic uint64_t accord;        /* a digest of what its node must have in common with a writer; 0: it takes no posts */
     _Atomic uint64_t version;       /* its node knows of no greater version */
     struct board_slot slots[BOARD_SLOTS];
+    struct board_claim claims[BOARD_CLAIMS];
 };
 
 /* The head of a post. Its payload follows. */
 struct post {
     uint64_t members;               /* a digest of the writer's member list */
     uint64_t clock;                 /* the writer's clock of versions */
+    uint64_t to[2];                 /* the ids of the only nodes that apply it; both 0: all do */
     uint32_t bytes;                 /* of the payload */
     uint32_t kind;                  /* enum post_kind (cache/posts.h) */
 };
@@ -69,10 +88,15 @@ void board_create(struct board *, void *memory, size_t bytes, uint64_t id);
 /* Take a free slot for the neighbour whose board has this id. Returns NULL if there is none. */
 struct board_slot *board_take_slot(struct board *, uint64_t board_id);
 void board_free_slot(struct board_slot *);
-/* Return whether a post with so many bytes of payload leaves the posts from `position` on intact. */
-bool board_has_room(const struct board *, uint64_t position, size_t payload_bytes);
+/* Return how many bytes of posts can be appended, so that those from `position` on stay intact. */
+uint64_t board_room(const struct board *, uint64_t position);
 /* Append a post, whose `bytes` this function sets. */
 void board_append(struct board *, struct post, struct span payload);
+/* Replace the key's claim, or else one that has ended by `now_ms` and whose post is below `unread`. Returns false if there
+ * is neither. */
+bool board_put_claim(struct board *, uint64_t key_hash, struct claim, uint64_t unread, uint64_t now_ms);
+/* End the key's claim, if that says that its load still runs. */
+void board_end_claim(struct board *, uint64_t key_hash);
 
 /* The reader's functions. They write nothing to the shared memory. */
 
@@ -80,8 +104,16 @@ void board_append(struct board *, struct post, struct span payload);
 bool board_open(struct board *, const void *memory, size_t bytes);
 /* Return the slot that the board's node has taken for the board with this id, or NULL. */
 const struct board_slot *board_find_slot(const struct board *, uint64_t board_id);
-/* Copy the post at *position, which is below `end`, and move *position beyond it. Returns false if it is malformed. */
-bool board_copy(const struct board *, uint64_t *position, uint64_t end, struct post *out, uint8_t payload[POST_BYTES_MAX]);
+/* Copy the head of the post at `position`, which is below `end`. Returns false if it is malformed. */
+bool board_copy_post(const struct board *, uint64_t position, uint64_t end, struct post *out);
+/* Copy the payload of a post that board_copy_post has accepted. */
+void board_copy_payload(const struct board *, uint64_t position, const struct post *, uint8_t out[POST_BYTES_MAX]);
+/* Copy a whole post that the writer no longer keeps. Returns false if it is malformed, or may have been overwritten. */
+bool board_copy_again(const struct board *, uint64_t position, struct post *out, uint8_t payload[POST_BYTES_MAX]);
+/* Return whether the node of one board has applied the post at this position of another. */
+bool board_has_read(const struct board *reader, const struct board *writer, uint64_t position);
+/* Find the key's claim. Its fields may be those of a claim that is just replacing it. */
+bool board_find_claim(const struct board *, uint64_t key_hash, struct claim *out);
 
 static inline uint64_t board_end(const struct board *board)
 {

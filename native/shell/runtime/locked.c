@@ -20,7 +20,7 @@ static void lock_node(struct peerage *p, struct locked *t, uint64_t now_ms)
     stalls_notice(p, t->now_ms);
     journaling_begin(&p->journaling, t->now_ms);
     if (!shell_is_foreign(p) && posts_are_due(&p->windows.core.posts))
-        posting_read(node_replication(p->node), t->now_ms, &t->effects);
+        node_read_posts(p->node, t->now_ms, &t->effects);
     /* Without a loop thread, each section checks the deadlines. */
     if (p->loop_wakes_ms == NEVER_MS && node_due_ms(p->node) <= t->now_ms)
         node_tick(p->node, t->now_ms, clock_wall_ms(), &t->effects);

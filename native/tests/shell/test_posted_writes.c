@@ -1,4 +1,4 @@
-/* Posts between real nodes: threads keep hitting their copies while all nodes write, so that the sanitizers see the
+/* Posts and claims between real nodes: threads keep reading while all nodes write or load, so that the sanitizers see the
  * whole path. */
 #include <pthread.h>
 #include <setjmp.h>
@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -15,12 +16,14 @@
 
 #define COUNT 4
 #define WRITES 1500u
-#define KEY "pages=home"
+#define COLD_KEYS 1000u
+#define CLAIMABLE "pages:peerage.http:="
 
 static peerage *nodes[COUNT];
+static const char *key;
 static atomic_uint_fast64_t source;         /* what a load returns. It rises before each write */
 static atomic_uint_fast64_t confirmed;      /* the source at the last write that has returned */
-static atomic_uint wrong_reads, hits_again;
+static atomic_uint wrong_reads, hits_again, loads_of[COLD_KEYS];
 
 /* The last local hit of one reader. */
 struct last_hit {
@@ -46,9 +49,9 @@ static uint64_t read_number(peerage *node, struct last_hit *last)
         hits_again++;
         return last->number;
     }
-    bool is_local = peerage_get(node, KEY, strlen(KEY), &answer) == 1;
+    bool is_local = peerage_get(node, key, strlen(key), &answer) == 1;
     if (!is_local)
-        answer = nodes_ask(node, KEY, PEERAGE_LOADS);
+        answer = nodes_ask(node, key, PEERAGE_LOADS);
     if (answer.kind == PEERAGE_LOAD)
         return load(node, answer.load_id);
     if (answer.kind == PEERAGE_VALUE && answer.bytes == sizeof number)
@@ -75,9 +78,9 @@ static void *keep_reading(void *node)
 /* Delete the key at its owner or past it, or clear its cache. */
 static void invalidate(peerage *node, uint64_t number)
 {
-    static const struct peerage_ask names[] = {
-        {.key = KEY, .key_bytes = sizeof KEY - 1},
-        {.key = KEY, .key_bytes = sizeof KEY - 1, .flags = PEERAGE_HASTY | PEERAGE_NO_ADDRESSES},
+    const struct peerage_ask names[] = {
+        {.key = key, .key_bytes = strlen(key)},
+        {.key = key, .key_bytes = strlen(key), .flags = PEERAGE_HASTY | PEERAGE_NO_ADDRESSES},
         {.key = "pages", .key_bytes = 5, .channel = PEERAGE_MARKS, .channel_bytes = PEERAGE_MARKS_BYTES},
     };
     const struct peerage_ask *name = &names[number % 3];
@@ -97,18 +100,29 @@ static bool has_posted(void)
     return nodes_stats_of(nodes, COUNT, "writes_posted") > 0;
 }
 
-static void no_hit_is_older_than_a_write_that_has_returned(void **state)
+static void start_fleet(const char *written_key)
 {
     struct peerage_options options;
-    pthread_t readers[COUNT];
 
-    (void)state;
 #ifndef __linux__
     skip();
 #endif
+    key = written_key;
     nodes_options(&options);
     nodes_fleet(nodes, COUNT, &options);
     NODES_UNTIL(has_posted());
+}
+
+static void free_fleet(void)
+{
+    for (int i = 0; i < COUNT; i++)
+        peerage_free(nodes[i]);
+}
+
+static void read_during_writes(void)
+{
+    pthread_t readers[COUNT];
+
     for (int i = 0; i < COUNT; i++)
         assert_int_equal(pthread_create(&readers[i], NULL, keep_reading, nodes[i]), 0);
     for (uint64_t number = 2; number <= WRITES; number++) {
@@ -119,16 +133,65 @@ static void no_hit_is_older_than_a_write_that_has_returned(void **state)
     for (int i = 0; i < COUNT; i++)
         pthread_join(readers[i], NULL);
     assert_int_equal(wrong_reads, 0);
+}
+
+static void no_hit_is_older_than_a_write_that_has_returned(void **state)
+{
+    (void)state;
+    start_fleet("pages=home");
+    read_during_writes();
     assert_true(hits_again > 0);
     assert_true(nodes_stats_of(nodes, COUNT, "writes_posted") > WRITES / 10.0);
+    free_fleet();
+}
+
+static void nor_is_a_claimed_result(void **state)
+{
+    (void)state;
+    start_fleet(CLAIMABLE "home");
+    read_during_writes();
+    assert_true(nodes_stats_of(nodes, COUNT, "loads_claimed") > 0);
+    free_fleet();
+}
+
+static void *ask_for_cold_keys(void *node)
+{
+    char cold[64];
+
+    for (unsigned n = 0; n < COLD_KEYS; n++) {
+        snprintf(cold, sizeof cold, CLAIMABLE "%u", n);
+        struct peerage_answer answer = nodes_ask_or_load(node, cold, cold);
+        if (answer.kind == PEERAGE_LOAD)
+            loads_of[n]++;
+        else
+            wrong_reads += !nodes_is(&answer, cold);
+    }
+    return NULL;
+}
+
+static void nodes_that_race_for_cold_keys_load_each_once(void **state)
+{
+    pthread_t askers[COUNT];
+
+    (void)state;
+    start_fleet("pages=home");
     for (int i = 0; i < COUNT; i++)
-        peerage_free(nodes[i]);
+        assert_int_equal(pthread_create(&askers[i], NULL, ask_for_cold_keys, nodes[i]), 0);
+    for (int i = 0; i < COUNT; i++)
+        pthread_join(askers[i], NULL);
+    assert_int_equal(wrong_reads, 0);
+    for (unsigned n = 0; n < COLD_KEYS; n++)
+        assert_int_equal(loads_of[n], 1);
+    assert_true(nodes_stats_of(nodes, COUNT, "loads_claimed") > 0);
+    free_fleet();
 }
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_hit_is_older_than_a_write_that_has_returned),
+        cmocka_unit_test(nor_is_a_claimed_result),
+        cmocka_unit_test(nodes_that_race_for_cold_keys_load_each_once),
     };
 
     nodes_child_main(argc, argv);
