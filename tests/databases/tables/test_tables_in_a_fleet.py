@@ -15,7 +15,7 @@ READ = f"counted({f'query({SUM!r})'!r})"
 TABLES = "shop", "item", "note", "audit", "other"
 
 
-def test_a_commit_sends_one_invalidation_and_a_crash_invalidates_all(database, shops):
+def test_a_commit_sends_two_invalidations_and_a_crash_invalidates_all(database, shops):
     place = database("sqlite")
     reader, leaving, writer = shops("django", place, 3)
     cache(reader, leaving, writer)
@@ -26,8 +26,9 @@ def test_a_commit_sends_one_invalidation_and_a_crash_invalidates_all(database, s
         "exec",
     )
     writer(f"begin(), [sql(f'UPDATE {{table}} SET n = n + 1') for table in {TABLES}], commit()")
-    *announced, invalidation = writer("[(len(each.places), len({*dict(each.places).values()})) for each in changes]")
-    assert (announced[0], invalidation) == ([6, 1], [5, 1]) and invalidation not in announced
+    sent = writer("[(len(each.places), len({*dict(each.places).values()})) for each in changes]")
+    announcement = [6, 1]  # a renewal may repeat it
+    assert sent[0] == announcement and [each for each in sent if each != announcement] == [[5, 1]] * 2
     assert reader(READ) == [[[2]], 1]
 
     leaving("peers.close()")
@@ -56,7 +57,7 @@ def test_a_command_that_only_writes_invalidates_its_table_alone(database, shops,
 
 
 def test_a_commit_does_not_block_the_event_loop(database, shops):
-    """The announcement and the invalidation go on only once the loop has run a callback. The commit waits for both."""
+    """The announcement and both invalidations go on only once the loop has run a callback. The commit waits for all."""
     place = database("sqlite")
     writer, reader = shops("async", place, 2)
     cache(writer, reader)
@@ -75,7 +76,7 @@ def test_a_commit_does_not_block_the_event_loop(database, shops):
         "asking.change = held_change",
         "exec",
     )
-    assert writer("commit(), steps.append('committed'), steps")[-1] == ["loop", "sent", "loop", "sent", "committed"]
+    assert writer("commit(), steps.append('committed'), steps")[-1] == ["loop", "sent"] * 3 + ["committed"]
     assert reader(READ) == [[[1]], 1]
 
 
