@@ -72,7 +72,9 @@ class Devpi:
 
     def prepare(self, folder, port, origin):
         """Without `--no-root-pypi`, it would also mirror the public index."""
-        subprocess.run([BIN / "devpi-init", "--no-root-pypi", "--serverdir", folder / "index"], check=True, capture_output=True)
+        subprocess.run(
+            [BIN / "devpi-init", "--no-root-pypi", "--serverdir", folder / "index"], check=True, capture_output=True
+        )
         return [BIN / "devpi-server", "--serverdir", "index", "--host", "127.0.0.1", "--port", port, "--threads", 4]
 
     def set_up(self, port, origin):

@@ -209,6 +209,7 @@ class ManyDefinition(Definition):
     """The definition of one `cached_many` function."""
 
     methods = "invalidate", "ainvalidate", "invalidate_all", "ainvalidate_all", "cache_info"
+    list_parameter: tuple[str, int | None]
 
     def __init__(self, *arguments: Any, max_ids: int | None = None) -> None:
         self._max_ids = max_ids
