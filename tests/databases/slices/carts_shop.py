@@ -309,7 +309,7 @@ def attempt(line, tenant="public", driver="psycopg"):
 def without_invalidation(line):
     """Evaluate a write, and keep its invalidations for `send_invalidation`."""
     [site] = peerage._databases.tables.invalidation.sites.values()
-    with mock.patch.object(site, "invalidate", lambda writes: unsent.append(writes) or True):
+    with mock.patch.multiple(site, invalidate=lambda writes: unsent.append(writes) or True, invalidate_early=id):
         return eval(line)
 
 
