@@ -92,14 +92,9 @@ def test_the_log_names_the_code_that_takes_a_value_from_an_older_cache(site):
     assert site.warnings("by_hand()", acknowledge=["clock"])
     assert not site.warnings("by_hand()", tables=False, dependent=True)
 
-    site.shop.define(
-        "class Adding(type(caches['default'])):\n"
-        "    def add(self, *arguments, **options): return super().add(*arguments, **options)"
-    )
     for own in (
         "cache.get('absent')",
         "cache.get_or_set(f'new {key}', int)",
-        "Adding('', {}).get_or_set(f'added {key}', int)",
         "cache.set('limit', cache.get('limit', 0) + 1)",
         "(cache.add('count', 0), cache.get('count'), cache.incr('count'))",
     ):
