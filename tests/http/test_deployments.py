@@ -191,7 +191,7 @@ def test_four_workers_fetch_and_revalidate_once_and_see_each_others_writes(calle
 
 @pytest.mark.skipif(sys.platform != "linux", reason="claims need Linux")
 def test_on_one_host_a_miss_and_a_write_ask_nobody(callers, upstream):
-    first, *_ = fleet = callers(4)
+    first, *_ = fleet = callers(4, PEER_LOAD_TIMEOUT="3")  # for so long, new workers claim little
     numbers = itertools.count()
 
     def requests_of_a_miss_and_a_write():

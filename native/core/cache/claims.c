@@ -230,6 +230,15 @@ static uint64_t version_of_claim(struct cache *s, const struct flight *f, uint64
     return max_u64(f->delete_id, min_u64(version, posts_least_version(windows_posts(s))));
 }
 
+/* Rule 5. The replicas would refuse the result if it ranked below a write from before this node's accord. */
+static bool outranks_unheard_writes(struct cache *s, const struct flight *f, uint64_t now_ms)
+{
+    const struct posts *posts = windows_posts(s);
+
+    return posts->accord_since_ms + deletes_remembered_ms(s) <= now_ms ||
+           posts_greatest_version(posts, posts_accord(posts)) <= version_of_claim(s, f, now_ms);
+}
+
 bool claims_begin(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms, struct effects *fx)
 {
     if (!is_claimable(s, f) || !is_heard_by_all(s))
@@ -240,7 +249,8 @@ bool claims_begin(struct cache *s, struct flight *f, struct waiter *w, uint64_t 
             return true;
     }
     const struct listed_member *owner = member_list_owner(s->view.list, f->channel_hash);
-    if (!w->loads || !owner || owner->self || flights_find(s->flights, f->key, FLIGHT_OWNS) || !claim(s, f, owner, now_ms))
+    if (!w->loads || !owner || owner->self || flights_find(s->flights, f->key, FLIGHT_OWNS) ||
+        !outranks_unheard_writes(s, f, now_ms) || !claim(s, f, owner, now_ms))
         return false;
     flight_own(s->flights, f);
     f->is_claimed = true;

@@ -26,6 +26,7 @@
  * 5. A claimed load must outrank the tombstones of all earlier writes, but its node remembers only the recent ones. So
  *    it gets the version of the key's last write, or else one from just after that memory begins. That is below what any
  *    worker gives a later write or renewal (replication/renewal.c), so these outdate the load as they do any other.
+ *    While that memory reaches back to before the node's accord, it claims only if no board shows a greater version.
  *
  * 6. Any worker may copy a posted result from the ring, in place of asking the owner. It must have heard and still
  *    remember every write since that post, because the post stays as it is after a delete.

@@ -204,6 +204,24 @@ static void a_refresh_replaces_the_result_of_an_earlier_claim(void **state)
     }
 }
 
+static void the_replicas_keep_what_a_new_worker_loads_after_a_delete(void **state)
+{
+    struct scene s = settled(&usual);
+
+    (void)state;
+    fleet_kill(s.fleet, s.claimer);
+    fleet_set_all_members(s.fleet, ALL & ~(1u << s.claimer));
+    fleet_delete(s.fleet, s.owner, KEY);
+    fleet_run(s.fleet, 100);
+    fleet_start(s.fleet, s.claimer);
+    fleet_set_all_members(s.fleet, ALL);
+    fleet_run(s.fleet, LOAD_TIMEOUT_MS / 2);
+    await(&s, ask(&s, s.claimer));
+    let_all_read(&s, 100);
+    assert_true(fleet_holds(s.fleet, s.owner, KEY));
+    fleet_free(s.fleet);
+}
+
 static void a_delete_outdates_a_claimed_load(void **state)
 {
     struct scene s = settled(&usual);
@@ -338,6 +356,7 @@ int main(void)
         cmocka_unit_test(a_replica_that_reads_late_stores_no_expired_result),
         cmocka_unit_test(a_worker_that_comes_late_waits_for_a_slow_claim),
         cmocka_unit_test(a_refresh_replaces_the_result_of_an_earlier_claim),
+        cmocka_unit_test(the_replicas_keep_what_a_new_worker_loads_after_a_delete),
         cmocka_unit_test(a_delete_outdates_a_claimed_load),
         cmocka_unit_test(one_claim_keeps_others_from_loading),
         cmocka_unit_test(nobody_claims_what_a_replica_has_or_loads),

@@ -100,6 +100,16 @@ static bool has_posted(void)
     return nodes_stats_of(nodes, COUNT, "writes_posted") > 0;
 }
 
+static bool has_claimed(void)
+{
+    static unsigned tries;
+    char cold[64];
+
+    snprintf(cold, sizeof cold, CLAIMABLE "first%u", tries++);
+    assert_int_equal(nodes_ask_or_load(nodes[0], cold, cold).kind, PEERAGE_LOAD);
+    return nodes_stats_of(nodes, COUNT, "loads_claimed") > 0;
+}
+
 static void start_fleet(const char *written_key)
 {
     struct peerage_options options;
@@ -110,7 +120,7 @@ static void start_fleet(const char *written_key)
     key = written_key;
     nodes_options(&options);
     nodes_fleet(nodes, COUNT, &options);
-    NODES_UNTIL(has_posted());
+    NODES_UNTIL(key ? has_posted() : has_claimed());
 }
 
 static void free_fleet(void)
@@ -174,7 +184,7 @@ static void nodes_that_race_for_cold_keys_load_each_once(void **state)
     pthread_t askers[COUNT];
 
     (void)state;
-    start_fleet("pages=home");
+    start_fleet(NULL);      /* after a write, new nodes would claim nothing for a while */
     for (int i = 0; i < COUNT; i++)
         assert_int_equal(pthread_create(&askers[i], NULL, ask_for_cold_keys, nodes[i]), 0);
     for (int i = 0; i < COUNT; i++)
@@ -182,7 +192,7 @@ static void nodes_that_race_for_cold_keys_load_each_once(void **state)
     assert_int_equal(wrong_reads, 0);
     for (unsigned n = 0; n < COLD_KEYS; n++)
         assert_int_equal(loads_of[n], 1);
-    assert_true(nodes_stats_of(nodes, COUNT, "loads_claimed") > 0);
+    assert_true(nodes_stats_of(nodes, COUNT, "loads_claimed") > 1);
     free_fleet();
 }
 
