@@ -187,3 +187,18 @@ def test_the_top_line_and_the_rows_follow_outages_hangs_and_pauses_of_two_origin
     for row in fleet.snapshot()["upstreams"]:
         assert {name: count for name, count in fleet.outcomes[row["origin"]].items() if count} == row["outcomes"]
         assert row["requests"] == fleet.outcomes[row["origin"]].total()
+
+
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize(("failures", "says"), [(2, "active"), (3, "fails with HTTP 500"), (8, "fails with HTTP 500")])
+def test_failures_in_a_row_count_also_right_after_successes(simulate, seed, failures, says):
+    fleet = simulate(seed)
+    fleet.set(CHAT, rate=0)
+    fleet.wait(10)
+    for status in [200] * 8 + [500] * failures:
+        fleet.set(CHAT, status=status)
+        fleet.send(CHAT)
+        fleet.call()
+    fleet.wait(5)
+    assert state_of(fleet)[1] == says
+    assert (fleet.verdict() == WELL) == (says == "active")

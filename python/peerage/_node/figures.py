@@ -338,9 +338,11 @@ class Figures:
         for usage in self._live():
             if runs := found.get((usage.cache, usage.function)):
                 failed_ago_s = round(now - usage.last_failure[1], 3) if usage.last_failure else None
+                succeeded_ago_s = None if usage.last_good_end is None else round(now - usage.last_good_end, 3)
                 found[usage.cache, usage.function] = runs._replace(
+                    failed_in_a_row=max(runs.failed_in_a_row, min(usage.failed_in_a_row, runs.failed)),
                     failed_ago_seconds=latest_of(runs.failed_ago_seconds, failed_ago_s),
-                    succeeded_ago_seconds=latest_of(runs.succeeded_ago_seconds, usage.succeeded_ago()))
+                    succeeded_ago_seconds=latest_of(runs.succeeded_ago_seconds, succeeded_ago_s))
         return found
 
     def history(self, cache: str, function: str, since: int) -> list[list[float]]:

@@ -13,13 +13,15 @@ class LatestRuns(NamedTuple):
 
     runs: float
     failed: float
-    failed_in_a_row: float  # the failures since the last step with a success
+    failed_in_a_row: float  # the failures since the last success
     failed_ago_seconds: float | None = None  # None: no run has failed
-    succeeded_ago_seconds: float | None = None  # when the last successful run began. None: that is unknown
+    succeeded_ago_seconds: float | None = None  # when the last successful run ended. None: that is unknown
 
 
 def count(steps: Iterable[tuple[float, float]]) -> LatestRuns:
-    """Add up the runs and failures of these steps, the latest first, until there are enough runs."""
+    """Add up the runs and failures of these steps, the latest first, until there are enough runs.
+
+    A step keeps no order, so `failed_in_a_row` lacks the failures that share a step with a success."""
     runs = 0.0
     failed = 0.0
     in_a_row = 0.0

@@ -159,7 +159,7 @@ class Traffic(Usage):
         self.seconds += took_s
         self.longest = max(self.longest, took_s)
         if is_good:
-            self.last_success = now
+            self.note_success(now, now)
             self._durations.append(took_s)
             self._slowest_s = max(self._slowest_s, took_s)
         if (unanswered_s := fetch.unanswered_s) >= GIVEN_UP_S:

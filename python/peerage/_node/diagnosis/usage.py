@@ -91,7 +91,7 @@ class Usage:
                  "runs", "failed", "seconds", "longest", "running", "label", "about", "uncached", "tally", "notes",
                  "observer", "is_dependent", "ignore_locks", "tables", "slices", "unfollowed", "costs", "queries",
                  "waited", "awaited_runs", "kept_answers", "last_failure", "last_success", "stale_results",
-                 "last_fault", "last_refusal", "__weakref__")  # fmt: skip
+                 "last_fault", "last_refusal", "failed_in_a_row", "last_good_end", "__weakref__")  # fmt: skip
 
     def __init__(self, names: Names, function: str = "") -> None:
         self.names, self.function = names, shown(function)
@@ -107,6 +107,8 @@ class Usage:
         self.last_fault: tuple[type[BaseException] | str, float] | None = None      # the last failure that was no refusal
         self.last_refusal: float | None = None      # when a throttle last refused a run
         self.last_success: float | None = None      # when the last run without a failure began
+        self.last_good_end: float | None = None     # when it ended
+        self.failed_in_a_row = 0        # since then
         self.stale_results: dict[bytes, StaleResult] = {}       # by key, the latest failure last
         self.quick: list[CachedFunction[..., Any]] = []       # they count the hits that take no step in Python
         self.runs = self.failed = 0
@@ -170,6 +172,11 @@ class Usage:
     def count_failed_run(self, kind: type[BaseException] | str, at: float) -> None:
         """Count a run that has failed with this class of exception or this status, at a time of `time.monotonic`."""
         self.failed += 1
+        self.note_failure(kind, at)
+
+    def note_failure(self, kind: type[BaseException] | str, at: float) -> None:
+        """Note a failure for the question whether the function fails now, without counting a run."""
+        self.failed_in_a_row += 1
         from ..._errors.throttled import ThrottledError
 
         if isinstance(kind, type) and issubclass(kind, ThrottledError):
@@ -177,6 +184,11 @@ class Usage:
         else:
             self.last_fault = kind, at
         self.last_failure = kind, at
+
+    def note_success(self, began_at: float, ended_at: float) -> None:
+        self.last_success = began_at
+        self.last_good_end = ended_at
+        self.failed_in_a_row = 0
 
     def note_stale(self, key: bytes, age_s: float, negative_ms: int) -> None:
         """Note that callers get a stale result of this age, because a run has failed (_node/diagnosis/failures.py)."""
@@ -264,7 +276,7 @@ class Run:
             elif isinstance(error, Exception) or outcome is Outcome.ABORT:
                 usage.count_failed_run(type(error), self.since + took)
         if error is None:
-            usage.last_success = self.since
+            usage.note_success(self.since, self.since + took)
         if self._span is not None:
             self._span.__exit__(kind, error, trace)
 
