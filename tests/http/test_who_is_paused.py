@@ -248,3 +248,23 @@ def test_a_crowd_of_models_leaves_a_declared_throttle_its_history_and_its_label(
     (row,) = [row for row in _reports.rows(node._node.native) if row["name"] == process.name]
     assert (row["limits"], __file__ in row["pause_place"]) == ({"concurrency": 2}, True)
     assert len(_reports._histories_of_visitors) == _reports.NAMES_MAX
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("blocked", ["api#credentials-0123456789ab", "api#model big#credentials-0123456789ab"])
+def test_the_shared_label_counts_no_model_or_key_that_was_never_blocked(blocked):
+    def report(name, **fields):
+        return throttle_rows.idle_report(name) | fields
+
+    def shared_after(*reports):
+        present[:] = reports
+        (row,) = [row for row in series.read() if row["name"] == "api#*"]
+        return row["entered"], row["refused"]
+
+    present = []
+    series = throttle_series.ThrottleSeries(dict, lambda: present)
+    assert shared_after(report("api#model small", entered=60), report(blocked, paused_seconds=3)) == (0, 0)
+    others = report("api#model small", entered=68), report("api#credentials-ba9876543210", entered=5)
+    assert shared_after(*others, report(blocked, refused=2)) == (0, 2)
+    between_scrapes = report("api#credentials-aaaaaaaaaaaa", refused=1)
+    assert shared_after(*others, report(blocked, refused=2), between_scrapes) == (0, 3)

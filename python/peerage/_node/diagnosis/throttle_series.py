@@ -8,8 +8,8 @@ The engine forgets the counts of a name that was not used lately, but a counter 
 grow by their differences, and OTHER gets what they lack of the worker's totals.
 
 A shielded client has a throttle for each model and each set of credentials, and these take none of those labels. Up to
-MODELS_MAX models get their own, if they are blocked or a pattern names them. The others and the credentials share one
-label for each declared throttle, from the first pause or open breaker of any on.
+MODELS_MAX models get their own, if they are blocked or a pattern names them. Further blocked models and paused
+credentials share one label for each declared throttle. One that was never blocked has no label.
 """
 
 from __future__ import annotations
@@ -48,6 +48,9 @@ class _Counters:
     def __init__(self) -> None:
         self.values = dict.fromkeys(COUNTERS, 0)
         self._last_read: dict[str, Report] = {}  # by name
+
+    def follows(self, name: str) -> bool:
+        return name in self._last_read
 
     def follow(self, reports: Sequence[Report]) -> None:
         """Add what the engine has counted since the last reports. A lower count has begun again at zero."""
@@ -97,13 +100,14 @@ class ThrottleSeries:
         is_of_model = facts.model is not None and facts.credentials is None
         if name in self._models or not (is_of_credentials or is_of_model):
             return name
-        is_blocked = report["paused_seconds"] or report["breaker_open"]
-        if is_of_model and (is_blocked or report.get("pattern")) and len(self._models) < MODELS_MAX:
+        was_blocked = report["paused_seconds"] or report["breaker_open"] or report["refused"]
+        if is_of_model and (was_blocked or report.get("pattern")) and len(self._models) < MODELS_MAX:
             self._models.add(name)
             self._labelled[name] = _Counters()
             return name
         shared = facts.declared + SHARED
-        return shared if is_blocked or shared in self._labelled else None
+        is_followed = shared in self._labelled and self._labelled[shared].follows(name)
+        return shared if was_blocked or is_followed or (is_of_model and report.get("pattern")) else None
 
     def _labels_left(self) -> int:
         return NAMES_MAX - len(self._labelled) + len(self._models)
