@@ -3,11 +3,12 @@
 import json
 import random
 import re
+import subprocess
 import sys
 import tracemalloc
 
 import pytest
-from rig import output_of, run_python
+from rig import output_of, run_python, until
 from rig.shielded import Upstream
 
 import peerage.testing
@@ -158,6 +159,17 @@ def test_the_command_names_uncovered_clients_and_clear_starts_the_counts_again(e
     assert note.endswith("which the program imports: Tornado")
     output_of("-m", "peerage", "clear", "peerage.routes", "--all", env=env)
     assert upstreams(env).startswith("No request has been observed")
+
+
+@pytest.mark.parametrize("end", ["", "import time; time.sleep(600)"], ids=["ended", "running"])
+def test_a_program_with_only_an_uncovered_client_has_it_named(env, upstream, end):
+    program = f"import tornado.httpclient as client; client.HTTPClient().fetch('{upstream.url}')\n{end}"
+    with subprocess.Popen([sys.executable, "-c", program], env=env | {"PEER_UPSTREAMS": "observe"}) as process:
+        try:
+            assert end or process.wait(60) == 0
+            until(lambda: upstreams(env).strip().endswith("which the program imports: Tornado"))
+        finally:
+            process.kill()
 
 
 def test_without_the_peer_layer_the_log_says_that_nothing_is_observed(peer_env, upstream):

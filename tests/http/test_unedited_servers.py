@@ -112,6 +112,13 @@ def test_workers_join_before_their_first_request_and_share_one_fetch(program, ki
     assert not program.server.logged("Traceback") and not program.server.logged("does not fit")
 
 
+@pytest.mark.parametrize("kind", ["gunicorn preload", "Tornado", "waitress imported last"])
+def test_workers_join_also_after_an_early_import_of_an_uncovered_client(program, kind):
+    program.start(kind, "observe", UNCOVERED="tornado.simple_httpclient")
+    until(lambda: program.command("upstreams")["uncovered_clients"] == ["Tornado"])
+    assert not program.server.logged("Traceback")
+
+
 def test_the_doctor_sees_the_workers_beside_a_sitecustomize(program, tmp_path):
     (tmp_path / "sitecustomize.py").write_text("import requests; open('customized', 'w').close()")
     program.write('ttl = "10m"')

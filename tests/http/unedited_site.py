@@ -63,6 +63,8 @@ def serve_with_waitress(port):
     waitress.serve(wsgi, host="127.0.0.1", port=port)
 
 
+if "UNCOVERED" in os.environ:
+    __import__(os.environ["UNCOVERED"])
 if "AT_IMPORT" in os.environ:
     fetch(os.environ["AT_IMPORT"])
 if __name__ == "__main__":

@@ -13,6 +13,8 @@ from collections.abc import Callable
 from time import perf_counter
 from typing import Any, NamedTuple
 
+from _peerage_startup import UNCOVERED
+
 from ..._base import patches
 from ..._base.after_import import after_import
 from ..._base.interruptions import expected
@@ -49,6 +51,8 @@ def _observer() -> Observer:
     _hooks.install(_hooks.ALL)  # first, so that a later call of `upstream` changes no count
     for name in _HOOKS:
         after_import(name, functools.partial(_install, name, observer))
+    for name in UNCOVERED:
+        after_import(name, observer.note_uncovered_client)
     return observer
 
 

@@ -79,6 +79,11 @@ class Observer:
                 finally:
                     self._counting.release()
 
+    def note_uncovered_client(self) -> None:
+        """Let a script's node start, because no request of that client will do so. A server starts its own."""
+        if self.is_on and self._node.needs_caller_to_start():
+            self._prepare_node()
+
     def _prepare_node(self) -> bool:
         """Let the node start, and save the counts before it leaves. Return whether anybody can read them."""
         node = self._node
