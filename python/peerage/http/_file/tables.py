@@ -14,9 +14,10 @@ import sys
 from typing import Any, NamedTuple
 
 from ..._base import checks
-from ..._base.interruptions import expected
+from ..._base.interruptions import expected, ignoring
 from ..._base.suggestions import advice
 from ..._peers.default import get_peers
+from .._options.throttle_patterns import LIMIT_DEFAULTS
 from .._upstreams import checked_origin, upstream
 
 if sys.version_info >= (3, 11):
@@ -28,6 +29,7 @@ BYTES_MAX = 65_536  # the text must fit into an environment variable
 OPTIONS = [name for name in inspect.signature(upstream).parameters if name != "origin"]
 EXAMPLE = '["https://api.example.com"]'
 
+_FLAGS = [name for name, option in inspect.signature(upstream).parameters.items() if isinstance(option.default, bool)]
 _TAKE_FUNCTIONS = "ttl", "throttle", "failed", "cost", "used"
 _FUNCTION = re.compile(r"([^\W\d][\w.]*):([^\W\d]\w*)")
 _LINE = re.compile(r"at line (\d+)")
@@ -82,11 +84,12 @@ def parse(text: str) -> Tables:
     if not isinstance(observes, bool):
         raise WrongFileError("observe: true or false, without quotes")
     by_origin: dict[str, dict[str, Any]] = {}
-    for number, (name, options) in enumerate(tables.items(), 1):
-        origin = _origin_of(number, name, options)
+    for name, options in tables.items():
+        origin = _origin_of(name, options, text)
         if origin in by_origin:
-            first = list(by_origin).index(origin) + 1
-            raise WrongFileError(f"the tables {first} and {number} both name {origin}; put its options into one")
+            first = list(tables)[list(by_origin).index(origin)]
+            places = f"{_place_of(first, text)} and {_place_of(name, text)}"
+            raise WrongFileError(f"{places} both name {origin}; put its options into one table")
         by_origin[origin] = options
     return Tables(observes, by_origin)
 
@@ -97,6 +100,10 @@ def arguments_of(options: dict[str, Any], folder: str) -> dict[str, Any]:
     for name, value in options.items():
         if name == "observe":
             raise ValueError("observe holds for all origins; move it above the first table")
+        if name in LIMIT_DEFAULTS and name not in OPTIONS:
+            raise ValueError(f"{name} belongs into throttle, as in throttle = {{{name} = ...}}")
+        if name in _FLAGS and not isinstance(value, bool):
+            raise ValueError(f"{name}: true or false, without quotes")
         if name not in OPTIONS:
             raise ValueError(f"unknown option {checks.shown(name)}{advice(name, OPTIONS, 'the options')}")
         arguments[name] = _with_none(value)
@@ -119,16 +126,25 @@ def _fix_for(error: Exception, text: str) -> str:
     return next((f"; {fix}" for pattern, fix in _FIXES.items() if re.search(pattern, line)), "")
 
 
-def _origin_of(number: int, name: str, options: object) -> str:
+def _place_of(name: str, text: str) -> str:
+    """Return the line in which a table begins. tomllib keeps no places, so each line is parsed alone."""
+    for number, line in enumerate(text.split("\n"), 1):
+        with ignoring(tomllib.TOMLDecodeError):
+            if name in tomllib.loads(line + "\n"):
+                return f"line {number}"
+    return "a table in braces"
+
+
+def _origin_of(name: str, options: object, text: str) -> str:
     if isinstance(options, list) and "://" in name:
-        raise WrongFileError(f"table {number}: put its origin between single brackets, as in {EXAMPLE}")
+        raise WrongFileError(f"{_place_of(name, text)}: put its origin between single brackets, as in {EXAMPLE}")
     if name in OPTIONS or not isinstance(options, dict):
         hint = "" if name in OPTIONS else advice(name, ["observe"], "the options that may stand there")
         raise WrongFileError(f"{checks.shown(name)} stands outside of an origin's table, such as {EXAMPLE}{hint}")
     try:
         return checked_origin(name)
     except ValueError as error:
-        raise WrongFileError(f"table {number}: {error}") from None
+        raise WrongFileError(f"{_place_of(name, text)}: {error}") from None
 
 
 def _with_none(value: Any) -> Any:
