@@ -230,7 +230,7 @@ def test_the_top_line_and_the_counts_follow_drawn_events_of_two_origins(site, pa
     def counts():
         found = site.figures()
         rows = {row["origin"]: {"hit": row["hits"], **row["outcomes"]} for row in found["upstreams"]}
-        sent = {row["name"]: row["sent"] for row in found["usage"]}
+        sent = {row["name"]: row["runs"] for row in found["usage"]}
         return [(rows[origin.url], sent[origin.url]) for origin in site.origins]
 
     expected = [(got, len(origin.server.visits)) for got, origin in zip(site.outcomes, site.origins, strict=True)]

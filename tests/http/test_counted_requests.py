@@ -73,8 +73,9 @@ def test_each_kind_of_request_is_counted_once(process, peers):
         assert caller.post(f"{server.url}/limited/hidden", b"hidden").status == 429
 
     row = row_of(peers, server.url)
-    assert (row["requests"], row["hits"], row["sent"]) == (18, 4, len(server.visits))
+    assert (row["requests"], row["hits"], row["runs"]) == (18, 4, len(server.visits))
     assert row["outcomes"] == {"answered": 8, "failed": 4, "refused": 2}
+    assert row["failed"] == row["outcomes"]["failed"]
     assert row["unstored"] == {"failure": 1, "no-lifetime": 1}
     assert row["uncached"] == {"method": 5, "cache-control": 2, "range": 1}
     assert row["reasons"] == row["uncached"] | {"miss": 2} | dict.fromkeys(
@@ -96,7 +97,7 @@ def test_callers_who_wait_for_one_fetch_are_counted_and_its_request_is_sent_once
     released.set()
     assert {call.result(DEADLINE_S).status for call in calls} == {status}
     row = row_of(peers, server.url)
-    assert (row["requests"], row["outcomes"], row["sent"]) == (4, outcomes, server.count())
+    assert (row["requests"], row["outcomes"], row["runs"]) == (4, outcomes, server.count())
 
 
 def test_a_failure_that_a_stale_response_hides_is_no_hit(process, peers):
@@ -173,7 +174,7 @@ def test_a_request_that_is_covered_above_its_transport_and_below_is_counted_once
     for _ in range(2):
         client.post(f"{server.url}/chat")
     row = row_of(peers, server.url)
-    assert (row["requests"], row["sent"]) == (2, 2)
+    assert (row["requests"], row["runs"]) == (2, 2)
 
 
 def test_a_named_origin_keeps_its_counts_beside_any_number_of_others(process, peers, monkeypatch):
@@ -244,6 +245,7 @@ def test_counting_a_hit_sends_no_message(peer_env, stack):
             caller.get(f"{server.url}/fresh")
         return nodes[0].stats()["requests_sent"] - before
 
+    caller.get(f"{server.url}/fresh")  # this miss sends no message either, if the caller's node owns the key
     until(lambda: messages_of_hits() == 0)
     assert row_of(nodes[1], server.url)["hits"] >= 20
 

@@ -202,3 +202,25 @@ def test_failures_in_a_row_count_also_right_after_successes(simulate, seed, fail
     fleet.wait(5)
     assert state_of(fleet)[1] == says
     assert (fleet.verdict() == WELL) == (says == "active")
+
+
+@pytest.mark.parametrize("origin", ORIGINS)
+def test_refusals_are_named_but_are_no_runs_and_leave_the_last_failure(simulate, origin):
+    fleet = simulate()
+    fleet.set(origin, status=500)
+    fleet.wait(2)
+    fleet.set(origin, status=200)
+    fleet.wait(2)
+    fleet.set(origin, is_refused=True)
+    fleet.wait(SHOWN_S)
+    assert state_of(fleet, origin) == ("bad", "refuses callers")
+    outcomes = fleet.outcomes[origin]
+    for table in "functions", "usage":
+        row = next(row for row in fleet.snapshot()[table] if row["name"] == origin)
+        assert (row["runs"], row["failed"]) == (outcomes["answered"] + outcomes["failed"], outcomes["failed"])
+        assert row["failure"]["exception"] == "HTTP 500"
+    fleet.wait(20)
+    assert "refused by a throttle" in next(row["says"] for row in fleet.snapshot()["usage"] if row["name"] == origin)
+    fleet.set(origin, is_refused=False)
+    fleet.wait(SHOWN_S)
+    assert fleet.verdict() == WELL

@@ -216,7 +216,7 @@ def test_the_top_line_names_an_origin_that_fails(peers, origin, kind, failure, a
 
 def test_an_open_breaker_names_the_status_and_the_origin(peers, origin):
     read(peers, origin, "down", throttle=peers.throttle("api", failures=3, rest="1h"))
-    line = snapshot_with(peers, runs=CALLS)["verdict"][1]
+    line = snapshot_with(peers, runs=3)["verdict"][1]
     assert line.startswith(
         f'The circuit breaker of the throttle "api" is open, after failures with HTTP 503. {origin} '
     )
@@ -232,7 +232,7 @@ def test_a_refused_origin_is_named_once_and_its_failure_keeps_its_time(peers, or
     read(peers, origin, kind, token=token, throttle=throttle)
     last = row_of(peers, origin)["failure"]
     assert (last["exception"], last["ago_seconds"] >= 0.5) == (failure, True)
-    level, line = snapshot_with(peers, runs=CALLS + 1)["verdict"]
+    level, line = snapshot_with(peers, runs=1)["verdict"]
     assert (level, line.count(origin)) == ("bad", 1)
 
 

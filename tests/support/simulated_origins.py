@@ -19,6 +19,7 @@ class Upstream:
     status: int = 200
     takes_s: float = 0
     rate: float = 4
+    is_refused: bool = False  # by a limit of its throttle
 
 
 class Fetch:
@@ -61,7 +62,7 @@ class FleetWithOrigins(SimulatedFleet):
 
     def send(self, origin, takes_s=None):
         fetch = Fetch(self.clock, origin, self._random.choice(self.workers).usages[origin], takes_s)
-        if self.throttles.get(origin, {}).get("paused_seconds"):
+        if self.throttles.get(origin, {}).get("paused_seconds") or self.upstreams[origin].is_refused:
             self._end(fetch, traffic.REFUSED, ThrottledError)
         else:
             fetch.usage.fetches.add(fetch)
@@ -89,9 +90,12 @@ class FleetWithOrigins(SimulatedFleet):
     def _end(self, fetch, outcome, failure):
         usage = fetch.usage
         usage.fetches.discard(fetch)
-        usage.count_fetch(fetch, is_sent=outcome != traffic.REFUSED, is_good=failure is None)
+        if outcome != traffic.REFUSED:
+            usage.count_fetch(fetch, is_good=failure is None)
         reason = "method" if fetch.origin == ORIGINS[0] else origins.MISS
-        if failure is not None:
+        if outcome == traffic.REFUSED:
+            usage.count_refusal(failure)
+        elif failure is not None:
             usage.count_failed_run(failure, self.clock.now)
         elif self.upstreams[fetch.origin].status == 401:
             reason = "status"

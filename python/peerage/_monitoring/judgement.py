@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 from .._node.diagnosis import origins, refusals
-from .._node.diagnosis.rows import is_origin
+from .._node.diagnosis.rows import RecentFailure, is_origin
 from .._node.diagnosis.throttle_names import facts_of
 from .._node.processes import _unknown_server
 from . import failure_advice, replica_health, throttle_rows, throttle_text, upstream_rows, usage_text
@@ -220,9 +220,19 @@ def _of_functions(fleet: Snapshot) -> Iterator[Problem]:
     yield from sorted((_of_failing(function, fleet) for function in failing), key=lambda problem: not problem.fix)
 
 
+def _present_failure(function: Row, fleet: Snapshot) -> RecentFailure | None:
+    """Return the last failure, or the refusals that have followed a recovery from it."""
+    failure: RecentFailure | None = function["failure"]
+    key = function["cache"], function["name"]
+    if failure and any(row["has_recovered"] for row in fleet["usage"] if usage_text.function_of(row) == key):
+        return refusals.after(failure) or failure
+    return failure
+
+
 def _of_failing(function: Row, fleet: Snapshot) -> Problem:
     """Return the problem of a function that fails. Behind a blocked throttle, only the advice on that one helps."""
     name = usage_text.label_of(function)
+    function = {**function, "failure": _present_failure(function, fleet)}
     failure = function["failure"]
     throttles = _throttles_of(function, fleet)
     blocked = list(filter(throttle_rows.is_blocked, throttles))

@@ -59,15 +59,13 @@ def is_over(total: WorkerRow) -> bool:
 
 
 def of_fleet(total: WorkerRow) -> RecentFailure | None:
-    """Return the fleet's last failure. If a run has succeeded since, refusals take its place while they last.
+    """Return the fleet's last failure. After a function has recovered, refusals take its place while they last.
 
     The worker that has served a stale result may not know of its replacement."""
     failure = total["failure"]
     if failure is None:
         return None
-    refused_ago_s = failure["refused_ago_seconds"]
-    if refused_ago_s is not None and refused_ago_s < failure["ago_seconds"] and has_recovered(total):
-        refusal: RecentFailure = {**failure, "exception": refusals.EXCEPTION, "ago_seconds": refused_ago_s}
+    if total["kind"] != "origin" and has_recovered(total) and (refusal := refusals.after(failure)):
         if not is_over({**total, "failure": refusal}):
             return refusal
     if is_over(total):

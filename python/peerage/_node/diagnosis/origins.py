@@ -139,12 +139,19 @@ def explain_unstored(unstored: Mapping[str, int], total: WorkerRow) -> str:
     """Return the sentences on the commonest reason for not storing."""
     reason, count = next(iter(unstored.items()))
     most = "Most" if 2 * count > total["runs"] else "Many"
-    if reason == FAILURE and refusals.is_refusal(total["failure"]):
-        return f"{most} requests {refusals.ADVICE}"
     text = f"{most} responses {UNSTORED.get(reason, f'are not stored: {reason}.')}"  # a newer release may have others
     if reason == FAILURE:
         text += f" {failure_advice(total['failure'])}."
     return text + _age_of(reason, total)
+
+
+def explain_refusals(total: WorkerRow) -> str:
+    """Return the sentences for an origin whose throttle refuses most requests, or ""."""
+    refused = traffic.count_by(total["traffic"], "outcome").get(traffic.REFUSED, 0)
+    ago_s = total["failure"]["refused_ago_seconds"] if total["failure"] else None
+    if ago_s is None or ago_s > PRESENT_S or 2 * refused <= total["requests"]:
+        return ""
+    return f"Most requests {refusals.ADVICE}"
 
 
 def explain_cause(cause: str, total: WorkerRow) -> str:

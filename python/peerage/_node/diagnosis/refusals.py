@@ -18,6 +18,14 @@ def is_refusal(failure: RecentFailure | None) -> bool:
     return failure is not None and failure["exception"] == EXCEPTION
 
 
+def after(failure: RecentFailure) -> RecentFailure | None:
+    """Return the last refusal in the form of a failure, if it has come after this one."""
+    ago_s = failure["refused_ago_seconds"]
+    if ago_s is None or ago_s >= failure["ago_seconds"]:
+        return None
+    return {**failure, "exception": EXCEPTION, "ago_seconds": ago_s}
+
+
 def have_followed(failure: RecentFailure | None) -> bool:
     """Return whether this failure is a refusal, or runs have been refused since, or just before."""
     if failure is None or (ago_s := failure["refused_ago_seconds"]) is None:

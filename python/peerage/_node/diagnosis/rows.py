@@ -222,7 +222,6 @@ class Row(_Counted):
     outcomes: dict[str, int]  # of an origin, the requests that were no hits by outcome,
     reasons: dict[str, int]  # and by reason
     recent: dict[str, dict[str, int]]  # those "outcomes" and "reasons" for the last five minutes
-    sent: int  # of an origin, the requests that went to the upstream
     hang: Hang | None
     new_arguments: list[str]  # the parameters that make the keys new
     queries: list[BlamedQuery]

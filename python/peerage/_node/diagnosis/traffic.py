@@ -1,7 +1,8 @@
 """Counts the requests of this process to one origin (http/_caching/origin_counts.py), and adds up those of a fleet.
 
 A request has one outcome. Unless it is a hit, it also has one reason: the `detail` of its `Cache-Status`, or one of
-those in origins.py. A fetch counts as a function's run does, so the same rules say whether an origin fails.
+those in origins.py. A fetch that was sent counts as a function's run does, so the same rules say whether an origin
+fails. One that a throttle has refused is no run, and only those rules count it as a failure.
 
 A hang must show before its timeouts do. So each worker also reports for how long the upstream has been silent: since
 the oldest request that still waits, or since the first of a series of requests that have given up waiting.
@@ -60,7 +61,6 @@ class TrafficRow(TypedDict):
     """What one worker knows about an origin, beyond what it would know about a function."""
 
     requests: list[Requests]
-    sent: int  # the fetches that no throttle has refused
     broken: int  # the streams that have broken off after their request was counted
     passed: tuple[
         int, int, float
@@ -96,6 +96,7 @@ class _Step(NamedTuple):
     number: int
     requests: Counter[tuple[str, str]]
     slowest_s: float
+    refusals: int
 
 
 class Traffic(Usage):
@@ -107,8 +108,8 @@ class Traffic(Usage):
         "_heard_at",
         "_last_at",
         "_passed",
+        "_refusals",
         "_requests",
-        "_sent",
         "_series",
         "_slowest_s",
         "_stepped",
@@ -127,7 +128,7 @@ class Traffic(Usage):
         self._requests: dict[tuple[str, str], int] = {}  # by outcome and reason
         self._stepped: Counter[tuple[str, str]] = Counter()  # those of them that steps have got
         self._steps: deque[_Step] = deque()
-        self._sent = 0
+        self._refusals = 0  # in this step
         self._broken = 0
         self._passed = 0, 0, 0.0
         self._heard_at: float | None = None
@@ -150,12 +151,11 @@ class Traffic(Usage):
         else:
             self.answers["load"] += 1
 
-    def count_fetch(self, fetch: OpenFetch, *, is_sent: bool, is_good: bool) -> None:
-        """Count a fetch that has ended. The caller counts its failure, if it has one."""
+    def count_fetch(self, fetch: OpenFetch, *, is_good: bool) -> None:
+        """Count a fetch that was sent and has ended. The caller counts its failure, if it has one."""
         now = time.monotonic()
         took_s = now - fetch.since
         self.runs += 1
-        self._sent += is_sent
         self.seconds += took_s
         self.longest = max(self.longest, took_s)
         if is_good:
@@ -165,9 +165,17 @@ class Traffic(Usage):
         if (unanswered_s := fetch.unanswered_s) >= GIVEN_UP_S:
             earlier = self._series_before(now - unanswered_s)
             self._series = _Series(min(earlier.since, now - unanswered_s), now, earlier.requests + 1)
-        elif is_sent and not unanswered_s:
+        elif not unanswered_s:
             self._heard_at = now
             self._series = _NO_SERIES
+
+    def count_refusal(self, kind: type[BaseException]) -> None:
+        """Count a fetch that a throttle has refused with this class of exception."""
+        self._refusals += 1
+        self.note_failure(kind, time.monotonic())
+
+    def refusals_by_step(self) -> dict[float, int]:
+        return {step.number: step.refusals for step in list(self._steps)}
 
     def note_passed(self, fetch: OpenFetch, *, has_failed: bool) -> None:
         """Note that a counted fetch was not for the cache, so that the verdict on the reads can leave it out."""
@@ -187,8 +195,9 @@ class Traffic(Usage):
     def end_step(self, number: int, kept: int) -> None:
         """Give the new requests to a step, and forget all but the last `kept` steps."""
         counted = Counter(self._requests.copy())
-        if new := counted - self._stepped:
-            self._steps.append(_Step(number, new, self._slowest_s))
+        if (new := counted - self._stepped) or self._refusals:
+            self._steps.append(_Step(number, new, self._slowest_s, self._refusals))
+            self._refusals = 0
             self._stepped = counted
             self._slowest_s = 0.0
         while self._steps and not number - kept < self._steps[0].number <= number:
@@ -211,7 +220,6 @@ class Traffic(Usage):
                 Requests(*kind, total, recent[kind], round(now - self._last_at.get(kind, now), 3))
                 for kind, total in self._requests.copy().items()
             ],
-            sent=self._sent,
             broken=self._broken,
             passed=self._passed,
             waiting=len(waits_s),

@@ -125,7 +125,6 @@ def _judge(subject: Subject, rows: list[WorkerRow]) -> Row:
         outcomes=traffic.count_by(requests, "outcome"),
         reasons=traffic.count_by(requests, "reason"),
         recent={f"{name}s": traffic.count_by(requests, name, "recent") for name in ("outcome", "reason") if requests},
-        sent=sum(each["sent"] for each in requests),
         hang=traffic.hang_of(requests),
         new_arguments=sampled["changing"] if sampled and why == "new" else [],
         says=f"{says} {loss}".strip(),
@@ -144,6 +143,8 @@ def _find_verdict(total: WorkerRow, sampled: Sampled | None) -> tuple[str | None
 
 def _find_verdict_of_origin(total: WorkerRow) -> tuple[str | None, str]:
     """Do the same for an origin. The requests that pass the cache by are judged apart from its reads."""
+    if says := origins.explain_refusals(total):
+        return "not_stored", says
     why, says = _find_verdict_of_reads(origins.only_reads(total), origins.count_unstored(total))
     uncached = origins.without_ended(origins.count_uncached(total), total)
     count = sum(uncached.values())

@@ -138,8 +138,12 @@ class Sending:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: Any) -> None:
         self._usage.fetches.discard(self)
-        if not self._fetch.call.has_reached_hook:
-            self._count(is_abandoned=error is not None)
+        fetch = self._fetch
+        if not fetch.call.has_reached_hook:
+            if fetch.refusal is not None:
+                self._usage.count_refusal(type(fetch.refusal))
+            elif fetch.sent_at is not None:
+                self._count(is_abandoned=error is not None)
         if self._span is not None:
             self._span.__exit__(kind, error, trace)
 
@@ -147,7 +151,7 @@ class Sending:
         usage = self._usage
         fetch = self._fetch
         has_failed = not is_abandoned and fetch.has_failed
-        usage.count_fetch(self, is_sent=fetch.sent_at is not None, is_good=not (is_abandoned or has_failed))
+        usage.count_fetch(self, is_good=not (is_abandoned or has_failed))
         if not self._is_for_cache:
             usage.note_passed(self, has_failed=has_failed)
         if has_failed:
@@ -163,8 +167,8 @@ async def _count_break(usage: Traffic, errors: Errors, error: Exception | None) 
 
 
 def _failure_of(fetch: Fetch) -> type[BaseException] | str:
-    if (error := fetch.refusal or fetch.error) is not None:
-        return type(error)
+    if fetch.error is not None:
+        return type(fetch.error)
     return origins.name_of_limit(fetch.failure_name()) if fetch.is_limited else fetch.failure_name()
 
 
