@@ -1,6 +1,7 @@
 """An edit of a cached row of SQLAlchemy is saved, or raises."""
 
 import asyncio
+import contextlib
 import contextvars
 
 import anyio
@@ -406,3 +407,51 @@ def test_a_merge_into_another_database_raises_for_other_values_and_its_retry_cop
         other.merge(find(db))
         assert read(other, "select author_id from post") == (1,)
     engine.dispose()
+
+
+@pytest.fixture
+def find_detached(peers, db):
+    """find_detached(cls) -> its first row, which another session has loaded."""
+    db.add(Letter(id=1))
+    db.commit()
+    db.close()
+
+    @peers.cache("c", pickle=True).cached
+    def cached(name):
+        with Session(db.bind) as own:
+            return own.get(Base.registry._class_registry[name], 1)
+
+    return lambda cls: cached(cls.__name__)
+
+
+@pytest.mark.parametrize("has_savepoint", [False, True])
+def test_a_retry_adds_its_rows_while_those_of_the_conflict_are_alive(find_detached, db, has_savepoint):
+    find_detached(Letter), find_detached(Author)
+    write(db, "update letter set pages = 5")
+    alive = []
+
+    def attempt():
+        letter, author = find_detached(Letter), find_detached(Author)
+        alive.extend([letter, author, *author.posts])
+        add_page(letter)
+        with db.begin_nested() if has_savepoint else contextlib.nullcontext():
+            db.add_all([letter, author])
+            db.flush()
+
+    pytest.raises(StaleDataError, attempt)
+    has_savepoint or db.rollback()
+    attempt()
+    assert read(db, "select pages from letter") == (6,)
+
+
+def test_a_retry_may_edit_the_row_of_the_conflict_again(find_detached, db):
+    find_detached(Letter)
+    write(db, "update letter set pages = 5")
+    db.add(letter := find_detached(Letter))
+    add_page(letter)
+    pytest.raises(StaleDataError, db.commit)
+    db.rollback()
+    add_page(letter)
+    with pytest.raises(sa.exc.InvalidRequestError, match="already present"):
+        db.add(find_detached(Letter))
+    assert read(db, "select pages from letter") == (6,)

@@ -32,7 +32,7 @@ def noting_assignment(assign: Callable[..., None]) -> Callable[..., None]:
     def assign_collection(attribute: Any, state: Any, held: Any, *args: Any, **kwargs: Any) -> None:
         earlier = held.get(attribute.key)
         assign(attribute, state, held, *args, **kwargs)
-        if held.get(attribute.key) is not earlier and _is_in_a_result(state):  # `+=` assigns the same object
+        if held.get(attribute.key) is not earlier and notes.is_in_a_result(state):  # `+=` assigns the same object
             vars(state).setdefault(_ASSIGNED, set()).add(attribute.key)
 
     return assign_collection
@@ -46,7 +46,8 @@ def invalidating(execute: Callable[..., None]) -> Callable[..., None]:
         try:
             execute(flush, *args, **kwargs)
         except StaleDataError:  # SQLAlchemy raises it too, for a deleted row or a newer version, and names no row
-            flush.attributes[_WRITTEN] = list(filter(_is_in_a_result, flush.states))
+            flush.attributes[_WRITTEN] = list(filter(notes.is_in_a_result, flush.states))
+            conflicts.allow_retry(flush.session)
             raise
         finally:
             if written := flush.attributes.pop(_WRITTEN, None):
@@ -62,15 +63,11 @@ def checking(collect: Callable[..., Any]) -> Callable[..., Any]:
     def collect_updates(flush: Any, table: Any, states_to_update: Any, *args: Any, **kwargs: Any) -> Any:
         if not kwargs.get("bulk"):
             for state, _, _, connection, *_ in states_to_update:
-                if _is_in_a_result(state):
+                if notes.is_in_a_result(state):
                     _prepare(flush, state, connection)
         return collect(flush, table, states_to_update, *args, **kwargs)
 
     return collect_updates
-
-
-def _is_in_a_result(state: Any) -> bool:
-    return bool(notes.holders_of(state)) or notes.CHECKSUMS in notes.info_of(state)
 
 
 def _prepare(flush: Any, state: Any, connection: Any) -> None:

@@ -95,6 +95,10 @@ def holders_of(state: Any) -> holders.Holders:
     return found
 
 
+def is_in_a_result(state: Any) -> bool:
+    return bool(holders_of(state)) or CHECKSUMS in info_of(state)
+
+
 def add_holders(state: Any, twin: Any) -> None:
     """Let a session's row name the holders of another object for the same row."""
     if held_by := holders_of(twin):
