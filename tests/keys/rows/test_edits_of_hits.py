@@ -10,6 +10,7 @@ import sqlalchemy as sa
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Mapped, Session, mapped_column
+from sqlalchemy.orm.attributes import flag_modified
 from sqlalchemy.orm.exc import DetachedInstanceError, StaleDataError
 
 from peerage._databases.ages.requests import RequestAge
@@ -338,6 +339,9 @@ def add_page(row):
         (Letter, "update letter set pages = 5", add_page),
         (Letter, "update draft set version = 7", lambda row: setattr(row, "text", "new")),
         (Author, "insert into post values (2, 1)", lambda row: row.posts.clear()),
+        (Author, "insert into post values (2, 1)", lambda row: row.posts.__setitem__(slice(None), [Post(id=3)])),
+        (Letter, "update letter set pages = 5", lambda row: add_page(row) or flag_modified(row, "pages")),
+        (Letter, "update letter set pages = 5", lambda row: flag_modified(row, "pages") or add_page(row)),
         (Author, """update author set details = '{"a": 1}'""", lambda row: setattr(row, "details", "text")),
     ],
 )
@@ -455,3 +459,44 @@ def test_a_retry_may_edit_the_row_of_the_conflict_again(find_detached, db):
     with pytest.raises(sa.exc.InvalidRequestError, match="already present"):
         db.add(find_detached(Letter))
     assert read(db, "select pages from letter") == (6,)
+
+
+def test_a_flagged_number_that_is_current_is_saved(find, db):
+    find(Letter)
+    add_page(letter := find(Letter))
+    for _ in range(2):
+        flag_modified(letter, "pages")
+    assert read(db, "select pages from letter") == (2,)
+
+
+@pytest.mark.parametrize("is_added", [False, True])
+def test_a_bulk_save_is_checked_and_invalidates(find_detached, db, is_added):
+    def attempt():
+        add_page(letter := find_detached(Letter))
+        is_added and db.add(letter)
+        db.bulk_save_objects(iter([Post(id=None), letter]))
+        is_added and db.expire(letter)
+        db.commit()
+
+    find_detached(Letter)
+    write(db, "update letter set pages = 5")
+    with pytest.raises(StaleDataError, match="newer change of pages") as _conflict:
+        attempt()
+    db.rollback()
+    attempt(), attempt()
+    assert read(db, "select pages, (select count(*) from post) from letter") == (7, 3)
+
+
+def test_a_bulk_save_of_all_columns_checks_the_unedited_ones_too(hit, db):
+    write(db, "update author set name = 'newer'")
+    hit.details = {"a": 1}
+    with pytest.raises(StaleDataError, match="newer change of name"):
+        db.bulk_save_objects([hit], update_changed_only=False)
+    db.bulk_save_objects([hit])
+    assert read(db, "select name, details from author") == ("newer", '{"a": 1}')
+
+
+def test_the_commit_raises_for_a_relation_that_a_bulk_save_has_left_out(hit, db):
+    hit.posts.append(Post(id=2))
+    db.bulk_save_objects([hit])
+    pytest.raises(DetachedInstanceError, db.commit)

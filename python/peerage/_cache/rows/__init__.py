@@ -9,6 +9,7 @@ A result with rows is an ordinary pickle, and a reader without `session=` gets d
     notes.py        what a row has from the cache, by the numbers of checksums.py
     holders.py      lets a row name the results that hold it, and invalidates those
     flushes.py      keeps a row's outdated values from losing an edit; merges.py does so for `merge`
+    bulk_saves.py   does so for `bulk_save_objects`
     conflicts.py    ends such a checked write
     edits.py        makes a commit raise if no session would save an edit, which the miss would have saved
     hooks.py        installs the wrappers of those modules

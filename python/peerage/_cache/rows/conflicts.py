@@ -1,13 +1,13 @@
-"""Ends a checked write of a SQLAlchemy row: it invalidates the row's holders, and prepares a conflict's error and retry."""
+"""Ends a checked write of a SQLAlchemy row: it invalidates the row's holders, and prepares the retry of a conflict."""
 
 from __future__ import annotations
 
+import functools
 import sys
 import weakref
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
-from sqlalchemy import event
 from sqlalchemy.orm.exc import StaleDataError
 from sqlalchemy.util import await_only
 
@@ -46,15 +46,20 @@ def allow_retry(session: Any) -> None:
 
     A rollback leaves the old objects in the session for as long as they live, and the error's traceback refers to them.
     They can't be expunged now, because a retry may as well edit them again."""
-    if _REPLACEABLE not in vars(session):
-        vars(session)[_REPLACEABLE] = weakref.WeakSet()
-        event.listen(session, "before_attach", _make_room)
-    vars(session)[_REPLACEABLE].update(filter(notes.is_in_a_result, session.identity_map.all_states()))
+    replaceable = vars(session).setdefault(_REPLACEABLE, weakref.WeakSet())
+    replaceable.update(filter(notes.is_in_a_result, session.identity_map.all_states()))
 
 
-def _make_room(session: Any, row: Any) -> None:
-    earlier = session.identity_map.get(row._sa_instance_state.key)
-    if earlier is not None and earlier is not row:
-        state = earlier._sa_instance_state
-        if state in vars(session)[_REPLACEABLE] and not state.modified and state not in session._deleted:
-            session.expunge(earlier)
+def making_room(attach: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap the step before a row joins a session. It expunges that row's replaceable object, unless it is edited."""
+
+    @functools.wraps(attach)
+    def before_attach(session: Any, state: Any, *args: Any, **kwargs: Any) -> Any:
+        if _REPLACEABLE in vars(session) and (row := session.identity_map.get(state.key)) is not None:
+            earlier = row._sa_instance_state
+            is_edited = earlier.modified or earlier in session._deleted
+            if earlier is not state and earlier in vars(session)[_REPLACEABLE] and not is_edited:
+                session.expunge(row)
+        return attach(session, state, *args, **kwargs)
+
+    return before_attach

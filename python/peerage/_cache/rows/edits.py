@@ -136,7 +136,8 @@ def _error_for(state: Any, fix: str) -> DetachedInstanceError:
 # -- the end of an edit ----------------------------------------------------------------------------------
 
 
-def note_merge(state: Any) -> None:
+def note_taken(state: Any) -> None:
+    """Note that a merge or a bulk save has taken a row's edit, although the row stays detached."""
     if (edit := vars(state).get(KEY)) is not None:
         edit.settle()
 

@@ -38,6 +38,18 @@ def noting_assignment(assign: Callable[..., None]) -> Callable[..., None]:
     return assign_collection
 
 
+def noting_slice(assign: Callable[..., None]) -> Callable[..., None]:
+    """Wrap the assignment of a list's items. That of a slice counts as an assignment of the collection."""
+
+    @functools.wraps(assign)
+    def assign_items(members: Any, index: Any, *args: Any, **kwargs: Any) -> None:
+        assign(members, index, *args, **kwargs)
+        if type(index) is slice and (adapter := members._sa_adapter) and notes.is_in_a_result(adapter.owner_state):
+            vars(adapter.owner_state).setdefault(_ASSIGNED, set()).add(adapter.attr.key)
+
+    return assign_items
+
+
 def invalidating(execute: Callable[..., None]) -> Callable[..., None]:
     """Wrap the statements of a flush. In autocommit mode, an earlier invalidation would let the old row come back."""
 
@@ -77,7 +89,7 @@ def _prepare(flush: Any, state: Any, connection: Any) -> None:
     cached = [name for name in computed if notes.is_checkable(state, name)]
     if cached or any(state.attrs[name].history.has_changes() for name in computed):
         flush.attributes.setdefault(_WRITTEN, []).append(state)
-    _check_columns(state, connection, [name for name in cached if name in columns])
+    check_columns(state, connection, [name for name in cached if name in columns])
     for name in cached:
         if name not in columns:
             _check_collection(state, flush.session, name)
@@ -102,7 +114,7 @@ def _computed_attributes(state: Any) -> list[str]:
     return names
 
 
-def _check_columns(state: Any, connection: Any, names: list[str]) -> None:
+def check_columns(state: Any, connection: Any, names: list[str]) -> None:
     """Compare columns with the database. The flush's own connection passes no router and no filter of the session."""
     if not names:
         return

@@ -1,14 +1,14 @@
-"""Installs the wrappers through which edits.py, flushes.py and merges.py see the rows of SQLAlchemy."""
+"""Installs the wrappers through which the checks of edits and writes see the rows of SQLAlchemy."""
 
 from __future__ import annotations
 
 import functools
 
 from sqlalchemy import orm
-from sqlalchemy.orm import attributes, persistence, unitofwork
+from sqlalchemy.orm import attributes, collections, persistence, unitofwork
 
 from ..._base.patches import install
-from . import edits, flushes, merges
+from . import bulk_saves, conflicts, edits, flushes, merges
 
 
 @functools.cache
@@ -25,8 +25,12 @@ def watch() -> bool:
             patch.wrap(orm.scoped_session, name, edits.discarding)
         collection = vars(attributes).get("CollectionAttributeImpl") or vars(attributes)["_CollectionAttributeImpl"]
         patch.wrap(collection, "set", flushes.noting_assignment, takes=("state", "dict_"))
+        patch.wrap(collections.InstrumentedList, "__setitem__", flushes.noting_slice)
         patch.wrap(persistence, "_collect_update_commands", flushes.checking, takes=("table", "states_to_update"))
         patch.wrap(unitofwork.UOWTransaction, "execute", flushes.invalidating)
+        patch.wrap(orm.Session, "_before_attach", conflicts.making_room, takes=("state",))
+        takes = "objects", "return_defaults", "update_changed_only"
+        patch.wrap(orm.Session, "bulk_save_objects", bulk_saves.checking, takes=takes)
         for kind in orm.ColumnProperty, orm.RelationshipProperty:
             patch.wrap(kind, "merge", merges.merging_edits, takes=("session", "source_state", "source_dict"))
         is_installed = True

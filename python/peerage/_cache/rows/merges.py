@@ -26,7 +26,7 @@ def merging_edits(merge: Callable[..., None]) -> Callable[..., None]:
         attribute: Any, session: Any, source: Any, held: Any, target: Any, target_held: Any, load: bool, *args: Any
     ) -> None:
         if "info" in vars(source):
-            edits.note_merge(source)
+            edits.note_taken(source)
             notes.add_holders(target, source)
             if attribute.key in held and notes.is_checkable(source, attribute.key):
                 if not load:

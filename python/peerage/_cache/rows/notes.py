@@ -171,16 +171,28 @@ def copy_values(state: Any, source: Any) -> None:
 
 
 def watch_class(cls: Any) -> None:
-    """Hear from now on when a row of this class expires or reloads its attributes."""
+    """Hear from now on when a row of this class expires, reloads or flags its attributes."""
     manager = cls._sa_class_manager
     with _lock:
         if _IS_WATCHED not in vars(manager):
             with install("sqlalchemy.renewal") as patch:
                 patch.listen(manager, "expire", forget)
                 patch.listen(manager, "refresh", _on_refresh)  # after that of renewal.py, which corrects the names
+                for attribute in list(manager.values()):
+                    patch.listen(attribute, "modified", _on_flag)
             setattr(manager, _IS_WATCHED, True)
 
 
 def _on_refresh(state: Any, context: Any, names: Any) -> None:
     if "info" in vars(state) and hasattr(context, "runid"):  # else no query is behind it
         forget(state, None if names is None else state.dict.keys() & names)
+
+
+def _on_flag(state: Any, event: Any) -> None:
+    """Note the cached value of a column before `flag_modified` drops it from the row's history."""
+    name = event.key
+    if is_cached(state, name) and name not in state.info[CHECKSUMS] and name in state.mapper.column_attrs:
+        earlier = state.committed_state.get(name, state.dict.get(name, NO_VALUE))
+        if type(earlier) is not type(NO_VALUE):
+            state.info[CHECKSUMS] = state.info[CHECKSUMS] | {name: checksum(earlier)}
+            state.info[FINGERPRINTS] = state.info.get(FINGERPRINTS, {}) | {name: fingerprint(earlier)}
