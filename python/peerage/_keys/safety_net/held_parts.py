@@ -38,6 +38,7 @@ from ..._values.unwrapping import BOOKKEEPING, CONTENTS, attributes_of, zone_nam
 from .constructors import assigned
 from .memos import getters, names_in
 
+NOTES = (*BOOKKEEPING, "_peerage_")  # peerage's own notes on an engine or a session differ between processes
 # This module and tools.py describe the objects of these libraries. An application may be an installed package too.
 KNOWN_LIBRARIES = {
     "botocore",
@@ -226,7 +227,7 @@ def own_attributes(value: Any, fields: Container[str] = ()) -> dict[str, Any]:
     return {
         name: held
         for name, held in attributes_of(value).items()
-        if name not in fields and name not in lazy and not name.startswith(BOOKKEEPING)
+        if name not in fields and name not in lazy and not name.startswith(NOTES)
     }
 
 
