@@ -176,6 +176,13 @@ def forgets_the_databases():
 
 
 @pytest.fixture(autouse=True)
+def collects_open_transactions():
+    """A transaction that an earlier test has dropped stays open until it is collected, and would bypass the cache."""
+    if getattr(sys.modules.get("peerage._cache.isolation.databases"), "detours", None):
+        gc.collect()
+
+
+@pytest.fixture(autouse=True)
 def reopens_the_default_peers():
     """The end of a lifespan closes every node of its process, also the one that later tests use by default."""
     yield

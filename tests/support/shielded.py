@@ -57,9 +57,14 @@ class Upstream(ThreadingHTTPServer):
 
     request_queue_size = 64
     block_on_close = False
+    used_ports = set()
 
     def __init__(self, answer, tls=None):
         super().__init__(("127.0.0.1", 0), Visit)
+        while self.server_port in self.used_ports:  # a fleet that tests share may still pause that origin
+            self.server_close()
+            super().__init__(("127.0.0.1", 0), Visit)
+        self.used_ports.add(self.server_port)
         if tls is not None:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
         self.answer = answer
