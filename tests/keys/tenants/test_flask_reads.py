@@ -1,10 +1,12 @@
 """A read of Flask's request is covered only if `vary` returns it. Logs and unused context processors don't count."""
 
 import asyncio
+import contextlib
 import copy
 import json
 import logging
 import pickle
+import sqlite3
 import types
 
 import flask
@@ -34,6 +36,12 @@ def app():
     return made
 
 
+def row_of(name):
+    with contextlib.closing(sqlite3.connect(":memory:")) as db:
+        db.row_factory = sqlite3.Row
+        return db.execute("select ? as id, ? as name", (USERS[name], name)).fetchone()
+
+
 def visits(app, function):
     """Return what the function gives in a request of each of two visitors, twice."""
     found = []
@@ -41,7 +49,7 @@ def visits(app, function):
         headers = {"X-User": name, "X-Shop": "1", "Cookie": f"user={name}; shop=1"}
         with app.test_request_context(f"/?user={name}&shop=1&code={'0' * USERS[name]}7", headers=headers):
             session.update(name=name, pk=USERS[name], shop=1, _user_id="7", account={"id": USERS[name], "name": name})
-            g.user = User(name)
+            g.user, g.row, g.first = User(name), row_of(name), "ann"
             found.append(function())
             assert all(type(each) is each.__class__ for each in (request.args, request.headers))
     return found
@@ -59,6 +67,17 @@ def counted(cache, read, is_async=False, **options):
     return cache.cached(name="page", **options)(lambda: runs.append(1) or read()), runs
 
 
+def id_of_member():
+    user = g.get("user")
+    if user is None:
+        return "anonymous"
+    return user.id
+
+
+def name_in_session():
+    return session["name"]
+
+
 COVERED = {
     "key": (lambda: session.get("name", ""), lambda: "name" in session and session["name"]),
     "header": (lambda: request.headers["X-User"], lambda: request.headers.get("x-user")),
@@ -67,6 +86,10 @@ COVERED = {
     "id as a text": (lambda: str(getattr(g.user, "id", None)), lambda: g.user.name),
     "id in a dict": (lambda: session["account"]["id"], lambda: session["account"]["name"]),
     "user": (lambda: current_user.get_id(), lambda: flask.render_template_string("{{ current_user.name }}")),
+    "id in a row": (lambda: g.row["id"], lambda: g.row["name"]),
+    "id or a constant": (lambda: (g.user.shop_id, g.user.id if g.user.is_active else None), lambda: g.user.name),
+    "id of a variable": (id_of_member, lambda: g.user.name),
+    "text from a helper": (lambda: (name_in_session(), 1), lambda: session["name"]),
     "equal values": (lambda: (session["pk"], session["shop"]), lambda: [*USERS][session["pk"] - session["shop"]]),
     "missing key": (
         lambda: (session["name"], session["x"] if "x" in session else None),  # noqa: SIM401
@@ -76,6 +99,13 @@ COVERED = {
 UNCOVERED = {
     "another key": (lambda: request.args["shop"], lambda: request.args["user"]),
     "an attribute that equals the id": (lambda: g.user.shop_id, lambda: g.user.name),
+    "an attribute or the id": (lambda: g.user.shop_id or g.user.id, lambda: g.user.name),
+    "the id or an attribute": (lambda: g.user.id if g.user.name == "ann" else g.user.shop_id, lambda: g.user.name),
+    "the id as a condition": (lambda: current_user.shop_id if current_user.id else None, lambda: current_user.name),
+    "a number as a condition": (lambda: g.user.shop_id if session["pk"] else None, lambda: [*USERS][session["pk"] - 1]),
+    "an id left out": (lambda: (g.user.id if g.user.is_anonymous else None, g.user.shop_id), lambda: g.user.name),
+    "a function of the id": (lambda: min(g.user.id, 1), lambda: g.user.name),
+    "one of two texts": (lambda: session["name"] if g.user.id == 1 else g.first, lambda: session["name"]),
     "the id of an attribute": (lambda: current_user.shop.id, lambda: current_user.name),
     "a key that equals the returned one": (
         lambda: session["pk"] and session["shop"],

@@ -1,19 +1,21 @@
 """Finds the reads of Flask that a cache's `vary` does not cover.
 
 A `vary` covers a value if it reads it, and returns it or its id. Reading is not enough: `g.user.shop_id` does not tell
-two users apart. The functions of `vary` are called once more for this, and only after a run that has read something.
+two users apart. Nor is equality, since the user 1 may be in the shop 1, so the source of `vary` must show what it
+returns. The functions of `vary` are called once more for this, and only after a run that has read something.
 """
 
 from __future__ import annotations
 
-import dis
-import itertools
+import enum
 import uuid
 from collections.abc import Callable, Collection, Iterator
+from typing import Any
 
 from ..._base.interruptions import ignoring
 from ..._keys.vary.variation import Variation
 from .flask_reads import CONTAINER, PRESENCE, Read, diverting
+from .returned import CHOICE, IN, Path, Place, paths_of
 
 # A `vary` returns the best match of these, and not all languages that the visitor accepts.
 LOCALES = Read("request", ".accept_languages"), Read("g", "._flask_babel")
@@ -46,15 +48,21 @@ def name_of(reads: list[Read]) -> str:
 
 def _covered_by(vary: Callable[[], object]) -> Iterator[Read]:
     reads: dict[Read, object] = {}
-    parts = list(_parts_of(diverting(reads, vary)))
-    found: dict[Read, set[int]] = {}  # the positions of the parts that stand for each read
+    parts = dict(_parts_of(diverting(reads, vary), ()))
+    found: dict[Read, set[Place]] = {}  # the places of the parts that stand for each read
+    code = getattr(vary, "__code__", None)
+    paths = paths_of(code, code.co_filename) if code else frozenset()
+    has_choice = any(path == CHOICE for _, path in paths)
     for read, value in _values_of(reads):
-        ids = list(_ids_of(value, read, vary))
-        found[read] = {at for at, part in enumerate(parts) if _stands_for(part, value, ids)}
-    for read, positions in found.items():
+        found[read] = {
+            at for at, shown in _shown_of(value, read, paths) if at in parts and _stands_for(parts[at], shown)
+        }
+        if not (has_choice or _is_shared(value)):  # a helper may have returned this very object
+            found[read] |= {at for at, part in parts.items() if part is value}
+    for read, places in found.items():
         # If the user 1 is in the shop 1, a single 1 does not show which of the two is returned.
-        rivals = {other[:2] for other in found if found[other] & positions}
-        if read in LOCALES or (positions and len(rivals) <= len(positions)):
+        rivals = {other[:2] for other in found if found[other] & places}
+        if read in LOCALES or (places and len(rivals) <= len(places)):
             yield read
 
 
@@ -67,28 +75,42 @@ def _values_of(reads: dict[Read, object]) -> Iterator[tuple[Read, object]]:
             yield plain, None
 
 
-def _parts_of(result: object) -> Iterator[object]:
+def _parts_of(result: object, place: Place) -> Iterator[tuple[Place, object]]:
     if type(result).__name__ == "LocalProxy":
         result = result._get_current_object()  # type: ignore[attr-defined]
-    yield result
+    yield place, result
     if isinstance(result, tuple | list) or type(result) is dict:
-        for part in result.values() if type(result) is dict else result:
-            yield from _parts_of(part)
+        for at, part in enumerate(result.values() if type(result) is dict else result):
+            yield from _parts_of(part, (*place, at))
 
 
-def _ids_of(value: object, read: Read, vary: Callable[[], object]) -> Iterator[object]:
-    """Yield the ids of a value that the code of `vary` spells, as in `g.user.id`. Equality alone may be chance."""
-    if (code := getattr(vary, "__code__", None)) is None:
-        return
-    owner = "current_user" if read == CURRENT_USER else read.part.strip(".[']")
-    words = [step.argval for step in dis.get_instructions(code) if type(step.argval) is str]
-    for name in {second for first, second in itertools.pairwise(words) if first == owner}.intersection(IDS):
-        found = value.get(name) if type(value) is dict else getattr(value, name, None)
-        yield found() if callable(found) else found
+def _shown_of(value: object, read: Read, paths: Collection[tuple[Place, Path]]) -> Iterator[tuple[Place, object]]:
+    """Yield the value of a read and its ids, each with the place of a path that leads to it."""
+    own = [read.holder.rpartition(".")[2], read.part.strip(".[']")] if read != CURRENT_USER else ["current_user"]
+    if read.view == PRESENCE:
+        own.append(IN)
+    for place, path in paths:
+        words = [word.lower() for word in path] if read.holder == "request.headers" else list(path)
+        if words[-len(own) :] == own:
+            yield place, value
+        elif words[-len(own) - 1 : -1] == own and words[-1] in IDS:
+            yield place, _id_of(value, words[-1])
 
 
-def _stands_for(part: object, value: object, ids: list[object]) -> bool:
-    """Return whether a part of a result is this very value or its id. An equal text may be the result of `lower`."""
-    if part is value or any(type(part) is type(each) and part == each for each in ids):
+def _id_of(value: Any, name: str) -> object:
+    if not hasattr(value, name) and hasattr(value, "keys"):
+        return dict(value).get(name)
+    found = getattr(value, name, None)
+    return found() if callable(found) else found
+
+
+def _is_shared(value: object) -> bool:
+    """Return whether Python has one object for all values that equal this one."""
+    return value is None or isinstance(value, int | enum.Enum) or (isinstance(value, str | bytes) and len(value) < 2)
+
+
+def _stands_for(part: object, value: object) -> bool:
+    """Return whether a part of a result is this value or its text."""
+    if part is value or (type(part) is type(value) and part == value):
         return True
-    return type(part) is str and any(type(each) in (int, uuid.UUID) and part == str(each) for each in (value, *ids))
+    return type(part) is str and type(value) in (int, uuid.UUID) and part == str(value)
