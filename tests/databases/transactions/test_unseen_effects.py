@@ -272,3 +272,30 @@ def test_a_connection_that_the_function_has_closed_is_not_asked(servers, peers, 
     cache, db = peers.cache(ttl="1h"), connect(f"postgresql://postgres@127.0.0.1:{servers('postgresql').port}/postgres")
     db.cursor().execute("SELECT 1")
     assert cache.get_or_load("key", lambda: db.close() or 1) == cache.get("key") == 1
+
+
+@pytest.mark.parametrize("driver, run_count", [("asyncpg", 2), ("async psycopg", 1)])
+def test_another_task_may_use_a_connection_that_the_function_only_holds(servers, peers, driver, run_count, caplog):
+    has_run, runs = asyncio.Event(), []
+
+    @peers.cache(ttl="1h").cached(ignore=["service"])
+    async def rate(service):
+        return runs.append(1) or has_run.set() or 7
+
+    async def other_task(db):
+        await has_run.wait()
+        return await sql(db, "SELECT 1")
+
+    async def main():
+        db = await DRIVERS[driver](f"postgresql://postgres@127.0.0.1:{servers('postgresql').port}/postgres")
+        service = types.SimpleNamespace(db=db)
+        try:
+            await sql(db, "BEGIN")
+            assert await asyncio.gather(other_task(db), rate(service)) == [1, 7]
+            await sql(db, "COMMIT")
+            assert await rate(service) == await rate(service) == 7
+        finally:
+            await db.close()
+
+    asyncio.run(main())
+    assert (len(runs), "connection of asyncpg" in caplog.text) == (run_count, driver == "asyncpg")

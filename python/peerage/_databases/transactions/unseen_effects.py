@@ -3,6 +3,9 @@
 peerage sees no statement of a plain driver, none on the driver's cursor below an ORM, and none inside a routine.
 PostgreSQL gives a transaction its id at its first write or row lock, and SQLite counts the rows that a connection has
 changed. MySQL and MariaDB show that only to a privileged user, and late, so they are not asked.
+
+A plain connection of asyncpg is not asked either. Another task may use it at any moment, and asyncpg would make that
+task's query fail during the probe. psycopg makes such a query wait.
 """
 
 from __future__ import annotations
@@ -71,10 +74,8 @@ async def probe_blocking(driver: Driver, query: str, *, is_async: bool) -> bool:
 
 
 async def _probe_async(connection: Any) -> bool:
-    """Do what `probe` does, on a connection of asyncpg or an async one of psycopg."""
+    """Do what `probe` does, on an async connection of psycopg."""
     try:
-        if not hasattr(connection, "info"):
-            return bool(await connection.fetch(PROBE))
         async with connection.cursor() as cursor:
             await cursor.execute(PROBE)
             return bool(await cursor.fetchall())
@@ -83,10 +84,14 @@ async def _probe_async(connection: Any) -> bool:
 
 
 async def has_effects(database: str, connection: Any, *, is_async: bool) -> bool:
-    """Return whether a connection without an ORM has written or locked in its open transaction."""
+    """Return whether a connection without an ORM may have written or locked in its open transaction.
+
+    A sync function can't have used an async connection of PostgreSQL."""
     driver = Driver(database, connection, connection.cursor)
+    if database == "postgresql" and not hasattr(connection, "info"):  # asyncpg
+        return is_async and bool(driver.is_inside())
     if not needs_probe(driver):
         return has_changed_rows(driver, 0)
-    if not hasattr(connection, "info") or inspect.iscoroutinefunction(connection.commit):
-        return is_async and await _probe_async(connection)  # a sync function can't have used such a connection
+    if inspect.iscoroutinefunction(connection.commit):
+        return is_async and await _probe_async(connection)
     return await probe_blocking(driver, PROBE, is_async=is_async)
