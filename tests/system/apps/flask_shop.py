@@ -69,7 +69,7 @@ class Page:
     day: str
 
 
-@cache.cached
+@cache.cached(acknowledge=["request"])      # for g.session
 def user(number) -> User:
     """A row belongs to its session, so every caller gets one of its own."""
     found = flask.g.session.get(User, (flask.g.tenant, number))

@@ -6,7 +6,7 @@ import sys
 import pytest
 from rig import PATIENT_S, settled, started
 from rig.releases import LAST, PRESENT, ROOT, V0_7, python, since
-from rig.windows import PROGRAM, key_of, until_in_window
+from rig.windows import PROGRAM, key_of
 
 pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
@@ -100,7 +100,7 @@ def test_two_releases_share_dependent_results_and_the_ledger(first, second, shop
 
 @pytest.mark.skipif(sys.platform != "linux", reason="windows need Linux")
 @pytest.mark.parametrize("release", [LAST])
-def test_each_release_reads_the_windows_of_the_other(release, worker):
+def test_each_release_reads_the_values_of_the_other_without_its_windows(release, worker):
     workers = settled(
         started([worker(python(each, PROGRAM), PEER_TIMEOUT=PATIENT_S) for each in (release, PRESENT) * 2])
     )
@@ -109,6 +109,6 @@ def test_each_release_reads_the_windows_of_the_other(release, worker):
         key = key_of(*replicas)
         for value in "first", "second":
             writer("call", "sessions", "set", key, value)
-            until_in_window(reader, key, value)
+            assert reader("call", "sessions", "get", key) == value
         writer("call", "sessions", "delete", key)
-        until_in_window(reader, key, None)
+        assert reader("call", "sessions", "get", key) is None

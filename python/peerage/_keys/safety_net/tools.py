@@ -199,6 +199,7 @@ TRANSIENT: dict[Name, set[str]] = {
     ("markdown", "Registry"): {"_is_sorted"},
     ("markdown_it", "ParserInline"): {"terminator_re"},  # it is built from a set, so its order varies
     ("markdown_it", "Ruler"): {"__cache__"},
+    ("peerage", "Names"): {"_loaded_tag", "loaded_tags"},  # they follow from its prefix
     ("requests", "HTTPAdapter"): {"proxy_manager"},
     ("urllib3", "PoolManager"): {"pools"},
 }
