@@ -6,6 +6,7 @@ import functools
 import inspect
 
 import pytest
+import wrapt
 
 pytestmark = pytest.mark.quick
 
@@ -88,6 +89,64 @@ def by_lambda(function):
     return functools.wraps(function)(lambda *args: function(*args, current.get()))
 
 
+def by_appending(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        return function(*args, current.get(), **kwargs)
+
+    return call
+
+
+def without_wraps(function):
+    def call(*args, **kwargs):
+        return function(*args, user=current.get(), **kwargs)
+
+    return call
+
+
+def appending_without_wraps(function):
+    def call(*args):
+        return function(*args, current.get())
+
+    return call
+
+
+def passing_without_wraps(function):
+    def call(*args, **kwargs):
+        return function(*args, **kwargs)
+
+    return call
+
+
+@wrapt.decorator
+def by_wrapt(wrapped, instance, args, kwargs):
+    return wrapped(*args, user=current.get(), **kwargs)
+
+
+@wrapt.decorator
+def prepending_by_wrapt(wrapped, instance, args, kwargs):
+    return wrapped(current.get(), *args, **kwargs)
+
+
+@wrapt.decorator
+def passing_by_wrapt(wrapped, instance, args, kwargs):
+    return wrapped(*args, **kwargs)
+
+
+class Passing:
+    def __init__(self, function):
+        functools.update_wrapper(self, function)
+        self.function, self.provide = function, current.get
+
+    def __call__(self, *args, **kwargs):
+        return self.function(*args, **kwargs)
+
+
+class ByClass(Passing):
+    def __call__(self, *args, **kwargs):
+        return self.function(*args, user=self.provide(), **kwargs)
+
+
 def normalizing(function):
     @functools.wraps(function)
     def call(*args, **kwargs):
@@ -106,16 +165,30 @@ def required(page, user):
     return user
 
 
+def leading(user, page=1):
+    return user
+
+
+def limited(page, user=None, limit=10):
+    return user
+
+
 def variable(page, **more):
     return more["user"]
 
 
 SUPPLIERS = by_keyword, by_position, by_item, by_setdefault, by_merging, by_providers, by_signature
+SUPPLIERS += by_appending, without_wraps, appending_without_wraps, by_wrapt, ByClass
 CASES = [
     *((supply, function) for supply in SUPPLIERS for function in (optional, required)),
     *((supply, variable) for supply in (by_keyword, by_item, by_setdefault, by_merging)),
     (by_own_parameter, optional),
     (by_lambda, required),
+    (by_appending, limited),
+    (prepending_by_wrapt, leading),
+    (passing_without_wraps, by_keyword(optional)),
+    (passing_without_wraps, without_wraps(optional)),
+    (Passing, by_appending(optional)),
 ]
 
 
@@ -149,6 +222,17 @@ def test_that_holds_for_each_kind_of_call_and_for_its_callers(cache, dependent):
     of_list, awaited = cache.cached_many(by_keyword(many)), cache.cached(supplying)
     for number, call in enumerate([lambda: of_list([1])[1], lambda: asyncio.run(awaited(1))]):
         assert visits(call) == visits(cache.cached(name=f"outer{number}", dependent=dependent)(call)) == USERS
+
+
+@pytest.mark.parametrize("wrap", [passing_without_wraps, passing_by_wrapt, Passing])
+def test_a_decorator_that_adds_nothing_costs_no_hits(cache, wrap):
+    orders = cache.cached(wrap(optional))
+    assert [orders.lookup(1).tier for _ in range(2)] == ["load", "local"]
+
+
+def test_an_ignored_argument_in_front_does_not_hide_the_one_of_the_caller(cache):
+    page_of = cache.cached(ignore=["user"])(prepending_by_wrapt(lambda user, page=1: page))
+    assert visits(lambda: [page_of(2), page_of(3), page_of()]) == [[2, 3, 1]] * 4
 
 
 def test_an_argument_that_comes_from_the_caller_costs_no_hits(cache):

@@ -20,6 +20,9 @@ class Outer(NamedTuple):
     is_certain: bool = True  # true if the wrappers surely supply no further parameters
     may_fill: bool = False  # true if a wrapper may pass its own default for an omitted argument
     keywords: frozenset[str] = frozenset()  # the arguments that a wrapper may add by name (_keys/added_keywords.py)
+    # The parameters that a wrapper fills by position. Each has the number of positional arguments in the calls that
+    # this concerns, or None for all calls.
+    placed: frozenset[tuple[int | None, str]] = frozenset()
 
 
 if sys.version_info >= (3, 14):

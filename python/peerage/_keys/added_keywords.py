@@ -1,4 +1,4 @@
-"""Reads from a wrapper's source which arguments it passes by name, with values that don't come from its caller.
+"""Reads from a wrapper's source which arguments it passes with values that don't come from its caller.
 
 A literal such as `language="cs"` is the same for all callers, and so does not count.
 """
@@ -9,15 +9,42 @@ import ast
 import builtins
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 ANY = "*"  # stands for names that the source does not spell. "*name" says which variable holds them
 
 Pair = tuple[ast.expr | None, ast.expr]  # a keyword and its value, or None and a mapping of unknown keywords
 
 
-def added_by(wrapper: ast.FunctionDef | ast.AsyncFunctionDef, calls: Iterable[ast.Call]) -> frozenset[str]:
-    """Return the names of the arguments that the wrapper may add to these calls of the function that it wraps."""
+class Added(NamedTuple):
+    """The arguments that a wrapper may add to a call."""
+
+    names: frozenset[str] = frozenset()
+    leading: frozenset[int] = frozenset()  # the positions of those in front of `*args`
+    trailing: frozenset[int] = frozenset()  # the positions of those behind it, less the caller's positional arguments
+
+
+def added_by(wrapper: ast.FunctionDef | ast.AsyncFunctionDef, calls: list[ast.Call], *, is_method: bool) -> Added:
+    """Return what the wrapper may add to these calls of the function that it wraps."""
     source = _Source(wrapper)
+    if is_method:  # what the decorator holds does not come from the caller
+        source.parameters -= {first.arg for first in (*wrapper.args.posonlyargs, *wrapper.args.args)[:1]}
+    leading, trailing = set(), set()
+    for call in calls:
+        is_behind, own = False, 0
+        for at, value in enumerate(call.args):
+            if isinstance(value, ast.Starred) and not is_behind:
+                is_behind, own = True, own + 1
+            elif not source.origins_of(value) <= source.parameters:
+                (trailing if is_behind else leading).add(at - own if is_behind else at)
+            elif isinstance(value, ast.Name) and value.id in source.parameters:
+                own += 1
+    return Added(_names_in(wrapper, source, calls), frozenset(leading), frozenset(trailing))
+
+
+def _names_in(
+    wrapper: ast.FunctionDef | ast.AsyncFunctionDef, source: _Source, calls: list[ast.Call]
+) -> frozenset[str]:
     pairs = [pair for call in calls for pair in source.keywords_of(call)]
     for parameter in (*wrapper.args.posonlyargs, *wrapper.args.args, *wrapper.args.kwonlyargs):
         pairs += [(ast.Constant(parameter.arg), value) for value in source.assigned[parameter.arg]]

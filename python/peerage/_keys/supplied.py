@@ -24,13 +24,15 @@ class SuppliedArguments:
         self._required = [name for name, each in parameters.items() if outer.may_fill and _is_required(each)]
         self._positional = [name for name, each in parameters.items() if each.kind in POSITIONAL]
         self._is_certain = outer.is_certain
-        self.is_evident = bool(self._hidden or self._named.difference(ignore))  # the source shows such an argument
+        self._placed = [(count, name) for count, name in outer.placed if name not in ignore]
+        self.is_evident = bool(self._hidden or self._placed or self._named.difference(ignore))  # the source shows it
         self.is_possible = self.is_evident or bool(self._required)
 
     def why_uncached(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:
         """Return the cause and the fix if a decorator supplies an argument of this call, or else an empty text."""
         given = dict(zip(self._positional, args, strict=False)) | kwargs
         omitted = [name for name in sorted(self._named) if given.get(name) is None]
+        omitted += sorted(name for count, name in self._placed if count in (None, len(args)))
         missing = [name for name in self._required if name not in given]
         if missing and not self._is_certain:  # the decorator may put ignored arguments in front of the caller's
             missing = missing[sum(name in self._ignore for name in self._required) :] and missing

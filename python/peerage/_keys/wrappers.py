@@ -11,14 +11,14 @@ import contextlib
 import functools
 import inspect
 import textwrap
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from enum import Enum
 from types import CellType, CodeType, FunctionType
 from typing import Any
 
 from .._base.interruptions import expected
 from .._base.signatures import POSITIONAL, Outer, signature_of
-from .added_keywords import ANY, added_by
+from .added_keywords import ANY, Added, added_by
 
 # Functions of these names call their argument with the arguments that follow it.
 CALLERS = {"partial", "to_thread", "run_in_executor", "run_in_threadpool", "run_sync", "submit"}
@@ -44,21 +44,28 @@ PASSING_ON = {
     "tenacity",
 }
 LRU_CACHE = type(functools.cache(len))
+VARIABLE = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
 LOGGERS = {"print", "log", "debug", "info", "warning", "error", "exception"}
 
 
-def outer_signature(function: Any) -> Outer:
+def outer_signature(function: Any, around: tuple[Any, ...] = ()) -> Outer:
+    """`around` has the wrappers that lead to this function. They may call each other."""
+    around = *around, function
     if not hasattr(function, "__wrapped__"):
-        return Outer(signature_of(function))
+        return _without_wraps(function, around)
     is_known = _maker(function).partition(".")[0] in PASSING_ON or type(function) is LRU_CACHE
     if hasattr(function, "__signature__") or type(function) is not FunctionType:
-        inner = outer_signature(function.__wrapped__)
+        inner = outer_signature(function.__wrapped__, around)
         signature = signature_of(function)
-        keywords = inner.keywords
+        keywords, placed = inner.keywords, inner.placed
         if type(function) is FunctionType:  # its own signature hides what it supplies
             keywords |= {name for name in inner.signature.parameters if name not in signature.parameters}
-        return Outer(signature, hasattr(function, "__signature__"), not is_known or inner.may_fill, keywords)
-    inner = outer_signature(vars(function)["__wrapped__"])
+        elif not is_known:
+            for wrapper, added in _added_by_object(function):
+                keywords |= _names_among(added.names, wrapper, inner.signature)
+                placed |= _placed_among(added, inner.signature)
+        return Outer(signature, hasattr(function, "__signature__"), not is_known or inner.may_fill, keywords, placed)
+    inner = outer_signature(vars(function)["__wrapped__"], around)
     supplied, passes_on, added = _read_source(function.__code__, _maker(function), _name_of_inner(function))
     defaults = _defaults(function)
     kept = [
@@ -71,8 +78,52 @@ def outer_signature(function: Any) -> Outer:
     is_certain = inner.is_certain and supplied is not None
     has_other_names = not defaults.keys() - (function.__kwdefaults__ or ()) <= inner.signature.parameters.keys()
     may_fill = inner.may_fill or (not is_known and (supplied is None or not passes_on or has_other_names))
-    keywords = inner.keywords if is_known else inner.keywords | _names_among(added, function, inner.signature)
-    return Outer(inner.signature.replace(parameters=kept), is_certain, may_fill, keywords)
+    keywords = inner.keywords if is_known else inner.keywords | _names_among(added.names, function, inner.signature)
+    # The signature already lacks what is surely supplied.
+    placed = inner.placed if is_known else inner.placed | _placed_among(Added(trailing=added.trailing), inner.signature)
+    return Outer(inner.signature.replace(parameters=kept), is_certain, may_fill, keywords, placed)
+
+
+def _without_wraps(function: Any, around: tuple[Any, ...]) -> Outer:
+    """A function with variable parameters is a wrapper of each function in its closure to which it passes them."""
+    outer = Outer(signature_of(function))
+    if type(function) is not FunctionType or not function.__code__.co_flags & VARIABLE:
+        return outer
+    for name, held in _variables(function):
+        if type(held) is not FunctionType or held in around:
+            continue
+        if (added := _read_unmarked(function.__code__, _maker(function), name)) is not None:
+            inner = outer_signature(held, around)
+            keywords = inner.keywords | _names_among(added.names, function, inner.signature)
+            keywords = keywords.union(inner.signature.parameters) if ANY in keywords else keywords
+            hidden = {(None, each) for each in signature_of(held).parameters if each not in inner.signature.parameters}
+            placed = inner.placed | hidden | _placed_among(added, inner.signature)
+            outer = outer._replace(keywords=outer.keywords | keywords - {ANY}, placed=outer.placed | placed)
+    return outer
+
+
+def _added_by_object(decorated: Any) -> Iterator[tuple[FunctionType, Added]]:
+    """Yield the function that a call of this object runs, with what it adds. That is wrapt's wrapper or `__call__`."""
+    wrapper = getattr(decorated, "_self_wrapper", type(decorated).__call__)
+    is_wrapt, is_bound = hasattr(decorated, "_self_wrapper"), inspect.ismethod(wrapper)
+    if type(wrapper := wrapper.__func__ if is_bound else wrapper) is not FunctionType:
+        return
+    code = wrapper.__code__
+    if is_wrapt:
+        names = list(code.co_varnames[is_bound:][:1])
+    else:
+        held = [name for name, value in getattr(decorated, "__dict__", {}).items() if value is decorated.__wrapped__]
+        names = [f"{first}.{name}" for first in code.co_varnames[:1] for name in held]
+    if tree := _tree_of(code, _maker(wrapper)):
+        for name in names:
+            yield wrapper, added_by(tree, _calls_of(tree, name), is_method=is_bound or not is_wrapt)
+
+
+def _placed_among(added: Added, inner: inspect.Signature) -> set[tuple[int | None, str]]:
+    """Return the parameters that these arguments fill, as in `Outer.placed`."""
+    names = [name for name, parameter in inner.parameters.items() if parameter.kind in POSITIONAL]
+    leading = {(None, name) for at, name in enumerate(names) if at in added.leading}
+    return {(at - ahead, name) for ahead in added.trailing for at, name in enumerate(names) if at >= ahead} | leading
 
 
 def _names_among(added: Iterable[str], wrapper: FunctionType, inner: inspect.Signature) -> set[str]:
@@ -121,21 +172,43 @@ def _variables(wrapper: FunctionType) -> list[tuple[str, Any]]:
 
 
 @functools.lru_cache(maxsize=256)
-def _read_source(wrapper: CodeType, module: str, inner: str) -> tuple[frozenset[int] | None, bool, frozenset[str]]:
+def _read_source(wrapper: CodeType, module: str, inner: str) -> tuple[frozenset[int] | None, bool, Added]:
     """Return which positional arguments the wrapper adds when it calls `inner`, or None if that is unknown.
 
-    Also return whether it passes on the other arguments unchanged, and which ones it adds by name.
+    Also return whether it passes on the other arguments unchanged, and which ones don't come from its caller.
     """
+    if (tree := _tree_of(wrapper, module)) is None:
+        return None, False, Added()
+    return _supplied(tree, inner), _only_passes_on(tree, inner), added_by(tree, _calls_of(tree, inner), is_method=False)
+
+
+def _read_unmarked(wrapper: CodeType, module: str, inner: str) -> Added | None:
+    """Return what a function adds when it passes its `*args` or `**kwargs` to `inner`, or None if it never does."""
+    if (tree := _tree_of(wrapper, module)) is None:
+        return None
+    variable = {f"{stars}{each.arg}" for stars, each in (("*", tree.args.vararg), ("**", tree.args.kwarg)) if each}
+    calls = [call for call in _calls_of(tree, inner) if variable & {*map(ast.unparse, [*call.args, *call.keywords])}]
+    return added_by(tree, calls, is_method=False) if calls else None
+
+
+@functools.lru_cache(maxsize=64)
+def _tree_of(wrapper: CodeType, module: str) -> ast.FunctionDef | ast.AsyncFunctionDef | None:
     # The code is wrapped in a function, since for bare code `inspect` would search all modules and import lazy ones.
     function = FunctionType(wrapper, {"__name__": module}, closure=tuple(CellType() for _ in wrapper.co_freevars))
     try:
         tree = ast.parse(textwrap.dedent(inspect.getsource(function))).body[0]
     except expected(OSError, SyntaxError, IndexError):
-        return None, False, frozenset()
-    if not isinstance(tree, ast.FunctionDef | ast.AsyncFunctionDef):
-        return None, False, frozenset()
-    calls = [node for node in ast.walk(tree) if isinstance(node, ast.Call) and _passed(node, inner) is not None]
-    return _supplied(tree, inner), _only_passes_on(tree, inner), added_by(tree, calls)
+        return None
+    return tree if isinstance(tree, ast.FunctionDef | ast.AsyncFunctionDef) else None
+
+
+def _calls_of(tree: ast.AST, inner: str) -> list[ast.Call]:
+    """Return the calls of `inner`, each with only the arguments that reach it."""
+    return [
+        ast.Call(node.func, node.args[len(node.args) - len(passed) :], node.keywords)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Call) and (passed := _passed(node, inner)) is not None
+    ]
 
 
 def _supplied(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> frozenset[int] | None:
