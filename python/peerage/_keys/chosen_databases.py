@@ -103,6 +103,11 @@ def _of_django() -> set[str]:
 known: Known = Known()
 
 
+def may_be_mirror(database: Database) -> bool:
+    """Return whether Django's setting `TEST: MIRROR` could end this choice."""
+    return database.chooser in (Chooser.ROUTER, Chooser.ARGUMENT) and database.address in _of_django()
+
+
 def note_database(run: Run, addresses: str, chooser: Chooser) -> None:
     """Note that a run reads these databases. Each is an input if an equal key might lead to another database."""
     for address in addresses.split(BETWEEN):

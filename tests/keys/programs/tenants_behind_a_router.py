@@ -3,6 +3,8 @@
 # arguments: undeclared key_function
 import asyncio
 import contextvars
+import io
+import logging
 import sys
 
 import django
@@ -53,5 +55,7 @@ for alias in ALIASES:
     with connections[alias].schema_editor() as editor:
         editor.create_model(Company)
     Company.objects.using(alias).create(name=alias)
+logging.basicConfig(stream=(log := io.StringIO()))
 for look_up in company.lookup, lambda: asyncio.run(awaited.lookup()):
     print(*(" ".join(tenant.set(alias) and look_up()[:2]) + "," for alias in ALIASES * 2))
+print("the log names the setting for replicas:", "TEST: MIRROR" in log.getvalue())

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from ..._keys import responses
-from ..._keys.chosen_databases import Chooser, Database, note_database
+from ..._keys.chosen_databases import Chooser, Database, may_be_mirror, note_database
 from ..._keys.vary.variation import Supplied, Variation
 from ..terms import Terms
 from . import flask_reads, flask_vary
@@ -74,6 +74,8 @@ def _lacking_caller(terms: Terms, used: list[Any]) -> str:
         causes["database"] = (
             f"{chooser.value}, and its key does not say which. Return the tenant from its cache's vary="
         )
+        if all(may_be_mirror(each) for each in used if type(each) is Database):
+            causes["database"] += ", or give Django's replicas the setting TEST: MIRROR"
     if (reads := [each for each in used if type(each) is Read]) and (lacking := flask_vary.uncovered(reads, own)):
         causes["request"] = (
             f"it reads {flask_vary.name_of(lacking)}, which its key lacks. Pass what it needs as an argument, or "
