@@ -29,7 +29,8 @@ def added_by(wrapper: ast.FunctionDef | ast.AsyncFunctionDef, calls: list[ast.Ca
     source = _Source(wrapper)
     if is_method:  # what the decorator holds does not come from the caller
         source.parameters -= {first.arg for first in (*wrapper.args.posonlyargs, *wrapper.args.args)[:1]}
-    leading, trailing = set(), set()
+    leading: set[int] = set()
+    trailing: set[int] = set()
     for call in calls:
         is_behind, own = False, 0
         for at, value in enumerate(call.args):

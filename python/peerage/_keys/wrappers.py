@@ -104,7 +104,7 @@ def _without_wraps(function: Any, around: tuple[Any, ...]) -> Outer:
 
 def _added_by_object(decorated: Any) -> Iterator[tuple[FunctionType, Added]]:
     """Yield the function that a call of this object runs, with what it adds. That is wrapt's wrapper or `__call__`."""
-    wrapper = getattr(decorated, "_self_wrapper", type(decorated).__call__)
+    wrapper: Any = getattr(decorated, "_self_wrapper", type(decorated).__call__)
     is_wrapt, is_bound = hasattr(decorated, "_self_wrapper"), inspect.ismethod(wrapper)
     if type(wrapper := wrapper.__func__ if is_bound else wrapper) is not FunctionType:
         return

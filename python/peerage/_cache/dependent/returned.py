@@ -40,7 +40,8 @@ def paths_of(code: CodeType, filename: str) -> frozenset[tuple[Place, Path]]:
 def _has(node: ast.Lambda | ast.FunctionDef, code: CodeType) -> bool:
     """Return whether this is the source of the code. A line may have several lambdas."""
     if isinstance(node, ast.FunctionDef):
-        return (node.name, [*node.decorator_list, node][0].lineno) == (code.co_name, code.co_firstlineno)
+        first = node.decorator_list[0] if node.decorator_list else node
+        return (node.name, first.lineno) == (code.co_name, code.co_firstlineno)
     if ("<lambda>", node.lineno) != (code.co_name, code.co_firstlineno):
         return False
     if hasattr(code, "co_positions"):
