@@ -47,10 +47,10 @@ def test_its_first_write_is_logged_and_costs_no_hit(shop):
         "SELECT * FROM item",
     )
     shop.do(f"through(other, *{harmless})")  # the catalog is not known yet
+    shop.do("watch_tables(sa.create_engine('sqlite://'))")  # a second database begins new results
     shop.cache()
     shop.do(f"through(make_engine(), *{harmless})")
     shop.do(f"through(sa.create_engine(URL, execution_options={{'peerage_unwatched': True}}), {BUMP!r})")
-    shop.do("watch_tables(sa.create_engine('sqlite://'))")
     shop.do(f"through(sa.create_engine('sqlite://'), 'CREATE TABLE item (id, n)', {BUMP!r})")
     assert not lines_of(shop)
 

@@ -255,6 +255,8 @@ def test_a_task_with_a_new_session_for_each_call_has_hits_after_an_invalidation(
                 if kind in ("used", "scoped"):
                     (db if kind == "used" else scoped).scalar(sa.select(1))
                 rate({"scoped": scoped, "async": AsyncSession()}.get(kind, db))
+                if kind == "flushed":  # the run may have read its rows through the driver's cursor
+                    db.commit()
             scoped.remove()
 
     in_celery(task)
