@@ -60,7 +60,10 @@ def test_a_304_is_one_load_that_tells_nobody_and_any_other_outcome_ends_the_copi
         expire()
         before = total(site, "deletes_applied"), total(site, "loads")
         answers = [client.get(upstream.url) for client in clients[first:] + clients[:first]]
-        assert [status_of(answer).split(";")[0] for answer in answers] == ["fwd=stale", "hit", "hit", "hit"]
+        loaded, *later = map(status_of, answers)
+        assert loaded.startswith("fwd=stale; fwd-status=304")
+        # A worker may ask the owner before the result has arrived there, and then waits for it.
+        assert all(status.startswith(("hit", "fwd=stale; collapsed")) for status in later)
         assert (total(site, "deletes_applied"), total(site, "loads") - 1) == before
 
     for client in clients:  # the later ones have missed several 304s

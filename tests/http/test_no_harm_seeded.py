@@ -5,6 +5,7 @@ import contextlib
 import gzip
 import itertools
 import random
+import re
 import ssl
 import sys
 from pathlib import Path
@@ -159,7 +160,8 @@ def observe(caller, url, plan):
     if kind == "aiohttp" and seen["error"]:
         pieces.clear()
     elif kind == "aiohttp" and plan.way != "lines":
-        seen["pieces"] = b"".join(pieces).replace(b"|", b"" if plan.is_packed else b"|")
+        # By itself, it may report the end of a chunk twice, depending on what has arrived.
+        seen["pieces"] = re.sub(rb"\|+", b"" if plan.is_packed else b"|", b"".join(pieces))
     elif kind == "httpx" and plan.way == "chunks" and (plan.framing != "chunks" or sum(plan.sizes) > 9000):
         seen["pieces"] = b"".join(pieces)
     origin, _, path = url.rpartition("/")

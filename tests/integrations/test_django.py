@@ -189,8 +189,11 @@ def test_a_transaction_that_is_undone_leaves_no_trace(table):
             price.invalidate()
             assert price() == 2
             raise ZeroDivisionError
-        assert price() == price() == elsewhere(price) == 1
-    assert site.runs == ["price"] * 2
+        assert price() == price() == 1
+        assert site.runs == ["price"] * 2
+        assert elsewhere(price) == 1        # the connection still says that it has written, so this one runs too
+    assert price() == 1
+    assert site.runs == ["price"] * 3
 
 
 def test_readonly_results_are_shared_but_not_before_the_commit(table):
