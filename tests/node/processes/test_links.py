@@ -108,6 +108,19 @@ def test_another_port_does_not_get_the_default_directory(process, once, refusal,
     assert once(READ) == 1
 
 
+def test_without_the_journal_another_port_runs_beside_the_directory(process, once, refusal, base_port):
+    production = process()
+    production(STORE)
+    staging = {"PEER_PORT": base_port + 8, "PEER_JOURNAL": "false"}
+    beside = process(**staging)
+    assert beside(READ) is None
+    beside("sessions.set('ann', 2); 0")
+    production.exit()
+    beside.exit()
+    assert f"HOST:{base_port}" in refusal(**staging)
+    assert once(READ) == 1
+
+
 def test_naming_the_old_port_takes_the_cache_over_and_allows_a_rollback(once, base_port):
     once(STORE + "; sessions.set('bob', 2)")
     moved = {"PEER_PORT": base_port + 8}

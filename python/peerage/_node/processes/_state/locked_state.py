@@ -79,9 +79,10 @@ def _why_not_default(native: _native.Node, settings: Mapping[str, Any]) -> str |
 def why_taken(folder: Path, site: DefaultSite, settings: Mapping[str, Any], *, may_use: bool) -> str | None:
     """Return a refusal if a default directory is in use on other ports, or has a cache that was saved on them.
 
-    `may_use` is the answer of the site's `enter`."""
+    `may_use` is the answer of the site's `enter`. A start beside running workers takes nothing from them, but could
+    save nothing either. So it goes on, with a warning, only if it has declined the journal."""
     ports: set[int] = set()
-    if site.users and not may_use:
+    if site.users and not may_use and settings.get("journal", True):
         ports = site.ports_of_users or Links(settings).ports_of(folder)
     elif not site.users and _saved_in(folder, settings):
         ports = Links(settings).ports_of(folder)
