@@ -34,7 +34,7 @@ class Writer(Client):
         now_ms = int(time.time() * 1000)
         frame = frames.tcp(
             {
-                "version": 2,
+                "version": 4,
                 "mode": AEAD,
                 "kind": WRITE,
                 "label": self.me.label,
