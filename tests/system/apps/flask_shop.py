@@ -76,7 +76,7 @@ def user(number) -> User:
     return found or flask.abort(404, f"{flask.g.tenant} has no user {number}")
 
 
-@cache.cached
+@cache.cached(acknowledge=["request"])      # user() reads g.session for it
 def page(number) -> Page:
     count_run()
     row = user(number)
