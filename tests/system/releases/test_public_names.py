@@ -15,6 +15,9 @@ from rig.releases import ROOT
 import peerage
 from peerage import health, http, metrics
 from peerage._cli import cli
+from peerage._config import environment
+from peerage._node.diagnosis import series
+from peerage.http._file import tables
 
 LINES = Path(__file__).with_name("public_names.txt").read_text().splitlines()
 TEXTS = {}
@@ -151,6 +154,15 @@ def test_options_and_settings_are_still_read():
     assert lost("django_setting", lambda name: f'"{name}"' in sources) == []
 
 
+def test_acknowledge_takes_its_inputs(peers):
+    peers.cache("names", ttl=60, tables=True, acknowledge=TEXTS["acknowledgement"])  # it raises for an unknown one
+
+
+def test_the_file_of_upstreams_keeps_its_variable_and_its_switch():
+    assert TEXTS["startup_variable"] == [environment.STARTUP_VARIABLE]
+    assert lost("upstreams_file", lambda text: tables.parse(text).observes) == []
+
+
 def test_upstream_takes_the_options_of_a_throttle_as_a_dict(peers):
     limits = {"concurrency": 1, "rate": "1/s", "burst": 1, "quota": "1/s", "wait": 1, "failures": 1, "rest": 1}
     given = {name: limits[name] for name in TEXTS["throttle_option"]}
@@ -169,6 +181,11 @@ def test_figures_keep_their_names(peers):
         "metric": re.findall(r"^peerage_\w+", metrics.text(peers), re.M),
     }.items():
         assert set(TEXTS[kind]) - set(names) == set(), kind
+
+
+def test_metrics_that_need_an_origin_or_a_failure_keep_their_names():
+    names = {f"{name}_total" if metric.is_counter else name for name, metric in series.METRICS.items()}
+    assert lost("function_metric", lambda name: name in names) == []
 
 
 def test_commands_keep_their_flags(capsys):
