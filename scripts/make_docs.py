@@ -199,10 +199,11 @@ GROUPS = {
 
 # These count steps of the engine, and call for no action of an operator. So they stand among the developers' pages.
 OF_THE_ENGINE = re.compile("|".join((
-    "flights|rebalancing|tombstones|counter_keys|throttles_calls|connections_(idle|accepted|cut|broken|refused_full)",
+    "flights|rebalancing|tombstones|counter_keys|throttles_(calls|names|deciding)",
+    "connections_(in|idle|accepted|cut|broken|refused_full|without_exchange)|waits_stretched|hosts_returned",
     "(hits|misses|adds)_window|writes_posted|loads_(finished|claimed)|asks_by_.*|calls|served_(hits|misses|loads|not_me)",
     "permits_.*|peeks.*|pushes.*|handoff_pages|stored_refused|evicted_copies|deletes_applied|entries_repaired",
-    "journal_(recoveries|compactions)|joins_challenged|gossip_refused|updates_refused",
+    "journal_(durable|recovery_percent|recoveries|compactions)|joins_challenged|gossip_refused|updates_refused",
     "counter_(rounds|pages_.*|refused)|dials|dials_unix|redials|replaced_peers|busy_polls.*|frames_.*|datagrams_.*",
     "refused_(receiver|sender|replay|bound|full|fields|value)",
     "redis_(misses|load_leases|waits|writes|writes_refused|deletes|counters|connects)")))

@@ -1,7 +1,6 @@
-"""The recipe for sessions in docs/frameworks/migrate.md runs, as it stands there, on three workers."""
+"""The application docs/examples/fastapi_sessions.py runs on three workers."""
 
 import json
-import re
 from http.cookies import SimpleCookie
 
 import pytest
@@ -35,8 +34,7 @@ def cookie_of(answer):
 
 
 def test_logins_and_logouts_hold_on_every_worker(serve, root, tmp_path):
-    section = (root / "docs/frameworks/migrate.md").read_text().split("\n## Sessions in FastAPI")[1]
-    (tmp_path / "app.py").write_text(re.search(r"```python\n(.*?)```", section, re.DOTALL)[1] + OWNERS)
+    (tmp_path / "app.py").write_text((root / "docs/examples/fastapi_sessions.py").read_text() + OWNERS)
     workers = []
     for _ in range(3):  # each has its own port, so the test chooses which worker answers
         workers.append(serve("uvicorn app:app --port {port}"))

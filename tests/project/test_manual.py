@@ -68,7 +68,7 @@ def test_the_manual_stays_within_its_budget():
 
     manual = [page for page in FOR_USERS if page != ROOT / "deploy/README.md"]
     assert len(manual) <= 37
-    assert words(manual) <= 71_800, "drop a topic"
+    assert words(manual) <= 70_000, "drop a topic"
     assert words([ROOT / "CHANGELOG.md"]) <= 2500, "move the rarer steps to the page on upgrading"
     assert words(set(PAGES) - set(FOR_USERS)) <= 59_000, "drop a topic of the developers' pages"
 

@@ -1,4 +1,4 @@
-"""The recipes of docs/coordinate/owned-names.md, as they stand there, in two workers."""
+"""The leader of docs/coordinate/owned-names.md and the recipes of docs/examples/coordination.py work in two workers."""
 
 import contextlib
 import socket
@@ -8,7 +8,8 @@ import pytest
 from rig import DEADLINE_S, settled, until
 from rig.manual import ROOT, examples
 
-RECIPES = "\n".join(examples(ROOT / "docs/coordinate/owned-names.md", "def lead", "def serve", "def admit"))
+[LEADER] = examples(ROOT / "docs/coordinate/owned-names.md", "def lead")
+RECIPES = LEADER + (ROOT / "docs/examples/coordination.py").read_text()
 PROGRAM = f"""
 import peer_worker, peerage
 peer_worker.peers = peerage.get_peers()
