@@ -1,8 +1,10 @@
-/* See collector.h. A local hit adds itself to the collector in the context variable `collecting`. An event loop reads its
- * other answers in another context, so each of them brings its origin along, which Python adds.
+/* The type Collector, which records the cached results that one run of a function uses (see collector.h).
  *
- * Each run has a collector, and most runs use no cached result. So a collector *begins* only before its first lookup, and
- * takes no lock until then. */
+ * A local hit adds itself to the collector in the context variable `collecting`. An event loop reads its other answers
+ * in another context, so each of those answers carries an *origin*, which Python adds to the collector.
+ *
+ * Each run has a collector, and most runs use no cached result. So a collector *begins* only before its first lookup,
+ * and takes no lock until then. */
 #include "collector.h"
 
 #include <structmember.h>
@@ -14,7 +16,7 @@ struct collector_object {
     struct node_object *node;       /* NULL: it is closed */
     struct native_node *native;     /* NULL: it has not begun, or is closed */
     struct collector collector;
-    PyObject *widening;             /* the tuple from which the collector borrows its own, or NULL */
+    PyObject *widening;             /* the tuple from which `collector.widening` borrows its spans, or NULL */
 };
 
 Py_ssize_t collectors_open;
@@ -22,7 +24,7 @@ Py_ssize_t collectors_open;
 static PyTypeObject *collector_type;
 static PyObject *collecting;
 
-/* Origins. One is a struct used_result without its spans, and then the header. */
+/* Origins. An origin is a struct used_result without its spans, followed by the result's header. */
 
 PyObject *collector_origin_new(const struct peerage_answer *a)
 {
@@ -105,7 +107,8 @@ PyObject *collector_labels_of(PyObject *module, PyObject *header)
 
 /* Hits. */
 
-/* Begin to collect, unless that is done. Return whether the collector can take names. One that can't gets a flaw. */
+/* Begin to collect, unless the collector has begun already. Returns whether it can take names. If it can't begin, it
+ * gets a flaw, so that its result is not stored. */
 static bool begin(struct collector_object *c)
 {
     if (c->native || !c->node)
@@ -154,7 +157,7 @@ void collector_add_hit(PyObject *collector, struct native_node *native, struct s
     }
 }
 
-/* The type. Once it is closed, it ignores what is added: a task that the run has begun may go on. */
+/* The type. A closed collector ignores what is added, because a task that the run has started may outlive the run. */
 
 /* Collector(node) */
 static PyObject *collector_new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
@@ -347,7 +350,7 @@ static PyObject *is_open(struct collector_object *c, void *unused)
     return PyBool_FromLong(c->node != NULL);
 }
 
-/* Whether it has a name or a flaw. */
+/* Return whether the collector has a name or a flaw. */
 static PyObject *is_used(struct collector_object *c, void *unused)
 {
     (void)unused;

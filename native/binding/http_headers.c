@@ -1,4 +1,5 @@
-/* Lists of headers (see http.h). Each request passes over them many times, which would take Python half of its time. */
+/* Functions on lists of HTTP headers (see http.h). Each request passes over its headers many times. In Python, that
+ * would take half of the request's time. */
 #include "http.h"
 
 struct codec {
@@ -7,7 +8,7 @@ struct codec {
 
 static PyObject *comma, *text_join;
 
-/* Return a tuple of two items. */
+/* Return `given` as a tuple of a name and a value, or raise ValueError if it has another length. */
 static PyObject *read_pair(PyObject *given)
 {
     PyObject *pair = PySequence_Tuple(given);
@@ -29,7 +30,7 @@ static PyObject *encode_text(PyObject *text, struct codec codec)
     return out;
 }
 
-/* Takes the name, which may be NULL. */
+/* Return a header's name in lower case. This steals the reference to `name`, which may be NULL. */
 static PyObject *lower_name(PyObject *name)
 {
     PyObject *out = name ? PyBytes_FromStringAndSize(NULL, PyBytes_GET_SIZE(name)) : NULL;
@@ -99,7 +100,7 @@ static PyObject *join_values(PyObject *module, PyObject *args)
     return out;
 }
 
-/* Return a list of the headers that no other thread changes, or NULL if any item is no header. */
+/* Return a private list of the headers, which no other thread can change. Returns NULL if any item is no header. */
 static PyObject *read_headers(PyObject *pairs)
 {
     PyObject *out = PySequence_List(pairs);
@@ -183,7 +184,7 @@ static PyMethodDef functions[] = {
     {NULL, NULL, 0, NULL},
 };
 
-/* They touch no state of the binding, so they need no lock. */
+/* These functions touch no state of the binding, so they need no lock. */
 int http_headers_add(PyObject *module)
 {
     comma = PyBytes_FromString(", ");

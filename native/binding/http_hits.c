@@ -1,26 +1,26 @@
-/* The hit of an HTTP request (see http.h): its digest, the generations of its paths, its entry, and that entry's age.
+/* Looks up an HTTP request in this process's store (see http.h). It computes the request's digest, reads the
+ * generations of its paths, finds its entry, and checks that entry's age.
  *
- * docs/dev/HTTP.md has the formats. Whatever this process lacks, Python asks the fleet for.
- */
+ * docs/dev/HTTP.md has the formats. If this process lacks a generation or the entry, Python asks the fleet for it. */
 #include "http.h"
 
 #include "core/base/bytes.h"
 
 #define ENTRY_FORMAT 2
 
-/* The places in an entry, as python/peerage/http/_model/entries.py packs it. */
+/* The indexes of an entry's fields, as python/peerage/http/_model/entries.py packs them. */
 enum entry_item { ITEM_FORMAT = 0, ITEM_AGE = 6, ITEM_FRESH = 7, ITEM_STORED = 10, ITEM_BASIS = 11, ITEM_COUNT = 13 };
 enum hit_item { HIT_VALUE = 0, HIT_AGE_MS = 2, HIT_TTL_MS = 4 };
 
 /* All objects are borrowed. */
 struct request {
-    PyObject *hasher;           /* it has been fed the route and the options */
+    PyObject *hasher;           /* a hash object that has already been fed the route and the options */
     PyObject *method, *url, *body_digest, *tenant, *keyed;
 };
 
 struct place {
-    struct span start;          /* of the keys of entries */
-    struct span generation_end; /* a generation without it needs Python */
+    struct span start;          /* the prefix of each entry's key */
+    struct span generation_end; /* the suffix that a generation must have; Python handles any other */
     PyObject *generation_keys, *terms;
     unsigned reading;
 };
@@ -29,7 +29,8 @@ static PyObject *text_copy, *text_update, *text_hexdigest;
 
 /* The digest. */
 
-/* Write a part behind its length, so that no two requests give the same bytes. Without a writer, only count. */
+/* Write a part's length and then the part, so that no two requests give the same bytes. Without a writer, only count
+ * the bytes. */
 static size_t put_part(struct writer *w, struct span part)
 {
     if (w) {
@@ -91,7 +92,8 @@ static bool ends_with(struct span text, struct span end)
     return text.bytes >= end.bytes && span_equal(span_of(text.at + text.bytes - end.bytes, end.bytes), end);
 }
 
-/* Append the generation that this process has under a key. Returns false if it has none, or with an exception. */
+/* Append the generation that this process has stored under `key`. Returns false if it has no usable one, or if an
+ * exception is set. */
 static bool put_generation(struct writer *w, struct native_node *native, const struct place *place, PyObject *key)
 {
     struct peerage_answer answer;
@@ -136,7 +138,8 @@ static int is_entry_of(PyObject *value, PyObject *terms)
     return PyObject_RichCompareBool(PyTuple_GET_ITEM(basis, 0), terms, Py_EQ);
 }
 
-/* The last step of a refresh lets the engine count the age anew, but it keeps the time of expiry. */
+/* Return the present age of a hit's entry, in seconds. The last step of a refresh resets the engine's age, but keeps
+ * the time of expiry. So the age is also derived from the remaining lifetime, and the greater one counts. */
 static double age_s_of(PyObject *hit)
 {
     PyObject *entry = PyStructSequence_GetItem(hit, HIT_VALUE), *left_ms = PyStructSequence_GetItem(hit, HIT_TTL_MS);

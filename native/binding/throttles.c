@@ -17,7 +17,8 @@ struct ticket_object {
     PyObject_HEAD
     struct native_node *node;
     struct throttle_ticket *native;     /* NULL: it was given back */
-    const void *frame;                  /* of its with statement; only compared, since it holds no reference */
+    /* The frame of its with statement; only compared, since the ticket holds no reference. */
+    const void *frame;
     uint32_t real_cost;
     bool is_slot;
     bool has_entered;
@@ -32,17 +33,17 @@ struct ticket_object {
 
 struct blocks_object {
     PyObject_HEAD
-    PyObject *arguments;        /* the next three fields borrow from them */
+    PyObject *arguments;        /* the constructor's arguments, from which the next three fields borrow */
     struct node_object *node;
     PyObject *name;
     struct throttle_request request;
-    PyObject *running;          /* a list of tickets; each stands for a reference to this object too */
+    PyObject *running;          /* the running blocks' tickets, in a list; each also holds a reference to this object */
 };
 
 static PyTypeObject *ticket_type;
 static struct list running_tickets = {&running_tickets, &running_tickets};      /* of all nodes, the oldest first */
 
-/* Tickets. One that a forked child has inherited stays its parent's. */
+/* Tickets. A forked child does not use the tickets that it has inherited, because they stay its parent's. */
 
 static bool is_usable(const struct ticket_object *ticket)
 {
@@ -237,7 +238,7 @@ static Py_ssize_t find_ticket(PyObject *running, const void *frame)
     return newest;
 }
 
-/* Take the ticket of one running block. The reference is the caller's. */
+/* Remove the ticket of one running block from the list, and return a new reference to it. */
 static PyObject *pop_ticket(struct blocks_object *self, const void *frame)
 {
     Py_ssize_t count = self->running ? PyList_GET_SIZE(self->running) : 0;
@@ -253,7 +254,8 @@ static PyObject *pop_ticket(struct blocks_object *self, const void *frame)
     return ticket;
 }
 
-/* End one block. Returns whether its caller should wait until the decider knows, or -1. */
+/* End one running block. Returns whether its caller should wait until the decider knows of the end, or -1 on an
+ * error. */
 static int end_block(struct blocks_object *self, const void *frame, enum throttle_outcome outcome)
 {
     PyObject *ticket = pop_ticket(self, frame);
@@ -446,7 +448,7 @@ static struct native_node *read_node(PyObject *args)
     return PyArg_ParseTuple(args, "O!", state.node, &node) ? node_native(node) : NULL;
 }
 
-/* Return (memos, ttl_ms), or None without a blob. Takes the blob. */
+/* Return the tuple (memos, ttl_ms), or None if `saved` is NULL. This releases `saved`. */
 static PyObject *describe_saved(struct blob *saved, uint64_t ttl_ms)
 {
     if (!saved)

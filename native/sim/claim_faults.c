@@ -1,7 +1,7 @@
 /* The faults of write_chaos.h that the rules of core/cache/claims.h exist for. */
 #include "sim/write_faults.h"
 
-#define WAIT_MS_MAX 3000u       /* for so long a fault waits for the moment that it needs */
+#define WAIT_MS_MAX 3000u       /* the longest time for which a fault waits for the moment that it needs */
 
 static uint32_t serving(struct write_run *r) { return fleet_serving(r->fleet) & r->workers; }
 
@@ -23,7 +23,8 @@ static void invalidate(struct write_run *r, unsigned key, enum op_verb verb)
     fleet_run(r->fleet, 1);
 }
 
-/* Return a key that no node has. Its delete is recent, or only the replicas remember it. */
+/* Return a key for which no node has a value. Its delete is either recent, or so old that only the replicas remember
+ * it. */
 static unsigned cold_key(struct write_run *r)
 {
     unsigned key = run_pick(r, RUN_CLAIMABLE_KEYS);

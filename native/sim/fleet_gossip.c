@@ -212,7 +212,7 @@ bool fleet_is_cut(const struct fleet *f, unsigned from, unsigned to)
 
 /* Time. */
 
-/* The node notices its stall as late as shell/runtime/stalls.c may. */
+/* Resume a stalled node. It notices its stall only as late as shell/runtime/stalls.c may. */
 static void wake(struct fleet *f, unsigned i)
 {
     f->gossip->stalled &= ~(1u << i);

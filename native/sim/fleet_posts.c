@@ -58,7 +58,7 @@ void fleet_posts_sweep(struct fleet *f, unsigned i)
         ;
 }
 
-/* The lanes of its journal still run to their ends, and must tell nobody. */
+/* The board ends now, because the lanes of the node's journal still run to their ends, and must post nothing. */
 void fleet_posts_end(struct fleet *f, unsigned i)
 {
     if (f->stations[i].posts)

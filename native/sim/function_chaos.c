@@ -360,7 +360,8 @@ static void draw_function(struct function_site *s)
     s->pauses_ms[INVALIDATE] = below(s, 2) ? 2000 + below(s, 10000) : 0;
 }
 
-/* Every fourth seed has the key of a shielded HTTP client, whose loads the workers of one host claim. */
+/* Return whether the seed tests claims. Every fourth seed has the key of a shielded HTTP client, whose loads the
+ * workers of one host claim. */
 static bool has_claims(uint64_t seed) { return seed % 4 == 3; }
 
 static void make_claimable(struct function_site *s)

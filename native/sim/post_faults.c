@@ -3,7 +3,7 @@
 #include "sim/write_faults.h"
 
 #define COPIED_KEYS 0x070707u   /* the keys with copies, except those that expire */
-#define WAIT_MS_MAX 3000u       /* for so long a fault waits for the moment that it needs */
+#define WAIT_MS_MAX 3000u       /* the longest time for which a fault waits for the moment that it needs */
 
 static uint32_t serving(struct write_run *r) { return fleet_serving(r->fleet) & r->workers; }
 

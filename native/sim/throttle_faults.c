@@ -54,7 +54,7 @@ bool fault_leaves_witness(const struct throttle_run *r)
     return false;
 }
 
-/* Every fourth caller is a thread beside the stuck loop. */
+/* In a stuck event loop, every fourth caller stands for a thread, and keeps running. */
 bool fault_holds_caller(const struct throttle_run *r, const struct throttle_caller *c)
 {
     if (!c->node || c->node != r->fault.node || !goes_on(r))

@@ -20,7 +20,8 @@ static bool ask_without_limits(struct throttle_run *r, struct throttle_caller *c
     return true;
 }
 
-/* A worker that takes no calls goes by its own copy, because the fault is shorter than THROTTLE_LEASE_MS. */
+/* Return whether the node is a worker that takes no calls, and so misses pauses. It goes by its own copy, because the
+ * fault is shorter than THROTTLE_LEASE_MS. */
 static bool may_miss_notes(const struct throttle_run *r, const struct throttle_node *node)
 {
     bool is_walled = r->fault.kind == FAULT_ONE_WAY && node == r->fault.node && fault_has_delayed(r, r->net.now_ms);
@@ -53,7 +54,8 @@ static void refuse_paused(struct throttle_run *r, struct throttle_caller *c, enu
         run_require(r, !r->pause.is_resumed, "pause: it has outlasted a resume");
 }
 
-/* A node that was apart may be the only one that has the last order. */
+/* Expect no pause or resume after a crash that follows a partition, because the crashed node may be the only one that
+ * had the last of them. */
 static void crash_pause(struct throttle_run *r, struct throttle_node *node)
 {
     (void)node;
@@ -84,7 +86,8 @@ static void begin_call(struct throttle_run *r)
     throttle_net_carry(&r->net, node);
 }
 
-/* The process may be a task that ends as soon as its call has returned. */
+/* Record that a pause or resume has returned, and sometimes kill its node. The process may be a task that ends as soon
+ * as its call has returned. */
 static void end_call(struct throttle_run *r)
 {
     struct pause_checks *s = &r->pause;

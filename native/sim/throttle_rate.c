@@ -112,13 +112,14 @@ static void crash_rate(struct throttle_run *r, struct throttle_node *node)
     }
 }
 
-/* Each side has had a refill of its own. */
+/* Credit the rate with a second refill for the time of the partition, because each side has had a refill of its own. */
 static void heal_partition(struct throttle_run *r)
 {
     r->rate.paid_ms -= min_u64(r->rate.paid_ms, r->net.now_ms - FAULT_AT_MS + interval_ms(r));
 }
 
-/* Each caller may get a grant that the stall voids. The refill during the stall belongs to the shares, used or not. */
+/* Update the bounds of the rate at the start and the end of a fault. Each caller may get a grant that a stall voids.
+ * The refill during the stall belongs to the shares, whether they use it or not. */
 static void step_rate(struct throttle_run *r)
 {
     struct rate_checks *s = &r->rate;

@@ -5,7 +5,7 @@
 #include "sim/throttle_net.h"
 
 #define CALLERS 66u
-#define BUSY_MS 22000u              /* then no caller begins, and no member changes */
+#define BUSY_MS 22000u              /* after this time, no caller begins, and no member changes */
 #define QUIET_MS 15000u
 #define BLOCK_MS_MAX 1400u          /* with a close's wait, this is less than THROTTLE_LINGER_MS */
 #define FAULT_AT_MS 8000u
@@ -25,7 +25,7 @@ struct throttle_caller {
     struct throttle_request request;
     struct waiter waiter;
     uint64_t asked_ms, entered_ms;
-    uint64_t ends_ms;               /* of its block; 0: none runs */
+    uint64_t ends_ms;               /* when its block ends; 0: no block runs */
     uint64_t overtaken_ms;          /* when a later caller entered; 0: none has */
     enum throttle_outcome outcome;
 };
@@ -74,9 +74,9 @@ struct throttle_run {
 
     struct throttle_fault {
         enum throttle_fault_kind kind;
-        struct throttle_node *node; /* that it hits; in a partition, one of those that are cut off */
+        struct throttle_node *node; /* the node that the fault hits; in a partition, one of those that are cut off */
         uint64_t ends_ms;
-        unsigned processes;         /* at its beginning */
+        unsigned processes;         /* the number of processes when the fault began */
         bool is_alone;              /* no member changes and no message is lost around it, so the checks can be exact */
         bool is_noticed;            /* it lasts until gossip declares nodes dead */
     } fault;
@@ -85,7 +85,7 @@ struct throttle_run {
         struct throttle_limits limits;
         unsigned freed[RECENT_MS];  /* by millisecond: tickets that may have given a slot back */
         uint64_t progress_ms;       /* when the slots were last full or unwanted, or may be so by lingering blocks */
-        uint64_t idle_ms;           /* in all, during the fault */
+        uint64_t idle_ms;           /* the total idle time during the fault */
         unsigned seem_to_run;       /* waiters of a stalled reporter, which the decider can't tell from running blocks */
     } slots;
 
@@ -93,17 +93,17 @@ struct throttle_run {
         struct throttle_limits limits;
         uint64_t from_ms;           /* earlier entries may be forgotten */
         uint64_t paid_ms;           /* when the rate has made up for all entries */
-        uint64_t paid_at_latest_ms; /* the same, if grants that were never used count too */
-        uint64_t share;             /* that each process has at least, when the decider stalls */
-        uint64_t taken[THROTTLE_NET_NODES];     /* of that share */
+        uint64_t paid_at_latest_ms; /* like `paid_ms`, if grants that were never used count too */
+        uint64_t share;             /* the least share that each process has when the decider stalls */
+        uint64_t taken[THROTTLE_NET_NODES];     /* how much of that share each node has taken */
     } rate;
 
     struct pause_checks {
         struct throttle_node *node; /* where a call is under way, or NULL */
         struct waiter waiter;
-        uint64_t asked_until_ms;    /* that call's; 0: it resumes */
+        uint64_t asked_until_ms;    /* the end of the pause that this call asks for; 0: the call is a resume */
         uint64_t asked_ms, returned_ms, until_ms;
-        uint64_t latest_end_ms;     /* of all pauses that were ever asked for */
+        uint64_t latest_end_ms;     /* the latest end of all pauses that were ever asked for */
         bool is_resumed;
         bool was_undisturbed;       /* no message was lost and no member changed around the last call that has returned */
     } pause;
@@ -112,12 +112,12 @@ struct throttle_run {
         struct throttle_limits limits;
         enum { STORY_OUTAGES, STORY_FAILURES_FIRST, STORY_SUCCESSES_FIRST } story;
         uint64_t outage_until_ms;
-        uint64_t failed_ms, succeeded_ms;       /* the last of each */
+        uint64_t failed_ms, succeeded_ms;       /* the times of the last failure and the last success */
         uint64_t cleared_ms;        /* the last success that must have reset the count */
         uint32_t most, least;       /* bounds of the count of failures */
         uint64_t closed_ms;         /* the last time at which it can't have been open */
         uint64_t opened_ms;         /* when `least` reached the limit */
-        uint64_t rests_from_ms;     /* at the earliest */
+        uint64_t rests_from_ms;     /* the earliest time at which the breaker's rest can have begun */
     } breaker;
 
     struct quota_checks {
@@ -127,26 +127,26 @@ struct throttle_run {
         double most, least;         /* bounds of what is left */
         struct recent_sum {
             uint64_t sum, by_ms[RECENT_MS];
-        } refunded, released;       /* by blocks; by blocks and by waiters that have left */
+        } refunded, released;       /* `refunded` counts blocks, and `released` also counts waiters that have left */
         struct recent_sum refused;  /* the costs of waiters that may have held back those behind them */
         struct recent_sum surplus;  /* costs beyond what an entry needs, which `most` pays once they are old */
         double surplus_in_fault;
-        double left_in_fault;       /* at most, if nobody had entered since it began */
-        double taken[THROTTLE_NET_NODES];       /* by nodes that have started since then */
-        uint64_t deciders;          /* the sum of their ids */
+        double left_in_fault;       /* the most that would be left, if nobody had entered since the fault began */
+        double taken[THROTTLE_NET_NODES];       /* what each node that has started since then has taken */
+        uint64_t deciders;          /* the sum of the deciders' ids */
         uint64_t changed_ms;        /* when that last changed */
     } quota;
 
     struct account_checks {
-        int64_t used;               /* the truth */
-        int64_t may_lack, may_add;  /* by so much the decider's count may differ in the end */
+        int64_t used;               /* the true sum of the blocks' costs */
+        int64_t may_lack, may_add;  /* the decider's count may differ by this much in the end */
         int64_t small_costs;        /* the sum of all but the large estimates, which all members hear of */
         uint64_t kill_ms;           /* when the decider crashes */
         uint64_t gossip_ms;         /* when a node last had yet to hear of a change */
         struct account_node {
             uint64_t node_id, active_ms;
-            uint64_t decided_ms;    /* the last time; 0: never */
-            int64_t costs, refunds; /* that no other node may know of */
+            uint64_t decided_ms;    /* when this node last was a decider; 0: never */
+            int64_t costs, refunds; /* the costs and refunds that no other node may know of */
             bool is_worker;
         } nodes[THROTTLE_NET_NODES];
         int64_t shared_costs, shared_refunds;       /* of all shares */

@@ -36,7 +36,7 @@ BARE = "without peerage"
 
 
 class Models(http.server.ThreadingHTTPServer):
-    """It reserves a request's prompt and `max_tokens`, and refunds what the answer leaves unused."""
+    """The mock API. It reserves a request's prompt and `max_tokens`, and refunds what the answer leaves unused."""
 
     request_queue_size = 128
 

@@ -24,7 +24,10 @@ def cost(request: peerage.http.RequestView) -> int:
 
 
 def used(response: peerage.http.ResponseView) -> int | None:
-    """OpenAI states the total in its last event. Anthropic states the input first, and the output last."""
+    """Return the tokens that a response has used.
+
+    OpenAI states the total in its last event. Anthropic states the input first, and the output last.
+    """
     usage: dict[str, int] = {}
     for event in response.events or [response.json()]:
         usage |= event.get("message", event).get("usage") or {}
@@ -32,7 +35,7 @@ def used(response: peerage.http.ResponseView) -> int | None:
 
 
 async def complete(create: Any, model: str, *, is_openai: bool) -> None:
-    """Ask with 100 to 500 tokens for at most 600, of which the answer has any number. Half of all answers stream."""
+    """Request one completion with a prompt of 100 to 500 tokens, and an answer of up to 600. Half of them stream."""
     options: dict[str, Any] = {"stream": True} if random.random() < 0.5 else {}
     if options and is_openai:
         options["stream_options"] = {"include_usage": True}

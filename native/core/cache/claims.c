@@ -3,8 +3,8 @@
 
 #include "core/cache/cache_state.h"
 
-#define CLOCK_ERROR_MS 20u      /* the clocks of versions on one host differ by less (replication/clock.c) */
-#define RESERVED_PART 4u        /* no result takes the last such part of the ring, which is left to deletes */
+#define CLOCK_ERROR_MS 20u      /* on one host, the version clocks differ by less than this (replication/clock.c) */
+#define RESERVED_PART 4u        /* results leave the last quarter of the ring free for deletes */
 
 #define FOREACH_OTHER_WORKER(list, m)                                                              \
     for (const struct listed_member *m = (list)->members; m < (list)->members + (list)->count; m++) \
@@ -19,7 +19,8 @@ static bool is_claimable(const struct cache *s, const struct flight *f)
            span_equal(f->key, f->channel) && !loader_find(s, f->loader);
 }
 
-/* Rule 4. `owner` is the board of the node that must have the result. */
+/* Return whether the board has a pending claim of the key (rule 4). `owner` is the board of the node that must get the
+ * result. */
 static bool is_pending(const struct cache *s, const struct board *board, uint64_t key_hash, const struct board *owner,
                        uint64_t now_ms)
 {
@@ -46,7 +47,7 @@ void claims_release(struct cache *s, const struct flight *f)
         board_end_claim(&windows_posts(s)->own, f->channel_hash);
 }
 
-/* Results. A post has the length of a PUSH's fields 2 | those fields | the value. */
+/* Results. A result's post has the length of the PUSH's fields in 2 bytes, then those fields, and then the value. */
 
 static bool tells_replicas(struct cache *s, const struct post *post)
 {
@@ -59,7 +60,7 @@ static bool tells_replicas(struct cache *s, const struct post *post)
     return post->to[0];
 }
 
-/* Return the position of the post, or 0 if a replica needs a PUSH. */
+/* Post a result, and return the post's position. Returns 0 if a replica needs a PUSH instead. */
 static uint64_t post_result(struct cache *s, const struct message *push, struct span value)
 {
     struct posts *posts = windows_posts(s);
@@ -112,7 +113,7 @@ bool claims_decode_result(const struct cache *s, const struct post *post, struct
     return true;
 }
 
-/* Rule 6. */
+/* Return whether this node has heard, and still remembers, every write since the post was made (rule 6). */
 static bool remembers_writes_since(struct cache *s, const struct post *post, uint64_t now_ms)
 {
     const struct posts *posts = windows_posts(s);
@@ -134,7 +135,8 @@ static bool is_current(struct cache *s, const struct flight *f, const struct mes
            !cache_is_foreign(s, f->key, &tags) && !uses_are_in(m->value_type, value);
 }
 
-/* Rule 6. Returns false, and leaves the flight alone, unless the board has a result that will do. */
+/* Answer a flight with the result that another worker has posted (rule 6). Returns false, and leaves the flight alone,
+ * if the board has no usable result. */
 static bool take_result(struct cache *s, struct flight *f, const struct board *board, struct waiter *w, uint64_t now_ms,
                         struct effects *fx)
 {
@@ -163,7 +165,7 @@ static bool take_result(struct cache *s, struct flight *f, const struct board *b
 
 /* Claiming. */
 
-/* Rule 1. */
+/* Return whether this node may claim loads, because a post would reach all workers, and there is no Redis (rule 1). */
 static bool is_heard_by_all(struct cache *s)
 {
     struct posts *posts = windows_posts(s);
@@ -200,8 +202,10 @@ static bool is_lacked_by_keepers(struct cache *s, const struct flight *f, uint64
     return true;
 }
 
-/* Rule 2. A claim stops being pending only after the owner has counted its result, so the windows come last. The first
- * look keeps most claims that would fail off the board, where others would take them for running. */
+/* Try to claim the flight's load, and return whether the claim holds (rule 2).
+ *
+ * A claim stops being pending only after the owner has counted its result, so the windows are checked after the boards.
+ * The first check keeps most claims that would fail off the board, where others would take them for running loads. */
 static bool claim(struct cache *s, const struct flight *f, const struct listed_member *owner, uint64_t now_ms)
 {
     struct board *own = &windows_posts(s)->own;
@@ -218,8 +222,10 @@ static bool claim(struct cache *s, const struct flight *f, const struct listed_m
     return false;
 }
 
-/* Rule 5. This node remembers a write for two timeouts more than a renewal goes back. The clock of another worker may not
- * have followed a step of the wall clock yet, but it is beyond the version on its board. */
+/* Return the version that the result of a claimed load gets (rule 5).
+ *
+ * This node remembers a write for two timeouts more than a renewal goes back. The clock of another worker may not have
+ * followed a step of the wall clock yet, but it is beyond the version on that worker's board. */
 static uint64_t version_of_claim(struct cache *s, const struct flight *f, uint64_t now_ms)
 {
     uint64_t back_ms = deletes_remembered_ms(s) - s->config.timeout_ms;
@@ -230,7 +236,8 @@ static uint64_t version_of_claim(struct cache *s, const struct flight *f, uint64
     return max_u64(f->delete_id, min_u64(version, posts_least_version(windows_posts(s))));
 }
 
-/* Rule 5. The replicas would refuse the result if it ranked below a write from before this node's accord. */
+/* Return whether a claimed result would outrank every write from before this node's accord (rule 5). Otherwise the
+ * replicas would refuse the result. */
 static bool outranks_unheard_writes(struct cache *s, const struct flight *f, uint64_t now_ms)
 {
     const struct posts *posts = windows_posts(s);
@@ -262,7 +269,7 @@ bool claims_begin(struct cache *s, struct flight *f, struct waiter *w, uint64_t 
     return true;
 }
 
-/* Rule 7. */
+/* Tell the flights that follow this node's claim that its load has failed, so that one of them repeats it (rule 7). */
 void claims_pass_failure(struct cache *s, struct flight *f, struct effects *fx)
 {
     FOREACH_WAITER(f, w) {
@@ -323,7 +330,8 @@ bool claims_follow(struct cache *s, struct flight *f, uint64_t now_ms, struct ef
     return true;
 }
 
-/* The claimer sends its result to the replicas itself, so the follower stores nothing. */
+/* End a following flight with the claimer's result or error. The claimer sends its result to the replicas itself, so
+ * the follower stores nothing. */
 static void end_with_outcome(struct cache *s, struct flight *f, const struct message *m, struct blob *value, uint64_t now_ms,
                              struct effects *fx)
 {

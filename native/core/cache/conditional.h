@@ -1,15 +1,14 @@
 /* Conditional loads: "give me the key's value, unless it is still this one".
  *
- * A caller that judges a value's age itself, as an HTTP cache does, ends each value with a random *token*. Its question
- * names the token of the value that it has found outdated. Any other value is a hit. Otherwise the question is a refresh,
- * except that all callers with the same token share one load, also one that has begun.
+ * A caller that judges a value's age itself, as an HTTP cache does, ends each value with a random *token*. Its lookup
+ * names the token of the value that it has found outdated. Any other value is a hit. Otherwise the lookup is a refresh,
+ * except that all callers with the same token share one load, even if that load has already begun.
  *
- * The load replaces the value at the replicas and at its callers. Other nodes keep their copies, which their callers find
- * outdated too, unless a renewal follows (refreshes.h).
+ * The load replaces the value at the replicas and at its callers. Other nodes keep their copies, which their callers
+ * find outdated too, unless a renewal follows (refreshes.h).
  *
  * The answer can still be the refused value. An owner of release 0.13.0 ignores the token, a manifest lacks it, and a
- * flight that was already looking for any value may find that one.
- */
+ * flight that was already looking for any value may find that one. */
 #ifndef PEERAGE_CACHE_CONDITIONAL_H
 #define PEERAGE_CACHE_CONDITIONAL_H
 
@@ -26,7 +25,7 @@ static inline uint64_t conditional_token_of(struct span value)
     return take_u64(&r);
 }
 
-/* Return whether a value is no answer to a question that names this token. A token of 0 refuses nothing. */
+/* Return whether a lookup that names this token refuses the value. A token of 0 refuses nothing. */
 static inline bool conditional_refuses(uint64_t refused_token, struct span value)
 {
     return refused_token && refused_token == conditional_token_of(value);

@@ -75,7 +75,7 @@ void late_runs_relieve(struct cache *s, struct flight *f, struct waiter *w, uint
 
 static bool holds_relieved_permit(const struct flight *f, const struct waiter *w) { return is_holder(w) && w != f->holder; }
 
-/* Return whether a relieved run goes on whose value would be stored. */
+/* Return whether a late run that has been relieved is still going on, and its value would be stored. */
 static bool awaits_relieved(const struct flight *f)
 {
     if (f->role != FLIGHT_OWNS || !flight_is_run_by_caller(f) || !(f->attached || f->superseded))
@@ -126,8 +126,8 @@ static struct waiter *choose_relief(const struct cache *s, struct flight *f, uin
     return NULL;
 }
 
-/* Return whether to take a permit back, which its holder may have forgotten. A flight whose reliefs back off stays,
- * because a new one would begin with short pauses again. */
+/* Return whether to revoke a permit, because its holder may have forgotten it. A flight whose reliefs are backing off
+ * keeps its permit, because a new flight would begin with short pauses again. */
 static bool must_revoke(struct cache *s, struct flight *f, uint64_t now_ms)
 {
     struct store_hit hit;
@@ -178,7 +178,8 @@ static bool help_caller(struct cache *s, struct flight *f, uint64_t now_ms, stru
     return true;
 }
 
-/* The other callers of a holder's node must be waiting at the owner when that chooses a relief. */
+/* Return when a run counts as late. A permit's holder notices that a little earlier, because its other callers must
+ * already be waiting at the owner when the owner chooses a relief. */
 uint64_t late_runs_due_ms(const struct cache *s, const struct flight *f)
 {
     uint32_t timeout_ms = load_timeout_of(s, f);
@@ -251,7 +252,8 @@ static void give_up(struct cache *s, struct flight *f, struct effects *fx)
     stop_if_deserted(s, f, fx);
 }
 
-/* All who wait get the timeout, and remote ones go on to the backup. Those who ask later wait for the run's value. */
+/* End the waits for a late run. Local waiters get a timeout, and remote ones go on to the backup. Callers that ask
+ * later wait for the run's value. */
 static void end_waits(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
     FOREACH_WAITER(f, w) {

@@ -113,7 +113,8 @@ static uint64_t first_unread(const struct posts *all, struct neighbour_board *n)
     return kept_from ? max_u64(kept_from, load_relaxed(&n->ours->read)) : UINT64_MAX;
 }
 
-/* Rule 4. A neighbour may have died before it has rung, so this node rings for it. */
+/* Return whether a neighbour has ended, and all its posts are read (rule 4). It may have died before it has rung the
+ * bell, so this node rings its own bell if posts are left. */
 static bool may_forget(struct posts *all, struct neighbour_board *n)
 {
     if (!has_ended(n))
@@ -145,7 +146,7 @@ _Atomic uint64_t *posts_detach_next(struct posts *all)
 
 static bool is_reader(const struct neighbour_board *n) { return load_relaxed(&n->ours->kept_from) && !has_ended(n); }
 
-/* Rule 4. This is also where a neighbour that has mapped this node's board becomes a reader. */
+/* This also makes each neighbour a reader that has mapped this node's board since the last call (rule 4). */
 uint64_t posts_oldest_unread(struct posts *all)
 {
     uint64_t end = board_end(&all->own), oldest = end;
@@ -219,7 +220,7 @@ uint64_t posts_least_version(const struct posts *all)
 
 /* Reading. */
 
-/* Rule 3. */
+/* Return whether a post was made under this node's member list (rule 3), and is addressed to this node or to all. */
 static bool is_for_this_node(const struct posts *all, const struct post *post)
 {
     return post->members == all->members && (!post->to[0] || post->to[0] == all->node_id || post->to[1] == all->node_id);

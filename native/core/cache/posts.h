@@ -51,9 +51,9 @@
 /* What a post's payload means. That of a write is a page of notices (replication/replica.h). */
 enum post_kind {
     POST_NONE,
-    POST_NOTICES,               /* the replicas of a key get a message, and ignore its notice */
-    POST_DELETES,               /* they keep a tombstone (rule 5) */
-    POST_RESULT,                /* it stands for the PUSH of a result (claims.h) */
+    POST_NOTICES,               /* only notices; a key's replicas get a message, and ignore its notice */
+    POST_DELETES,               /* deletes, for which the replicas keep a tombstone (rule 5) */
+    POST_RESULT,                /* a result, in place of its PUSH (claims.h) */
 };
 
 /* The tests take these rules out, one at a time, to show that each is needed. */
@@ -64,11 +64,11 @@ enum posts_rule {
     POSTS_RULE_ROOM = 8,        /* rule 4 */
     POSTS_RULE_VERSIONS = 16,   /* rule 6 */
     CLAIMS_RULE_BOARDS = 32,    /* rule 2 of claims.h */
-    CLAIMS_RULE_WINDOWS = 64,   /* its rule 2 */
-    CLAIMS_RULE_FOLLOW = 128,   /* its rule 3 */
-    CLAIMS_RULE_PENDING = 256,  /* its rule 4 */
-    CLAIMS_RULE_VERSION = 512,  /* its rule 5 */
-    CLAIMS_RULE_MEMORY = 1024,  /* its rule 6 */
+    CLAIMS_RULE_WINDOWS = 64,   /* rule 2 of claims.h */
+    CLAIMS_RULE_FOLLOW = 128,   /* rule 3 of claims.h */
+    CLAIMS_RULE_PENDING = 256,  /* rule 4 of claims.h */
+    CLAIMS_RULE_VERSION = 512,  /* rule 5 of claims.h */
+    CLAIMS_RULE_MEMORY = 1024,  /* rule 6 of claims.h */
 };
 
 /* The shared memory of one node, as this process has mapped it. */
@@ -81,7 +81,7 @@ struct posts_memory {
 
 /* One node's own board and bell, and those of its neighbours. The caller owns this struct and all shared memory. */
 struct posts {
-    _Atomic(_Atomic uint64_t *) bell;       /* `answered` itself, while this node has no bell */
+    _Atomic(_Atomic uint64_t *) bell;       /* points to `answered` while this node has no bell */
     _Atomic uint64_t answered;
     struct board own;           /* own.head is NULL while this node has none */
     struct map neighbours;      /* by node id */
@@ -90,7 +90,8 @@ struct posts {
     uint64_t accord_since_ms;   /* when its accord last changed */
     unsigned broken_rules;      /* enum posts_rule */
     uint64_t added, refused;    /* how many posts this node has made, and for how many it had no room */
-    uint64_t loads_claimed, results_taken;  /* claims.h */
+    /* How many loads this node has claimed, and how many results it has copied (claims.h). */
+    uint64_t loads_claimed, results_taken;
     uint8_t payload[POST_BYTES_MAX];        /* room for the post that is being made or applied */
 };
 
@@ -134,11 +135,11 @@ uint64_t posts_oldest_unread(struct posts *);
 bool posts_have_room(struct posts *, size_t payload_bytes);
 /* Append a post with this node's `members`, and ring the bells. Returns false if there is no room. */
 bool posts_add(struct posts *, struct post, struct span payload);
-/* Return whether the node counts as told of the last post, or else would be of the next (rule 2). */
+/* Return whether the last post has told that node, or, before a post, whether the next one would (rule 2). */
 bool posts_reach(const struct posts *, uint64_t node_id, uint64_t accord);
 /* Return the greatest version that a neighbour with this accord shows. */
 uint64_t posts_greatest_version(const struct posts *, uint64_t accord);
-/* Return the least version that this node or a living neighbour shows. */
+/* Return the lowest version that the board of this node or of a living neighbour shows. */
 uint64_t posts_least_version(const struct posts *);
 
 /* Apply a post, and return false if its payload is malformed. */

@@ -11,7 +11,8 @@ struct reading {
     struct effects *fx;
 };
 
-/* If memory is short, the result is lost, as its PUSH would be. */
+/* Store a posted result as if its PUSH had arrived. Returns false if the post is malformed. If memory is short, the
+ * result is lost, as its PUSH would be. */
 static bool take_result(const struct reading *in, const struct post *post, struct span payload)
 {
     struct message push;

@@ -5,8 +5,8 @@
 #include "core/ownership/knowledge.h"
 #include "core/replication/replication_state.h"
 
-/* A write that skips its owner gets a version that is at least this much above all that it has seen. The owner may be
- * deriving a version from the key's old one meanwhile (versions_successor), which must lose. */
+/* A write that skips its owner gets a version that is at least this much above all versions that its node has seen. The
+ * owner may meanwhile be deriving a version from the key's old one (versions_successor), and that one must lose. */
 #define VERSION_MARGIN 512u
 
 static struct posts *posts_of(const struct replication *r) { return windows_posts(r->config.cache); }
@@ -87,7 +87,7 @@ bool posting_would_tell_all(struct replication *r, size_t bytes)
     return posts && r->partners.count && !*r->config.has_tier && posts_have_room(posts, bytes) && posting_has_told_all(r);
 }
 
-/* Rule 6. */
+/* Each board shows the greatest version that its node knows of (rule 6). */
 bool posting_hear_versions(struct replication *r)
 {
     uint64_t greatest = max_u64(posts_greatest_version(posts_of(r), accord_at(r, r->now_ms)), r->greatest_version);
@@ -100,7 +100,7 @@ bool posting_hear_versions(struct replication *r)
 
 /* Writing. */
 
-/* Rule 5. */
+/* A replica takes a post only if the post is the whole write (rule 5). */
 bool posting_suits_replicas(const struct replication *r, const struct replica *e)
 {
     return e->is_mark || (!e->has_value && !e->of_channel && key_has_copies(e->item.key) && !receipts_of(r, e->item.key).bytes);

@@ -1,7 +1,7 @@
 /* The slots, the claims and the ring of a board (see board.h). */
 #include "core/store/board.h"
 
-#define WAYS 4u                 /* claims that a hash selects */
+#define WAYS 4u                 /* how many claims a key's hash selects */
 
 static_assert(sizeof(struct board_head) == 48 + 24 * (BOARD_SLOTS + BOARD_CLAIMS) && sizeof(struct post) == 40,
               "the format has no padding");
@@ -31,7 +31,8 @@ static struct board_claim *find_claim(const struct board *board, uint64_t key_ha
     return NULL;
 }
 
-/* A load that has ended has stored its position first. */
+/* Read a claim from shared memory. The writer stores the position before it marks the load as ended, so the fields are
+ * read in the opposite order. */
 static struct claim load_claim(const struct board_claim *claim)
 {
     uint64_t until_ms = atomic_load_explicit(&claim->until_ms, memory_order_acquire);

@@ -34,22 +34,23 @@
 #define BOARD_FORMAT UINT64_C(0x5047424f41524401)       /* "PGBOARD" and the version, 1 */
 #define BOARD_SLOTS 128u
 #define BOARD_CLAIMS 2048u
-#define POST_BYTES_MAX (32u << 10)      /* of a payload */
+#define POST_BYTES_MAX (32u << 10)      /* the largest payload */
 
 /* What a node tells one neighbour. */
 struct board_slot {
-    _Atomic uint64_t board_id;      /* of the neighbour's board; 0: the slot is free */
+    _Atomic uint64_t board_id;      /* the id of the neighbour's board; 0: the slot is free */
     _Atomic uint64_t read;          /* this node has applied the neighbour's posts up to this position */
     _Atomic uint64_t kept_from;     /* this node keeps its own posts for the neighbour from this position on; 0: not yet */
 };
 
 /* What a node says about its load of one key. */
 struct claim {
-    uint64_t until_ms;              /* by the clock of versions, its result is on its way; NEVER_MS: the load still runs */
-    uint64_t position;              /* of the post with its result, or 0 */
+    /* On the version clock, until when its result is on its way; NEVER_MS: the load still runs. */
+    uint64_t until_ms;
+    uint64_t position;              /* the position of the post with its result, or 0 */
 };
 
-/* The same in shared memory. */
+/* A claim as it stands in shared memory. */
 struct board_claim {
     _Atomic uint64_t key_hash, until_ms, position;
 };
@@ -58,9 +59,10 @@ struct board_claim {
 struct board_head {
     uint64_t format, id;
     _Atomic uint64_t end;           /* the position of the next post */
-    _Atomic uint64_t reserved;      /* the same, counting the post that is being written */
-    _Atomic uint64_t accord;        /* a digest of what its node must have in common with a writer; 0: it takes no posts */
-    _Atomic uint64_t version;       /* its node knows of no greater version */
+    _Atomic uint64_t reserved;      /* the position after the post that is being written */
+    /* A digest of the state that a writer must share with this node; 0: it takes no posts. */
+    _Atomic uint64_t accord;
+    _Atomic uint64_t version;       /* the greatest version that the board's node knows of */
     struct board_slot slots[BOARD_SLOTS];
     struct board_claim claims[BOARD_CLAIMS];
 };
@@ -68,9 +70,9 @@ struct board_head {
 /* The head of a post. Its payload follows. */
 struct post {
     uint64_t members;               /* a digest of the writer's member list */
-    uint64_t clock;                 /* the writer's clock of versions */
+    uint64_t clock;                 /* the writer's version clock */
     uint64_t to[2];                 /* the ids of the only nodes that apply it; both 0: all do */
-    uint32_t bytes;                 /* of the payload */
+    uint32_t bytes;                 /* the length of the payload */
     uint32_t kind;                  /* enum post_kind (cache/posts.h) */
 };
 
@@ -88,14 +90,14 @@ void board_create(struct board *, void *memory, size_t bytes, uint64_t id);
 /* Take a free slot for the neighbour whose board has this id. Returns NULL if there is none. */
 struct board_slot *board_take_slot(struct board *, uint64_t board_id);
 void board_free_slot(struct board_slot *);
-/* Return how many bytes of posts can be appended, so that those from `position` on stay intact. */
+/* Return how many bytes of posts can be appended without overwriting the posts from `position` on. */
 uint64_t board_room(const struct board *, uint64_t position);
 /* Append a post, whose `bytes` this function sets. */
 void board_append(struct board *, struct post, struct span payload);
-/* Replace the key's claim, or else one that has ended by `now_ms` and whose post is below `unread`. Returns false if there
- * is neither. */
+/* Enter a claim for the key. It replaces the key's earlier claim, or else a claim that has ended by `now_ms` and whose
+ * post is below `unread`. Returns false if there is neither. */
 bool board_put_claim(struct board *, uint64_t key_hash, struct claim, uint64_t unread, uint64_t now_ms);
-/* End the key's claim, if that says that its load still runs. */
+/* End the key's claim, unless its load has ended already. */
 void board_end_claim(struct board *, uint64_t key_hash);
 
 /* The reader's functions. They write nothing to the shared memory. */
@@ -112,7 +114,7 @@ void board_copy_payload(const struct board *, uint64_t position, const struct po
 bool board_copy_again(const struct board *, uint64_t position, struct post *out, uint8_t payload[POST_BYTES_MAX]);
 /* Return whether the node of one board has applied the post at this position of another. */
 bool board_has_read(const struct board *reader, const struct board *writer, uint64_t position);
-/* Find the key's claim. Its fields may be those of a claim that is just replacing it. */
+/* Find the key's claim. If the writer is just replacing that claim, the fields may be those of the new one. */
 bool board_find_claim(const struct board *, uint64_t key_hash, struct claim *out);
 
 static inline uint64_t board_end(const struct board *board)

@@ -78,7 +78,8 @@ enum ledger_rule {
 /* One invalidation. Times are those of the clock of versions. */
 struct news {
     uint64_t name, version;
-    uint64_t at;                /* when it took effect. That is its version, unless that lags or came by a repair */
+    /* When it took effect: the time in its version, unless that lags or the news came by a repair. */
+    uint64_t at;
     bool is_broadcast;          /* all members were told, so one that lacks it has missed it */
 };
 
@@ -88,14 +89,14 @@ struct wide_news {
 };
 
 struct ledger {
-    struct map names;           /* in the order of their hearing */
+    struct map names;           /* in the order in which this node has heard of them */
     size_t names_max;
     uint64_t born;              /* when this node began to hear writes */
-    uint64_t start;             /* the same, or the start of an older ledger that it has adopted */
+    uint64_t start;             /* like `born`, or the start of an older ledger that this one has adopted */
     uint64_t lost, latest;      /* the times of the latest news that it has lost, and that it has had */
     uint64_t preceded_by;       /* the version of the last invalidation that the node had heard before it had a ledger */
     uint64_t epoch;
-    uint64_t number;            /* of the last news, in the order of hearing */
+    uint64_t number;            /* counts the news; the last one that this node has heard has this number */
     uint64_t forgotten;         /* news up to this number may be gone */
     uint64_t relied;            /* news up to this version is late (step 12) */
     bool has_late_news;
@@ -129,11 +130,15 @@ bool ledger_outdates(const struct ledger *, uint64_t name, uint64_t known, uint6
 
 #define LEDGER_HOLDS (-1)
 #define LEDGER_CANNOT_TELL (-2)
-#define LEDGER_JUST_MADE 1u         /* as `vouched`: the result comes from its maker, which vouches for its moment */
+/* A value of `vouched`: the result comes straight from its maker, which vouches for the time when it was made. */
+#define LEDGER_JUST_MADE 1u
 
-/* These two return the index of an outdated use, LEDGER_HOLDS or LEDGER_CANNOT_TELL. The first is for a result that
- * arrives, and that its sender has compared with all news up to the time `vouched`, or 0 if it has not. The second is
- * for a result that was compared here with the news up to the number `compared`. */
+/* Compare a result's uses with the ledger. Both functions return the index of an outdated use, LEDGER_HOLDS or
+ * LEDGER_CANNOT_TELL.
+ *
+ * ledger_admit is for a result that arrives. Its sender has compared it with all news up to the time `vouched`, which
+ * is 0 if the sender has not compared it. The second function is for a stored result, which this node has compared with
+ * the news up to the number `compared`. */
 long ledger_admit(const struct ledger *, const struct uses *, uint64_t vouched);
 long ledger_compare(const struct ledger *, const struct uses *, uint64_t compared);
 
@@ -159,7 +164,7 @@ bool ledger_decode_request(struct span, struct ledger_request *out);
 
 struct ledger_adoption {
     bool is_readable, has_gap;
-    uint64_t epoch;             /* the sender's, which the caller enters */
+    uint64_t epoch;             /* the sender's epoch, which the caller enters */
 };
 
 /* Record the news of an answer. */

@@ -39,7 +39,8 @@ static bool has_free_slot(const struct throttles *t, const struct throttle_gate 
     return !limits->concurrency || taken < limits->concurrency;
 }
 
-/* Return when all limits but the quota let the first ticket of a lane enter, or ALARM_NEVER if that needs an exit. */
+/* Return when all limits but the quota let the first ticket of a lane enter. Returns ALARM_NEVER if a running block
+ * must end first. */
 static int64_t turn_us(const struct throttles *t, const struct throttle_ticket *ticket)
 {
     const struct throttle_memo *memo = &ticket->gate->memo;
@@ -99,7 +100,7 @@ int64_t admission_serve(struct throttles *t, struct throttle_gate *g)
     return due_ms;
 }
 
-/* Return whether the quota keeps a waiter out until its wait is over, whatever the running blocks refund. */
+/* Return whether the quota keeps a waiter out until its wait is over, even if all running blocks refund their costs. */
 static bool lacks_quota(const struct throttles *t, const struct throttle_ticket *ticket)
 {
     if (!ticket->limits.quota || !may_grant(t))
@@ -134,7 +135,7 @@ static bool refuse_if_hopeless(struct throttles *t, struct throttle_ticket *tick
     return true;
 }
 
-/* Count the waiters before a ticket. It is mostly near one end of its lane, so the search goes both ways. */
+/* Count the waiters ahead of a ticket. The ticket is usually near one end of its lane, so the search goes both ways. */
 static uint32_t count_ahead(const struct throttle_ticket *ticket)
 {
     const struct throttle_lane *lane = ticket->lane;
@@ -177,7 +178,7 @@ void admission_request(struct throttles *t, struct throttle_ticket *ticket)
     } else if (!ticket_enqueue(t, ticket)) {
         ticket_refuse(t, ticket, THROTTLE_FULL, t->now_ms);
     } else if (t->role == ROLE_REPORTS) {
-        if (ticket->until_ms <= t->now_ms)      /* the WANT shows that, so it needs no OVERDUE */
+        if (ticket->until_ms <= t->now_ms)      /* the WANT shows that the wait is over, so no OVERDUE is needed */
             alarms_set(&t->ticket_alarms, &ticket->alarm, ALARM_NEVER);
         session_tell_ticket(t, ticket);
     } else {
@@ -217,7 +218,7 @@ void admission_review(struct throttles *t, struct throttle_gate *g)
     LIST_FOREACH(&g->lanes, of_gate) {
         struct throttle_lane *lane = CONTAINER_OF(of_gate, struct throttle_lane, of_gate);
         while (lane->limits.quota && lane->count && refuse_if_hopeless(t, first_of(lane), 0))
-            admission_serve(t, g);      /* the next one may be cheaper */
+            admission_serve(t, g);      /* the next waiter may have a lower cost */
         uint32_t ahead = 0;
         LIST_FOREACH_SAFE(&lane->tickets, l) {
             if (!refuse_if_hopeless(t, CONTAINER_OF(l, struct throttle_ticket, of_lane), ahead))
@@ -241,7 +242,8 @@ static bool counts_success(const struct throttles *t, const struct throttle_tick
     return breaker->failures || (ticket->limits.failures && throttles_keep(t, THROTTLE_RULE_SUCCESSES));
 }
 
-/* An outcome that is read late keeps its own time, so that it does not outdate what sharing nodes have seen since. */
+/* Return the version for a block's outcome. An outcome that is read late keeps its own time, so that it does not
+ * outdate what sharing nodes have seen since. */
 static uint64_t outcome_version(struct throttles *t, const struct throttle_gate *g)
 {
     if (t->late_version)
@@ -300,7 +302,8 @@ static void apply_order(struct throttles *t, struct throttle_gate *g, const stru
         memo_resume(&g->memo, t->now_ms, throttles_next_version(t));
 }
 
-/* An order that is read late may have returned meanwhile, and a later one may have followed. So it keeps its own time. */
+/* Merge a pause or resume that is read late. Its call may have returned meanwhile, and a later one may have followed.
+ * So it keeps its own time. */
 static void merge_late_order(struct throttles *t, struct throttle_gate *g, const struct throttle_record *record)
 {
     struct throttle_memo order = {0};

@@ -10,7 +10,7 @@
 #include "core/throttle/session.h"
 #include "core/throttle/tickets.h"
 
-/* Return whether this node has left the name to the workers that stay. */
+/* Return whether this node is closing, and has left the throttle to the workers that stay. */
 static bool is_closed(const struct throttles *t, struct throttle_gate *g)
 {
     if (!g || !t->is_closing || !t->has_other_workers)
@@ -50,7 +50,7 @@ struct throttle_ticket *throttles_enter(struct throttles *t, const struct thrott
     return ticket;
 }
 
-/* Give a grant back if a pause has overtaken it, or its caller is late. */
+/* Give a grant back if a pause has come since it was made, or if its caller claims it too late. */
 static void withdraw_if_outdated(struct throttles *t, struct throttle_ticket *ticket)
 {
     const struct throttle_pause *pause = &ticket->gate->memo.pause;
@@ -88,7 +88,8 @@ void throttles_correct_cost(struct throttle_ticket *ticket, uint32_t cost)
         ticket->real_cost = cost;
 }
 
-/* A reporter also closes its own copy of the breaker, because a trial's EXIT is lost if the decider changes meanwhile. */
+/* Settle the cost of a block that has ended, and count or report its outcome. A reporter also closes its own copy of
+ * the breaker, because a trial's EXIT is lost if the decider changes meanwhile. */
 static void end_block(struct throttles *t, const struct throttle_ticket *ticket, enum throttle_outcome outcome)
 {
     bool closes_breaker = ticket->is_trial && outcome == THROTTLE_SUCCEEDED && throttles_keep(t, THROTTLE_RULE_TRIALS);
@@ -125,7 +126,7 @@ void throttles_send(struct throttles *t, uint64_t now_ms, struct effects *fx)
     events_end(t);
 }
 
-/* The decider applies the record again, because only its clock is surely ahead of every earlier pause and resume. */
+/* The decider applies the pause or resume again, because only its clock is surely ahead of every earlier one. */
 bool throttles_pause(struct throttles *t, struct span name, int64_t pause_ms, uint64_t now_ms, struct effects *fx)
 {
     events_begin(t, now_ms, fx);

@@ -20,7 +20,7 @@
 #include "core/throttle/session.h"
 #include "core/throttle/shares.h"
 
-/* Longer than a roll call. */
+/* The longest time for which charges are put aside. It is longer than a roll call. */
 #define ASIDE_MS_MAX (4 * THROTTLE_DISPUTE_MS)
 
 static void write_rate(struct throttles *t, struct throttle_gate *g, const struct throttle_limits *limits, uint32_t turns, int64_t at_us)
@@ -93,7 +93,8 @@ void charges_count(struct throttles *t, struct throttle_gate *g, const struct th
         write_buckets(t, g, &(struct gate_charges){charge, *limits}, NULL);
 }
 
-/* Take from a charge what the bucket has, or may have. Returns whether anything is left. */
+/* Remove from a charge what the bucket has counted already, or may have counted. Returns whether anything is left to
+ * count. */
 static bool sift_charge(const struct throttles *t, const struct throttle_gate *g, struct throttle_record *record)
 {
     enum charge_fate fate = lineage_fate_of(&g->memo.lineage, &g->memo.quota, record->stamp);

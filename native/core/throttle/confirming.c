@@ -13,15 +13,15 @@
 
 struct announcement {
     struct list of;             /* in throttles.announcements, the oldest first */
-    struct list waiters;        /* they wait for the earlier announcements too */
+    struct list waiters;        /* its waiters also wait for all earlier announcements */
     uint64_t id;
-    unsigned calls;             /* that have yet to end */
+    unsigned calls;             /* how many of its calls have yet to end */
 };
 
 static struct announcement *announcement_at(struct list *l) { return CONTAINER_OF(l, struct announcement, of); }
 static struct waiter *first_waiter(const struct list *waiters) { return CONTAINER_OF(waiters->next, struct waiter, link); }
 
-/* Without memory, nobody waits for the notes. */
+/* If memory is short, the notes are still sent, but nobody waits for their answers. */
 void confirming_announce(struct throttles *t, const struct throttle_gate *g)
 {
     uint64_t id = ++t->serial & CALL_NODE_MASK;
@@ -35,7 +35,8 @@ void confirming_announce(struct throttles *t, const struct throttle_gate *g)
     list_add_tail(&t->announcements, &a->of);
 }
 
-/* Let a waiter wait for this announcement, or for the decider if `last` is the head of their list. */
+/* Make a waiter wait for the announcement `last`. If `last` is the head of the list, the waiter waits only for the
+ * decider. */
 static void await_after(struct throttles *t, struct list *last, struct waiter *w)
 {
     w->request_id = session_told_bytes(t);

@@ -1,4 +1,4 @@
-/* Callers that wait until their pause, resume or exit binds all members. */
+/* Lets callers wait until their pause, resume or exit is in force in all members. */
 #ifndef PEERAGE_THROTTLE_CONFIRMING_H
 #define PEERAGE_THROTTLE_CONFIRMING_H
 

@@ -15,7 +15,7 @@
 #include "core/throttle/shares.h"
 #include "core/throttle/tickets.h"
 
-#define ASK_AGAIN_MS 20         /* a partner whose member list differs */
+#define ASK_AGAIN_MS 20         /* the pause before the roll call asks a partner again whose member list differs */
 
 struct throttle_decider *decider_new(void)
 {
@@ -62,7 +62,8 @@ static void stop_awaiting(struct throttles *t, struct throttle_partner *p)
     p->awaited_until_ms = 0;
 }
 
-/* Without memory the member is left out, and so keeps to its share. */
+/* Add a partner for a new member. If memory is short, the member is left out, and so keeps to its share of each
+ * limit. */
 static void add_partner(struct throttles *t, const struct listed_member *member)
 {
     struct throttle_partner *p = mem_zalloc(sizeof *p);
@@ -85,7 +86,7 @@ static void free_tickets(struct throttles *t, struct throttle_partner *p)
         ticket_free(t, MAP_ELEMENT(l, struct throttle_ticket, of_id));
 }
 
-/* Let the slots of a closing node outlast its tickets. */
+/* Keep the slots of a closing node taken for a while after its tickets have gone. */
 static void keep_slots(struct throttles *t, const struct map *tickets)
 {
     LIST_FOREACH(&tickets->all, l) {
@@ -164,9 +165,11 @@ void decider_resign(struct throttles *t)
     t->decider->roll_call = ROLL_CALL_NOT_BEGUN;
 }
 
-/* Leaving. It waits for the roll call, because the former decider frees the slots of a node that has gone. */
+/* Leaving. A node is dismissed only after the roll call, because the former decider frees the slots of a node that has
+ * gone. */
 
-/* A closing decider can't know its successor, so every partner gets the rates too. */
+/* Send a partner the memos that it needs. A closing decider can't know its successor, so it sends every partner the
+ * rates too. */
 static void tell_memos(struct throttles *t, struct throttle_partner *p)
 {
     LIST_FOREACH(&t->gates.all, l) {
@@ -186,7 +189,8 @@ static void spread_before_close(struct throttles *t)
         tell_memos(t, MAP_ELEMENT(l, struct throttle_partner, of_id));
 }
 
-/* Partners that have just turned to the next decider ignore this node's feed, and this node may crash before it reports. */
+/* Send the lingering slots to all members as notes. Partners that have just turned to the next decider ignore this
+ * node's feed, and this node may crash before it reports to that decider. */
 static void note_lingering_slots(struct throttles *t)
 {
     LIST_FOREACH(&t->changed, l) {
@@ -223,7 +227,7 @@ static void begin_roll_call(struct throttles *t)
     decider_update_partners(t);
 }
 
-/* Let the pauses and resumes return that have waited for the roll call, in the partners and in this node. */
+/* Complete the pauses and resumes that have waited for the roll call, in the partners and in this node. */
 static void confirm_sessions(struct throttles *t)
 {
     LIST_FOREACH(&t->decider->partners.all, l) {
@@ -366,7 +370,8 @@ static bool may_count_charges(const struct throttles *t, const struct throttle_p
     return partners_roll_call_has_ended(t) && p->session.is_complete && !t->is_page_overdue;
 }
 
-/* A new session repeats the charges whose acknowledgement it has missed. */
+/* Count a partner's charge, or hold it back until it may be counted. A known charge is skipped, because a new session
+ * repeats those whose acknowledgement it has missed. */
 static void take_charge(struct throttles *t, struct throttle_partner *p, struct throttle_record *charge)
 {
     if (charge->ticket_id <= p->last_charge_id)
@@ -424,7 +429,8 @@ static void take_report(struct throttles *t, struct throttle_partner *p, struct 
     }
 }
 
-/* Only a page with this term answers the roll call. One without a term may be older than the roll call. */
+/* Check whether a partner's page answers the roll call. Only a page with this term does, because one without a term may
+ * be older than the roll call. */
 static void check_roll(struct throttles *t, struct throttle_partner *p, const struct throttle_page *page)
 {
     bool has_ended = t->decider->roll_call == ROLL_CALL_ENDED;

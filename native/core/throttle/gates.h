@@ -21,23 +21,24 @@ struct throttle_gate {
     struct list of_changed, of_queued, of_shown;    /* in those lists of struct throttles, or in none */
     struct list of_retired, of_resting, of_deposit;
     struct list of_shard;       /* while it has a pause or a resume (shards.c) */
-    uint64_t filed_version;     /* the later one of those, as its shard knows it */
+    uint64_t filed_version;     /* the version of the later one of those, as its shard has it */
     struct list lanes;
     struct alarm alarm;
     struct throttle_memo memo;
     struct throttle_counts counts;
-    struct gate_orders {        /* given during the roll call, and applied again at its end */
+    struct gate_orders {        /* pauses and resumes from during the roll call, which are applied again at its end */
         bool resumes;
         int64_t pause_until_ms;
     } orders;
     struct gate_copies {        /* what all members have heard of the buckets (copies.c) */
         int64_t rate_full_ms;
         int64_t quota_full_ms;
-        int64_t quota_earliest_ms;      /* since then; a single member may have heard of a refund */
+        /* The earliest `quota_full_ms` since then; a single member may have heard of a refund. */
+        int64_t quota_earliest_ms;
     } copied;
     struct gate_share {         /* what this node has used without the decider (shares.c) */
         bool is_taken;
-        uint32_t processes;     /* among which the quota is divided */
+        uint32_t processes;     /* the number of processes among which the quota is divided */
         struct throttle_rate rate;
         struct throttle_quota quota;    /* until it is taken: what other nodes have used beyond this node's copy */
         struct gate_charges untold;
@@ -47,12 +48,12 @@ struct throttle_gate {
         } adopted;
     } share;
     struct gate_charges aside;  /* until the end of the roll call (charges.c) */
-    uint32_t tickets;           /* that point to it */
+    uint32_t tickets;           /* how many tickets point to this gate */
     uint32_t slots;             /* the tickets among them that are GRANTED or RUNNING */
     uint64_t refundable;        /* the sum of their costs */
     enum gate_kind kind;
-    bool is_paused, is_open;    /* as the log and the statistics have it */
-    bool was_used_at_close;     /* then its callers go on, and must not add a share to what the other workers use */
+    bool is_paused, is_open;    /* as last reported in the log and the statistics */
+    bool was_used_at_close;     /* if so, its callers go on, and must not add a share to what the other workers use */
     uint8_t name_bytes;
     uint8_t name[];
 };
@@ -73,7 +74,7 @@ static inline struct throttle_record gate_memo_record(const struct throttle_gate
     return (struct throttle_record){.kind = THROTTLE_MEMO, .name = gate_name(g), .memo = g->memo};
 }
 
-/* Return how many gates of a kind may stay for their memos alone. */
+/* Return how many gates of a kind may be kept only for the sake of their memos. */
 static inline uint32_t gate_kind_room(enum gate_kind kind)
 {
     static const uint32_t room[] = {[GATE_DECLARED] = THROTTLE_NAMES_MAX, [GATE_OF_MODEL] = 4096, [GATE_OF_USER] = 16384};
@@ -86,7 +87,7 @@ struct throttle_gate *gates_open(struct throttles *, struct span name);
 void gates_mark_changed(struct throttles *, struct throttle_gate *);
 /* Count a gate among the most recently used, which keep their statistics. */
 void gates_show(struct throttles *, struct throttle_gate *);
-/* Return whether gates_show would hide no gate that has an equal claim. */
+/* Return whether gates_show could show this gate without hiding one that has an equal claim. */
 bool gates_have_place_for(const struct throttles *, const struct throttle_gate *);
 /* Note whether a gate stays only for its memo. Beyond the room of its kind, the oldest such memo is erased. */
 void gates_note_resting(struct throttles *, struct throttle_gate *, bool is_resting);

@@ -49,7 +49,7 @@ static void keep_subtotals(struct subtotals *all, const struct subtotals *more)
         keep_subtotal(all, more->at[i]);
 }
 
-/* Begin the lineage of a bucket that 0.12.0 has saved. It may contain anything that is older. */
+/* Begin a lineage for a bucket that 0.12.0 has saved without one. Such a bucket may contain any older write. */
 static void begin_lineage(struct quota_lineage *h, const struct throttle_quota *q)
 {
     h->writes.dropped_version = q->version;

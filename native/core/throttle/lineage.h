@@ -27,18 +27,18 @@
 
 struct subtotal {
     uint64_t node_id;
-    uint64_t version;           /* of its last write */
+    uint64_t version;           /* the version of its last write */
     uint64_t first_version;     /* a node begins a new sum once it has forgotten the bucket */
     uint64_t units;             /* modulo 2^64, since only differences count */
 };
 
 struct subtotals {
-    uint64_t dropped_version;   /* the latest among those that have had no room */
+    uint64_t dropped_version;   /* the latest version among the subtotals that were dropped for lack of room */
     unsigned count;
     struct subtotal at[SUBTOTALS_MAX];
 };
 
-/* All zero is that of a bucket that nobody has written, or that 0.12.0 has saved. */
+/* A lineage is all zero if nobody has written its bucket, or if 0.12.0 has saved that bucket. */
 struct quota_lineage {
     struct subtotals writes, receipts;
 };

@@ -1,8 +1,9 @@
 /* Combines the rate, the quota, the pause and the breaker of a name, and says how long they are kept (see memo.h). */
 #include "core/throttle/memo.h"
 
-#define FAILURES_KEPT_MS 600000     /* after the rest, if nobody calls */
-#define RESUME_KEPT_MS 60000        /* for a pause that this node has yet to hear of */
+#define FAILURES_KEPT_MS 600000     /* how long failures are remembered after the breaker's rest, if nobody calls */
+/* How long a resume is remembered, to overrule a pause that this node has yet to hear of. */
+#define RESUME_KEPT_MS 60000
 
 void memo_keep_until(struct throttle_memo *m, int64_t until_ms)
 {
@@ -74,7 +75,7 @@ bool memo_merge(struct throttle_memo *m, const struct throttle_memo *copy, int64
         m->lingering.until_ms = later_of(m->lingering.until_ms, copy->lingering.until_ms);
     }
     memo_keep_until(m, copy->keep_until_ms);
-    if (m->quota.version && !m->quota.author)       /* a sum outlasts both its parts */
+    if (m->quota.version && !m->quota.author)       /* a merged quota must be kept for longer than both its parts */
         memo_keep_until(m, quota_full_ms(&m->quota) + 1);
     if (m->turns.count > 1)
         memo_keep_until(m, rate_full_ms(&m->rate));

@@ -13,14 +13,14 @@
 
 /* All zero is an empty memo. */
 struct throttle_memo {
-    int64_t keep_until_ms;      /* it never falls, so a memo outlasts the copies that it overrules */
+    int64_t keep_until_ms;      /* it never falls, so that a memo outlasts the copies that it overrules */
     struct throttle_rate rate;
     struct subtotals turns;     /* the rate's lineage */
     struct throttle_quota quota;
     struct quota_lineage lineage;
     struct throttle_pause pause;
     struct throttle_breaker breaker;
-    struct memo_lingering {     /* blocks of nodes that have closed */
+    struct memo_lingering {     /* the slots of blocks whose nodes have closed */
         uint32_t slots;
         int64_t until_ms;
     } lingering;
@@ -32,8 +32,8 @@ struct memo_turn {
     enum throttle_answer obstacle;      /* THROTTLE_PENDING: none */
 };
 
-/* Return the first turn from `from_ms` on, for a caller with so many others `ahead` of it. The rate is the memo's own, or
- * a share of that. */
+/* Return the first turn from `from_ms` on, for a caller that has `ahead` other callers before it. The rate is the
+ * memo's own, or a share of that. */
 struct memo_turn memo_next_turn(const struct throttle_memo *, const struct throttle_rate *, const struct throttle_limits *,
                                 uint32_t ahead, int64_t from_ms);
 void memo_keep_until(struct throttle_memo *, int64_t until_ms);
@@ -49,7 +49,7 @@ bool memo_merge(struct throttle_memo *, const struct throttle_memo *copy, int64_
  * the size of the quota, for the monitors. */
 void memo_expire(struct throttle_memo *);
 
-/* Return whether a memo has anything to tell. */
+/* Return whether a memo has anything that another node may need. */
 static inline bool memo_matters(const struct throttle_memo *m, int64_t now_ms)
 {
     return now_ms < m->keep_until_ms || breaker_has_succeeded(&m->breaker);

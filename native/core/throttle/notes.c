@@ -5,7 +5,8 @@
 #include "core/throttle/gates.h"
 #include "core/throttle/session.h"
 
-/* A worker that has not answered by then has lost the lease of replication/waking.h, so it knows that it has stalled. */
+/* A worker that has not answered within this time has lost the lease of replication/waking.h, so it knows that it has
+ * stalled. */
 #define ANNOUNCEMENT_TIMEOUTS 2u
 
 #define FOREACH_OTHER_MEMBER(t, m) \
@@ -50,7 +51,8 @@ void notes_send(struct throttles *t, const struct throttle_gate *g)
     blob_unref(note);
 }
 
-/* A guest asks the decider for each of its callers. It matters only as a witness, if there is no other worker. */
+/* Return whether a pause must wait for this member's answer. A guest asks the decider for each of its callers, so it is
+ * awaited only if there is no other worker to keep the pause. */
 static bool is_awaited(const struct throttles *t, const struct listed_member *m)
 {
     return !m->observer && !m->standing.unreachable && (!m->guest || !t->has_other_workers);

@@ -6,7 +6,8 @@
 
 /* Send a gate's pause and its lingering slots to every member, once. */
 void notes_send(struct throttles *, const struct throttle_gate *);
-/* The same for a new pause or resume. Returns the number of calls to wait for. Each is a CALL_ANNOUNCEMENT with this id. */
+/* Send a new pause or resume to every member. Returns the number of calls to wait for. Each is a CALL_ANNOUNCEMENT with
+ * this id. */
 unsigned notes_announce(struct throttles *, const struct throttle_gate *, uint64_t id);
 /* Ask every member but the decider for its memos. Returns the number of calls, each of which is a CALL_INQUIRY. */
 unsigned notes_inquire(struct throttles *, uint64_t decider_id);

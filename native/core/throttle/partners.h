@@ -8,7 +8,7 @@
 
 struct map *partners_tickets(struct throttle_partner *);
 bool partners_exist(const struct throttles *);
-/* Return whether no partner needs a further call. */
+/* Return whether all partners have been told everything, so that none needs a further call. */
 bool partners_are_told(const struct throttles *);
 bool partners_roll_call_has_ended(const struct throttles *);
 /* Return whether the roll call has ended, and no partner's new session is incomplete. */

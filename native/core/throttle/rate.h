@@ -9,13 +9,14 @@
 #include "core/throttle/throttles.h"
 
 struct throttle_rate {
-    int64_t began_us;           /* the last entry */
-    int64_t debt_us;            /* so long after that, the whole burst is available again */
-    int64_t interval_us;        /* that entry's; 0: there was none */
-    int64_t lost_from_us, lost_until_us;        /* returned turns have lost the refill of this time. It does not travel */
+    int64_t began_us;           /* when the last block began */
+    int64_t debt_us;            /* this long after `began_us`, the whole burst is available again */
+    int64_t interval_us;        /* the interval of that block's caller; 0: no block has begun */
+    /* The period whose refill the returned turns have lost; it is not sent to other nodes. */
+    int64_t lost_from_us, lost_until_us;
 };
 
-/* Return the first turn from `from_us` on, for a caller with so many others `ahead` of it. */
+/* Return the time of the first turn from `from_us` on, for a caller that has `ahead` other callers before it. */
 int64_t rate_turn_us(const struct throttle_rate *, const struct throttle_limits *, uint32_t ahead, int64_t from_us);
 void rate_count_entries(struct throttle_rate *, const struct throttle_limits *, uint32_t count, int64_t at_us);
 /* Return how many turns are missing from the burst, rounded up. */

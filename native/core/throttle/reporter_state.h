@@ -8,24 +8,25 @@
 /* What begins and ends with this node's session. All zero: it has none. */
 struct reporter_session {
     uint64_t id;
-    int64_t heard_ms;           /* the decider's last page, or the beginning of the session */
-    int64_t asked_ms;           /* of the latest ticket that it has granted; 0: none */
-    bool is_in_force;           /* the decider has sent that record */
-    bool is_dismissed;          /* the same */
+    int64_t heard_ms;           /* when the decider's last page came, or the session began */
+    int64_t asked_ms;           /* when the latest granted ticket was asked for; 0: none was granted */
+    bool is_in_force;           /* the decider has sent THROTTLE_IN_FORCE */
+    bool is_dismissed;          /* the decider has sent THROTTLE_DISMISS */
 };
 
 struct throttle_reporter {
-    struct addr addr;           /* the decider's */
-    uint64_t node_id;           /* the same; 0: this node decides, or has left */
+    struct addr addr;           /* the decider's address */
+    uint64_t node_id;           /* the decider's id; 0: this node decides, or has left */
     uint64_t term;
     struct reporter_session session;
-    struct throttle_feed feed;  /* the session's; without one, a sharing node sends it empty */
+    struct throttle_feed feed;  /* belongs to the session; without a session, a sharing node sends it empty */
     struct throttle_former former;
-    struct throttle_feed charges;       /* for the next session; one that is in force has them only in its own feed */
-    uint64_t charged_id;        /* the decider that has had them last */
-    bool has_inquired;          /* since the decider's last page */
+    /* Kept for the next session; a session that is in force has them only in its own feed. */
+    struct throttle_feed charges;
+    uint64_t charged_id;        /* the id of the decider to which those charges were last sent */
+    bool has_inquired;          /* the members have been asked for their copies since the decider's last page */
     unsigned inquiries;         /* calls under way that ask members for their copies */
-    bool is_due_to_share;       /* once one of those is answered, or all have ended */
+    bool is_due_to_share;       /* this node begins to share once one of those calls is answered, or all have ended */
 };
 
 /* Begin a session in place of the present one, whose unconfirmed pauses, resumes and charges it repeats. */

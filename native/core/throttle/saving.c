@@ -1,8 +1,7 @@
-/* What outlasts all workers, as set values that the Python package keeps.
+/* Saves the memos that must outlast all workers. The Python package stores them as set values.
  *
  * A decider that leaves saves its memos, because a reload may end all old workers before a new one has joined. A crash
- * leaves no time for that, so each pause and resume also saves its shard before its call returns.
- */
+ * leaves no time for that, so each pause and resume also saves its shard before its call returns. */
 #include "core/throttle/saving.h"
 
 #include "core/base/memory.h"
@@ -148,8 +147,8 @@ void throttles_restore(struct throttles *t, struct span saved, uint64_t age_ms, 
     events_end(t);
 }
 
-/* A shard saves only the latest pauses of models and users, and so few that the node still has them. Each pause reads its
- * shard back, and would otherwise revive the forgotten ones. */
+/* Return how many pauses of this kind one shard saves. For models and users, those are only the latest, and so few that
+ * the node still has them. Each pause reads its shard back, and would otherwise revive the forgotten ones. */
 static uint32_t shard_room(enum gate_kind kind)
 {
     return kind == GATE_DECLARED ? THROTTLE_NAMES_MAX : gate_kind_room(kind) / THROTTLE_SHARDS / 2;

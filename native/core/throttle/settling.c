@@ -16,7 +16,8 @@ static void log_news(struct throttles *t, enum throttle_news news, const struct 
     effects_add(t->effects, &e);
 }
 
-/* Only a node that decides logs a change, so that a fleet logs it once. */
+/* Show a gate whose state has changed, and log the change. A reporter does not log it, so that the fleet logs it only
+ * once. */
 static void announce(struct throttles *t, struct throttle_gate *g, enum throttle_news news)
 {
     gates_show(t, g);
@@ -39,7 +40,8 @@ static void announce_changes(struct throttles *t, struct throttle_gate *g)
     g->is_open = is_open;
 }
 
-/* A quota that earlier workers have used matters to operators before any caller here does. It takes no declared gate's place. */
+/* Show a gate whose quota is in use, because operators need to see that even before a caller here has used the gate. It
+ * displaces no declared gate. */
 static void show_used_quota(struct throttles *t, struct throttle_gate *g)
 {
     bool is_used = g->memo.quota.size && t->now_ms < quota_full_ms(&g->memo.quota);

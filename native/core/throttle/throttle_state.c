@@ -32,7 +32,7 @@ uint64_t throttles_message_clock(const struct throttles *t)
 
 void throttles_call(struct throttles *t, struct effect *call)
 {
-    if (!call->value)       /* as if it were lost */
+    if (!call->value)       /* treat the call as lost */
         return;
     call->kind = EFFECT_CALL;
     if ((call->call_id & CALL_PURPOSE_MASK) != CALL_ANNOUNCEMENT)

@@ -4,9 +4,10 @@
 
 #include "core/throttle/gates.h"
 
-/* After so long, claims.c looks after a grant that its caller has not claimed. */
+/* After this time, claims.c checks a grant that its caller has not claimed. */
 #define TICKET_PROBE_MS (THROTTLE_CLAIM_MS / 2)
-/* A turn counts from when it was due, if the timer was at most so late. Otherwise each late timer would lower the rate. */
+/* A turn counts from when it was due, if the timer was late by at most this much. Otherwise each late timer would lower
+ * the rate. */
 #define TICKET_SLACK_MS 5
 
 /*   OUTSIDE --> WAITING <--> GRANTED --> RUNNING       A refusal or an exit leads back to OUTSIDE.
@@ -17,7 +18,8 @@ enum ticket_state { TICKET_OUTSIDE, TICKET_ABSENT, TICKET_WAITING, TICKET_GRANTE
 
 struct throttle_ticket {
     struct map_link of_id;      /* in the tickets of its partner, or of this node; the hash is its id */
-    struct list of_lane;        /* or, once this node's ticket is GRANTED, of the unclaimed ones */
+    /* In its lane or, once this node's ticket is GRANTED, in the list of unclaimed tickets. */
+    struct list of_lane;
     struct list waiters;        /* struct waiter */
     struct throttle_partner *partner;       /* NULL: its caller is in this process */
     struct throttle_gate *gate;             /* NULL: there was no room for its name */
@@ -28,11 +30,11 @@ struct throttle_ticket {
     struct throttle_verdict refusal;
     struct alarm alarm;         /* only the caller's own node watches the end of a wait */
     int64_t since_ms, until_ms, granted_ms;
-    int64_t early_us;           /* its turn counts from at most so long before its grant */
-    uint64_t pause_version;     /* the memo's at the grant */
+    int64_t early_us;           /* its turn counts from at most this long before its grant */
+    uint64_t pause_version;     /* the version of the memo's pause at the time of the grant */
     uint64_t grant_end;         /* where its GRANT ends in the partner's feed */
     unsigned late_claims;
-    bool may_go_unreported;     /* as its request says */
+    bool may_go_unreported;     /* copied from its request */
     bool is_unreported;         /* it has no limits, and this reporter has granted it by itself */
     bool is_probed;             /* its caller has not run since the last probe (claims.c) */
     bool is_trial;              /* the breaker was open at the grant, so its success closes it */
@@ -44,9 +46,9 @@ static inline bool ticket_waits(enum ticket_state state) { return state == TICKE
 struct throttle_ticket *ticket_new(struct throttles *, struct throttle_partner *, const struct throttle_record *);
 struct throttle_ticket *ticket_find(const struct map *, uint64_t id);
 void ticket_free(struct throttles *, struct throttle_ticket *);
-/* Make it WAITING. Returns false if there is no room. */
+/* Put a ticket into its queue, in the state WAITING. Returns false if there is no room. */
 bool ticket_enqueue(struct throttles *, struct throttle_ticket *);
-/* Put it into any other state, and wake its caller. */
+/* Put a ticket into any state but WAITING, and wake its caller. */
 void ticket_move(struct throttles *, struct throttle_ticket *, enum ticket_state);
 void ticket_wake(struct throttles *, struct throttle_ticket *);
 void ticket_grant(struct throttles *, struct throttle_ticket *, int64_t granted_ms);

@@ -2,7 +2,7 @@
 #include "core/throttle/wire.h"
 
 #define FORMAT 1u
-#define QUOTA_REVISION 2u       /* the first with an annex */
+#define QUOTA_REVISION 2u       /* the first revision of the format that has an annex */
 #define LINEAGE_REVISION 3u
 #define TURNS_REVISION 4u
 #define HEAD_BYTES 57u

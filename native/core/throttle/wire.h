@@ -17,7 +17,7 @@ enum throttle_record_kind {
     /* From a reporter. */
     THROTTLE_WANT = 1,          /* a ticket waits, or waits again */
     THROTTLE_HOLD,              /* a ticket has a slot from before this session */
-    THROTTLE_COMPLETE,          /* the session has told all that is older than itself */
+    THROTTLE_COMPLETE,          /* the session has reported all tickets and memos from before its start */
     THROTTLE_OVERDUE,           /* a ticket's wait is over, so it needs a verdict now */
     THROTTLE_EXIT,
     THROTTLE_PAUSE,

@@ -10,8 +10,8 @@
 
 /* What a caller waits for. */
 struct throttling_wait {
-    struct throttle_ticket *ticket;     /* its verdict; NULL: that the decider has all earlier records */
-    uint32_t timeout_ms;                /* then the wait ends with ERR_TIMEOUT; 0: none */
+    struct throttle_ticket *ticket;     /* wait for its verdict; NULL: wait until the decider has all earlier records */
+    uint32_t timeout_ms;                /* after this time, the wait ends with ERR_TIMEOUT; 0: no limit */
 };
 
 struct throttle_ticket *throttling_enter(peerage *, const struct throttle_request *);

@@ -15,7 +15,7 @@
 
 static struct member_list *members_of(const struct peerage *p) { return cache_view(node_cache(p->node))->list; }
 
-/* Call it under the node's lock. NULL: it is no member any more. */
+/* Return the member with this address and id, or NULL if it is no member any more. Call this under the node's lock. */
 static struct listed_member *find_member(const struct peerage *p, const struct addr *addr, uint64_t node_id)
 {
     struct member_list *list = members_of(p);

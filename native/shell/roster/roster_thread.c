@@ -16,7 +16,7 @@
 #include "shell/system/thread.h"
 
 #define RETRY_MS 250u
-/* Another side is logged so soon, because a command may end as soon as it is apart. */
+/* A process of another side is logged after this short time, because a command may end as soon as it is apart. */
 #define TELL_AFTER_MS (ROSTER_GRACE_MS - 200)
 
 struct roster_thread {
@@ -182,8 +182,8 @@ static bool is_own_address(const struct addr *a)
     return is_own;
 }
 
-/* Return a digest of all that can keep two processes of one machine from reaching each other. Siblings have the same.
- * Behind address translation a node has no sibling, because its port may not be published. */
+/* Return a digest of all that can keep two processes of one machine from reaching each other. Siblings have the same
+ * digest. Behind address translation a node has no sibling, because its port may not be published. */
 static uint64_t find_place(const struct peerage *p)
 {
     const struct settings *s = &p->settings;

@@ -23,17 +23,18 @@ struct peerage;
 struct window_sharing {
     struct windows core;        /* under the node's lock */
     uint64_t time_namespace;    /* under the node's lock. 0: this node uses no windows now */
-    int fds[2];                 /* of this node's window and bell, for the loop thread. -1: it has none */
+    /* The descriptors of this node's window and bell, for the loop thread; -1: it has none. */
+    int fds[2];
     _Atomic uint64_t *bell;     /* it stays mapped after a stop, because some hits read it without the lock */
-    uint64_t starts;            /* of the loop thread, each of which makes a new board */
+    uint64_t starts;            /* how often the loop thread has started; each start makes a new board */
 };
 
-/* Call these two when the node is made, and when no thread uses it any more. */
+/* Call the first function when the node is made, and the second when no thread uses the node any more. */
 void window_sharing_init(struct window_sharing *, struct cache *);
 void window_sharing_deinit(struct window_sharing *);
 
-/* Make this node's window and accept others, if it is a worker. Call it first on the loop thread, whose end ends the
- * window. */
+/* Make this node's window, and accept those of others, if the node is a worker. Call this first on the loop thread,
+ * because the window ends when that thread ends. */
 void window_sharing_start(struct peerage *);
 /* End this node's window, and use no others any more. Call it last on the loop thread. */
 void window_sharing_stop(struct peerage *);

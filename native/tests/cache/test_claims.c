@@ -58,7 +58,7 @@ static const struct fleet_ask *await(const struct scene *s, const struct fleet_a
     return call;
 }
 
-/* An idle node of the simulator reads no posts. */
+/* Make every node read the posts, and then let time pass. In the simulator, an idle node reads none. */
 static void let_all_read(const struct scene *s, uint32_t then_ms)
 {
     for (unsigned i = 0; i < NODES; i++)

@@ -104,7 +104,7 @@ static void a_write_wakes_only_those_that_must_act(void **state)
     assert_int_equal(requests_of(&usual, &quiet_delete), 0);
     assert_int_equal(requests_of(&usual, &delete), 1);              /* the owner, which knows whether there was a value */
     assert_int_equal(requests_of(&usual, &set), 2);                 /* and the backup, for the value */
-    assert_int_equal(requests_of(&usual, &delete_channel), 2);      /* or for its window */
+    assert_int_equal(requests_of(&usual, &delete_channel), 2);      /* and the backup, for its window */
 }
 
 static void a_delete_reports_that_there_was_a_value(void **state)

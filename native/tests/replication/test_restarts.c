@@ -100,7 +100,8 @@ static void each_rule_is_needed(void **state)
     }
 }
 
-/* That is longer than PEER_LOAD_TIMEOUT, after which an atomic write would raise. Node 3 is a guest that was there before. */
+/* Twenty seconds is longer than PEER_LOAD_TIMEOUT, after which an atomic write would raise. Node 3 is a guest that was
+ * there before. */
 static void a_host_that_stays_down_is_awaited_for_twenty_seconds_but_not_by_functions(void **state)
 {
     struct fleet *f = three_hosts();

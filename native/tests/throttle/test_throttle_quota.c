@@ -10,7 +10,7 @@
 #define STORY(name) cmocka_unit_test_teardown(name, stage_close)
 #define UNIT_MS 864000
 
-/* A turn of a quota of 1,000 units in ten days. */
+/* Return a request with this cost, for a quota of 1,000 units in ten days. */
 static struct throttle_request turn(uint32_t cost, int64_t wait_ms)
 {
     return (struct throttle_request){.limits = {.quota = 1000, .refill_ms = 1000 * UNIT_MS}, .wait_ms = wait_ms, .cost = cost};

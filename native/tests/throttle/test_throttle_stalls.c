@@ -190,7 +190,8 @@ static void a_loop_that_always_lags_gets_its_turn(void **state)
     assert_int_equal(lagging->verdict.answer, THROTTLE_ENTERED);
 }
 
-/* The last caller asks `gap_ms` after the others, and all read their grants only after their process has stalled. */
+/* Check a burst whose callers read their grants only after their process has stalled. The last caller asks `gap_ms`
+ * after the others. */
 static void claim_a_burst_late(unsigned gap_ms, unsigned stall_ms)
 {
     const struct throttle_request burst = {.limits = {.interval_us = 60000000, .burst = 4}};

@@ -22,7 +22,10 @@ VISITORS = [{"tenant": tenant, "user": user} for tenant in TENANTS for user in (
 
 
 class Function(NamedTuple):
-    """Its result shows its row, its source, the visitor as far as its cache varies, and its inner results."""
+    """One cached function of a plan.
+
+    Its result shows its row, its source, the visitor as far as its cache varies, and its inner results.
+    """
 
     name: str
     cache: str

@@ -1,4 +1,4 @@
-"""Has the cached functions that no other function calls: those with a tenant's own database, and one with `stale`."""
+"""Defines the cached functions that no other one calls: those that read a tenant's database, and one with `stale`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Has the ways in which a function or a `vary` learns of its visitor without an argument."""
+"""Defines the ways in which a function or a `vary` learns who its visitor is without an argument."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ SOURCE = {
     ),
     "get_or_load": "",
 }
-given: dict[str, Any] = {}  # to that module
+given: dict[str, Any] = {}  # the objects that this worker passes to that module
 
 
 class Commands:

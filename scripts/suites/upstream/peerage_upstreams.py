@@ -66,7 +66,7 @@ def listening_ports() -> set[int]:
 
 
 class Origins:
-    """Keeps the ports of the tests named, for as long as their servers listen."""
+    """Keeps each port of the tests named with `upstream`, for as long as its server listens."""
 
     def __init__(self, options: dict[str, Any]) -> None:
         import peerage.http
