@@ -63,7 +63,10 @@ def _first_text(path: str) -> str:
 
 
 def _check_in_child(path: str) -> bytes:
-    """Return the text of a right file, or end the process. Python would print an exception, and run the program."""
+    """Check the file in a forked child, and return its text. If the file is wrong, end this process.
+
+    Raising would not do, because Python only prints an exception from a .pth file, and then runs the program.
+    """
     reader, writer = os.pipe()
     child = os.fork()
     if not child:
@@ -81,7 +84,7 @@ def _check_in_child(path: str) -> bytes:
 
 
 def _check(path: str, writer: int) -> NoReturn:
-    """Write "+" and the file's text to the pipe, or print what is wrong."""
+    """Check the file, and exit. Write "+" and its text to the pipe if it is valid, or else print the mistake."""
     try:
         from peerage.http._file import applying
 
@@ -107,12 +110,15 @@ def _load() -> None:
 
 
 class _Finder:
-    """Lets the other finders find an awaited module, and wraps its loader. Those of tracers may ask it again."""
+    """An import hook that wraps the loader of each awaited module, which the other finders locate.
+
+    The finders of tracers may ask this one again during that search.
+    """
 
     source = ""
     first_text = ""
     is_done = False
-    _searches: set[tuple[int, str]] = set()  # by thread
+    _searches: set[tuple[int, str]] = set()  # the running searches, by thread and module
 
     @classmethod
     def find_spec(cls, name: str, _path: object = None, _target: object = None, /) -> ModuleSpec | None:
@@ -151,7 +157,8 @@ class _Loader:
         try:
             self._loader.exec_module(module)
         except BaseException:
-            sys.modules.pop(spec.name, None)  # as Python is about to. The program may go on with another library
+            # Python is about to do the same, and the program may go on with another library.
+            sys.modules.pop(spec.name, None)
             raise
         finally:
             self._running.discard(spec.name)

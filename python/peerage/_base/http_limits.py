@@ -27,7 +27,7 @@ _NONE_LEFT = re.compile(r"-[0-9]+(\.[0-9]*)?|0+(\.0*)?")
 
 
 class Window(NamedTuple):
-    """One limit that a response reports on. A text that it lacks is empty."""
+    """One rate limit that a response reports on. A field that the response lacks is an empty text."""
 
     remaining: str
     reset: str
@@ -58,7 +58,10 @@ def text_of(headers: Headers, name: str) -> str:
 
 
 def _windows_of_ietf(text: str) -> list[Window]:
-    """Read `day;a=0;w=30, hour;a=5;w=9`. Earlier drafts have `"day";r=0;t=30`, or `remaining=0, reset=30`."""
+    """Return the limits in the IETF's `RateLimit` header, such as `day;a=0;w=30, hour;a=5;w=9`.
+
+    Earlier drafts have `"day";r=0;t=30`, or `remaining=0, reset=30`.
+    """
     text = _QUOTED.sub("", text)
     whole = dict(_PARAMETER.findall(text))
     items = [dict(_PARAMETER.findall(item)) for item in text.split(",")]

@@ -1,4 +1,4 @@
-"""Splits a URL into the origin and the path by which shielded clients and the commands know it."""
+"""Splits a URL into the origin and the path by which shielded clients and the commands identify it."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ _ORIGINS_REMEMBERED = 256
 
 
 class Target(NamedTuple):
-    """The origin of a URL, without a user or password, and its path. Equal ones are spelled the same."""
+    """The origin of a URL, without a user or password, and its path. Both are normalized, so equal ones match."""
 
     origin: str
     path: str
 
     def digest(self) -> bytes:
-        """Return a digest that needs no secret, so that a write reaches all workers while the secret is changed."""
+        """Return a digest of the target. It needs no secret, so that a write reaches all workers during a rotation."""
         return hashlib.blake2b(repr(tuple(self)).encode(), digest_size=16).hexdigest().encode()
 
 
-@functools.lru_cache(16)  # each step of a request asks for it
+@functools.lru_cache(16)  # each step of a request asks for the same URL
 def target_of(url: str) -> Target:
     """Return the origin and path of a URL. A malformed URL has an empty origin."""
     if plain := _PLAIN_URL.match(url):

@@ -28,7 +28,7 @@ class SetValues:
         self._prefix = prefix
         self.exist = False
         self.have_tags = False
-        self.functions: set[bytes] = set()  # the prefixes of their keys
+        self.functions: set[bytes] = set()  # the key prefixes of the cache's functions
 
     def are_only_keys(self, changes: list[Change]) -> bool:
         """Return whether these changes only delete raw keys, so that no other call need bypass the cache."""

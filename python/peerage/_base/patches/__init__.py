@@ -106,7 +106,11 @@ def shaped_like(original: Callable[..., Any], wrapper: Callable[..., Any]) -> Ca
 
 
 def _as_of_each_call(owner: object, name: str, original: Callable[..., Any]) -> Callable[..., Any]:
-    """Return `original`. If an object has it from its class, look it up at each call, to see later patches of that."""
+    """Return a callable that stands for `original`, the method that a patch is about to wrap.
+
+    If a single object has that method from its class, the callable looks it up at each call, so that it sees later
+    patches of the class.
+    """
     cls = type(owner)
     if not isinstance(original, MethodType) or name in vars(owner) or not hasattr(cls, name):
         return original

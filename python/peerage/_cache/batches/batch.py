@@ -46,7 +46,7 @@ from ..loading.work import NOTHING, Work
 from ..terms import DATABASE_LIBRARIES, Item, Loaded, Request, Terms
 
 RUN_IDS_MAX = 10_000  # an owner remembers a bounded number of permits
-WAITED_IDS_MAX = 1024  # their owners say four times a second that each load goes on
+WAITED_IDS_MAX = 1024  # the most ids to wait for at once, since their owners report on each load four times a second
 NESTED_WAIT_S = 1.0
 LOAD_TIMEOUT_S = 10.0  # the engine's default
 
@@ -72,8 +72,10 @@ class Partial(Protocol):
 
 
 class Batch:
-    """Gets the entries of many ids. `load` fills `entries`, by id. `places` has the key and channel of each id
-    that may be cached."""
+    """Gets the entries of many ids, from the cache or by running the function.
+
+    `load` fills `entries`, by id. `places` has the key and channel of each id that may be cached.
+    """
 
     def __init__(self, caller: Caller, judge: Judge, call: Partial, places: dict[Any, Place]) -> None:
         terms = judge.terms
@@ -151,7 +153,7 @@ class Batch:
         return bool(self._attempt.loads or self._unshared or self._attempt.private)
 
     async def _recall(self, ids: list[Any]) -> list[Any]:
-        """Take what the caller's transactions have made. Returns the ids to ask the node for."""
+        """Take the results that the caller's own transactions have computed, and return the ids that are left."""
         attempt = self._attempt
         self._unshared.update(id_ for id_ in ids if id_ not in self._places)
         if self._unshared:
@@ -170,9 +172,10 @@ class Batch:
         return ids
 
     async def _take_spared(self, ids: list[Any], why: Restriction) -> list[Any]:
-        """Take the results and loads that a restriction allows. Returns the ids that the caller must run for itself.
+        """Take the results and loads that the caller's restriction allows. Return the ids that it must run itself.
 
-        A caller that has only unflushed changes holds no lock, so it waits for the runs of others, after its own."""
+        A caller that has only unflushed changes holds no lock, so it waits for the runs of others, after its own.
+        """
         attempt = self._attempt
         found, loading = await find_spared(self._caller, attempt, {id_: self._places[id_] for id_ in ids}, why)
         if loading and why is Restriction.UNFLUSHED and self._patience_s == math.inf:
@@ -190,7 +193,7 @@ class Batch:
     # -- asking ----------------------------------------------------------------------------
 
     async def _acquire(self, ids: list[Any]) -> list[Any]:
-        """Get values, or something to run. Returns the ids that others are still loading."""
+        """Ask for these ids until there are values or a load to run. Return the ids that others still load."""
         begun = wait_clock()
         loading = await self._ask(ids, self._claim)
         if self._patience_s <= 0:
@@ -260,7 +263,7 @@ class Batch:
         return loading
 
     async def _follow(self, step: Step, ids: list[Any]) -> list[Any]:
-        """Take a step for these ids. Returns those for which the batch may wait, after its own run."""
+        """Carry out one step for these ids. Return those for which the batch may wait after its own run."""
         match step:
             case Step.QUEUE | Step.WAIT:
                 self._queued.update(ids if step is Step.QUEUE else ())
@@ -295,7 +298,7 @@ class Batch:
                 raise error
 
     async def _falls_back(self, ids: list[Any], error: BaseException) -> bool:
-        """Take the stale results of these ids in place of the error. Returns False unless each has one."""
+        """Use the stale results of these ids in place of the error. Return False unless each id has one."""
         if self._judge.may_hide(error) and self._places.keys() >= {*ids} and self._attempt.falls_back(ids):
             answers = await self._find_stale(ids)
             if all([self._take(id_, answer) for id_, answer in zip(ids, answers, strict=True)]):

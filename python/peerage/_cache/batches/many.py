@@ -91,9 +91,9 @@ class ListCall:
             raise TypeError(f"{definition.origin[1]}(): missing a required argument: {self._name!r}")
         self.ids = self._distinct(kwargs[self._name] if self._at is None else args[self._at])
         self.visit: Visit | None = None  # with `session=`, from the lookup on
-        self._end = b""  # of each key, by `vary`
-        self._calls: dict[Any, Call] = {}  # of each id, unless its key says all
-        self._keys: dict[Any, bytes] = {}  # of the ids that this process lacks
+        self._end = b""  # the end that `vary` gives each key
+        self._calls: dict[Any, Call] = {}  # the call of each id, unless its key says all about it
+        self._keys: dict[Any, bytes] = {}  # the keys of the ids that this process lacks
 
     def _distinct(self, ids: Any) -> tuple[Any, ...]:
         called = self._definition.origin[1]
@@ -117,7 +117,7 @@ class ListCall:
         return (*self._args[: self._at], in_place, *self._args[self._at + 1 :]), self._kwargs
 
     def write_keys(self, end: bytes = b"") -> list[bytes]:
-        """Return the key of each id. `end` is what `vary` has given, if it was asked."""
+        """Return the key of each id. `end` is the result of `vary`, if the caller has it already."""
         timings = self._definition.timings
         began = timings.hits_left and time.perf_counter()
         plan = self._signature.plan
@@ -147,7 +147,7 @@ class ListCall:
 
     @property
     def has_tags(self) -> bool:
-        """Whether the results may have tags. A variant in a channel, and a row that is a record, have a hidden one."""
+        """Whether the results may have tags, including the hidden tag of a variant in a channel, or of a record row."""
         signature = self._signature
         return (
             signature.has_tags
@@ -197,7 +197,7 @@ class ListCall:
         return Work(definition.terms, function, *self.arguments(list(ids)))
 
     def note_run(self, ids: list[Any]) -> None:
-        """Count a run with these ids. If it is sampled, one of them stands for the list."""
+        """Count a run with these ids. If the run is sampled, its first id stands for the whole list."""
         definition = self._definition
         if len(ids) > 1:
             definition.usage.note("further_ids", len(ids) - 1)
@@ -221,7 +221,7 @@ class ManyDefinition(Definition):
         return self._max_ids or RUN_IDS_MAX
 
     def _prefix(self, names: Names, version: int | str | None) -> bytes:
-        """Return the beginning of its keys, which differs from that of a `cached` function with the same name."""
+        """Return the prefix of the function's keys. It differs from that of a `cached` function with the same name."""
         return names.prefix + b":" + named("a function", self.name + MANY_END, version)
 
     def _make_callable(self) -> Any:
@@ -305,7 +305,7 @@ class ManyDefinition(Definition):
         await self._verify(call, await self._fill(call, keys, entries))
 
     async def _fill(self, call: ListCall, keys: list[bytes], entries: list[Any]) -> dict[Any, Hit]:
-        """Fill in the entries that are MISS. Return, by id, those for which the function has not run."""
+        """Fill in the entries that are MISS. Return the Hit of each id for which the function did not have to run."""
         lacking = {id_: key for id_, key, entry in zip(call.ids, keys, entries, strict=True) if entry is MISS}
         judge = Judge(self.terms)
         with self._observed(judge):

@@ -23,7 +23,8 @@ from .runs import Run, note_input
 # Python looks these methods up without `__getattribute__`.
 OPERATORS = "__contains__", "__delitem__", "__eq__", "__getitem__", "__iter__", "__len__", "__repr__", "__setitem__"
 BY_KEY = "__contains__", "__getitem__", "get"
-CONTAINERS = "args", "cookies", "form", "headers", "values"  # of the request. Their keys are read one by one
+# The containers of the request, whose keys are watched one by one.
+CONTAINERS = "args", "cookies", "form", "headers", "values"
 # Flask's own reads don't count: it looks up the request's blueprint to render a template or to build a URL, and the
 # dict of `g` to set an attribute. Flask-SQLAlchemy keeps a list of the queries in `g`, for debugging.
 OWN_READERS = "flask.app", "flask.ctx", "flask.wrappers", "flask_sqlalchemy.record_queries"
@@ -48,7 +49,7 @@ class Read(NamedTuple):
 
     holder: str  # "request.args"
     part: str = ""  # "['page']"
-    view: str = ""  # what it gets if not the value itself: PRESENCE, CONTAINER or the name of a conversion
+    view: str = ""  # what the read gets in place of the value: PRESENCE, CONTAINER or the name of a conversion
 
 
 CALLBACK = object()  # an input of a run that calls `after_this_request`
@@ -60,7 +61,7 @@ OF_CONTEXT = {"flashes": FLASHES, "_flashes": FLASHES, "_after_request_functions
 _lock = real_lock()
 _watchers: dict[int, int] = {}  # how many runs watch each object, by its id
 _containers: dict[int, dict[int, object]] = {}  # the watched ones, by the ids of their request and of themselves
-_bases: dict[type, type] = {}  # the own class for each of our subclasses
+_bases: dict[type, type] = {}  # the original class of each of our subclasses
 # A run, and the dict that takes its reads with their values while they are diverted.
 _diverted: ContextVar[tuple[Run, dict[Read, object]] | None] = ContextVar("peerage.flask_reads", default=None)
 
@@ -76,7 +77,7 @@ def watch(run: Run) -> list[Any]:
             if _give_subclass(held, holder):
                 _watchers[id(held)] = _watchers.get(id(held), 0) + 1
                 watched.append(held)
-            else:  # any run may have read it
+            else:  # the object can't be watched, so assume that the run reads it
                 run.note_input(Read(holder))
     return watched
 
@@ -94,7 +95,7 @@ def unwatch(watched: list[Any]) -> None:
 
 
 def diverting(reads: dict[Read, object], function: Callable[..., T], *args: Any, **kwargs: Any) -> T:
-    """Call a function, and put what it reads into `reads`, with the values. That does not count for the run."""
+    """Call a function, and record what it reads in `reads`, with the values. Those reads don't count for the run."""
     token = _diverted.set((collecting.get(), reads))
     try:
         return function(*args, **kwargs)
@@ -174,7 +175,8 @@ def _for_any_access(base: Any, holder: str) -> dict[str, Any]:
             return base.__getattribute__(held, name)
         read, value = Read(holder, f".{name}"), None
         try:
-            value = diverting({}, base.__getattribute__, held, name)  # what a property reads is a part of it
+            # What a property reads counts as a part of that property.
+            value = diverting({}, base.__getattribute__, held, name)
             if holder == "request" and name in CONTAINERS and _watch_container(held, name, value):
                 read = Read(f"request.{name}", view=CONTAINER)
             return value

@@ -17,7 +17,8 @@ from ..._native import collecting
 from .flask_reads import Read, diverting
 from .runs import note_input
 
-READS = "_peerage_reads"  # in a template's context: the reads behind each name, and under None those behind any other
+# A key in a template's context: the reads behind each name, and under None those behind any other.
+READS = "_peerage_reads"
 COMPLETE_PROCESSORS = {"flask_login.utils"}  # their processors define the same names for all visitors
 
 
@@ -31,7 +32,7 @@ def watch() -> None:
 
 
 class _Processing:
-    """Stands for the application while Flask runs its processors, each of which it passes to `ensure_sync`."""
+    """Stands in for the application while Flask runs its context processors, which it passes to `ensure_sync`."""
 
     def __init__(self, app: Any, given: Iterable[str]) -> None:
         self._app = app
@@ -90,7 +91,7 @@ def _resolving(missing: object, resolve: Callable[[Any, str], Any]) -> Callable[
 def _listing(get_all: Callable[[Any], Any]) -> Callable[[Any], Any]:
     @functools.wraps(get_all)
     def get_all_names(context: Any) -> Any:
-        """Count all reads, unless Jinja only makes another context, as for an include."""
+        """Count all diverted reads for the run, unless Jinja only makes another context, as for an include."""
         if READS in context.parent:
             caller = sys._getframe(1)
             if "__jinja_template__" not in caller.f_globals and caller.f_code is not type(context).derived.__code__:

@@ -17,7 +17,7 @@ from ..._keys.vary.variation import Variation
 from .flask_reads import CONTAINER, PRESENCE, Read, diverting
 from .returned import CHOICE, IN, Path, Place, paths_of
 
-# A `vary` returns the best match of these, and not all languages that the visitor accepts.
+# A `vary` returns the best match of these attributes, and not all languages that the visitor accepts.
 LOCALES = Read("request", ".accept_languages"), Read("g", "._flask_babel")
 CURRENT_USER = Read("g", "._login_user")  # Flask-Login's
 IDS = "id", "pk", "get_id"
@@ -34,13 +34,16 @@ def uncovered(reads: Collection[Read], variation: Variation | None) -> list[Read
         read
         for read in reads
         if covered.isdisjoint([read, Read(read.holder, read.part), Read(read.holder)])
-        # Code in C can read a container unseen. So one counts as a whole if nothing was seen.
+        # Code in C can read a container unnoticed. So the whole container counts as read if no read of a key was seen.
         and not (read.view == CONTAINER and read.holder in opened)
     )
 
 
 def name_of(reads: list[Read]) -> str:
-    """Return one of these reads as the application spells it. Loading the user reads much else."""
+    """Return the name of one of these reads for the log, as the application spells it.
+
+    Flask-Login's user comes first, because loading it reads much else.
+    """
     if any(read[:2] == CURRENT_USER[:2] for read in reads):
         return "Flask-Login's current_user"
     return f"Flask's {reads[0].holder}{reads[0].part}"
@@ -85,7 +88,7 @@ def _parts_of(result: object, place: Place) -> Iterator[tuple[Place, object]]:
 
 
 def _shown_of(value: object, read: Read, paths: Collection[tuple[Place, Path]]) -> Iterator[tuple[Place, object]]:
-    """Yield the value of a read and its ids, each with the place of a path that leads to it."""
+    """Yield the value of a read, or its id, for each path of `vary` that returns it, with its place in the result."""
     own = [read.holder.rpartition(".")[2], read.part.strip(".[']")] if read != CURRENT_USER else ["current_user"]
     if read.view == PRESENCE:
         own.append(IN)
@@ -110,7 +113,7 @@ def _is_shared(value: object) -> bool:
 
 
 def _stands_for(part: object, value: object) -> bool:
-    """Return whether a part of a result is this value or its text."""
+    """Return whether a part of what `vary` returns is this value, or this value as a text."""
     if part is value or (type(part) is type(value) and part == value):
         return True
     return type(part) is str and type(value) in (int, uuid.UUID) and part == str(value)

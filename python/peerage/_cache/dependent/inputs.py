@@ -21,7 +21,10 @@ from .runs import Run
 
 
 class Input(enum.Enum):
-    """An input that a key may lack. Its value ends the log line of a result that is not shared: cause, then fix."""
+    """An input that a key may lack.
+
+    Its value ends the log line about a result that is not shared. It gives the cause, and then the fix.
+    """
 
     LOCK = "it takes a database lock, which a hit would skip. Take the lock outside of the function"
     RESPONSE = f"it changes a response that its key ignores, and {responses.LOSS}"
@@ -65,9 +68,9 @@ def _unacknowledged(terms: Terms, inputs: Iterable[Any]) -> list[Any]:
 
 
 def _lacking_caller(terms: Terms, used: list[Any]) -> str:
-    """Return which database or part of Flask's request the key lacks, with the options that end that."""
+    """Return a log text that names the database or the part of Flask's request which the key lacks, and the fix."""
     own = terms.names.variation
-    causes = {}  # by their names in `acknowledge`
+    causes = {}  # the causes, by their names in `acknowledge`
     choosers = {each.chooser for each in used if type(each) is Database}
     if choosers and not (own and own.has_tenant()):
         chooser = next(each for each in Chooser if each in choosers)

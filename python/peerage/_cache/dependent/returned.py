@@ -1,6 +1,6 @@
-"""Reads from a function's source what it returns to every caller that gets no constant.
+"""Reads from a function's source which values it returns, apart from constants.
 
-A path is the words of a plain lookup: `g.user.id` and `g.get("user")["id"]` both have ("g", "user", "id").
+A *path* is the words of a plain lookup: `g.user.id` and `g.get("user")["id"]` both have ("g", "user", "id").
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ IN = " in"  # ends the path of a test such as `"user" in session`
 
 @functools.lru_cache(maxsize=256)
 def paths_of(code: CodeType, filename: str) -> frozenset[tuple[Place, Path]]:
-    """Return the place and path of each part of a function's result, or none without its source.
+    """Return the place and the path of each part of a function's result. Without a source, return an empty set.
 
-    Code objects of two files can be equal, so the name of the file is an argument."""
+    Code objects of two files can be equal, so the name of the file is an argument.
+    """
     try:
         tree = ast.parse("".join(linecache.getlines(filename)))
     except expected(SyntaxError, ValueError):
@@ -38,7 +39,7 @@ def paths_of(code: CodeType, filename: str) -> frozenset[tuple[Place, Path]]:
 
 
 def _has(node: ast.Lambda | ast.FunctionDef, code: CodeType) -> bool:
-    """Return whether this is the source of the code. A line may have several lambdas."""
+    """Return whether this syntax node is the source of the code object. One line may have several lambdas."""
     if isinstance(node, ast.FunctionDef):
         first = node.decorator_list[0] if node.decorator_list else node
         return (node.name, first.lineno) == (code.co_name, code.co_firstlineno)
@@ -57,7 +58,7 @@ class _Reader:
 
     def __init__(self, nodes: list[ast.AST]) -> None:
         stored = [node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)]
-        self._variables = {  # those that are assigned once
+        self._variables = {  # the variables that are assigned only once
             target.id: node.value
             for node in nodes
             if isinstance(node, ast.Assign)
@@ -105,5 +106,5 @@ class _Reader:
 
 
 def _is_no_id(value: ast.expr) -> bool:
-    """Return whether this is a constant such as None, 0 or "anonymous"."""
+    """Return whether an expression is a constant such as None, 0 or "anonymous", which can't identify a visitor."""
     return isinstance(value, ast.Constant) and (not value.value or type(value.value) is str)

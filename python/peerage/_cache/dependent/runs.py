@@ -31,7 +31,7 @@ class Run(Collector):
     widening: ClassVar[tuple[bytes, bytes] | None] = None
 
     terms: Terms
-    function: object = None  # for the log, once it has ended
+    function: object = None  # the function that has run, which the log needs after the run has ended
     outer: Run | None = None  # the run around this one, until this one ends
     inputs: Set[object] = frozenset()  # what it has used besides arguments and results (inputs.py)
     locks: Set[Callable[[], bool]] = frozenset()  # each says whether a transaction still holds a lock that it took
@@ -40,18 +40,18 @@ class Run(Collector):
     tables: Any = None  # with `tables=True`, the tables that it has read (`Reads` in _databases/tables/run_reads.py)
     is_private = False  # it has used data that only its caller may see
     oldest_moment: int | None = None  # when the oldest data that it may have used was read (isolation/moments.py)
-    refusal = ""  # why no run of this call can track what it uses
-    has_unfollowed_reads = False  # it has read a table that its result does not follow
+    refusal = ""  # the reason why no run of this call can track what it uses, if there is one
+    has_unfollowed_reads = False  # it has read a table on which its result does not depend
     has_begun = False  # a lookup has begun, though it may have added no name yet
     writes: Set[bytes] = frozenset()  # the keys, channels and tags with which it may have overtaken itself
     overtakes_itself = False  # it, or an inner run, has invalidated a result that it uses
     lock_state: object = None  # see `note_own_result`
     replaces_hit = False  # it runs only because its caller's database locks forbid a shared result
     is_refused = False  # one of its `inputs` keeps its result from other callers
-    is_sealed = False  # the run around it has heard of its result
+    is_sealed = False  # its result has been reported to the run around it
     packed: tuple[Holder, ...] = ()  # the result that is being packed, for its rows (rows/holders.py)
     sources_of_rows: Set[str] = frozenset()  # with `pickle=True`, the addresses that it has read by SQLAlchemy
-    header = NO_HEADER  # the one with which its result is shared
+    header = NO_HEADER  # the header with which its result is shared
     held: HeldHeader | None = None  # the header of a dependent result, for the commit that may share it
 
     @property
@@ -81,7 +81,7 @@ class Run(Collector):
         vars(self).setdefault("sources_of_rows", set()).add(address)
 
     def note_packing(self, place: Place) -> None:
-        """Say which result is packed next."""
+        """Note which result is packed next, so that its rows can name it as their holder."""
         self.packed = ((self.terms.names.prefix, bytes(place[0]), bytes(place[1])),)
 
     def note_own_result(self, lock_state: object, moment: int, *, has_unfollowed_reads: bool) -> None:
@@ -100,7 +100,7 @@ class Run(Collector):
         self.add_flaws(OVERTAKEN)
 
     def refuse(self, reason: str) -> None:
-        """Let the call run uncached for a minute, and report the reason. It continues "...is not shared: "."""
+        """Let the call run uncached for a minute, and log the reason, which continues the words "is not shared: "."""
         self.refusal = self.refusal or reason
 
     def note_age(self, moment: int | None) -> None:
@@ -151,7 +151,10 @@ def current() -> Run | None:
 
 
 def enclosing() -> Run | None:
-    """Return the run that will use the result of the caller's next lookup. It hears all invalidations from now on."""
+    """Return the run that will use the result of the caller's next lookup, or None.
+
+    From now on, that run notices all invalidations.
+    """
     run: Run | None = collecting.get()
     if run is None or not run.is_open:
         return None

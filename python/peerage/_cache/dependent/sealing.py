@@ -13,7 +13,7 @@ from . import inputs, threads
 from .headers import Header
 from .runs import Run
 
-HEADERS_BYTES_MAX = 16 << 20  # of one run. Each id of a list gets all that the run has used
+HEADERS_BYTES_MAX = 16 << 20  # the most bytes of headers in one run; each id of a list gets all that the run has used
 
 REASONS = {
     UNHEARD: "it uses a result of a cache with copies=False or of other Peers, whose invalidations it can't track",
@@ -137,9 +137,11 @@ def _report_own_write(node: Node, run: Run, made: Collection[list[Item]], place:
 
 
 def _hashes_of(node: Node, names: Iterable[bytes]) -> set[int]:
-    """Return the ledger's hashes of these names alone.
+    """Return the ledger's hashes of exactly these names.
 
-    A collector adds wider names to each one. It adds the same ones to an unused name beside it, which shows them."""
+    A collector adds wider names to each name. It adds the same ones to an unused name, so subtracting the hashes of
+    that one removes them.
+    """
     with contextlib.closing(Collector(node)) as meant, contextlib.closing(Collector(node)) as unused:
         for name in names:
             meant.add_mark(name, b"")

@@ -93,7 +93,7 @@ class Readings:
 
     @property
     def object_parameter(self) -> str:
-        """The `self` or `cls` of a method if it is part of the key, and else ""."""
+        """The name of a method's `self` or `cls` if that is part of the key, or else ""."""
         if self._class and not self.ignores_object:
             return self._positional[0]
         return ""
@@ -149,7 +149,7 @@ class Readings:
         return self._with(args, kwargs, lacking)
 
     def without_nones(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments:
-        """Return the call with a stand-in for each None that only fills the place of a required, ignored argument."""
+        """Return the call with a stand-in for each None that is passed for a required, ignored argument."""
         ignored = {p.name for p in self._parameters if p.name in self._signature.ignored and p.default is p.empty}
         ignored -= {"self", "cls"}
         places = {at for at, name in enumerate(self._positional) if name in ignored}

@@ -47,7 +47,7 @@ class Invalidator:
         self._twins = twins
 
     def of_twins(self, calls: list[Arguments]) -> list[Change]:
-        """Return the changes that delete these calls of a private function in the other processes, and here too."""
+        """Return the changes that delete these calls of a function without a unique name, in every process."""
         if self._twins is None or not self._twins.may_exist:
             return []
         texts = [self._signature.arguments_text(*meant) for call in calls for meant in self._readings.calls(*call)]
@@ -61,7 +61,7 @@ class Invalidator:
         return changes
 
     def keys(self, args: tuple[Any, ...], kwargs: dict[str, Any], others: Iterable[bytes]) -> list[Key]:
-        """Return all keys that `invalidate(*args, **kwargs)` deletes. `others` are the prefixes of other versions."""
+        """Return all keys that `invalidate(*args, **kwargs)` deletes. `others` are other versions' prefixes."""
         calls = self._readings.calls(args, kwargs)
         versions = self._under(others)
         if any(model.has_related_fields for _, model in self._record_rows(calls)):  # their fields may have no key
@@ -70,7 +70,7 @@ class Invalidator:
         return list({_deleted_by(key): key for key in found}.values())
 
     def _under(self, others: Iterable[bytes]) -> list[tuple[Signature, Names]]:
-        """Return the signature and the names of this version of the function, and of those with these prefixes."""
+        """Return the signature and the names of this version, and of the versions with these prefixes."""
         earlier = [(self._signature.under(prefix), self._names.under(prefix.partition(b":")[0])) for prefix in others]
         return [(self._signature, self._names), *earlier]
 
@@ -83,10 +83,11 @@ class Invalidator:
     def changes(self, calls: list[Arguments], others: list[bytes]) -> list[Change]:
         """Return the changes that delete the results of these calls.
 
-        The key of a row that is a record has its fields. So nothing but the hidden tag finds the results of its other
-        versions, and those without one must all go.
-        So must all if a call leaves a proxy as the default, since it then means whatever any caller has behind that,
-        or if it is ambiguous.
+        If a row is also a record, its fields are in the key. So only the hidden tag finds the results for its other
+        versions, and all results that lack that tag must be deleted.
+
+        All results are deleted too if a call is ambiguous, or leaves a proxy as the default, which may stand for
+        another object in each caller.
         """
         changes = deletions.of_keys(key for call in calls for key in self.keys(*call, others))
         changes += self.of_twins(calls)
@@ -183,7 +184,7 @@ class Invalidator:
 
 
 def _key_of(signature: Signature, call: Arguments, names: Names) -> Key:
-    """Return the key that deletes a call. If the results of this version lack the tag of its group, they all go."""
+    """Return the key that deletes a call. If this version's results lack the tag of its group, the key deletes all."""
     key = signature.key_of(*call, names)
     if key.varies and key.group:
         prefix = b":".join(key.split(b":")[:2])

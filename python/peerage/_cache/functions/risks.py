@@ -24,9 +24,10 @@ _all: weakref.WeakValueDictionary[int, Risks] = weakref.WeakValueDictionary()
 
 
 class Risks:
-    """Has the `names` of one function's risks, and calls `on_change` when the process learns of another.
+    """Holds the `names` of one function's risks, and calls `on_change` when the process learns of another.
 
-    The loaders of a cache count as one function, which is None."""
+    The loaders of a cache count as one function, for which `function` is None.
+    """
 
     def __init__(
         self,

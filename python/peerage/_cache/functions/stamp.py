@@ -21,9 +21,9 @@ COMPUTED = "<computed>"
 class Stamp:
     """Registers the digest of one function's definition, with which its results are stamped.
 
-    `declared` describes the function without its return annotation; if it is None, only the release counts. With
+    `declared` describes the function without its return annotation. If it is None, only the release counts. With
     `is_private`, no other process has the function's keys, so it needs no stamp. With `has_version`, the application
-    says itself when the results change, so its sources don't count.
+    itself says when the results change, so its sources don't count.
     """
 
     def __init__(

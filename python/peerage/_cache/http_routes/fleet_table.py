@@ -22,7 +22,7 @@ from .table import FINGERPRINTS_MAX, Table
 FORMAT = 1
 CACHE = "peerage.routes"
 QUESTION = "routes"
-KEPT_MS = 86_400_000  # after the last addition
+KEPT_MS = 86_400_000  # how long the table is kept after the last addition
 TRIES = 32  # each failure means that another process has saved its counts
 ADDITIONS_REMEMBERED = 256
 
@@ -30,13 +30,13 @@ _NAMES = Names(CACHE, copies=False)
 _KEY = _NAMES.key(str(FORMAT))
 _TERMS = Terms(_NAMES, None, 0, 0, 0, None, None, False)
 
-before_reading: list[Callable[[], None]] = []  # each saves the counts of this process
+before_reading: list[Callable[[], None]] = []  # functions that save the counts of this process
 
 
 class _Value(NamedTuple):
     table: Table
     fingerprints: list[int]  # the oldest first
-    additions: list[int]  # the ids of the latest ones
+    additions: list[int]  # the ids of the latest additions
 
     def packed(self) -> bytes:
         head = json.dumps({"table": self.table.dump(), "additions": self.additions[-ADDITIONS_REMEMBERED:]})
@@ -60,7 +60,7 @@ class Addition:
         self._id = secrets.randbits(48)
 
     def save(self, node: Node) -> None:
-        """Add the counts, or raise an Error. It blocks."""
+        """Add the counts to the fleet's table, and block until that is done. Raise an Error if that fails."""
         for _ in range(TRIES):
             former = _find(node)
             value = _Value.unpacked(former)
@@ -78,7 +78,7 @@ class Addition:
 
 
 def read(node: Node) -> Table:
-    """Let all workers save their counts, and return the fleet's table. It blocks."""
+    """Let all workers save their counts, and return the fleet's table. This blocks."""
     node.native.inquire(QUESTION, b"", True)
     return _Value.unpacked(_find(node)).table
 

@@ -19,11 +19,11 @@ from typing import Any
 
 ANY = "*"
 OTHER_ORIGINS = "(others)"
-VALUES_MAX = 10  # of a position whose words are shown
+VALUES_MAX = 10  # a position with more different values than this shows `*`
 DEPTH_MAX = 8  # the rest of a deeper path counts as one segment
 ORIGINS_MAX = 100
 BRANCHES_MAX = 600
-OBSTACLES_MAX = 12  # of one route
+OBSTACLES_MAX = 12  # the most obstacles that one route lists
 FINGERPRINTS_MAX = 16_384
 
 _WORD = re.compile(r"[a-z]{0,15}|v\d{1,2}((alpha|beta)\d?)?", re.ASCII)
@@ -60,7 +60,7 @@ class Row:
 
 @dataclasses.dataclass(slots=True)
 class _Branch:
-    rows: dict[str, Row] = dataclasses.field(default_factory=dict)  # of the path that ends here, by method
+    rows: dict[str, Row] = dataclasses.field(default_factory=dict)  # the counts of the path that ends here, by method
     children: dict[str, _Branch] = dataclasses.field(default_factory=dict)  # by the next segment, or ANY
     values: set[int] = dataclasses.field(default_factory=set)  # 16 bits of a hash of each next segment
 
@@ -108,7 +108,7 @@ class Table:
         return branch.rows.get(method) or branch.rows.setdefault(method, Row())
 
     def count(self, row: Row, fingerprint: int | None, seconds: float, *, has_failed: bool) -> None:
-        """Count a request in the row that `row_of` has just returned. Without a fingerprint, it is no repeat."""
+        """Count a request in the row that `row_of` has just returned. A request without a fingerprint is no repeat."""
         row.requests += 1
         row.failures += has_failed
         row.seconds += seconds
@@ -127,7 +127,7 @@ class Table:
             self._merge(self._root_of(origin), root)
 
     def settle(self, seen: set[int]) -> list[int]:
-        """Count the first requests with these fingerprints as repeats, and return the fingerprints of the others."""
+        """Count the requests whose fingerprints were `seen` elsewhere as repeats. Return the other fingerprints."""
         new = []
         for *_, row in self.routes():
             for fingerprint, seconds in row.firsts.items():
