@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-ANY = "*"  # stands for names that the source does not spell. "*name" says which variable holds them
+ANY = "*"  # stands for names that the source does not spell out; "*name" says which variable holds them
 
 Pair = tuple[ast.expr | None, ast.expr]  # a keyword and its value, or None and a mapping of unknown keywords
 
@@ -20,8 +20,9 @@ class Added(NamedTuple):
     """The arguments that a wrapper may add to a call."""
 
     names: frozenset[str] = frozenset()
-    leading: frozenset[int] = frozenset()  # the positions of those in front of `*args`
-    trailing: frozenset[int] = frozenset()  # the positions of those behind it, less the caller's positional arguments
+    leading: frozenset[int] = frozenset()  # the positions of the added arguments in front of `*args`
+    # The positions of those behind `*args`, not counting the caller's positional arguments.
+    trailing: frozenset[int] = frozenset()
 
 
 def added_by(wrapper: ast.FunctionDef | ast.AsyncFunctionDef, calls: list[ast.Call], *, is_method: bool) -> Added:

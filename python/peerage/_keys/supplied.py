@@ -1,5 +1,7 @@
-"""Finds the arguments of a call that a decorator below `cached` supplies. No key has them, so the call runs uncached
-unless `ignore` names them."""
+"""Finds the arguments of a call that a decorator below `cached` supplies.
+
+No key has them, so the call runs uncached unless `ignore` names them.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,8 @@ class SuppliedArguments:
         self._positional = [name for name, each in parameters.items() if each.kind in POSITIONAL]
         self._is_certain = outer.is_certain
         self._placed = [(count, name) for count, name in outer.placed if name not in ignore]
-        self.is_evident = bool(self._hidden or self._placed or self._named.difference(ignore))  # the source shows it
+        # The decorator's source shows that it supplies one.
+        self.is_evident = bool(self._hidden or self._placed or self._named.difference(ignore))
         self.is_possible = self.is_evident or bool(self._required)
 
     def why_uncached(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> str:

@@ -49,7 +49,10 @@ LOGGERS = {"print", "log", "debug", "info", "warning", "error", "exception"}
 
 
 def outer_signature(function: Any, around: tuple[Any, ...] = ()) -> Outer:
-    """`around` has the wrappers that lead to this function. They may call each other."""
+    """Return the signature that a decorated function's callers see, and what its wrappers supply.
+
+    `around` has the wrappers that lead to this function, because they may call each other in a cycle.
+    """
     around = *around, function
     if not hasattr(function, "__wrapped__"):
         return _without_wraps(function, around)
@@ -85,7 +88,10 @@ def outer_signature(function: Any, around: tuple[Any, ...] = ()) -> Outer:
 
 
 def _without_wraps(function: Any, around: tuple[Any, ...]) -> Outer:
-    """A function with variable parameters is a wrapper of each function in its closure to which it passes them."""
+    """Return the outer signature of a function that has no `__wrapped__`.
+
+    If it has variable parameters, it counts as a wrapper of each function in its closure to which it passes them.
+    """
     outer = Outer(signature_of(function))
     if type(function) is not FunctionType or not function.__code__.co_flags & VARIABLE:
         return outer
@@ -127,7 +133,7 @@ def _placed_among(added: Added, inner: inspect.Signature) -> set[tuple[int | Non
 
 
 def _names_among(added: Iterable[str], wrapper: FunctionType, inner: inspect.Signature) -> set[str]:
-    """Return those results of `added_by` that the inner function takes. A decorator's argument may hold the name."""
+    """Return those names from `added_by` that the inner function takes. A decorator's argument may hold the name."""
     held = {ANY + variable: value for variable, value in settings_of(wrapper).items() if type(value) is str}
     names = {held.get(name, ANY) if name.startswith(ANY) else name for name in added}
     if any(parameter.kind is parameter.VAR_KEYWORD for parameter in inner.parameters.values()):

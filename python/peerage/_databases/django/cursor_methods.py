@@ -1,4 +1,4 @@
-"""Watches the methods of Django's cursor that pass its execute wrappers by. Each may write any table."""
+"""Watches the methods of Django's cursor that bypass its execute wrappers. Each may write any table."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ..._base.patches import Changes
 
 METHODS = frozenset({"callproc", "copy", "copy_expert", "copy_from", "executescript"})
 
-# It gets Django's connection and the name of a method, and returns the context manager in which that method runs.
+# This hook gets Django's connection and the name of a method. It returns the context manager in which that method runs.
 Around = Callable[[Any, str], contextlib.AbstractContextManager[None]]
 
 

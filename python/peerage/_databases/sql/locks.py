@@ -49,7 +49,7 @@ def lock_of(text: str, database: str = "") -> Lock:
 
 
 def lock_in(code: str) -> Lock:
-    """Do the same for a text that the lexer has read already."""
+    """Return the lock that a statement asks for, given its text as the lexer has returned it."""
     if _LASTING.search(code):
         return Lock.LASTING
     if _EXPLICIT.search(code):

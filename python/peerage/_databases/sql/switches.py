@@ -27,7 +27,8 @@ def is_switch(text: str) -> bool:
         bool(_USE.search(code))
         or any(_NAME.match(text, found.end()) for found in _SET.finditer(code))
         or any(
-            _NAME.match(text, found.end()) or not text.startswith("'", found.end())  # a parameter may be any name
+            # A query parameter may stand for any name.
+            _NAME.match(text, found.end()) or not text.startswith("'", found.end())
             for found in _SET_CONFIG.finditer(code)
         )
     )

@@ -446,7 +446,10 @@ class Connection(Generic[Handle]):
 
     @guarded
     def _commits_earlier_writes(self, connection: Handle, sql: SqlFacts) -> bool:
-        """Return whether a statement may commit, and writes nothing itself. Its own rows would be unknown so far."""
+        """Return whether a statement may commit earlier writes, and writes nothing itself.
+
+        The rows of its own writes would not be known yet.
+        """
         if self._last.writes or self._last is _PUT_OFF:
             return False
         if sql.may_commit or sql.ends_by_commit or self._is_last_release(connection, sql):

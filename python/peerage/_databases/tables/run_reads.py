@@ -78,7 +78,10 @@ def current() -> Reads | None:
 
 
 def note_statement() -> Reads | None:
-    """Return `current()` for a statement that is about to run. A run without `tables=True` does not follow it."""
+    """Return `current()` for a statement that is about to run.
+
+    A run without `tables=True` is marked as having a read on which its result does not depend.
+    """
     run = collecting.get()
     if run is not None and run.tables is None:
         run.has_unfollowed_reads = True
@@ -127,7 +130,7 @@ class Reads:
         run.add_mark(_ALL_NAME, _ALL_NAME)
 
     def resolve_skipped(self, database: Database, sql: SqlFacts, touched: Touched) -> frozenset[str]:
-        """Read `skip_tables` by the catalog of a query's database. Return the tables that no skipped view hides."""
+        """Resolve `skip_tables` by the catalog of a query's database. Return the tables that no skipped view hides."""
         if not (self.run.terms.skip_tables or database.options.skip_tables):
             return touched.reads
         skips = skipping.skipped_in(database, self.run.terms.skip_tables)

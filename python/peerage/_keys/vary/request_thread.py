@@ -180,8 +180,8 @@ class KeySource:
     """
 
     def __init__(self) -> None:
-        self._has_chosen_thread = False  # over a different answer of the loop
-        # By what `probe` gives on the loop and on the thread.
+        self._has_chosen_thread = False  # a thread's answer has once been preferred to a different answer of the loop
+        # The place that counts, by what `probe` gives on the loop and on the thread.
         self._choices: dict[tuple[Any, Any], Place] = BoundedDict(CHOICES_MAX)
 
     async def make(self, make: Callable[[], T], probe: Callable[[], Any]) -> T:

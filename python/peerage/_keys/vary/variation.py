@@ -25,8 +25,11 @@ THREAD_WAS_BUSY = (
 
 
 class Supplied(NamedTuple):
-    """A function of `vary` that an integration adds. Its value is a locale, which follows the task's context and has
-    `restore`, or a scope, which has `is_tenant`."""
+    """A function of `vary` that an integration adds.
+
+    Its value is either a locale, which goes with the task's context and has `restore`, or a scope, which has
+    `is_tenant`.
+    """
 
     read: Callable[[], Any]
     restore: Callable[[Any], AbstractContextManager[Any]] | None = None  # sets the value for a run at the owner
@@ -102,7 +105,7 @@ class Variation:
         return self._source if request_thread.is_wanted() else None
 
     async def end_of_verb(self) -> bytes:
-        """Return the end that the sync twin of an async verb would use."""
+        """Return the end of a key for an async method such as `aget`. It is the end that the sync method would use."""
         source = self.source()
         if source is None:
             return self.end()
@@ -154,9 +157,9 @@ class Variation:
         known = set(ends) - {b""}
         if len(known) > 1:
             return VARIED + b"+".join(end.removeprefix(VARIED) for end in ends)
-        return known.pop() if known else self.end()  # which raises
+        return known.pop() if known else self.end()  # if no end is known, this call raises
 
 
 def _unknown_end() -> bytes:
-    """Return an end with which a call runs uncached."""
+    """Return the end of a key with which a call runs uncached, because the request's thread has not answered."""
     return VARIED + NO_KEY + VARIANT + variants.unknown(THREAD_WAS_BUSY)
