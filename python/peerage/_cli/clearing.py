@@ -21,7 +21,7 @@ from .._node.writes import Change
 from .patterns import is_of_django
 
 NAMES_MAX = 100  # an error message lists at most this many known names
-DELETED = {  # by the kind that `clear` returns
+DELETED = {  # what was deleted, in words, by the kind that `clear` returns
     "function": "all results",
     "cache": "all results, sessions and other set values",
     "origin": "all responses",

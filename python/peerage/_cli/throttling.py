@@ -80,7 +80,7 @@ def read_order(options: argparse.Namespace) -> Order:
 
 
 def _read_pause(text: str) -> timedelta:
-    """Read a duration strictly. `Throttle.pause` would take a typing error for an upstream's unreadable header."""
+    """Parse a duration strictly. `Throttle.pause` would take a typing error for an unreadable `Retry-After`."""
     if pause_ms := durations.to_bounded_ms("pause", text):
         return timedelta(milliseconds=pause_ms)
     raise ValueError(f"pause: more than 0, not {checks.shown(text)}; to end a pause, use resume")
@@ -166,7 +166,10 @@ def _steer(peers: Peers, order: Order, before: Row) -> bool:
 
 
 def _ask_until_resumed(peers: Peers, name: str) -> Survey:
-    """`resume` returns once the deciding worker knows of it, and the others hear of it a moment later."""
+    """Survey the workers until none reports the pause any more, or SPREAD_S has passed.
+
+    `resume` returns once the deciding worker knows of it, and the others hear of it a moment later.
+    """
     until = time.monotonic() + SPREAD_S
     while (survey := _ask(peers)).row(name)["paused_seconds"] and time.monotonic() < until:
         time.sleep(SPREAD_S / 20)

@@ -58,7 +58,10 @@ def _cells(route: Route) -> list[str]:
 
 
 def _draft(routes: list[Route], notes: list[str]) -> Iterator[str]:
-    """Yield the lines of a draft. Only a table's head has a single #, so all else stays a comment without it."""
+    """Yield the lines of a draft file for PEER_UPSTREAMS.
+
+    A table's head begins with a single #, and notes with two. So removing one # leaves the notes as comments.
+    """
     yield PREAMBLE
     yield from (f"## {note}." for note in notes)
     yield "\n# observe = true"

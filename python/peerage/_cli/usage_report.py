@@ -14,7 +14,7 @@ from .._node.diagnosis.usage import shown
 from .._node.node import Node
 from .output import print_table, say
 
-NO_NAME = "-"  # a worker that knows the question answers it for this name with an empty list
+NO_NAME = "-"  # a worker that understands the request answers it for this name with an empty list
 
 
 class UsageReport(NamedTuple):

@@ -19,15 +19,15 @@ Snapshot = Mapping[str, Any]  # see snapshot.py
 Row = Mapping[str, Any]
 Level = Literal["bad", "care", "note"]  # a note is too small for the top line
 
-LONG_S = 10  # a run that takes longer is worth a line
+LONG_S = 10  # a run that takes longer than this is reported
 PRESENT_S = 6  # a function that has not run for longer may have recovered
 UNTRIED_S = 60  # how long the top line names such a function
 LOOP_DEATHS_MIN = 3
-ORIGINS_NAMED = 3  # in the top line, with problems of one kind
+ORIGINS_NAMED = 3  # the most origins that the top line names for problems of one kind
 BLOCKED = "breaker-open", "paused"  # the kinds that the line on blocked throttles names
 TOGETHER_S = 2  # deaths within this time count as one for a crash loop
-LOOP_PAUSE = 1.5  # a crash loop is over once no worker has died for so many of its mean intervals,
-LOOP_PAUSE_S_MIN = 6  # and for this long
+LOOP_PAUSE = 1.5  # a crash loop is over once no worker has died for this many of its mean intervals
+LOOP_PAUSE_S_MIN = 6  # the shortest time without a death after which a crash loop is over
 
 
 class Problem(NamedTuple):
@@ -38,8 +38,8 @@ class Problem(NamedTuple):
     kind: str
     said: str
     fix: str = ""
-    origin: str = ""  # if it is about one, or about a throttle of that name
-    state: str = ""  # of a failure or a hang, the words for that origin's row
+    origin: str = ""  # the origin that it is about, also if it is about a throttle of that name
+    state: str = ""  # for a failure or a hang, the words for that origin's row
 
 
 class Judgement(NamedTuple):
@@ -162,7 +162,7 @@ def _describe_missing(fleet: Snapshot) -> str:
 
 
 def _of_the_past(fleet: Snapshot) -> Iterator[Problem]:
-    """Yield what is over, but too serious to vanish at once."""
+    """Yield the problems that are over, but too serious to vanish at once: recent deaths and lost values."""
     if fleet["deaths"] and not _is_crash_loop(fleet):
         yield Problem("bad", "workers", "died", _describe_deaths(fleet))
     if loss := replica_health.loss(replica_health.total([member.get("losses", {}) for member in _running(fleet)])):
@@ -170,7 +170,7 @@ def _of_the_past(fleet: Snapshot) -> Iterator[Problem]:
 
 
 def _fails_now(function: Row) -> bool:
-    """Return whether it fails. A run that waits for its timeout is no sign of a recovery."""
+    """Return whether a function is failing now. A run that still waits for its timeout is no sign of a recovery."""
     failing = function["failing"]
     return bool(failing and (failing["ago_seconds"] <= PRESENT_S or function["running"]))
 
@@ -215,13 +215,13 @@ def _of_hangs(fleet: Snapshot) -> Iterator[Problem]:
 
 
 def _of_functions(fleet: Snapshot) -> Iterator[Problem]:
-    """Yield the functions and origins that fail, and last those whose failure another problem explains."""
+    """Yield a problem for each function or origin that fails. Those that another problem explains come last."""
     failing = sorted(filter(_fails_now, fleet["functions"]), key=lambda row: row["name"])
     yield from sorted((_of_failing(function, fleet) for function in failing), key=lambda problem: not problem.fix)
 
 
 def _present_failure(function: Row, fleet: Snapshot) -> RecentFailure | None:
-    """Return the last failure, or the refusals that have followed a recovery from it."""
+    """Return a function's last failure. If it has recovered, return a later refusal by a throttle instead."""
     failure: RecentFailure | None = function["failure"]
     key = function["cache"], function["name"]
     if failure and any(row["has_recovered"] for row in fleet["usage"] if usage_text.function_of(row) == key):

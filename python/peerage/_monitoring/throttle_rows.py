@@ -21,7 +21,7 @@ SAME_PAUSE_S = 2.0  # workers answer at different moments, so their views of one
 SPENT_SHARE = 0.01  # a quota refills all the time, so it counts as spent until it has more than this
 LIMIT_REASONS = ("rate", "concurrency")  # the refusals that a higher limit would prevent
 
-# In saved causes and in its reports, 0.13.0 has this place where later releases have RETRY_AFTER.
+# Release 0.13.0 has this place in its saved causes and reports, where later releases have RETRY_AFTER.
 _SAVED_RETRY_AFTER = re.compile(r"peerage/http/_throttling\.py:\d+$")
 
 Report = Mapping[str, Any]
@@ -52,12 +52,12 @@ class Row(TypedDict):
     """One throttle in all workers."""
 
     name: str
-    parent: str | None  # if it only pauses one set of a shielded client's credentials, that client's throttle
+    parent: str | None  # for a pause of one set of a shielded client's credentials, the throttle of that client
     part_of: (
         str | None
-    )  # if a shielded client has derived it, the declared throttle. `upstream` names that by its origin
+    )  # for a throttle that a shielded client has derived, the declared one; `upstream` names that by its origin
     model: str | None
-    pattern: str | None  # of the `throttle` dict
+    pattern: str | None  # the pattern of the `throttle` dict that has made it
     running: int
     waiting: int
     entered: int
@@ -71,7 +71,7 @@ class Row(TypedDict):
     oldest: Block | None
     limits: dict[str, Any]
     quota: int | None
-    quota_left: int | None  # negative in debt
+    quota_left: int | None  # negative if the quota is overdrawn
 
 
 def decode(answers: Iterable[bytes | None]) -> list[Report]:

@@ -16,15 +16,15 @@ from .._throttles._reports import SHIELDED
 from .throttle_rows import Row, is_blocked, is_spent, refusing_limit, slot_keeper
 from .usage_text import ago, span
 
-PRESENT_S = 6  # an earlier refusal has its time beside it
-TRIAL_S = 10  # the same for the failure of an open breaker, whose trials are some seconds apart
-NAME_CHARS_MAX = 80  # within a sentence, so that the state after the name fits on a phone
+PRESENT_S = 6  # a refusal that is older than this is shown with its time
+TRIAL_S = 10  # so is an older failure of an open breaker, whose trials are some seconds apart
+NAME_CHARS_MAX = 80  # the longest name within a sentence, so that the state after it fits on a phone
 
 
 class Trouble(NamedTuple):
     """Why a throttle refuses callers."""
 
-    kind: str  # that of the doctor's finding
+    kind: str  # the kind of the doctor's finding
     said: str
     fix: str
 
@@ -204,7 +204,7 @@ def report(row: Row) -> list[str]:
 
 
 def advice(row: Row) -> list[str]:
-    """Return a line on why the throttle refuses callers and one with the fix, or none."""
+    """Return two lines, on why the throttle refuses callers and on the fix, or none if it refuses nobody."""
     if found := trouble(row):
         return [f"{found.said}.", found.fix]
     return []

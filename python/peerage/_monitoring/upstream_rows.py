@@ -19,7 +19,7 @@ from .usage_text import counted, listed, part, span
 ACTIVE = "active"
 NEVER_CALLED = "never called"
 ADVICE = "If they should have, check the scheme, host and port in upstream(), and that it covers the client's library"
-PARTS_MAX = 20  # of one upstream. Visitors may cause any number of paused models
+PARTS_MAX = 20  # the most parts of one upstream, since visitors may cause any number of paused models
 STATES_MAX = 3
 LEVELS = "well", "care", "bad"
 
@@ -40,10 +40,10 @@ class Row(TypedDict):
 
     origin: str
     is_called: bool
-    requests: float  # of the last five minutes
-    hits: float  # of those, with the ones that have waited for another's fetch
-    outcomes: dict[str, int]  # of the others, the commonest first,
-    reasons: dict[str, int]  # and why they were no hits
+    requests: float  # the requests of the last five minutes
+    hits: float  # the hits among them, including those that have waited for another caller's fetch
+    outcomes: dict[str, int]  # the outcomes of the other requests, the commonest first
+    reasons: dict[str, int]  # the reasons why they were no hits
     reasons_say: str
     open: int | None  # the requests and streams that hold a slot. None: without limits, a stream holds none
     paused_seconds: float
@@ -154,7 +154,7 @@ def _list_parts(origin: str, throttles: Sequence[throttle_rows.Row]) -> list[Par
 
 
 def _describe_part(name: str, throttles: Sequence[throttle_rows.Row]) -> Part:
-    """`throttles` are the part's own, if it is listed, and those of its paused keys."""
+    """Return the row of one part. `throttles` has the part's own, if it is listed, and those of its paused keys."""
     own = [row for row in throttles if not row["parent"]]
     return Part(
         name=name,

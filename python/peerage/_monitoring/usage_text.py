@@ -77,17 +77,17 @@ def mib(size: float | None) -> str:
 
 
 def identity(row: Row) -> str:
-    """Return a text that no other row of the same list has."""
+    """Return a text that identifies a row within its list."""
     return f"{row['cache']}\0{row['name']}\0{row['kind']}"
 
 
 def function_of(row: Row) -> tuple[str, str]:
-    """Return the cache and the name that the row has in the list of functions."""
+    """Return the cache and the name by which the list of functions knows this usage row."""
     return row["cache"], row["function"] or row["name"]
 
 
 def label_of(function: Row) -> str:
-    """Return the name of a row in the list of functions, which is the same as that of its usage."""
+    """Return the name under which a function is shown, which is the same as that of its usage row."""
     return str(function["label"] or function["name"])
 
 

@@ -17,7 +17,7 @@ UNLIMITED = -1
 
 _RATE = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(?:/|per\s)\s*(\S.*)")
 _THOUSANDS = re.compile(r"[1-9][0-9]{0,2}\.[0-9]{2}0")  # a fraction needs no 0 at its end
-# A count as people write it for people: with separators between its digits, or with a letter for its zeros.
+# A count as people write it in prose: with separators between its digits, or with a letter for its zeros.
 _WRITTEN = re.compile(r"\s*([0-9]+(?:[^0-9/a-zA-Z][0-9]+)*)(?:\s?([kKM]))?(\s*(?:/|per\s).*)")
 _GROUPED = re.compile(r"[1-9][0-9]{0,2}(?P<separator>[^0-9])(?:[0-9]{2,3}(?P=separator))*[0-9]{3}(?:\.[0-9]+)?")
 _ZEROS = {"k": 3, "K": 3, "M": 6}
@@ -97,7 +97,7 @@ def _read_rate(text: str) -> float:
 
 
 def _refuse_thousands(what: str, text: str) -> None:
-    """Raise an error that names the cause, if a count that can't be read has a thousands separator or a suffix."""
+    """Raise an error that names the cause if a count is unreadable because of a thousands separator or a suffix."""
     written = _WRITTEN.fullmatch(text) if len(text) <= durations.DURATION_CHARS_MAX else None
     if written is None:
         return

@@ -14,7 +14,7 @@ from .._node.diagnosis.throttle_names import OTHERS_MARK, is_of_visitor
 
 NAMES_MAX = 1000
 LABEL_CHARS_MAX = 200
-STRAGGLERS_MS = 2000  # a failure this soon after the last one is taken for no trial
+STRAGGLERS_MS = 2000  # a failure this soon after the last one does not count as a trial
 SHIELDED = "a request of a shielded client"
 
 
@@ -37,10 +37,11 @@ class History:
     failure: Event | None = None
     refusal: Event | None = None
     pause: Event | None = None  # the cause of the pause that ends last, and that end
-    pattern: str | None = None  # of the `throttle` dict, which has given it its limits
+    pattern: str | None = None  # the pattern of the `throttle` dict that has given it its limits
 
 
-# The most recently used name is last. Those of models and users are apart, so that they displace no declared one.
+# The histories by name, with the most recently used one last. Those of models and users are kept apart, so that they
+# displace no declared throttle.
 _histories: OrderedDict[str, History] = OrderedDict()
 _histories_of_visitors: OrderedDict[str, History] = OrderedDict()
 
@@ -54,7 +55,7 @@ def note_limits(name: str, limits: dict[str, Any]) -> History:
     name = _shown_name(name)
     histories = _histories_for(name)
     history = histories.get(name) or History(limits)
-    if limits:  # an object without any serves only to pause
+    if limits:  # a throttle object without limits serves only to pause
         history.limits = limits
     histories[name] = history
     try:

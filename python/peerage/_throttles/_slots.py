@@ -35,7 +35,7 @@ class Slot:
 
     def __init__(self, block: Block, ticket: _native.Ticket) -> None:
         self._block = block
-        self._tickets = [ticket]  # of several threads, only one can pop it
+        self._tickets = [ticket]  # a list, so that of several threads only one can pop the ticket
 
     def settle(self, cost: int) -> None:
         """Say what the block has really cost, as a whole number from 0 to 10**9. Its end books the last value.
@@ -53,7 +53,7 @@ class Slot:
             self._block._after_exit()
 
     async def aleave(self, outcome: int, label: str = "", *, is_aborted: bool = False) -> None:
-        """`leave`, from an event loop. If the request `is_aborted`, its socket closes before the slot is free."""
+        """End the block from an event loop. If the request `is_aborted`, its socket closes before the slot is free."""
         ticket = self._take_ticket(outcome, label)
         if ticket is None:
             return
@@ -63,7 +63,7 @@ class Slot:
             await self._block._after_aexit(True)
 
     def leave_nowait(self, outcome: int, label: str = "") -> None:
-        """`leave`, for a finalizer, a timer or a callback of an event loop. The news travels without the caller."""
+        """End the block without waiting for the decider, as a finalizer, a timer or a loop's callback must."""
         ticket = self._take_ticket(outcome, label)
         if ticket is not None:
             self._block._give_back(ticket, outcome, False)
@@ -79,7 +79,7 @@ class Slot:
 
 
 def _terms_of(throttle: Throttle, cost: int | None, wait_s: float | None) -> tuple[int, int]:
-    """Return a caller's wait in ms, and its cost."""
+    """Return how many milliseconds a caller may wait, and the cost of its block."""
     wait_ms = throttle._wait_ms
     if wait_s is not None:
         wait_ms = _arguments.UNLIMITED if wait_s > BOUNDED_S_MAX else math.ceil(wait_s * 1000)
@@ -110,7 +110,7 @@ def enter(
 async def aenter(
     throttle: Throttle, cost: int | None = None, wait_s: float | None = None, *, has_breaker: bool = True
 ) -> Slot:
-    """`enter`, from an event loop."""
+    """Wait for the caller's turn on an event loop, as `enter` does in a thread."""
     terms = _terms_of(throttle, cost, wait_s)
     if not _waits.is_prepared(throttle._node):
         await _waits.aprepare(throttle._node)
@@ -127,12 +127,12 @@ async def aenter(
 
 
 def pause(throttle: Throttle, duration: Seconds | bytes | None, cause: str) -> None:
-    """`Throttle.pause`, with a `cause` that the monitors show in place of the caller's file and line."""
+    """Pause a throttle as `Throttle.pause` does. The monitors show `cause` in place of the caller's file and line."""
     throttle._change_pause(_retry_after.pause_ms(throttle.name, duration, throttle._rest_ms), cause)
 
 
 async def apause(throttle: Throttle, duration: Seconds | bytes | None, cause: str) -> None:
-    """`pause`, from an event loop."""
+    """Pause a throttle from an event loop, as `pause` does from a thread."""
     await throttle._achange_pause(_retry_after.pause_ms(throttle.name, duration, throttle._rest_ms), cause)
 
 

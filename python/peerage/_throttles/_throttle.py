@@ -101,7 +101,7 @@ class Throttle(Block):
         self._change_pause(_retry_after.pause_ms(self.name, duration, self._rest_ms), _place_of_caller())
 
     async def apause(self, duration: Seconds | bytes | None) -> None:
-        """`pause`, from an event loop."""
+        """Do what `pause` does, from an event loop."""
         await self._achange_pause(_retry_after.pause_ms(self.name, duration, self._rest_ms), _place_of_caller())
 
     def resume(self) -> None:
@@ -111,7 +111,7 @@ class Throttle(Block):
             others._change_pause(RESUME)
 
     async def aresume(self) -> None:
-        """`resume`, from an event loop."""
+        """Do what `resume` does, from an event loop."""
         await self._achange_pause(RESUME)
         if others := self._paused_others():
             await others._achange_pause(RESUME)

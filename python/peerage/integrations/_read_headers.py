@@ -35,7 +35,8 @@ CLIENT = b":client"
 
 NESTED_MAX = 8  # bounds the length of `_inside`, because a server may hand one request's context on to the next
 
-_inside: ContextVar[tuple[int, ...]] = ContextVar("inside", default=())  # the ids of `_Reads`
+# The ids of the `_Reads` whose application is running.
+_inside: ContextVar[tuple[int, ...]] = ContextVar("inside", default=())
 
 
 class _Reads(set[bytes]):
@@ -69,7 +70,7 @@ class _Name(bytes):
         return super().decode(encoding, errors)
 
     def lower(self) -> bytes:
-        """Stay in the list if middleware lowers all names, as they are already."""
+        """Return this very name if it is in lower case, so that it stays in the list when middleware lowers all."""
         return self if self.islower() else super().lower()
 
 

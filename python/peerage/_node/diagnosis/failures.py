@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from .rows import RecentFailure, WorkerRow
     from .usage import StaleResult
 
-RECENT_S = 300.0  # as long as the dashboard counts the failed run
+RECENT_S = 300.0  # a failure counts as recent for as long as the dashboard counts the failed run
 MOMENT_S = 3.0  # a failure this recent counts as the present, even if another run has succeeded since
 NAME_LENGTH_MAX = 120
 

@@ -1,6 +1,6 @@
 """Recognizes the caches that peerage keeps for itself, which the monitors mostly leave out."""
 
-# The last two have keys that are written by hand. A store counts them with their closing parenthesis.
+# The last two names have keys that are written by hand. A store counts them with their closing parenthesis.
 CACHES = frozenset(
     {
         "peerage.paths",

@@ -26,15 +26,15 @@ from .rows import (
 )
 from .usage import FETCHED, NAMES_MAX, Usage, shown
 
-ROWS_MAX = 200  # that a worker sends, beside the row of all others
-QUERIES_MAX = 32  # that it sends for one function
+ROWS_MAX = 200  # the most rows that a worker sends, apart from the row that sums up all others
+QUERIES_MAX = 32  # the most queries that it sends for one function
 
 
 class UsageLedger:
     """The counts of one node since its start. They outlive their Usage, so that they only grow."""
 
     def __init__(self, native: Node, usages: Iterable[Usage]) -> None:
-        """`usages`: those that exist already. What they have counted so far belongs to a fork's parent."""
+        """Begin to count. `usages` are those that exist already, whose counts so far belong to a fork's parent."""
         self._native = native
         self._inherited = weakref.WeakKeyDictionary(
             {usage: counts for usage in usages if (counts := _counts_of(usage))}

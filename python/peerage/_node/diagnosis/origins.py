@@ -25,8 +25,8 @@ STALE = "outdated"
 CACHE_CONTROL = "cache-control"
 UPLOAD = "upload"
 
-PRESENT_S = 6.0  # an earlier reason has its time beside it,
-RECENT_S = 300.0  # and after this long it gets no advice
+PRESENT_S = 6.0  # a reason that is older than this is shown with its time
+RECENT_S = 300.0  # a reason that is older than this gets no advice
 
 # Why a response is not stored, by the `detail` of its `Cache-Status`. Each text continues the words "Most responses".
 UNSTORED = {
@@ -90,7 +90,7 @@ def is_limit(failure: RecentFailure | None) -> bool:
 
 
 def only_reads(row: WorkerRow) -> WorkerRow:
-    """Return an origin's row without the requests that have passed the cache by. A function's stays as it is."""
+    """Return an origin's row without the requests that have bypassed the cache. A function's row is unchanged."""
     reads = row.copy()
     reads["requests"] = max(row["requests"] - sum(count_uncached(row).values()), 0)
     for worker in row["traffic"]:
@@ -112,7 +112,7 @@ def count_unstored(row: WorkerRow) -> dict[str, int]:
 
 
 def count_uncached(row: WorkerRow) -> dict[str, int]:
-    """Return the same for the requests that the cache was not allowed to answer."""
+    """Return the number of an origin's requests that the cache was not allowed to answer, for each reason."""
     reasons = traffic.count_by(row["traffic"], "reason")
     return {reason: count for reason, count in reasons.items() if reason in UNCACHED}
 
@@ -124,7 +124,7 @@ def without_ended(counts: Mapping[str, int], total: WorkerRow) -> dict[str, int]
 
 
 def explain_uncached(uncached: Mapping[str, int], total: WorkerRow) -> str:
-    """Return the sentences on the commonest reason why requests pass the cache by."""
+    """Return the sentences on the commonest reason why requests bypass the cache."""
     reason, count = next(iter(uncached.items()))
     most = "Most" if 2 * count > total["requests"] else "Many"
     return f"{most} requests {UNCACHED[reason]}{_age_of(reason, total)}"

@@ -19,7 +19,7 @@ def is_refusal(failure: RecentFailure | None) -> bool:
 
 
 def after(failure: RecentFailure) -> RecentFailure | None:
-    """Return the last refusal in the form of a failure, if it has come after this one."""
+    """Return the last refusal by a throttle in the form of a failure, or None unless it came after this failure."""
     ago_s = failure["refused_ago_seconds"]
     if ago_s is None or ago_s >= failure["ago_seconds"]:
         return None

@@ -66,7 +66,7 @@ class Subject(NamedTuple):
         return _subject(_readable(cache), _readable(name), "view" if name else "cache")
 
 
-OTHER = Subject("", "", "other")  # all names beyond the bounds
+OTHER = Subject("", "", "other")  # stands for all names that exceed the limits
 
 
 def is_origin(name: str) -> bool:
@@ -116,11 +116,11 @@ class Sampled(TypedDict):
 
     runs: int
     parameters: int  # how many are in the key
-    changing: list[str]  # no value of the earliest runs has come back in the latest
-    unique: list[str]  # no value has appeared twice
-    objects: list[str]  # a value was a row, a record or a collection, of which only a part may be changing
+    changing: list[str]  # the parameters of which no value of the earliest runs has come back in the latest
+    unique: list[str]  # the parameters of which no value has appeared twice
+    objects: list[str]  # the parameters that had a row, a record or a collection, of which only a part may be changing
     earlier: list[int]  # the hits and the runs during the first half of the samples
-    later: list[int]  # the same from then until now
+    later: list[int]  # the hits and the runs since then
 
 
 class QuerySite(NamedTuple):
@@ -142,18 +142,21 @@ class BlamedQuery(TypedDict):
     place: str
     table: str
     reads: str
-    share: float  # of all the function's misses
+    share: float  # its share of all the function's misses
     cure: str  # in words
 
 
 class RecentFailure(TypedDict):
-    """The last failure of a function. A throttle's refusal counts only if there is no other, because it would hide the
-    failure that has blocked the throttle."""
+    """The last failure of a function.
+
+    A throttle's refusal counts only if there is no other failure, because it would hide the one that has blocked the
+    throttle.
+    """
 
     exception: str  # the name of its class
     ago_seconds: float
     stale_seconds: float | None  # the age of the oldest result that callers get in place of an exception
-    refused_ago_seconds: float | None  # since a throttle last refused a run
+    refused_ago_seconds: float | None  # the time since a throttle last refused a run
 
 
 class _Counted(TypedDict):
@@ -182,7 +185,7 @@ class _Counted(TypedDict):
 class WorkerRow(_Counted):
     """What one worker has counted since its start."""
 
-    succeeded_ago_seconds: float | None  # since the start of the last run that has not failed
+    succeeded_ago_seconds: float | None  # the time since the start of the last run that has not failed
     computed: int  # keys for which a function ran, and lookups that found nothing
     held: int  # results that a transaction or an outdated argument kept from others
     exempt: int  # misses of our own lookups, and of responses that never asked to be stored
@@ -195,17 +198,17 @@ class WorkerRow(_Counted):
     sampled: Sampled | None
     absorbed: int  # runs within the run of a cached caller that has more hits than runs
     caller: str  # the most frequent of these callers
-    timed: int  # the requests whose cost is known,
-    key_seconds: float  # the time that their keys took,
-    copy_seconds: float  # and that of the copies of their results
-    fetched: int  # the hits from another process whose cost is known,
-    fetch_seconds: float  # and the time that they took
-    timed_misses: int  # the misses whose cost is known,
-    miss_seconds: float  # and the time that they took beside their runs
+    timed: int  # the number of requests that were timed
+    key_seconds: float  # the time that their keys took
+    copy_seconds: float  # the time that copying their results took
+    fetched: int  # the number of hits from another process that were timed
+    fetch_seconds: float  # the time that those hits took
+    timed_misses: int  # the number of misses that were timed
+    miss_seconds: float  # the time that those misses took beside their runs
     following_seconds: float  # these three are explained in call_costs.py
     preparing_seconds: float
     deferred_seconds: float
-    traffic: list[TrafficRow]  # of an origin, one for each worker
+    traffic: list[TrafficRow]  # for an origin, one row from each worker
 
 
 class Row(_Counted):
@@ -217,10 +220,10 @@ class Row(_Counted):
     pays_from: float | None  # the hit rate above which the net gain is positive, if misses were timed
     loss: str  # if caching has lost time over enough calls, the last sentences of `says`, which say so
     why: str | None  # the cause that stands out, "absorbed" or "costly"
-    unstored: dict[str, int]  # of an origin, the fetches that were not stored by reason, the commonest first
-    uncached: dict[str, int]  # the same for the requests that the cache was not allowed to answer
-    outcomes: dict[str, int]  # of an origin, the requests that were no hits by outcome,
-    reasons: dict[str, int]  # and by reason
+    unstored: dict[str, int]  # for an origin, the fetches that were not stored, by reason, the commonest first
+    uncached: dict[str, int]  # the requests that the cache was not allowed to answer, by reason
+    outcomes: dict[str, int]  # for an origin, the requests that were no hits, by outcome
+    reasons: dict[str, int]  # the same requests, by reason
     recent: dict[str, dict[str, int]]  # those "outcomes" and "reasons" for the last five minutes
     hang: Hang | None
     new_arguments: list[str]  # the parameters that make the keys new
@@ -356,7 +359,7 @@ def latest_of(*agos: float | None) -> float | None:
 
 
 def aged(row: WorkerRow, seconds: float) -> WorkerRow:
-    """Return a row as it would read so much later, so that the times of all workers can be compared."""
+    """Return a row with its ages increased by some seconds, so that the times of all workers can be compared."""
     later = row.copy()
     if failure := row.get("failure"):
         refused_ago_s = failure["refused_ago_seconds"]
@@ -384,9 +387,9 @@ def merge_failures(failures: Iterable[RecentFailure | None]) -> RecentFailure | 
 class Costs(NamedTuple):
     """The mean seconds for one key."""
 
-    run: float  # of the function's own work, as without a cache
+    run: float  # the function's own work, as without a cache
     key: float
-    copy: float  # of a local hit, apart from its key
+    copy: float  # a local hit, apart from its key
     miss: float  # what a miss adds to the run, including its key
 
     @classmethod

@@ -133,7 +133,10 @@ def _values_of(row: WorkerRow) -> Iterable[tuple[str, str, float]]:
 
 
 def _of_origin(row: WorkerRow) -> Iterable[tuple[str, str, float]]:
-    """A reason's series begins with its first request, because most origins have one or two of the many."""
+    """Return (metric, cause, value) for each series that only an origin has.
+
+    A reason's series begins with its first request, because most origins have only one or two of the many reasons.
+    """
     requests = row["traffic"]
     outcomes = traffic.count_by(requests, "outcome")
     return [

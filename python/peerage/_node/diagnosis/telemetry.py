@@ -48,7 +48,7 @@ class _Collected:
     """Holds one reading of all nodes for all metrics of a collection, because a reading goes through every function."""
 
     def __init__(self, api: Any, metrics: dict[str, str]) -> None:
-        """`metrics` has the name of each metric's third label."""
+        """Begin without a reading. `metrics` has the name of each metric's third label."""
         self._api = api
         self._metrics = metrics
         self._unread: dict[str, dict[tuple[str, str, str, str], float]] = {}

@@ -40,7 +40,7 @@ class Facts(NamedTuple):
     declared: str
     path_pattern: str | None
     model: str | None
-    credentials: str | None  # their digest
+    credentials: str | None  # the digest of the credentials
 
 
 def facts_of(name: str) -> Facts:

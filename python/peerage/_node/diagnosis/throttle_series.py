@@ -24,7 +24,7 @@ QUESTION = "throttle_series"
 NAMES_MAX = 200
 MODELS_MAX = 50
 OTHER = "(other)"
-SHARED = "#*"  # after the name of a shielded client's throttle
+SHARED = "#*"  # follows the name of a shielded client's throttle in the label that its parts share
 
 # The kind and meaning of each metric `peerage_throttle_*`, by its field in a worker's report.
 METRICS = {
@@ -53,7 +53,7 @@ class _Counters:
         return name in self._last_read
 
     def follow(self, reports: Sequence[Report]) -> None:
-        """Add what the engine has counted since the last reports. A lower count has begun again at zero."""
+        """Add what the engine has counted since the last reports. A lower count means that it has restarted at zero."""
         for report in reports:
             for field in COUNTERS:
                 before = self._last_read.get(report["name"], {}).get(field, 0)
@@ -70,13 +70,13 @@ class ThrottleSeries:
         self._read_reports = read_reports
         self._lock = threading.Lock()  # two scrapes may overlap
         self._labelled: dict[str, _Counters] = {}
-        self._models: set[str] = set()  # among the labelled
+        self._models: set[str] = set()  # the labelled names that belong to models
         self._other_counts = dict.fromkeys(COUNTERS, 0)
 
     def read(self) -> list[dict[str, Any]]:
         """Return the values of each label, in the form of a report. A label that has appeared is always returned."""
         with self._lock:
-            stats = self._read_stats()  # first, or OTHER would get the callers that came in between
+            stats = self._read_stats()  # read these first, or OTHER would get the callers that came in between
             by_label = self._group(self._read_reports())
             self._reserve_labels(by_label)
             rows = [self._labelled_row(label, by_label.pop(label, [])) for label in self._labelled]

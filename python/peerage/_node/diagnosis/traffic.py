@@ -29,17 +29,17 @@ REFUSED = "refused"  # peerage has not sent it
 CANCELLED = "cancelled"  # its caller has left
 OUTCOMES = ANSWERED, FAILED, HIDDEN, REFUSED, CANCELLED
 
-HANG_S = 4.0  # a monitor learns of it up to six seconds later
-HANG_USUAL_TIMES = 3  # a slow upstream hangs only after so many of its usual times
-LONG_S = 10.0  # for fewer than SEVERAL requests that wait while the upstream answers others
+HANG_S = 4.0  # a request that waits this long hangs; a monitor learns of that up to six seconds later
+HANG_USUAL_TIMES = 3  # a slow upstream hangs only after this many times its usual duration
+LONG_S = 10.0  # the limit if fewer than SEVERAL requests wait, and the upstream answers others
 SEVERAL = 3
 GIVEN_UP_S = 0.5  # a request that has ended sooner without a response has not waited in vain
-SERIES_GAP_S = 6.0  # after so long without a request, a series of those has ended
-USUAL_FETCHES = 31  # the usual time is the median of so many
+SERIES_GAP_S = 6.0  # a series of requests that have given up ends after this long without one
+USUAL_FETCHES = 31  # the usual duration is the median of this many fetches
 
 
 class OpenFetch(Protocol):
-    """A fetch that has not ended. `since` is a time of `time.monotonic`, as all others here."""
+    """A fetch that has not ended. Like all times in this file, `since` comes from `time.monotonic`."""
 
     since: float
 
@@ -53,8 +53,8 @@ class Requests(NamedTuple):
     outcome: str
     reason: str
     total: int
-    recent: int  # in the steps that the dashboard shows
-    ago_seconds: float  # of the last one
+    recent: int  # how many of them are in the steps that the dashboard shows
+    ago_seconds: float  # the time since the last one
 
 
 class TrafficRow(TypedDict):
@@ -65,14 +65,14 @@ class TrafficRow(TypedDict):
     passed: tuple[
         int, int, float
     ]  # the number, the failures and the seconds of the fetches that were not for the cache
-    waiting: int  # the requests that the upstream has and has not answered
+    waiting: int  # the requests that were sent to the upstream, and are not answered yet
     overdue: int  # those of them that are older than HANG_S
-    given_up: int  # the requests of the present series
-    oldest_seconds: float  # of those that wait
+    given_up: int  # the requests that have given up waiting, in the present series
+    oldest_seconds: float  # the age of the oldest waiting request
     silent_seconds: float
     heard_ago_seconds: float | None  # since the last response with any status
-    usual_seconds: float  # of the good fetches,
-    slowest_seconds: float  # and the longest of those in the recent steps
+    usual_seconds: float  # the median duration of the successful fetches
+    slowest_seconds: float  # the longest successful fetch in the recent steps
 
 
 class Hang(TypedDict):
@@ -123,10 +123,10 @@ class Traffic(Usage):
         self.reset()
 
     def reset(self) -> None:
-        """Forget the counts, which a fork's child has of its parent."""
+        """Forget the counts. A forked child calls this, because it has inherited its parent's."""
         self._last_at: dict[tuple[str, str], float] = {}
         self._requests: dict[tuple[str, str], int] = {}  # by outcome and reason
-        self._stepped: Counter[tuple[str, str]] = Counter()  # those of them that steps have got
+        self._stepped: Counter[tuple[str, str]] = Counter()  # the part of those that earlier steps have counted
         self._steps: deque[_Step] = deque()
         self._refusals = 0  # in this step
         self._broken = 0
@@ -193,7 +193,7 @@ class Traffic(Usage):
         return [fetch.since for fetch in list(self.fetches)]
 
     def end_step(self, number: int, kept: int) -> None:
-        """Give the new requests to a step, and forget all but the last `kept` steps."""
+        """End a time step, which gets the requests since the last one. Keep only the last `kept` steps."""
         counted = Counter(self._requests.copy())
         if (new := counted - self._stepped) or self._refusals:
             self._steps.append(_Step(number, new, self._slowest_s, self._refusals))
@@ -250,7 +250,7 @@ def count_by(workers: Sequence[TrafficRow], name: str, count: str = "total") -> 
 
 
 def commonest_first(counts: dict[str, int]) -> dict[str, int]:
-    """Return the counts that are not zero, in that order."""
+    """Return the counts that are not zero, the greatest first."""
     return dict(sorted((item for item in counts.items() if item[1]), key=lambda item: (-item[1], item[0])))
 
 
@@ -266,7 +266,7 @@ def silence_s(workers: Sequence[TrafficRow]) -> float:
 
 
 def hang_of(workers: Sequence[TrafficRow]) -> Hang | None:
-    """Return how an origin hangs. While it answers other requests, a wait must be far longer than any of theirs."""
+    """Return how an origin hangs, or None. While it answers some requests, a wait must be far longer than theirs."""
     if not workers:
         return None
     silent_s = silence_s(workers)

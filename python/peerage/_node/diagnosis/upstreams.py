@@ -15,7 +15,8 @@ class NamedUpstream:
 
     origin: str
     cache: str
-    throttle: str | None = None  # its name, if the caller has passed a throttle. Others are named after their origin
+    # The throttle's name, if the caller has passed one; others are named after their origin.
+    throttle: str | None = None
     is_called: bool = False  # a request of this process has gone to it, or was answered for it
 
 

@@ -24,13 +24,13 @@ from .rows import (
     subject_of,
 )
 
-GOOD_HIT_RATE = 0.8  # from here on, nothing is blamed
-MISSES_MIN = 20  # of one cause
-NEW_MISSES_MIN = 100  # after a start, every key is new
+GOOD_HIT_RATE = 0.8  # from this hit rate on, no cause is blamed
+MISSES_MIN = 20  # the fewest misses of one cause that get a verdict
+NEW_MISSES_MIN = 100  # new keys need more misses, because after a start every key is new
 MOSTLY = 0.9  # each key is new once, so a smaller share of new keys proves nothing
 RISING = 1.3  # while a cache warms up, its hits per run grow by more than this factor
 COSTLY_HITS_MIN = 20
-COSTLY_FACTOR = 1.25  # a request must cost so many runs, and COSTLY_S more, before the difference is beyond doubt
+COSTLY_FACTOR = 1.25  # a request is costly only if it takes this many times a run, plus COSTLY_S
 COSTLY_S = 10e-6
 ROWS_MAX = 400
 
@@ -61,7 +61,7 @@ def bounded_waits(waited: _Count, unanswered: _Count) -> _Count:
 
 
 def _need(row: Row) -> tuple[bool, bool]:
-    """Return a key by which origins come first, and then the rows with a verdict."""
+    """Return a sort key that puts origins first, and then the rows with a verdict."""
     return row["kind"] != "origin", row["why"] is None
 
 
@@ -142,7 +142,10 @@ def _find_verdict(total: WorkerRow, sampled: Sampled | None) -> tuple[str | None
 
 
 def _find_verdict_of_origin(total: WorkerRow) -> tuple[str | None, str]:
-    """Do the same for an origin. The requests that pass the cache by are judged apart from its reads."""
+    """Return the verdict on an origin, or None, and its sentences.
+
+    The requests that bypass the cache are judged apart from its reads.
+    """
     if says := origins.explain_refusals(total):
         return "not_stored", says
     why, says = _find_verdict_of_reads(origins.only_reads(total), origins.count_unstored(total))
@@ -154,7 +157,10 @@ def _find_verdict_of_origin(total: WorkerRow) -> tuple[str | None, str]:
 
 
 def _find_verdict_of_reads(total: WorkerRow, unstored: dict[str, int]) -> tuple[str | None, str]:
-    """Responses that are not stored explain an origin's misses better than any owner."""
+    """Return the verdict on an origin's reads, or None, and its sentences.
+
+    Responses that are not stored explain the misses better than the causes that owners count, so they come first.
+    """
     unstored = origins.without_ended(unstored, total)
     if failures.is_over(total) and unstored.pop(origins.FAILURE, 0) >= total["runs"] / 2:
         return None, ""  # an outage has caused these misses, and any advice would now mislead
@@ -183,7 +189,7 @@ def _leave_out_exempt(total: WorkerRow) -> None:
     """Remove the misses that are not the application's: of routes that are not cached, and of our own lookups."""
     misses = total["misses"]
     exempt = total["exempt"]
-    if exempt:  # owners that are gone or don't count have missed as great a share of these as of the others
+    if exempt:  # owners that are gone or don't count have left out the same share of these misses as of the others
         exempt = min(exempt, round(sum(misses.values()) * exempt / (exempt + total["computed"])))
     if total["kind"] == "cache" and not total["requests"]:
         misses.update(dict.fromkeys(CAUSES, 0))

@@ -17,7 +17,7 @@ def guard_forks(leave: Callable[[], None], start: Callable[[], None]) -> None:
 
 @functools.cache
 def _at_start(hook: Callable[[], None]) -> Callable[[], None]:
-    """Return the hook as a part of the server's start, which the server itself counts as ended once it has loaded."""
+    """Wrap a hook so that it counts as a part of the server's start, although the application has loaded by then."""
     return as_part_of_start()(hook)
 
 

@@ -41,7 +41,7 @@ def expect_jobs() -> None:
     """Note that a node has a schedule or an owned name, for which the server's shutdown must leave time."""
     global _has_jobs
     _has_jobs = True
-    if embedding_server() is None and recognise().kind == "worker":  # an embedding one has no patch for jobs
+    if embedding_server() is None and recognise().kind == "worker":  # a server that embeds Python has no patch for jobs
         _patch_for_jobs()
 
 

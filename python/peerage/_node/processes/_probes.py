@@ -1,4 +1,4 @@
-"""Tries how far a connection to another node gets, and so finds out why that node refuses this process."""
+"""Tests how far a connection to another node gets, and so finds out why that node refuses this process."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Probed(NamedTuple):
 
 
 def probe(given: Mapping[str, Any], address: str, *, timeout_ms: int = PROBE_MS, clock_ms: int = 0) -> Probed:
-    """How far a connection to the node at `address` gets. `given` are checked settings."""
+    """Connect to the node at `address`, and return how far that has got. `given` are checked settings."""
     stage, error, allowed, node_id, ahead_ms, seen = _native.probe(
         settings.show(given["secret"]), given.get("label", "default"), settings.NATIVE_ENCRYPTION[given["encryption"]],
         given.get("allow_cidr"), address, timeout_ms, clock_ms,

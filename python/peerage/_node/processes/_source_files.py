@@ -37,7 +37,7 @@ class Origin(NamedTuple):
 
     @property
     def is_installed(self) -> bool:
-        """Whether it belongs to Python, or to an installed package."""
+        """Whether the module belongs to Python, or to an installed package."""
         return not INSTALLED.isdisjoint(self.file.split(os.sep)) or self.file.startswith(_python_folders())
 
 

@@ -38,7 +38,7 @@ class Stamps:
 
         Without PEER_RELEASE, the sources of the application at `origin` take its place, unless that is None."""
         self._descriptions[start] = cache, description, origin
-        if start.endswith(b":"):  # a function's (native/core/store/marks.h)
+        if start.endswith(b":"):  # the prefix of a function's keys (native/core/store/marks.h)
             self.marks.add(_mark_of(start))
         of_framework = self.settings_of.get(cache, list)()
         if of_framework is None:

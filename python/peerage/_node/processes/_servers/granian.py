@@ -96,7 +96,10 @@ class Granian(ServerAdapter):
         return as_count(_option("workers")) if WORKER in frames else 0
 
     def inherited_modules(self, frames: Frames) -> set[str] | None:
-        """`multiprocessing` imports this module right before its first fork. A spawned worker inherits nothing."""
+        """Return the master's modules: all up to the one that `multiprocessing` imports right before its first fork.
+
+        A spawned worker inherits nothing.
+        """
         if WORKER not in frames:
             return None
         return modules_until("multiprocessing.popen_fork") if MASTER in frames else set()
@@ -112,7 +115,10 @@ class Granian(ServerAdapter):
         return self.is_stopping() or bool(self._has_master_stopped and self._has_master_stopped())
 
     def why_loop_stops_abruptly(self, frames: Frames) -> str | None:
-        """A spawned worker has no server object, but the function that it runs depends on the interface."""
+        """Return the cause and the remedy if granian runs without a lifespan, or else None.
+
+        A spawned worker has no server object, but the function that it runs shows the interface.
+        """
         if WORKER in frames:
             lacks_lifespan = local(frames[WORKER], "target", "__name__") == "_spawn_asgi_worker"
         else:
@@ -120,9 +126,10 @@ class Granian(ServerAdapter):
         return WITHOUT_LIFESPAN if lacks_lifespan else None
 
     def stop_check(self, frames: Frames) -> StopCheck | None:
-        """Check the flag of the master's signal handler.
+        """Return a check of the flag that the master's signal handler sets.
 
-        A forked worker has that handler while it boots. It then misses its stop, and serves until it is killed."""
+        A forked worker has that handler while it boots. It then misses its stop, and serves until it is killed.
+        """
         server = _server_of(frames)
         if not server:
             return None

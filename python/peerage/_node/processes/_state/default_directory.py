@@ -89,12 +89,15 @@ def why_unusable(settings: Mapping[str, Any]) -> str | None:
 
 
 def address_of(settings: Mapping[str, Any]) -> str:
-    """Return the text by which the settings choose this host's address."""
+    """Return a text for the settings that choose this host's address."""
     return str(settings.get("advertise_addr") or settings.get("listen"))
 
 
 def bases() -> list[str]:
-    """Return the candidates that are absolute paths, as XDG's specification demands. The first one is used."""
+    """Return the folders below which the directory may be. Only absolute paths count, as XDG demands.
+
+    The first one is used.
+    """
     candidates = (
         *os.environ.get("STATE_DIRECTORY", "").split(":"),
         os.environ.get("XDG_STATE_HOME", ""),

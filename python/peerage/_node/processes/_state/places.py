@@ -60,14 +60,14 @@ class Places:
     """Holds one node's choice, and its claim on the directory. `choose` blocks."""
 
     def __init__(self, settings: Mapping[str, Any], role: Role, *, may_use_default: bool) -> None:
-        self.settings = settings  # they lose a PEER_STATE_DIR that is another application's
+        self.settings = settings  # PEER_STATE_DIR is removed from them if it is another application's
         self.site: ApplicationSite | None = None
         self._role = role
         self._may_use_default = may_use_default
         self._is_chosen = False
         self._default: str | None = None
         self._awaited: str | None = None  # the default directory, while this worker is kept out of it
-        self._links: Links | None = None  # unless this node belongs to a test
+        self._links: Links | None = None  # None if this node belongs to a test
         self._results_since = 0.0
         self._has_journal_in_tmp = False
 
@@ -163,7 +163,7 @@ class Places:
         self._use_default(folder, has_journal=False)
 
     def _use_default(self, folder: str, *, has_journal: bool) -> None:
-        """With `has_journal`, this node has opened the journal in /tmp already."""
+        """Begin to use the default directory. With `has_journal`, this node has opened the journal in /tmp already."""
         self._results_since = start_time(self._role.process.master_pid or os.getpid()) or time.time()
         self._discard_results(folder, self._results_since)
         self._has_journal_in_tmp = has_journal or JournalFolder(self._files(None), self.settings).is_posted
@@ -182,8 +182,10 @@ class Places:
         return True
 
     def _serves(self) -> bool:
-        """Return whether this process serves. A command may have another user or home than the workers, and must not
-        keep a cache of its own there."""
+        """Return whether this process serves requests, and so may make a default directory.
+
+        A command may have another user or home than the workers, and must not keep a cache of its own there.
+        """
         return not self._role.is_guest or (self._role.process.kind == "other" and count_workers() > 0)
 
     def _discard_results(self, folder: str, before: float) -> None:

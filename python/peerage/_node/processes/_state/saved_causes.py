@@ -20,11 +20,11 @@ from ...diagnosis.throttle_names import is_of_visitor
 from ...writes import SET, Item
 from .._role import Role
 
-Report = Mapping[str, Any]  # of one throttle in one process (_throttles/_reports.py)
+Report = Mapping[str, Any]  # the report on one throttle in one process (_throttles/_reports.py)
 
 PAUSE = b"pause"
 FAILURE = b"failure"
-FAILURE_KEPT_MS = 86_400_000  # nobody knows when a breaker will close
+FAILURE_KEPT_MS = 86_400_000  # a failure is kept for a day, because nobody knows when its breaker will close
 
 
 def _key(kind: bytes, shard: int) -> bytes:

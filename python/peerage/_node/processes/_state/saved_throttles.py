@@ -16,7 +16,7 @@ from ...writes import DELETE, SET, Item
 from .._role import Role
 from . import saved_causes
 
-# The parentheses turn copies off, and the number is the format's.
+# The parentheses in this key turn copies off, and its number is the version of the format.
 KEY = b"(peerage.throttles)=1"
 PAUSE_INDEX_KEY = b"(peerage.throttles)=pauses.1"
 PAUSE_KEYS = tuple(b"%s.%02x" % (PAUSE_INDEX_KEY, shard) for shard in range(256))
@@ -49,7 +49,10 @@ def save(native: _native.Node, role: Role) -> None:
 
 
 def _decides_quota(native: _native.Node) -> bool:
-    """A guest decides only while no worker runs. Its write may delay its end, which only a quota is worth."""
+    """Return whether this node decides for a throttle with a quota.
+
+    A guest decides only while no worker runs. Saving may delay its end, which only a quota is worth.
+    """
     return _has_quota and any(row["decides"] for row in _native.throttle_rows(native))
 
 

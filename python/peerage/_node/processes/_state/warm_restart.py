@@ -150,7 +150,7 @@ class WarmRestart:
 
     @property
     def stands_in(self) -> bool:
-        """Whether this is a guest that has the entries of stopped workers."""
+        """Whether this is a guest that holds the entries of stopped workers."""
         return self._role.is_guest and (bool(self._borrowed) or self._custody().has_recovered)
 
     # -- restoring -------------------------------------------------------------------------------
