@@ -91,7 +91,7 @@ bool shared_memory_watch_thread(_Atomic uint32_t *life, uint64_t room[SHARED_MEM
     long tid = syscall(SYS_gettid);
 
     memcpy(room, &list, sizeof list);
-    atomic_store(life, (uint32_t)tid);
+    atomic_store_explicit(life, (uint32_t)tid, memory_order_seq_cst);
     return tid > 0 && syscall(SYS_set_robust_list, room, sizeof list.head) == 0;
 }
 
