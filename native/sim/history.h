@@ -45,6 +45,7 @@ struct fault_period {
     uint32_t may_empty;         /* the smaller sides, if the absence came near the horizon */
     bool must_empty;            /* the absence went well beyond the horizon, so those sides must empty themselves */
     bool has_journal;
+    bool has_parted_clocks;     /* the sides were parted by their clocks, so an owner can't tell that an attempt is late */
     bool has_slow_disk;         /* the disk is slow, so a write may be retried although its owner lives */
 };
 

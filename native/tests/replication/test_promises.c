@@ -78,6 +78,7 @@ static void the_promises_hold_in_rare_courses_of_one_fault(void **state)
         {"uneven-network", 771},    /* a function's key is set just after both of its replicas have become reachable */
         {"clock-all", 149},         /* the clock jumps while a caller hands its delete back to the owner */
         {"clock-host", 144},        /* a jump of the clock makes an incr late for the backup, and then for a retry */
+        {"clock-host", 205},        /* an attempt of an incr runs at the heal, after its retry has returned */
         {"stall-many", 238},        /* parked reads keep failing at both replicas, while a function's caller pauses */
         {"stall-many", 451},        /* a woken owner gets the marks in the answer to a SYNC of an earlier round */
         {"long-stall", 582},        /* a woken worker sends an incr to one that is about to empty itself */
