@@ -84,7 +84,28 @@ static void killed_writer(struct write_run *r, struct fault_period *p)
         read_on(r, serving(r), key);
 }
 
-/* Write while a worker joins that only some others know of yet, because one of them hears no gossip. */
+/* Keep one worker from hearing the gossip about a change of the members, and write meanwhile. */
+static void write_during(struct write_run *r, void (*change)(struct fleet *, uint32_t), uint32_t node)
+{
+    spread_copies(r, COPIED_KEYS);
+    fleet_stall_gossip(r->fleet, run_pick(r, serving(r) & ~node), 100 + run_below(r, 600));
+    change(r->fleet, node);
+    for (unsigned round = 0; round < 12; round++) {
+        unsigned key = run_pick(r, COPIED_KEYS);
+        read_on(r, serving(r), key);
+        fleet_run(r->fleet, 10 + run_below(r, 100));
+        write_and_read(r, key);
+    }
+}
+
+/* Write while a worker leaves, so that the others have different placements. */
+static void unknown_leaver(struct write_run *r, struct fault_period *p)
+{
+    (void)p;
+    write_during(r, fleet_shut_down, one_of(r, serving(r)));
+}
+
+/* Write while a worker joins that only some others know of yet. */
 static void unknown_joiner(struct write_run *r, struct fault_period *p)
 {
     uint32_t joiner = one_of(r, serving(r));
@@ -93,15 +114,7 @@ static void unknown_joiner(struct write_run *r, struct fault_period *p)
     faults_shut_down(r, joiner);
     faults_await_journal(r);
     fleet_run(r->fleet, RUN_REPAIR_MS);
-    spread_copies(r, COPIED_KEYS);
-    fleet_stall_gossip(r->fleet, run_pick(r, serving(r)), 100 + run_below(r, 600));
-    fleet_boot(r->fleet, joiner);
-    for (unsigned round = 0; round < 12; round++) {
-        unsigned key = run_pick(r, COPIED_KEYS);
-        read_on(r, serving(r), key);
-        fleet_run(r->fleet, 10 + run_below(r, 100));
-        write_and_read(r, key);
-    }
+    write_during(r, fleet_boot, joiner);
 }
 
 /* Let writes of one key follow each other within a millisecond, so that the clock does not order their versions. */
@@ -124,6 +137,7 @@ const struct fault_kind post_faults[] = {
     {"stalled-reader", LEVEL_STALL, NEEDS_PEERS, stalled_reader},
     {"killed-writer", LEVEL_LOSS, NEEDS_PEERS, killed_writer},
     {"unknown-joiner", LEVEL_CALM, NEEDS_PEERS, unknown_joiner},
+    {"unknown-leaver", LEVEL_CALM, NEEDS_PEERS, unknown_leaver},
     {"rapid-writes", LEVEL_CALM, NEEDS_PEERS, rapid_writes},
 };
 const unsigned post_fault_count = ARRAY_COUNT(post_faults);

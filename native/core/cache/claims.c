@@ -122,7 +122,7 @@ static bool remembers_writes_since(struct cache *s, const struct post *post, uin
 
     if (!applies(s, CLAIMS_RULE_MEMORY))
         return true;
-    return post->members == posts->members && posts->accord_since_ms + age_ms <= now_ms && age_ms < remembered_ms / 2 &&
+    return post->placement == posts->placement && posts->accord_since_ms + age_ms <= now_ms && age_ms < remembered_ms / 2 &&
            (!forgotten_ms || forgotten_ms + remembered_ms <= now_ms);
 }
 
@@ -243,7 +243,7 @@ static bool outranks_unheard_writes(struct cache *s, const struct flight *f, uin
     const struct posts *posts = windows_posts(s);
 
     return posts->accord_since_ms + deletes_remembered_ms(s) <= now_ms ||
-           posts_greatest_version(posts, posts_accord(posts)) <= version_of_claim(s, f, now_ms);
+           posts_greatest_version(posts) <= version_of_claim(s, f, now_ms);
 }
 
 bool claims_begin(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms, struct effects *fx)

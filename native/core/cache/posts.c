@@ -57,7 +57,12 @@ void posts_create_own(struct posts *all, const struct posts_memory *memory, uint
     atomic_store_explicit(&all->bell, memory->bell, memory_order_release);
 }
 
-void posts_end_own(struct posts *all) { all->own.head = NULL; }
+/* A neighbour may still ring, and nobody would answer. */
+void posts_end_own(struct posts *all)
+{
+    all->own.head = NULL;
+    atomic_store_explicit(&all->bell, &all->answered, memory_order_release);
+}
 
 uint64_t posts_accord(const struct posts *all) { return all->own.head ? load_relaxed(&all->own.head->accord) : 0; }
 
@@ -173,7 +178,7 @@ bool posts_add(struct posts *all, struct post post, struct span payload)
         all->refused++;
         return false;
     }
-    post.members = all->members;
+    post.placement = all->placement;
     board_append(&all->own, post, payload);
     all->added++;
     LIST_FOREACH(&all->neighbours.all, l) {
@@ -196,12 +201,13 @@ bool posts_reach(const struct posts *all, uint64_t node_id, uint64_t accord)
     return link && is_reader(neighbour_at(&link->of)) && shows_accord(all, neighbour_at(&link->of), accord);
 }
 
-uint64_t posts_greatest_version(const struct posts *all, uint64_t accord)
+/* Every board counts, because a neighbour may withdraw its accord for just the moment at which this node looks. */
+uint64_t posts_greatest_version(const struct posts *all)
 {
     uint64_t greatest = 0;
 
     LIST_FOREACH(&all->neighbours.all, l) {
-        if (shows_accord(all, neighbour_at(l), accord) && posts_apply_rule(all, POSTS_RULE_VERSIONS))
+        if (posts_apply_rule(all, POSTS_RULE_VERSIONS))
             greatest = max_u64(greatest, atomic_load_explicit(&neighbour_at(l)->board.head->version, memory_order_seq_cst));
     }
     return greatest;
@@ -223,7 +229,8 @@ uint64_t posts_least_version(const struct posts *all)
 /* Return whether a post was made under this node's member list (rule 3), and is addressed to this node or to all. */
 static bool is_for_this_node(const struct posts *all, const struct post *post)
 {
-    return post->members == all->members && (!post->to[0] || post->to[0] == all->node_id || post->to[1] == all->node_id);
+    return post->placement == all->placement &&
+           (!post->to[0] || post->to[0] == all->node_id || post->to[1] == all->node_id);
 }
 
 static bool read_posts(struct posts *all, const struct board *board, uint64_t position, uint64_t end, posts_reader *apply,
@@ -258,7 +265,7 @@ bool posts_read(struct posts *all, posts_reader *apply, void *context)
     bool is_intact = true;
 
     LIST_FOREACH(&all->neighbours.all, l)
-        is_intact &= !all->own.head || read_board(all, neighbour_at(l), apply, context);
+        is_intact &= read_board(all, neighbour_at(l), apply, context);
     atomic_store_explicit(&all->answered, rung, memory_order_release);
     return is_intact;
 }

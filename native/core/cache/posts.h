@@ -20,8 +20,12 @@
  *    would do nothing but merge a write: it is a settled worker that has missed nothing, and awaits or saves no file.
  *
  * 3. Before its member list changes, a node withdraws its accord, and then reads all boards. So a post that has counted
- *    as told is applied under the writer's list, and a reader ignores the posts of any other list. That also brings all
- *    survivors the last post of a writer that was killed before it had rung all bells.
+ *    as told is applied under the writer's placement. That also brings all survivors the last post of a writer that was
+ *    killed before it had rung all bells.
+ *
+ *    A reader ignores only the posts of another placement. It can't count as told of those: to show the writer's accord
+ *    it must first settle, which needs the writer's answer, and the writer holds its lock from the post until it has
+ *    looked. A guest comes and goes without that wait, so a post must be applied whichever guests the reader lists.
  *
  * 4. A writer overwrites no post that a living reader has yet to apply. Without room it sends messages, which make the
  *    readers take their locks. So a stalled worker loses nothing, and applies all when it resumes. A node unmaps a
@@ -86,7 +90,7 @@ struct posts {
     struct board own;           /* own.head is NULL while this node has none */
     struct map neighbours;      /* by node id */
     uint64_t node_id;
-    uint64_t members;           /* a digest of this node's member list (replication/posting.c) */
+    uint64_t placement;         /* of this node's member list */
     uint64_t accord_since_ms;   /* when its accord last changed */
     unsigned broken_rules;      /* enum posts_rule */
     uint64_t added, refused;    /* how many posts this node has made, and for how many it had no room */
@@ -133,12 +137,12 @@ _Atomic uint64_t *posts_detach_next(struct posts *);
 uint64_t posts_oldest_unread(struct posts *);
 /* Return whether a post with so many bytes of payload would overwrite nothing that is unread. */
 bool posts_have_room(struct posts *, size_t payload_bytes);
-/* Append a post with this node's `members`, and ring the bells. Returns false if there is no room. */
+/* Append a post with this node's `placement`, and ring the bells. Returns false if there is no room. */
 bool posts_add(struct posts *, struct post, struct span payload);
 /* Return whether the last post has told that node, or, before a post, whether the next one would (rule 2). */
 bool posts_reach(const struct posts *, uint64_t node_id, uint64_t accord);
-/* Return the greatest version that a neighbour with this accord shows. */
-uint64_t posts_greatest_version(const struct posts *, uint64_t accord);
+/* Return the greatest version that a neighbour shows. */
+uint64_t posts_greatest_version(const struct posts *);
 /* Return the lowest version that the board of this node or of a living neighbour shows. */
 uint64_t posts_least_version(const struct posts *);
 

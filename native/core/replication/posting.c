@@ -53,7 +53,7 @@ void posting_follow(struct replication *r, uint64_t now_ms)
     if (!posts)
         return;
     show_version(r, posts);
-    posts->members = r->members_digest;
+    posts->placement = r->view->list ? r->view->list->placement : 0;
     posts_show_accord(posts, accord_at(r, now_ms), now_ms);
 }
 
@@ -90,7 +90,7 @@ bool posting_would_tell_all(struct replication *r, size_t bytes)
 /* Each board shows the greatest version that its node knows of (rule 6). */
 bool posting_hear_versions(struct replication *r)
 {
-    uint64_t greatest = max_u64(posts_greatest_version(posts_of(r), accord_at(r, r->now_ms)), r->greatest_version);
+    uint64_t greatest = max_u64(posts_greatest_version(posts_of(r)), r->greatest_version);
 
     if (!versions_is_credible(r, greatest >> VERSION_TIME_SHIFT))
         return false;
@@ -165,15 +165,17 @@ void posting_post_notices(struct replication *r, struct run *w)
 
 /* Reading. */
 
-/* The post's member list is this node's, so both agree on who is a replica (rule 3). */
+/* The post's placement is this node's, so both agree on who is a replica (rule 3).
+ *
+ * A tombstone's age counts from now, however long the post has waited. An older result may have waited as long, on another
+ * board or in a socket, and must still meet the tombstone. */
 bool posting_apply(struct replication *r, const struct post *post, struct span payload)
 {
     struct reader in = reader_of(payload);
     struct replica e;
 
     versions_hear_clock(r, post->clock);
-    uint64_t elapsed_ms = (versions_now(r) - min_u64(post->clock, versions_now(r))) >> VERSION_TIME_SHIFT;
-    while (replica_decode(&in, r->now_ms, elapsed_ms, &e)) {
+    while (replica_decode(&in, r->now_ms, 0, &e)) {
         bool is_replica = view_keeps(r->view, e.item.channel_hash, true);
         if (e.has_value || e.receipts.bytes)
             return false;

@@ -69,7 +69,7 @@ struct board_head {
 
 /* The head of a post. Its payload follows. */
 struct post {
-    uint64_t members;               /* a digest of the writer's member list */
+    uint64_t placement;             /* the writer's member_list.placement */
     uint64_t clock;                 /* the writer's version clock */
     uint64_t to[2];                 /* the ids of the only nodes that apply it; both 0: all do */
     uint32_t bytes;                 /* the length of the payload */

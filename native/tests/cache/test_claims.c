@@ -173,6 +173,30 @@ static void a_replica_that_reads_late_stores_no_expired_result(void **state)
     fleet_free(s.fleet);
 }
 
+/* A replica reads the boards in any order, so it may meet the delete before the result that was deleted. */
+static void a_deleted_result_stays_deleted_after_a_pause_beyond_the_horizon(void **state)
+{
+    struct fleet_config config = usual;
+
+    (void)state;
+    config.horizon_ms = 60000;
+    for (unsigned rank = 2; rank <= 3; rank++) {
+        struct scene s = settled(&config);
+        await(&s, ask(&s, fleet_rank(s.fleet, KEY, rank)));
+        struct fleet_write write = {WRITE_DELETE, KEY, .needs_no_owner = true};
+        assert_true(fleet_write(s.fleet, fleet_rank(s.fleet, KEY, 5 - rank), &write)->done);
+        for (unsigned i = 0; i < NODES; i++)
+            fleet_silence(s.fleet, i, true);
+        fleet_run(s.fleet, 3 * config.horizon_ms);
+        for (unsigned i = 0; i < NODES; i++)
+            fleet_silence(s.fleet, i, false);
+        let_all_read(&s, 100);
+        assert_false(fleet_holds(s.fleet, s.owner, KEY));
+        assert_false(fleet_holds(s.fleet, s.backup, KEY));
+        fleet_free(s.fleet);
+    }
+}
+
 static void a_worker_that_comes_late_waits_for_a_slow_claim(void **state)
 {
     struct scene s = settled(&usual);
@@ -354,6 +378,7 @@ int main(void)
         cmocka_unit_test(a_stalled_claimer_delays_the_others_only_briefly),
         cmocka_unit_test(all_workers_together_try_a_failing_load_twice),
         cmocka_unit_test(a_replica_that_reads_late_stores_no_expired_result),
+        cmocka_unit_test(a_deleted_result_stays_deleted_after_a_pause_beyond_the_horizon),
         cmocka_unit_test(a_worker_that_comes_late_waits_for_a_slow_claim),
         cmocka_unit_test(a_refresh_replaces_the_result_of_an_earlier_claim),
         cmocka_unit_test(the_replicas_keep_what_a_new_worker_loads_after_a_delete),

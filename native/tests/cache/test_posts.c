@@ -210,7 +210,7 @@ static bool unknown_member_keeps_its_copy(unsigned broken_rules)
     fleet_start(s.fleet, s.reader);
     for (unsigned i = 0; i < NODES; i++) {
         if (i != s.writer)
-            fleet_set_members(s.fleet, i, ALL, 1u << s.reader);
+            fleet_set_members(s.fleet, i, ALL, 0);
     }
     fleet_run(s.fleet, 100);
     assert_string_equal(read_at(&s, s.reader, KEY), "old");
@@ -308,7 +308,7 @@ static void the_simulator_notices_a_missing_bell_or_accord(void **state)
 {
     (void)state;
     assert_rule_is_needed(1, (struct write_options){.with_posts = true, .broken_post_rules = POSTS_RULE_BELL});
-    assert_rule_is_needed(18, (struct write_options){.with_posts = true, .broken_post_rules = POSTS_RULE_ACCORD});
+    assert_rule_is_needed(53, (struct write_options){.with_posts = true, .broken_post_rules = POSTS_RULE_ACCORD});
 }
 
 int main(void)
