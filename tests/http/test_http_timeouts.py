@@ -110,6 +110,32 @@ def stall_deletes(process, monkeypatch):
     monkeypatch.setattr(generations, "delete", delete_late)
 
 
+@pytest.mark.parametrize("process", ["requests"], indirect=True)
+def test_a_write_with_a_short_timeout_outwaits_a_stalled_owner(process, monkeypatch):
+    server = process.named(fresh)
+    caller = process.caller()
+    assert [caller.get(server.url).text for _ in range(2)] == ["1", "1"]
+    stall_deletes(process, monkeypatch)
+    monkeypatch.setattr(waits, "healthy_s", lambda _node: 0.6)
+    threading.Timer(0.8, process.release.set).start()  # the backup then stands in
+    assert caller.request("PUT", server.url, timeout=TIMEOUT_S).status == 200
+    assert process.release.is_set()
+
+
+@pytest.mark.parametrize("process", ["httpx"], indirect=True)
+def test_a_caller_that_has_lost_its_time_before_any_fetch_still_sends_its_request(process, monkeypatch):
+    server = process.named(fresh)
+    load_generation = store.Store._load_generation
+
+    async def load_after_a_jump_of_the_clock(self, key, target, call):
+        value = await load_generation(self, key, target, call)
+        call.count_wait(time.monotonic() - 3600)
+        return value
+
+    monkeypatch.setattr(store.Store, "_load_generation", load_after_a_jump_of_the_clock)
+    assert process.caller().get(server.url, timeout=60) == (200, "fwd=uri-miss; stored", "1")
+
+
 def test_a_write_that_leaves_its_invalidation_behind_is_not_followed_by_an_outdated_read(process, monkeypatch):
     server = process.named(fresh)
     caller = process.caller()

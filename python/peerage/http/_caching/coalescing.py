@@ -105,6 +105,8 @@ class Offer:
         wait_s = call.read_timeout_s or None
         timeout_s = UNLIMITED_WAIT_S if wait_s is None else wait_s + PROGRESS_EVERY_S
         left_s = timeout_s - call.waited_s
+        if not call.has_awaited_fetch:  # only another caller's fetch may time a request out before it is sent
+            left_s = max(left_s, waits.LOOKUP_S_MIN)
         while left_s > 0:
             try:
                 return await loading.ask(LOADS, left_s, *terms)

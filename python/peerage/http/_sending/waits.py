@@ -4,8 +4,8 @@
     a queue       until a quarter of the timeout is left. With less, an overloaded upstream would get only requests
                   that time out
     a pause       the whole timeout. Its end is known, so a longer one refuses at once
-    news          an invalidation or a pause may take as long as a queue, and at least as long as a healthy fleet needs.
-                  But it must not let a total timeout fail a request that the upstream has answered
+    news          an invalidation or a pause may take as long as a queue, and at least long enough to get past one
+                  stalled worker. But it must not let a total timeout fail a request that the upstream has answered
 
 `_caching/coalescing.py` counts the wait for another caller's fetch.
 """
@@ -36,6 +36,7 @@ PAUSE_SHARE = 1.0
 LOOKUP_S_MIN = 0.1  # a caller with little time left may still find what is stored
 PEER_TIMEOUT_S = 0.25  # the default of that setting
 NEWS_ROUNDS = 2  # one reaches the key's owner, and one the holders of its copies
+STALL_FACTOR = 2  # a stalled owner costs as much time again, until its backup stands in
 
 Job = Callable[[], Coroutine[Any, Any, object]]
 TimedJob = Callable[[float | None], Coroutine[Any, Any, object]]  # it raises LoadTimeout after these seconds
@@ -63,7 +64,7 @@ def news_s(call: Call, node: Node, sent_at: float | None = None) -> float | None
     if left_s is None:
         return None
     sending_s = 0.0 if sent_at is None else max(time.time() - sent_at, 0.0)
-    least_s = healthy_s(node)
+    least_s = STALL_FACTOR * healthy_s(node)
     if (total_s := call.total_timeout_s) is not None:
         least_s = min(least_s, max(total_s - call.waited_s - sending_s, 0.0) / 2)
     return max(left_s - sending_s, least_s)
