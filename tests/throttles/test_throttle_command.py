@@ -68,6 +68,17 @@ def test_the_report_names_the_cause(fleet, command):
     assert "999 of 1,000" in command("throttle")
 
 
+def test_an_origin_is_shown_and_resumed_with_its_blocked_models(fleet, command):
+    (worker,) = fleet(1, command=COMMAND)
+    model = "api#model large"
+    worker("throttle", model, "pause", "1h")
+    worker("throttle", "other#model small", "pause", "1h")
+    for words in (), ("resume",):
+        text = command("throttle", "api", *words)
+        assert (model in text, "small" in text) == (True, False)
+    assert [row["name"] for row in json.loads(command("throttle", "api", "--json"))["blocked_parts"]] == [model]
+
+
 def test_an_unknown_name_needs_force(fleet, command):
     (worker,) = fleet(1, command=COMMAND)
     assert command("throttle") == "No worker has used a throttle.\n"

@@ -47,9 +47,19 @@ class Survey(NamedTuple):
         """Return the pauses that concern only one set of credentials of the clients with this throttle."""
         return [row for row in self.rows if row["parent"] and name in (row["parent"], row["part_of"])]
 
+    def blocked_parts(self, name: str) -> list[Row]:
+        """Return the models and patterns of this throttle that are paused, or whose circuit breaker is open."""
+        parts = [row for row in self.rows if row["part_of"] == name and not row["parent"]]
+        return list(filter(throttle_rows.is_blocked, parts))
+
     def describe(self, name: str) -> dict[str, Any]:
         """Return what `--json` prints for one name."""
-        return {**self.row(name), "paused_credentials": self.paused_credentials(name), "silent": self.silent}
+        return {
+            **self.row(name),
+            "blocked_parts": self.blocked_parts(name),
+            "paused_credentials": self.paused_credentials(name),
+            "silent": self.silent,
+        }
 
 
 def add_arguments(command: argparse.ArgumentParser) -> None:
@@ -143,7 +153,7 @@ def _show_one(survey: Survey, name: str, *, as_json: bool) -> None:
         return
     for line in throttle_text.report(survey.row(name)):
         say(line)
-    _show_paused_credentials(survey, name)
+    _show_narrower_blocks(survey, name)
     _note_silent(survey)
 
 
@@ -160,7 +170,7 @@ def _steer(peers: Peers, order: Order, before: Row) -> bool:
         print_json(survey.describe(name))
     else:
         say(f"{name}: {_describe_change(order, before, after)}")
-        _show_paused_credentials(survey, name)
+        _show_narrower_blocks(survey, name)
         _note_silent(survey)
     return not survey.silent
 
@@ -189,7 +199,11 @@ def _describe_change(order: Order, before: Row, after: Row) -> str:
     return text
 
 
-def _show_paused_credentials(survey: Survey, name: str) -> None:
+def _show_narrower_blocks(survey: Survey, name: str) -> None:
+    if rows := survey.blocked_parts(name):
+        print()
+        say("These models and patterns are blocked. Each pause is resumed by its own name:")
+        _print_rows(rows)
     if rows := survey.paused_credentials(name):
         print()
         say("The upstream has paused these sets of credentials. Each is resumed by its own name:")
