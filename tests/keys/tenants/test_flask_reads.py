@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import copy
+import io
 import json
 import logging
 import pickle
@@ -10,9 +11,12 @@ import sqlite3
 import types
 
 import flask
+import flask_babel
 import flask_login
 import jinja2
+import loguru
 import pytest
+import structlog
 from flask import g, request, session
 from flask_login import current_user
 
@@ -170,6 +174,29 @@ def test_a_record_factory_and_an_adapter_cost_no_hits(app, cache, monkeypatch):
     assert visits(app, page) == [None] * 4 and runs == [1]
 
 
+def test_a_processor_of_structlog_costs_no_hits(app, cache):
+    lines = io.StringIO()
+    logger = structlog.wrap_logger(structlog.PrintLogger(lines), processors=[lambda *_: session["name"]])
+    page, runs = counted(cache, lambda: logger.info("rendered"))
+    assert visits(app, page) == [None] * 4 and runs == [1] and lines.getvalue() == "ann\n"
+
+
+def test_a_patcher_of_loguru_costs_no_hits_but_what_its_decorator_runs_counts(app, cache):
+    names = []
+    logger = loguru.logger.patch(lambda _: names.append(session["name"]))
+    page, runs = counted(cache, lambda: logger.info("rendered"))
+    assert visits(app, page) == [None] * 4 and runs == [1] and names == ["ann"]
+    page, _ = counted(cache, logger.catch(name_in_session), version=2)
+    assert visits(app, page) == [*USERS] * 2
+
+
+def test_a_read_counts_although_a_log_has_made_it_first(app, cache):
+    logger = logging.Logger("shop")
+    logger.addFilter(lambda _: not current_user.name)
+    page, _ = counted(cache, lambda: logger.warning("rendered") or current_user.name)
+    assert visits(app, page) == [*USERS] * 2
+
+
 @jinja2.pass_context
 def name_in(context):
     return context.get_all()["current_user"].name
@@ -185,7 +212,7 @@ TEMPLATES = {
     "{% extends 'user' %}": 4,
     "{% from 'macros' import user with context %}{{ user() }}": 4,
     "{{ name_in() }}": 4,
-    "{{ only_for_bob or 'ann' }}": 4,
+    "{{ undefined or 'shop' }}": 1,
 }
 
 
@@ -197,10 +224,56 @@ def test_a_context_processor_counts_only_if_the_template_may_use_it(app, cache, 
     app.add_template_global(name_in)
     app.context_processor(lambda: {"site": "shop"})
     app.context_processor(lambda: {"visitor": session["name"], "given": session["name"]})
-    app.context_processor(lambda: {"only_for_bob": "bob"} if g.user.name == "bob" else {})
     page, runs = counted(cache, lambda: flask.render_template_string(source, given="shop"))
     assert visits(app, page) == (["shop"] * 4 if TEMPLATES[source] == 1 else [*USERS] * 2)
     assert len(runs) == TEMPLATES[source]
+
+
+def with_two_results():
+    if g.user.name == "bob":
+        return {"title": "bob"}
+    return {}
+
+
+FOR_BOB_ALONE = {
+    "a choice": lambda: {"title": "bob"} if g.user.name == "bob" else {},
+    "two results": with_two_results,
+    "a computed name": lambda: {{"ann": "other", "bob": "title"}[g.user.name]: "bob"},
+    "another dict": lambda: dict(other=1, **with_two_results()),
+    "no source": eval("lambda: with_two_results()"),
+}
+
+
+@pytest.mark.parametrize("default", ["none", "global", "processor"])
+@pytest.mark.parametrize("processor", FOR_BOB_ALONE)
+def test_a_processor_without_fixed_names_may_override_any_name_but_an_argument(app, cache, processor, default):
+    if default == "global":
+        app.jinja_env.globals["title"] = "ann"
+    elif default == "processor":
+        app.context_processor(lambda: {"title": "ann"})
+    app.context_processor(FOR_BOB_ALONE[processor])
+    page, _ = counted(cache, lambda: flask.render_template_string("{{ title or 'ann' }}"))
+    assert visits(app, page) == [*USERS] * 2
+    page, runs = counted(cache, lambda: flask.render_template_string("{{ title }}", title="shop"), version=2)
+    assert visits(app, page) == ["shop"] * 4 and runs == [1]
+
+
+ZONES = {"ann": "UTC", "bob": "Europe/Berlin"}
+
+
+@pytest.mark.parametrize(
+    ("has_selector", "vary", "expected_runs"),
+    [
+        (True, lambda: str(flask_babel.get_locale()), 4),
+        (True, [lambda: str(flask_babel.get_locale()), lambda: str(flask_babel.get_timezone())], 2),
+        (False, lambda: str(flask_babel.get_locale()), 1),
+    ],
+)
+def test_a_vary_on_the_locale_covers_no_selected_time_zone(app, peers, has_selector, vary, expected_runs):
+    flask_babel.Babel(app, timezone_selector=(lambda: ZONES[g.user.name]) if has_selector else None)
+    page, runs = counted(peers.cache("c", vary=vary), lambda: str(flask_babel.get_timezone()))
+    zones = visits(app, lambda: flask_babel.get_timezone() and page())
+    assert zones == ([*ZONES.values()] * 2 if has_selector else ["UTC"] * 4) and len(runs) == expected_runs
 
 
 def test_an_undefined_name_costs_no_hits_beside_flask_login(app, cache):

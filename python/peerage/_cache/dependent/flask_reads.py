@@ -29,6 +29,8 @@ CONTAINERS = "args", "cookies", "form", "headers", "values"
 # dict of `g` to set an attribute. Flask-SQLAlchemy keeps a list of the queries in `g`, for debugging.
 OWN_READERS = "flask.app", "flask.ctx", "flask.wrappers", "flask_sqlalchemy.record_queries"
 # What is read for these functions goes into a log line, or into an inner call's key, which is an input of its own.
+# Whole packages won't do, since their decorators run the application's code. If a library renames one of these
+# functions, its reads count again, which costs hits and leaks nothing.
 BYSTANDERS = {
     ("logging", "_log"),
     ("logging", "handle"),

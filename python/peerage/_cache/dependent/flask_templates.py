@@ -1,7 +1,8 @@
-"""Counts what a context processor of Flask reads only if a template names one of its values, or an undefined name.
+"""Counts what a context processor of Flask reads only if a template names a value that it may define.
 
 Flask runs all processors for each template, and Flask-Login's loads the user. So their reads are diverted, and travel
-with the template's context. An undefined name counts, because a processor may define it for other visitors.
+with the template's context. Unless its source shows fixed names, a processor may define any name for other visitors,
+also one that has a default. Only the arguments of `render_template` take precedence over it.
 """
 
 from __future__ import annotations
@@ -15,18 +16,18 @@ from typing import Any
 from ..._base.patches import install
 from ..._native import collecting
 from .flask_reads import Read, diverting
+from .returned import has_fixed_keys
 from .runs import note_input
 
 # A key in a template's context: the reads behind each name, and under None those behind any other.
 READS = "_peerage_reads"
-COMPLETE_PROCESSORS = {"flask_login.utils"}  # their processors define the same names for all visitors
 
 
 @functools.cache
 def watch() -> None:
     with install("flask.templates") as patch:
         jinja: Any = sys.modules["jinja2.runtime"]
-        patch.wrap(jinja.Context, "resolve_or_missing", functools.partial(_resolving, jinja.missing))
+        patch.wrap(jinja.Context, "resolve_or_missing", _resolving)
         patch.wrap(jinja.Context, "get_all", _listing)
         patch.wrap(sys.modules["flask"].Flask, "update_template_context", functools.partial(_updating, jinja.Context))
 
@@ -37,10 +38,15 @@ class _Processing:
     def __init__(self, app: Any, given: Iterable[str]) -> None:
         self._app = app
         self._given = set(given)  # these names take precedence over those of a processor
-        self.reads: dict[str | None, set[Read]] = defaultdict(set)
+        self._of_names: dict[str, set[Read]] = defaultdict(set)
+        self._of_any_name: set[Read] = set()
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._app, name)
+
+    def reads_by_name(self) -> dict[str | None, set[Read]]:
+        reads: dict[str | None, set[Read]] = {name: each | self._of_any_name for name, each in self._of_names.items()}
+        return {**reads, None: self._of_any_name, **{name: set() for name in self._given}}
 
     def ensure_sync(self, processor: Callable[[], Any]) -> Callable[[], Mapping[str, Any]]:
         return functools.partial(self._run, processor)
@@ -52,10 +58,11 @@ class _Processing:
         except BaseException:
             _count(reads)
             raise
-        for name in values.keys() - self._given:
-            self.reads[name].update(reads)
-        if getattr(processor, "__module__", "") not in COMPLETE_PROCESSORS:
-            self.reads[None].update(reads)
+        for name in values:
+            self._of_names[name].update(reads)
+        code = getattr(processor, "__code__", None)
+        if reads and not (code and has_fixed_keys(code, code.co_filename)):
+            self._of_any_name.update(reads)
         return values
 
 
@@ -72,18 +79,18 @@ def _updating(context_class: Any, update: Callable[..., None]) -> Callable[..., 
         context = args[-1]
         processing = _Processing(app, context)
         update(processing, *args, **kwargs)
-        context[READS] = processing.reads
+        context[READS] = processing.reads_by_name()
 
     return update_context
 
 
-def _resolving(missing: object, resolve: Callable[[Any, str], Any]) -> Callable[[Any, str], Any]:
+def _resolving(resolve: Callable[[Any, str], Any]) -> Callable[[Any, str], Any]:
     @functools.wraps(resolve)
     def resolve_name(context: Any, key: str) -> Any:
-        value = resolve(context, key)
         if READS in context.parent:
-            _count(context.parent[READS].get(None if value is missing else key, ()))
-        return value
+            reads = context.parent[READS]
+            _count(reads.get(key, reads[None]))
+        return resolve(context, key)
 
     return resolve_name
 

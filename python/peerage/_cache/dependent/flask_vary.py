@@ -8,8 +8,9 @@ returns. The functions of `vary` are called once more for this, and only after a
 from __future__ import annotations
 
 import enum
+import sys
 import uuid
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any
 
 from ..._base.interruptions import ignoring
@@ -17,8 +18,9 @@ from ..._keys.vary.variation import Variation
 from .flask_reads import CONTAINER, PRESENCE, Read, diverting
 from .returned import CHOICE, IN, Path, Place, paths_of
 
+BABEL = Read("g", "._flask_babel")  # Flask-Babel remembers the visitor's locale and time zone there
 # A `vary` returns the best match of these attributes, and not all languages that the visitor accepts.
-LOCALES = Read("request", ".accept_languages"), Read("g", "._flask_babel")
+LOCALES = Read("request", ".accept_languages"), BABEL
 CURRENT_USER = Read("g", "._login_user")  # Flask-Login's
 IDS = "id", "pk", "get_id"
 
@@ -26,9 +28,15 @@ IDS = "id", "pk", "get_id"
 def uncovered(reads: Collection[Read], variation: Variation | None) -> list[Read]:
     """Return the reads of the current run that its key lacks, in a fixed order."""
     covered: set[Read] = set()
+    returned: list[object] = []
     for function in variation.functions if variation else ():
         with ignoring(Exception):
-            covered.update(_covered_by(function))
+            own_reads: dict[Read, object] = {}
+            parts = dict(_parts_of(diverting(own_reads, function), ()))
+            returned += parts.values()
+            covered.update(_covered_by(function, own_reads, parts))
+    if BABEL in covered and _lacks_time_zone(returned):
+        covered.remove(BABEL)
     opened = {read.holder for read in reads if read.view != CONTAINER}
     return sorted(
         read
@@ -46,12 +54,13 @@ def name_of(reads: list[Read]) -> str:
     """
     if any(read[:2] == CURRENT_USER[:2] for read in reads):
         return "Flask-Login's current_user"
+    if reads[0][:2] == BABEL[:2]:
+        return "Flask-Babel's get_locale() or get_timezone()"
     return f"Flask's {reads[0].holder}{reads[0].part}"
 
 
-def _covered_by(vary: Callable[[], object]) -> Iterator[Read]:
-    reads: dict[Read, object] = {}
-    parts = dict(_parts_of(diverting(reads, vary), ()))
+def _covered_by(vary: Callable[[], object], reads: dict[Read, object], parts: dict[Place, object]) -> Iterator[Read]:
+    """Yield those reads of a `vary` function for which a part of its result stands."""
     found: dict[Read, set[Place]] = {}  # the places of the parts that stand for each read
     code = getattr(vary, "__code__", None)
     paths = paths_of(code, code.co_filename) if code else frozenset()
@@ -67,6 +76,15 @@ def _covered_by(vary: Callable[[], object]) -> Iterator[Read]:
         rivals = {other[:2] for other in found if found[other] & places}
         if read in LOCALES or (places and len(rivals) <= len(places)):
             yield read
+
+
+def _lacks_time_zone(parts: Iterable[object]) -> bool:
+    """Return whether Flask-Babel has selected a time zone for this visitor, and no part of the key is that zone."""
+    flask: Any = sys.modules["flask"]
+    zone = getattr(diverting({}, flask.g.get, "_flask_babel"), "babel_tzinfo", None)
+    if zone is None or getattr(flask.current_app.extensions.get("babel"), "timezone_selector", True) is None:
+        return False
+    return str(zone) not in map(str, parts)
 
 
 def _values_of(reads: dict[Read, object]) -> Iterator[tuple[Read, object]]:

@@ -1,4 +1,4 @@
-"""Reads from a function's source which values it returns, apart from constants.
+"""Reads from a function's source which values it returns, apart from constants, or which keys its dict has.
 
 A *path* is the words of a plain lookup: `g.user.id` and `g.get("user")["id"]` both have ("g", "user", "id").
 """
@@ -26,16 +26,43 @@ def paths_of(code: CodeType, filename: str) -> frozenset[tuple[Place, Path]]:
 
     Code objects of two files can be equal, so the name of the file is an argument.
     """
+    if (function := _source_of(code, filename)) is None:
+        return frozenset()
+    return frozenset(_Reader(list(ast.walk(function))).one_of(_results_of(function), ()))
+
+
+@functools.lru_cache(maxsize=256)
+def has_fixed_keys(code: CodeType, filename: str) -> bool:
+    """Return whether a function's source shows that it gives every caller a dict with the same keys."""
+    function = _source_of(code, filename)
+    found = set(map(_keys_of, _results_of(function))) if function else set()
+    return len(found) == 1 and None not in found
+
+
+def _keys_of(result: ast.expr) -> frozenset[object] | None:
+    """Return the keys of a dict that spells all of them out, or else None."""
+    keys: list[object] = [None]
+    match result:
+        case ast.Dict():
+            keys = [key.value if isinstance(key, ast.Constant) else None for key in result.keys]
+        case ast.Call(func=ast.Name(id="dict"), args=[]):
+            keys = [keyword.arg for keyword in result.keywords]
+    return None if None in keys else frozenset(keys)
+
+
+def _source_of(code: CodeType, filename: str) -> ast.Lambda | ast.FunctionDef | None:
     try:
         tree = ast.parse("".join(linecache.getlines(filename)))
     except expected(SyntaxError, ValueError):
-        return frozenset()
+        return None
     found = [node for node in ast.walk(tree) if isinstance(node, ast.Lambda | ast.FunctionDef) and _has(node, code)]
-    if len(found) != 1:
-        return frozenset()
-    nodes = list(ast.walk(found[0]))
-    results = [node.value for node in nodes if isinstance(node, ast.Return) and node.value]
-    return frozenset(_Reader(nodes).one_of([found[0].body] if isinstance(found[0], ast.Lambda) else results, ()))
+    return found[0] if len(found) == 1 else None
+
+
+def _results_of(function: ast.Lambda | ast.FunctionDef) -> list[ast.expr]:
+    if isinstance(function, ast.Lambda):
+        return [function.body]
+    return [node.value for node in ast.walk(function) if isinstance(node, ast.Return) and node.value]
 
 
 def _has(node: ast.Lambda | ast.FunctionDef, code: CodeType) -> bool:
