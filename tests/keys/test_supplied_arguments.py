@@ -4,6 +4,7 @@ import asyncio
 import contextvars
 import functools
 import inspect
+import math
 
 import pytest
 import wrapt
@@ -77,6 +78,45 @@ def by_own_parameter(function):
         return function(page, user)
 
     return call
+
+
+def by_fallback(function):
+    @functools.wraps(function)
+    def call(page, user=None):
+        return function(page, user or current.get())
+
+    return call
+
+
+def by_binding(function):
+    signature = inspect.signature(function)
+
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        bound = signature.bind_partial(*args, **kwargs)
+        bound.arguments["user"] = current.get()
+        return function(*bound.args, **bound.kwargs)
+
+    return call
+
+
+class Provide:
+    __module__ = "dependency_injector.wiring"
+
+
+def by_markers(function):
+    def resolve(kwargs):
+        return {"user": current.get(), **kwargs}
+
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        return function(*args, **resolve(kwargs))
+
+    return call
+
+
+def marked(page, user=Provide(), limit=10):  # noqa: B008
+    return user
 
 
 def by_signature(function):
@@ -178,11 +218,13 @@ def variable(page, **more):
 
 
 SUPPLIERS = by_keyword, by_position, by_item, by_setdefault, by_merging, by_providers, by_signature
-SUPPLIERS += by_appending, without_wraps, appending_without_wraps, by_wrapt, ByClass
+SUPPLIERS += by_appending, without_wraps, appending_without_wraps, by_wrapt, ByClass, by_binding
 CASES = [
     *((supply, function) for supply in SUPPLIERS for function in (optional, required)),
     *((supply, variable) for supply in (by_keyword, by_item, by_setdefault, by_merging)),
     (by_own_parameter, optional),
+    (by_fallback, optional),
+    (by_markers, marked),
     (by_lambda, required),
     (by_appending, limited),
     (prepending_by_wrapt, leading),
@@ -228,6 +270,32 @@ def test_that_holds_for_each_kind_of_call_and_for_its_callers(cache, dependent):
 def test_a_decorator_that_adds_nothing_costs_no_hits(cache, wrap):
     orders = cache.cached(wrap(optional))
     assert [orders.lookup(1).tier for _ in range(2)] == ["load", "local"]
+
+
+def test_a_function_that_passes_its_options_to_a_helper_is_no_decorator(cache):
+    from os.path import relpath
+
+    def fetch(client, path, **options):
+        return path
+
+    @cache.cached
+    def with_sibling(path, **options):
+        return fetch(current, path, **options)
+
+    @cache.cached
+    def with_import(path, **options):
+        return relpath(USERS[0] + path, **options)
+
+    for function in with_sibling, with_import:
+        assert [function.lookup("/a").tier for _ in range(2)] == ["load", "local"]
+
+
+def test_a_wrapper_that_converts_an_argument_of_its_caller_costs_no_hits(cache):
+    @functools.wraps(optional)
+    def converting(page, *args):
+        return optional(math.floor(page), *args)
+
+    assert [cache.cached(name="a")(converting).lookup(1).tier for _ in range(2)] == ["load", "local"]
 
 
 def test_an_ignored_argument_in_front_does_not_hide_the_one_of_the_caller(cache):

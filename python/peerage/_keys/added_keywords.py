@@ -105,6 +105,9 @@ class _Source:
                 yield from self._entries_of(right)
             case ast.Call(func=ast.Name(id="dict")):
                 yield from self._merged_by(mapping)
+            case ast.Attribute(value=bound, attr="kwargs"):  # of `inspect.BoundArguments`
+                yield from self._stored_in(f"{ast.unparse(bound)}.arguments")
+                yield None, mapping
             case _:
                 yield None, mapping
 

@@ -43,6 +43,7 @@ PASSING_ON = {
     "stamina",
     "tenacity",
 }
+INJECTOR = "dependency_injector.wiring"  # its decorator supplies each parameter whose default is one of its markers
 LRU_CACHE = type(functools.cache(len))
 VARIABLE = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
 LOGGERS = {"print", "log", "debug", "info", "warning", "error", "exception"}
@@ -81,22 +82,31 @@ def outer_signature(function: Any, around: tuple[Any, ...] = ()) -> Outer:
     is_certain = inner.is_certain and supplied is not None
     has_other_names = not defaults.keys() - (function.__kwdefaults__ or ()) <= inner.signature.parameters.keys()
     may_fill = inner.may_fill or (not is_known and (supplied is None or not passes_on or has_other_names))
-    keywords = inner.keywords if is_known else inner.keywords | _names_among(added.names, function, inner.signature)
+    keywords = inner.keywords
+    if not is_known:
+        keywords |= _names_among(added.names, function, inner.signature) | _marked_in(inner.signature)
+        if supplied is None:  # the wrapper may replace an omitted argument, as in `inner(page, user or current())`
+            keywords |= {name for _, name in _placed_among(Added(leading=added.leading), inner.signature)}
     # The signature already lacks what is surely supplied.
     placed = inner.placed if is_known else inner.placed | _placed_among(Added(trailing=added.trailing), inner.signature)
     return Outer(inner.signature.replace(parameters=kept), is_certain, may_fill, keywords, placed)
+
+
+def _marked_in(signature: inspect.Signature) -> set[str]:
+    return {name for name, each in signature.parameters.items() if type(each.default).__module__ == INJECTOR}
 
 
 def _without_wraps(function: Any, around: tuple[Any, ...]) -> Outer:
     """Return the outer signature of a function that has no `__wrapped__`.
 
     If it has variable parameters, it counts as a wrapper of each function in its closure to which it passes them.
+    One that it calls by that function's own name is a helper, as in an application's factory.
     """
     outer = Outer(signature_of(function))
     if type(function) is not FunctionType or not function.__code__.co_flags & VARIABLE:
         return outer
     for name, held in _variables(function):
-        if type(held) is not FunctionType or held in around:
+        if type(held) is not FunctionType or held in around or _is_helper(held, name, function):
             continue
         if (added := _read_unmarked(function.__code__, _maker(function), name)) is not None:
             inner = outer_signature(held, around)
@@ -106,6 +116,12 @@ def _without_wraps(function: Any, around: tuple[Any, ...]) -> Outer:
             placed = inner.placed | hidden | _placed_among(added, inner.signature)
             outer = outer._replace(keywords=outer.keywords | keywords - {ANY}, placed=outer.placed | placed)
     return outer
+
+
+def _is_helper(held: FunctionType, name: str, caller: FunctionType) -> bool:
+    """Return whether `held` is defined under this name, either beside its caller or in a module."""
+    is_sibling = held.__qualname__ == f"{caller.__qualname__.rpartition('.')[0]}.{name}"
+    return is_sibling or (held.__qualname__ == name and held.__globals__.get(name) is held)
 
 
 def _added_by_object(decorated: Any) -> Iterator[tuple[FunctionType, Added]]:
