@@ -19,6 +19,7 @@ ATTRIBUTES = {
     *("_meta", "app_label", "model_name", "db_table", "label", "label_lower", "__name__", "__module__", "startswith"),
     *("class_", "__tablename__", "_flushing", "is_select", "is_dml", "get_bind", "sync_engine", "choice"),
 }
+DEFAULT_ALIAS = "DEFAULT_DB_ALIAS"  # Django's constant. Any other global text may be the current tenant
 FUNCTIONS = random, random.choice, isinstance, issubclass
 
 
@@ -41,7 +42,7 @@ def _uses_only_constants(method: FunctionType, router: type) -> bool:
     for step in dis.get_instructions(code):
         name = step.argval
         if step.opname == "LOAD_GLOBAL":
-            is_allowed = _is_constant(method.__globals__.get(name, vars(builtins).get(name)))
+            is_allowed = name == DEFAULT_ALIAS or _is_constant(method.__globals__.get(name, vars(builtins).get(name)))
         elif step.opcode in dis.hasname:
             is_allowed = name in ATTRIBUTES or _is_constant(getattr(router, name, None))
         else:

@@ -54,6 +54,12 @@ def test_an_ignored_header_is_known(cache):
     assert [get(**{"app-version": version}).json() for version in "12"] == ["nobody"] * 2 and runs == [1]
 
 
+def test_the_headers_of_azure_app_service_are_known():
+    names = """client-ip disguised-host max-forwards was-default-hostname x-appservice-proto x-arr-log-id x-arr-ssl
+        x-client-ip x-client-port x-forwarded-tlsversion x-original-url x-site-deployment-id x-waws-unencoded-url"""
+    assert KnownHeaders([]).first_unknown([(name.encode(), b"") for name in names.split()]) == ""
+
+
 def test_no_header_that_names_a_user_is_known():
     names = """x-forwarded-user x-forwarded-email x-forwarded-client-cert x-auth-request-user remote-user
         x-amzn-oidc-data cf-access-jwt-assertion cf-access-client-id x-goog-iap-jwt-assertion x-ms-client-principal

@@ -9,6 +9,7 @@ import sqlite3
 import flask
 import flask_sqlalchemy
 import pytest
+from django.db import DEFAULT_DB_ALIAS
 import sqlalchemy as sa
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.ext.horizontal_shard import ShardedSession
@@ -234,6 +235,9 @@ class Routers:
 
         def db_for_read(self, model, **hints):
             return "auth" if model._meta.app_label in (*self.labels, *SHARED_APPS) else random.choice(["a", "b"])
+
+        def db_for_write(self, model, **hints):
+            return DEFAULT_DB_ALIAS
 
     class ByVariable:
         def db_for_read(self, model, **hints):

@@ -11,10 +11,10 @@ from ..._base.http_headers import Headers
 REMEMBERED_MAX = 1024
 # No pattern may match a header with which a proxy names a user, such as X-Forwarded-User or Cf-Access-Jwt-Assertion.
 OF_BROWSERS = """
-    accept accept-charset accept-encoding accept-language cache-control connection content-type device-memory dnt
-    downlink dpr early-data ect from http2-settings keep-alive pragma priority purpose referer rtt save-data
-    sec-ch-* sec-fetch-* sec-gpc sec-purpose sec-speculation-tags te upgrade upgrade-insecure-requests user-agent
-    viewport-width width x-moz x-purpose x-requested-with
+    accept accept-charset accept-encoding accept-language available-dictionary cache-control connection content-type
+    device-memory dnt downlink dpr early-data ect from http2-settings keep-alive pragma priority purpose referer rtt
+    save-data sec-ch-* sec-fetch-* sec-gpc sec-purpose sec-speculation-tags te upgrade upgrade-insecure-requests
+    user-agent viewport-width width x-moz x-purpose x-requested-with
 """
 OF_PROXIES = """
     connect-time forwarded max-forwards proxy-connection total-route-time via x-client-ip x-cluster-client-ip
@@ -32,6 +32,10 @@ OF_CDNS = """
     x-arr-ssl x-azure-clientip x-azure-fdid x-azure-ref x-azure-requestchain x-azure-socketip x-railway-edge
     x-railway-request-id x-timer x-vercel-forwarded-for x-vercel-id x-vercel-ip-*
 """
+OF_AZURE = """
+    client-ip disguised-host was-default-hostname x-client-port x-forwarded-tlsversion x-original-host x-original-url
+    x-site-deployment-id x-waws-unencoded-url
+"""
 OF_TRACERS = """
     b3 correlation-context elastic-apm-traceparent newrelic ot-tracer-* request-context request-id sw8 uber-trace-id
     x-b3-* x-cloud-trace-context x-datadog-* x-dynatrace x-instana-* x-newrelic-* x-ot-span-context
@@ -42,7 +46,7 @@ class KnownHeaders:
     """Knows the usual headers of browsers, proxies, CDNs and tracers, and these further patterns in lower case."""
 
     def __init__(self, further: Iterable[str]) -> None:
-        patterns = [*(OF_BROWSERS + OF_PROXIES + OF_CDNS + OF_TRACERS).split(), *further]
+        patterns = [*(OF_BROWSERS + OF_PROXIES + OF_CDNS + OF_AZURE + OF_TRACERS).split(), *further]
         self._matches = re.compile("|".join(map(translate, patterns))).match
         self._remembered: set[bytes] = set()
 
