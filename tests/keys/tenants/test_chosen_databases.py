@@ -9,8 +9,8 @@ import sqlite3
 import flask
 import flask_sqlalchemy
 import pytest
-from django.db import DEFAULT_DB_ALIAS
 import sqlalchemy as sa
+from django.db import DEFAULT_DB_ALIAS
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.ext.horizontal_shard import ShardedSession
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
