@@ -236,3 +236,21 @@ def test_distinct_urls_and_origins_take_bounded_memory_and_their_sum_is_exact():
     rows = [row for *_, row in counted.routes()]
     assert size < 3_000_000 and len(rows) <= table.BRANCHES_MAX
     assert sum(row.requests for row in rows) == 100_000
+
+
+RESPX = """
+import asyncio, sys, httpx, respx
+
+with respx.mock:
+    respx.get(sys.argv[1] + "/mocked").respond(text="mocked")
+    respx.get(sys.argv[1] + "/real").pass_through()
+    for path in "/mocked", "/real":
+        url = sys.argv[1] + path
+        print(httpx.get(url).text, asyncio.run(httpx.AsyncClient().get(url)).text)
+"""
+
+
+def test_respx_works_while_requests_are_observed(upstream, peer_env):
+    env = peer_env(ENABLE_PEERS="false", PEER_UPSTREAMS="observe")
+    assert output_of("-c", RESPX, upstream.url, env=env).split() == ["mocked", "mocked"]
+    assert len(upstream.visits) == 2

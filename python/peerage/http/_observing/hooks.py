@@ -7,6 +7,7 @@ alone would take more than the tenth of a request's CPU time that observing may 
 from __future__ import annotations
 
 import functools
+import inspect
 import operator
 import sys
 from collections.abc import Callable
@@ -76,7 +77,7 @@ def _observed(send: Method, observer: Observer, request_of: RequestOf, outcome_o
             except expected(Exception) as error:
                 _warn(error)
 
-    return functools.wraps(send)(observed)
+    return _standing_for(send, observed)
 
 
 def _observed_async(send: Method, observer: Observer, request_of: RequestOf, outcome_of: OutcomeOf) -> Method:
@@ -92,7 +93,13 @@ def _observed_async(send: Method, observer: Observer, request_of: RequestOf, out
             except expected(Exception) as error:
                 _warn(error)
 
-    return functools.wraps(send)(observed)
+    return _standing_for(send, observed)
+
+
+def _standing_for(send: Method, wrapper: Any) -> Method:
+    """respx reads the names of a method's parameters, and does not follow `__wrapped__`."""
+    wrapper.__signature__ = inspect.signature(send)
+    return functools.wraps(send)(wrapper)
 
 
 def _warn(error: Exception) -> None:
