@@ -1,4 +1,5 @@
-/* Makes the key of an HTTP request, and finds its fresh response in one call. python/peerage/http has the rules.
+/* Makes the key of an HTTP request, finds its fresh response in one call, and lists the paths that a write invalidates.
+ * python/peerage/http has the rules.
  *
  * A *header* is a tuple of two `bytes`, its name and its value. Headers come in a list or a tuple.
  */
@@ -19,5 +20,8 @@ static inline struct span header_value(PyObject *header) { return span_of_bytes(
 
 /* http_hits.c */
 int http_hits_add(PyObject *module);
+
+/* http_paths.c */
+int http_paths_add(PyObject *module);
 
 #endif

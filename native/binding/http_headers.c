@@ -116,6 +116,23 @@ static PyObject *read_headers(PyObject *pairs)
     return out;
 }
 
+/* headers_without(headers, names) -> [header], without those whose name in lower case is among the names */
+static PyObject *list_others(PyObject *module, PyObject *args)
+{
+    PyObject *given, *names;
+
+    (void)module;
+    PyObject *headers = PyArg_ParseTuple(args, "OO", &given, &names) ? read_headers(given) : NULL;
+    for (Py_ssize_t i = headers ? PyList_GET_SIZE(headers) - 1 : -1; headers && i >= 0; i--) {
+        PyObject *name = lower_name(Py_NewRef(PyTuple_GET_ITEM(PyList_GET_ITEM(headers, i), 0)));
+        int is_named = name ? PySequence_Contains(names, name) : -1;
+        Py_XDECREF(name);
+        if (is_named < 0 || (is_named && PyList_SetSlice(headers, i, i + 1, NULL) < 0))
+            Py_CLEAR(headers);
+    }
+    return headers;
+}
+
 static bool comes_before(struct span a, struct span b)
 {
     int order = memcmp(a.at, b.at, min_size(a.bytes, b.bytes));
@@ -180,6 +197,7 @@ static PyObject *list_keyed(PyObject *module, PyObject *args)
 static PyMethodDef functions[] = {
     {"encode_headers", encode_headers, METH_VARARGS, NULL},
     {"header_value", join_values, METH_VARARGS, NULL},
+    {"headers_without", list_others, METH_VARARGS, NULL},
     {"keyed_headers", list_keyed, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -110,7 +110,8 @@ static int init_blocks(struct blocks_object *self, PyObject *args, PyObject *kwa
     return self->running ? 0 : -1;
 }
 
-static struct ticket_object *join_queue(struct blocks_object *self, const struct throttle_request *request)
+/* Return a ticket that the engine does not know yet. */
+static struct ticket_object *new_ticket(struct blocks_object *self, const struct throttle_request *request)
 {
     if (!self->running) {
         errors_raise(PEERAGE_E_UNSUPPORTED, NULL);
@@ -123,14 +124,31 @@ static struct ticket_object *join_queue(struct blocks_object *self, const struct
     ticket->origin.name = Py_NewRef(self->name);
     ticket->real_cost = request->cost;
     ticket->node = node_enter(self->node);
-    if (ticket->node)
-        ticket->native = throttling_enter(ticket->node->p, request);
+    if (!ticket->node)
+        Py_CLEAR(ticket);
+    return ticket;
+}
+
+static struct ticket_object *join_queue(struct blocks_object *self, const struct throttle_request *request)
+{
+    struct ticket_object *ticket = new_ticket(self, request);
+
+    if (!ticket)
+        return NULL;
+    ticket->native = throttling_enter(ticket->node->p, request);
     if (ticket->native)
         return ticket;
     Py_DECREF(ticket);
-    if (!PyErr_Occurred())
-        PyErr_NoMemory();
+    PyErr_NoMemory();
     return NULL;
+}
+
+static void note_running(struct ticket_object *ticket)
+{
+    ticket->has_entered = true;
+    ticket->origin.began_ms = clock_coarse_ms();
+    list_remove(&ticket->of_running);
+    list_add_tail(&running_tickets, &ticket->of_running);
 }
 
 /* Return the caller of a frame, or NULL. It is borrowed, since it lives for as long as it runs. */
@@ -200,6 +218,26 @@ static PyObject *enqueue_slot(struct blocks_object *self, PyObject *args)
     return (PyObject *)ticket;
 }
 
+/* _pass_slot() -> the Ticket of a slot that has begun, or None, as `throttles_pass` decides */
+static PyObject *pass_slot(struct blocks_object *self, PyObject *unused)
+{
+    struct throttle_request request = self->request;
+
+    (void)unused;
+    request.may_go_unreported = true;
+    struct ticket_object *ticket = new_ticket(self, &request);
+    if (!ticket)
+        return NULL;
+    ticket->is_slot = true;
+    ticket->native = throttling_pass(ticket->node->p, &request);
+    if (!ticket->native) {
+        Py_DECREF(ticket);
+        Py_RETURN_NONE;
+    }
+    note_running(ticket);
+    return (PyObject *)ticket;
+}
+
 /* _claim(ticket) -> True if the block has begun, False if it must wait, or (enum throttle_answer, retry_after_ms) */
 static PyObject *claim(struct blocks_object *self, PyObject *given)
 {
@@ -219,10 +257,7 @@ static PyObject *claim(struct blocks_object *self, PyObject *given)
             return NULL;
         Py_INCREF(self);
     }
-    ticket->has_entered = true;
-    ticket->origin.began_ms = clock_coarse_ms();
-    list_remove(&ticket->of_running);
-    list_add_tail(&running_tickets, &ticket->of_running);
+    note_running(ticket);
     Py_RETURN_TRUE;
 }
 
@@ -685,6 +720,7 @@ static PyMethodDef functions[] = {
 static PyMethodDef blocks_methods[] = {
     {"_enqueue", METHOD_CAST(enqueue), METH_NOARGS, NULL},
     {"_enqueue_slot", METHOD_CAST(enqueue_slot), METH_VARARGS, NULL},
+    {"_pass_slot", METHOD_CAST(pass_slot), METH_NOARGS, NULL},
     {"_claim", METHOD_CAST(claim), METH_O, NULL},
     {"_abandon", METHOD_CAST(abandon), METH_O, NULL},
     {"_correct", METHOD_CAST(correct_cost), METH_VARARGS, NULL},

@@ -9,11 +9,12 @@ from rig.seeds import seeds
 
 from peerage._base.http_headers import directives
 from peerage._base.urls import target_of
+from peerage._cache.http_paths.generations import Paths
 from peerage._cache.terms import new_hit
-from peerage._native import encode_headers, find_response
+from peerage._native import encode_headers, find_response, path_shape, path_spellings
 from peerage.http._caching import s3_deletes
 from peerage.http._keys import request_keys
-from peerage.http._model import cache_rules, entries, paths, routes, signing_keys
+from peerage.http._model import cache_rules, entries, routes, signing_keys
 from peerage.http._model.cache_rules import Lifetime, Reply, Step, Unstored
 from peerage.http._options.options import Options
 
@@ -200,8 +201,21 @@ def test_what_counts_as_signing_keys(body, is_found):
 
 
 def test_a_very_deep_path_has_few_paths_above_it():
-    found = {path for _, path in paths.above(target_of("https://a" + "/x" * 5000))}
-    assert {"/", "/x", "/x" * 4999} <= found and len(found) <= paths.ABOVE_MAX + 1
+    target = target_of("https://a" + "/x" * 5000)
+    found = {path for _, path in Paths({target}, child=target).spellings()}
+    assert {"/", "/x", "/x/", "/x" * 4999, target.path} <= found and len(found) < 70
+
+
+def test_a_write_lists_each_path_above_it_that_has_a_listed_shape():
+    chance = random.Random(1)
+    for _ in range(2000):
+        path = "/" + "".join(chance.choices("//aé€", k=chance.randrange(9)))
+        segments = path.removesuffix("/").split("/")
+        paths = {path, *("/".join(segments[:end]) or "/" for end in range(1, len(segments)))}
+        paths |= {each.removesuffix("/") if each.endswith("/") else each + "/" for each in paths if each != "/"}
+        shapes = chance.getrandbits(64)
+        assert all(path_shape(each) == 1 << 2 * each.count("/") + each.endswith("/") for each in paths)
+        assert set(path_spellings(path, shapes, True)) == {each for each in paths if shapes & path_shape(each)}
 
 
 NAMES = "Cache-Control Age Date Expires ETag Last-Modified Vary Set-Cookie Content-Length Connection Location".split()
@@ -238,7 +252,8 @@ def test_no_header_raises_or_gives_an_impossible_lifetime(seed):
         reply = Reply(200, b"", b"", raw)
         cache_rules.why_unstored(200, headers, terms, has_authorization=False)
         cache_rules.why_personal(headers, keys.is_unkeyed, options.ignores_cookie)
-        cache_rules.may_read_ahead(headers, 100)
+        cache_rules.stated_length(headers)
+        cache_rules.is_event_stream(headers)
         cache_rules.revalidated(reply, reply)
         request_keys.written_targets("http://host/", headers)
         lifetime = cache_rules.lifetime_of(200, headers, terms, sent_at=NOW, now=NOW)

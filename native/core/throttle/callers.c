@@ -82,6 +82,20 @@ struct throttle_verdict throttles_claim(struct throttles *t, struct throttle_tic
     return (struct throttle_verdict){.answer = ticket->state == TICKET_RUNNING ? THROTTLE_ENTERED : THROTTLE_PENDING};
 }
 
+/* The first look spares the decider a request that the caller would not wait for. The second one counts, because the
+ * events between them may have brought a pause. */
+struct throttle_ticket *throttles_pass(struct throttles *t, const struct throttle_request *request, uint64_t now_ms,
+                                       struct effects *fx)
+{
+    if (t->stats.paused || (t->role == ROLE_REPORTS && !session_has_all_pauses(t)))
+        return NULL;
+    struct throttle_ticket *ticket = throttles_enter(t, request, now_ms, fx);
+    if (!ticket || (throttles_claim(t, ticket, now_ms, fx).answer == THROTTLE_ENTERED && !t->stats.paused))
+        return ticket;
+    throttles_exit(t, ticket, THROTTLE_ABANDONED, now_ms, fx);
+    return NULL;
+}
+
 void throttles_correct_cost(struct throttle_ticket *ticket, uint32_t cost)
 {
     if (ticket->limits.quota)

@@ -16,6 +16,16 @@ struct throttle_ticket *throttling_enter(peerage *p, const struct throttle_reque
     return ticket;
 }
 
+struct throttle_ticket *throttling_pass(peerage *p, const struct throttle_request *request)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    struct throttle_ticket *ticket = throttles_pass(node_throttles(p->node), request, t.now_ms, &t.effects);
+    locked_end(p, &t);
+    return ticket;
+}
+
 struct throttle_verdict throttling_claim(peerage *p, struct throttle_ticket *ticket)
 {
     struct locked t;

@@ -15,6 +15,7 @@ struct throttling_wait {
 };
 
 struct throttle_ticket *throttling_enter(peerage *, const struct throttle_request *);
+struct throttle_ticket *throttling_pass(peerage *, const struct throttle_request *);
 struct throttle_verdict throttling_claim(peerage *, struct throttle_ticket *);
 bool throttling_exit(peerage *, struct throttle_ticket *, enum throttle_outcome, uint32_t real_cost);
 void throttling_send(peerage *);

@@ -34,7 +34,8 @@ value_of = header_value  # returns all values of a header, joined into one
 
 def names_in(headers: Headers, name: bytes) -> list[bytes]:
     """Return the sorted, lower-case words of a header that is a list, such as `Vary`."""
-    return sorted(set(map(bytes.strip, value_of(headers, name).lower().split(b","))) - {b""})
+    value = value_of(headers, name)
+    return sorted(set(map(bytes.strip, value.lower().split(b","))) - {b""}) if value else []
 
 
 def end_to_end(headers: Headers) -> Headers:

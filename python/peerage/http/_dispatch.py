@@ -27,7 +27,7 @@ from ._model.calls import Call
 from ._model.entries import fresh_reply
 from ._sending.answers import Answer, not_cached_answer, stored_answer
 from ._sending.fetch import Fetch
-from ._sending.throttling import Limits, Turn
+from ._sending.throttling import Limits, Turn, limits_of
 from ._shield_settings import Shield
 
 MAY_READ = "GET", "HEAD", "POST"
@@ -108,11 +108,13 @@ class Cover(NamedTuple):
         throttle = self.shields[0].throttle_of(target_of(url).origin)
         return dict.fromkeys(nodes_with_stores() if throttle is None else [throttle._node], ())
 
-    def _limits_of(self, call: Call, origin: str = "") -> Limits:
+    def _limits_of(self, call: Call, origin: str) -> Limits:
         turns: dict[str, Turn] = {}
         for shield in self.shields:
-            throttle = shield.throttle_of(origin or target_of(call.url).origin) if shield.has_throttle else None
+            throttle = shield.throttle_of(origin)
             if throttle is not None and throttle.name != self.held:
+                if len(self.shields) == 1:
+                    return limits_of(throttle, call, shield.options)
                 earlier = turns.get(throttle.name)
                 adds_cost = shield.options.is_priced and not (earlier and earlier.is_priced)
                 if earlier is None or adds_cost or shield.options.throttle_patterns:
@@ -124,13 +126,13 @@ class Cover(NamedTuple):
         fleets = None if call.method in SAFE_METHODS else self.fleets_of(call.url)
         if not fleets:
             return await self._forward(call, status, origin)
-        fetch = Fetch(call, self._limits_of(call), is_write=True)
+        fetch = Fetch(call, self._limits_of(call, target_of(call.url).origin), is_write=True)
         with _UNCOUNTED if origin is None else origin.sending(fetch):
             await write(fetch, fleets)
         return fetch.answer(status)
 
     async def _forward(self, call: Call, status: CacheStatus, origin: Origin | None) -> Answer:
-        fetch = Fetch(call, self._limits_of(call))
+        fetch = Fetch(call, self._limits_of(call, target_of(call.url).origin))
         with _UNCOUNTED if origin is None else origin.sending(fetch):
             await fetch.run([])
         return fetch.answer(status)

@@ -33,7 +33,6 @@ class Shield:
     def __init__(self, cache: Cache | None, options: Options, throttle: ThrottleOption) -> None:
         self.options = options
         self.keys = Keys(options, "" if cache is None else cache.name)
-        self.has_throttle = throttle is not None
         # By whether the caller is async.
         self.stores = {} if cache is None else {each: Store(cache, is_async=each) for each in (False, True)}
         self.resource_at = functools.lru_cache(URLS_REMEMBERED)(self._make_resource)

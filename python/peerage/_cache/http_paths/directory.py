@@ -2,7 +2,8 @@
 
 A write concerns its path and those above it, with and without a final slash, in any cache of any process. Each deleted
 key costs a notice to every worker. So whoever makes a generation first lists its cache and the *shape* of its path,
-which is the path's depth and whether it ends in a slash. Origins share LISTS lists, which bounds their memory.
+which is the path's depth and whether it ends in a slash (native/binding/http_paths.c). Origins share LISTS lists, which
+bounds their memory.
 
 The generations of 0.13.0 are not listed. So a list also says which origins have had an invalidation that may have
 missed one. Their responses of that release are no longer adopted (http/_caching/adoption.py).
@@ -36,7 +37,6 @@ from .callers import TimedCaller
 FORMAT = 1
 LISTS = 64
 CACHES_MAX = 32  # in one list. A further one pushes out the one that was added first
-DEPTH_MAX = 31  # deeper paths have the same shape
 ALL_SHAPES = -1
 CHANGED = b":"  # no cache has this name. Its bits stand for origins
 ORIGIN_BITS = 64
@@ -51,11 +51,6 @@ _TERMS = Terms(NAMES, None, 0, 0, 0, None, None, False)
 Shapes = dict[bytes, int]  # for the name of each cache, a bit for each shape
 
 _seen: weakref.WeakKeyDictionary[Node, dict[bytes, Shapes]] = weakref.WeakKeyDictionary()  # by the list's key
-
-
-def shape_of(path: str) -> int:
-    """Return the bit of a path's shape."""
-    return 1 << (2 * min(path.count("/"), DEPTH_MAX) + path.endswith("/"))
 
 
 @functools.lru_cache(ORIGINS_REMEMBERED)

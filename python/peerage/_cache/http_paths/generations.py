@@ -11,6 +11,7 @@ the key of its own cache and spelling, and its writes must reach ours during an 
 from __future__ import annotations
 
 import functools
+import itertools
 from collections.abc import Collection, Set
 from typing import NamedTuple
 
@@ -19,7 +20,7 @@ from ..._base.greenlets import run_to_end
 from ..._base.interruptions import expected
 from ..._base.urls import Target, split_url, target_of
 from ..._keys.keys import FullTag, Names, without_versions
-from ..._native import ClosedError, Error, LoadTimeout
+from ..._native import ClosedError, Error, LoadTimeout, path_spellings
 from ..._node.node import Node
 from ..._node.writes import DELETE, Change, HastyChange, new_tuple
 from .. import asking
@@ -34,15 +35,21 @@ class Paths(NamedTuple):
     """What one request invalidates. Each path also stands for its spelling with or without a final slash."""
 
     named: Set[Target]  # the request or its response names these
-    implied: Set[Target] = frozenset()  # those above them, and their other addresses
+    implied: Set[Target] = frozenset()  # their other addresses
+    child: Target | None = None  # the paths above this named one are implied too
 
     def spellings(self) -> set[tuple[str, str]]:
         """Return the origin and the path of each."""
-        found: set[tuple[str, str]] = {*self.named, *self.implied}
-        for origin, path in list(found):
-            if path != "/":
-                found.add((origin, path[:-1] if path.endswith("/") else path + "/"))
-        return found
+        return {
+            (target.origin, path)
+            for target in (*self.named, *self.implied)
+            for path in path_spellings(target.path, directory.ALL_SHAPES, target == self.child)
+        }
+
+    def implying_origins(self) -> set[str]:
+        """Return the origins that have an implied path."""
+        origins = {target.origin for target in self.implied}
+        return origins if self.child is None or self.child.path == "/" else origins | {self.child.origin}
 
 
 def cache_of(names: Names) -> bytes:
@@ -66,7 +73,7 @@ async def delete(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -
     then, so it deletes once more. After a LoadTimeout, call it again."""
     deletion, unnoted = await _deletion_of(caller, caches, paths)
     await caller.change(deletion)
-    if not unnoted or not (origins := unnoted.intersection(dict(paths.implied))):
+    if not unnoted or not (origins := unnoted & paths.implying_origins()):
         return
     try:
         for origin in origins:
@@ -82,19 +89,21 @@ async def _deletion_of(caller: TimedCaller, caches: Collection[bytes], paths: Pa
     """Return the change that invalidates paths, and those of their origins that lack a `_note_change`.
 
     In `caches`, the named paths are deleted even if they are not listed, because workers of 0.13.0 list nothing."""
-    found = {(cache, *target) for cache in caches for target in paths.named}
+    named, implied, child = paths
+    found = set(itertools.product(caches, named))
     lists: dict[str, directory.Shapes] = {}
     unnoted = set()
-    for origin, path in paths.spellings():
+    for target in *named, *implied:
+        origin = target.origin
         if origin not in lists:
             listed, lists[origin] = await _shapes_of(caller, origin, caches)
             if not listed.get(directory.CHANGED, 0) & directory.bit_of(origin):
                 unnoted.add(origin)
-        shape = directory.shape_of(path)
         for cache, shapes in lists[origin].items():
-            if shapes & shape and cache != directory.CHANGED:
-                found.add((cache, origin, path))
-    places = [(key_of(cache, new_tuple(Target, target)), b"") for cache, *target in found]
+            if cache != directory.CHANGED:
+                for path in path_spellings(target.path, shapes, target == child):
+                    found.add((cache, new_tuple(Target, (origin, path))))
+    places = [(key_of(cache, target), b"") for cache, target in found]
     return new_tuple(HastyChange, (DELETE, places, [], 0)), unnoted
 
 

@@ -75,16 +75,19 @@ class Hints:
 
     def note_new_key(self, url: str, keyed: Headers) -> None:
         """Note that a response was stored under a new key, and name a header that keeps making such keys."""
-        if hash(url) not in self._values_by_url and len(self._values_by_url) >= URLS_MAX:
-            for oldest in list(self._values_by_url)[:1]:
-                self._values_by_url.pop(oldest, None)
-        values_by_name = self._values_by_url.setdefault(hash(url), {})
+        values_by_name = self._values_by_url.get(hash(url))
+        if values_by_name is None:  # most URLs miss only once, so the comparison begins with the second miss
+            if len(self._values_by_url) >= URLS_MAX:
+                for oldest in list(self._values_by_url)[:1]:
+                    self._values_by_url.pop(oldest, None)
+            self._values_by_url[hash(url)] = {}
+            return
         for name, value in keyed:
             if name in CREDENTIAL_HEADERS or (name not in values_by_name and len(values_by_name) >= HEADERS_MAX):
                 continue
             values = values_by_name.setdefault(name, set())
             values.add(hash(value))
-            if len(values) >= VALUES_MIN:
+            if len(values) + 1 >= VALUES_MIN:
                 values.clear()
                 self.usage.report(
                     f"Requests to {self.name} keep missing, because their header {name.decode('latin-1')} differs. If "

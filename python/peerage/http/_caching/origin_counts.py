@@ -131,7 +131,7 @@ class Sending:
     def _awaits_content(self) -> bool:
         """Return whether the headers have come, and its caller still waits for a body of which nothing has."""
         fetch = self._fetch
-        return self in self._usage.fetches and fetch.is_flowing and not fetch.body.bytes_ahead
+        return self in self._usage.fetches and fetch.is_flowing and not fetch.call.incoming.bytes_ahead
 
     def __enter__(self) -> None:
         self._usage.fetches.add(self)
@@ -156,8 +156,8 @@ class Sending:
             usage.note_passed(self, has_failed=has_failed)
         if has_failed:
             usage.count_failed_run(_failure_of(fetch), time.monotonic())
-        elif fetch.body.is_followed and not is_abandoned:
-            fetch.body.on_end(functools.partial(_count_break, usage, fetch.call.errors))
+        elif fetch.call.incoming.is_followed and not is_abandoned:
+            fetch.call.incoming.on_end(functools.partial(_count_break, usage, fetch.call.errors))
 
 
 async def _count_break(usage: Traffic, errors: Errors, error: Exception | None) -> None:

@@ -50,7 +50,8 @@ class ReadFetch(Fetch):
         with origin.sending(self, is_traced=True):
             await self.run(conditions, on_progress)
             verdict = self._resource.options.failed is not None and self._ask_failed()
-            self._is_declared = bool(verdict)
+            if verdict:
+                self._is_declared = self.has_failed = True
         if self.reply is None or self.has_failed:
             self._unstored = Unstored.STATUS if self.error is None else Unstored.INCOMPLETE
             if self._is_declared:
@@ -86,10 +87,6 @@ class ReadFetch(Fetch):
         return failed.ask(self.view(), None)
 
     @property
-    def has_failed(self) -> bool:
-        return self._is_declared or super().has_failed
-
-    @property
     def is_confirmed(self) -> bool:
         """Whether a 304 has let the old response live on."""
         return self._revalidated is not None and self._unstored is None
@@ -107,7 +104,7 @@ class ReadFetch(Fetch):
     def _read_ahead_max(self, status: int) -> int | None:
         options = self._resource.options
         is_judged = self.has_failed or (self._has_stale and options.failed is not None)
-        if (is_judged or self._is_wanted) and cache_rules.may_read_ahead(self.headers, options.max_body):
+        if (is_judged or self._is_wanted) and self._is_short(options.max_body):
             return options.max_body
         return super()._read_ahead_max(status)
 
@@ -148,7 +145,7 @@ class ReadFetch(Fetch):
     def _why_unstored_body(self, reply: Reply, length: int | None) -> Unstored | None:
         if not cache_rules.has_body(self.call.method, reply.status):
             length = None
-        if max(len(reply.body), self.body.bytes_ahead, length or 0) > self._resource.options.max_body:
+        if max(len(reply.body), self.call.incoming.bytes_ahead, length or 0) > self._resource.options.max_body:
             return Unstored.TOO_LARGE
         if not self.is_whole:
             return Unstored.STREAM
@@ -174,10 +171,11 @@ class ReadFetch(Fetch):
         entry = self.entry
         if reply is None or entry is None:
             return self.answer(CacheStatus(forward=forward, is_stored=not detail, detail=detail))
-        cookies = [header for header in reply.headers if header[0].lower() == b"set-cookie"]
-        reply = entry.reply if entry.reply.status else cache_rules.for_others(reply, cache_rules.lowered(reply.headers))
+        given = reply.headers
+        reply = entry.reply if entry.reply.status else cache_rules.for_others(reply, cache_rules.lowered(given))
         reply = inflated_bodies.for_caller(reply, self.call, self._resource)
-        if cookies:
+        if value_of(self.headers, b"set-cookie"):
+            cookies = [header for header in given if header[0].lower() == b"set-cookie"]
             reply = reply._replace(headers=reply.headers + cookies)
         status = CacheStatus(forward=forward, forward_status=304, is_stored=not detail, detail=detail)
         return stored_answer(self.call, reply, *entry.lifetime[:2], status)

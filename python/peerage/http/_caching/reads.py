@@ -11,7 +11,7 @@ import math
 from ..._base.http_caching import Directives
 from ..._base.http_headers import is_unmodified
 from ..._base.interruptions import expected, ignoring
-from ..._native import Error, LoadTimeout
+from ..._native import Error, LoadTimeout, headers_without
 from .._model import cache_rules
 from .._model.cache_rules import Reply, Step, Unstored
 from .._model.cache_status import HIT, CacheStatus, bypassed
@@ -93,7 +93,7 @@ class Read:
         lowered = cache_rules.lowered(reply.headers)
         if not is_unmodified(self._call.headers, lowered):
             return entry if cache_rules.has_validator(lowered) else None
-        headers = [header for header in reply.headers if header[0].lower() != b"content-length"]
+        headers = headers_without(reply.headers, {b"content-length"})
         return entry._replace(reply=Reply(304, b"Not Modified", reply.version, headers))
 
     async def _coalesced(self, found: Found | None, *, is_repeat: bool = False) -> Answer:

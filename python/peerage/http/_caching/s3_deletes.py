@@ -10,7 +10,7 @@ from ..._base.urls import Target, target_of
 
 
 def listed_targets(url: str, body: bytes | None) -> set[Target]:
-    if not body or "?" not in url or "delete" not in parse_qs(url.partition("?")[2], keep_blank_values=True):
+    if not body or "delete" not in parse_qs(url.partition("?")[2], keep_blank_values=True):
         return set()
     from xml.etree import ElementTree
 

@@ -28,7 +28,7 @@ from ..._cache.http_paths.callers import TimedCaller
 from ..._cache.http_paths.results import Loading, Results
 from ..._cache.integration_api import is_ready
 from ..._keys.keys import FullTag
-from ..._native import FRESH, LOADS, ClosedError, Error, Hit, LoadTimeout, collecting, find_response
+from ..._native import FRESH, LOADS, ClosedError, Error, Hit, LoadTimeout, collecting, find_response, path_shape
 from ..._node.node import Node
 from ..._node.writes import new_tuple
 from .._model.cache_rules import PathTerms
@@ -170,7 +170,7 @@ class Store:
 
     async def _enlist(self, target: Target, call: Call) -> bool:
         """Let all writes know that this cache has such a path, and return whether that has succeeded in time."""
-        shape = directory.shape_of(target.path)
+        shape = path_shape(target.path)
         if directory.is_listed(self.node, target.origin, self.cache_name, shape):
             return True
         wait_s = min(waits.fleet_s(call) or math.inf, waits.healthy_s(self.node))

@@ -5,8 +5,8 @@ from __future__ import annotations
 from ..._base.http_headers import Headers
 from ..._base.urls import target_of
 from ..._cache.http_paths.generations import Paths
+from ..._node.writes import new_tuple
 from .._keys.request_keys import written_targets
-from .._model import paths
 from .._model.calls import Call
 from .._model.inference import model_of
 from .._sending import waits
@@ -44,13 +44,14 @@ async def write(fetch: Fetch, fleets: Fleets) -> None:
         await fetch.close()
         raise
     if fetch.is_flowing and fetch.may_have_written and call.can_read_ahead:
-        fetch.body.on_end(lambda _error: invalidate_paths(None))
+        call.incoming.on_end(lambda _error: invalidate_paths(None))
 
 
 def _changed_by(call: Call, response_headers: Headers, *, has_succeeded: bool) -> Paths:
     """Return what a write invalidates. A failed one leaves the lists above it, which may have to hide an outage."""
-    named = written_targets(call.url, response_headers) | listed_targets(call.url, call.body)
+    own = target_of(call.url)
+    named = written_targets(call.url, response_headers)
+    if "?" in call.url:
+        named |= listed_targets(call.url, call.body)
     implied = s3_addresses.other_addresses(call, named, with_bucket=has_succeeded)
-    if has_succeeded and model_of(call) is None:
-        implied |= paths.above(target_of(call.url))
-    return Paths(named, implied)
+    return new_tuple(Paths, (named, implied, own if has_succeeded and model_of(call) is None else None))

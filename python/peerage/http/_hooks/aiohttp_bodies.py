@@ -40,7 +40,7 @@ class ReaderBody(Body):
 
     # Reading ahead.
 
-    def has_arrived(self) -> bool:
+    def has_arrived(self, length: int | None) -> bool:
         return bool(self._reader.is_eof()) and self._reader.exception() is None
 
     async def read_ahead(self, bytes_max: float, wait_s: float = math.inf, on_wait: Progress | None = None) -> None:

@@ -44,7 +44,7 @@ class SocketBody(Body):
 
     # Reading ahead.
 
-    def has_arrived(self) -> bool:
+    def has_arrived(self, length: int | None) -> bool:
         if self._length is None or self.socket is None:
             return False
         try:

@@ -46,13 +46,14 @@ class Body:
     bytes_ahead = 0  # of the content that has been read ahead
     is_whole = False  # the upstream has sent its end
     error: Exception | None = None  # that has ended the reading ahead
+    is_followed = False
     watcher = _NOBODY
     _endings: tuple[Ending, ...] = ()
 
     # Reading ahead.
 
-    def has_arrived(self) -> bool:
-        """Return whether the library is known to have all of the body already."""
+    def has_arrived(self, length: int | None) -> bool:
+        """Return whether the library is known to have all of the body already. The headers state this length."""
         return False
 
     async def read_ahead(self, bytes_max: float, wait_s: float = math.inf, on_wait: Progress | None = None) -> None:
@@ -76,18 +77,16 @@ class Body:
 
     # Following.
 
-    @property
-    def is_followed(self) -> bool:
-        return bool(self._endings)
-
     def on_end(self, ending: Ending) -> None:
         """Follow the body, and call a function once, when the body has ended, has broken or is closed."""
         self._endings += (ending,)
+        self.is_followed = True
 
     async def end(self, error: Exception | None = None) -> None:
         """Call the functions of `on_end`, and stop following."""
         endings = self._endings
         self._endings = ()
+        self.is_followed = False
         self.watcher = _NOBODY
         await _call_each(endings, error)
 

@@ -36,7 +36,7 @@ from ..._base.http_headers import (
     time_in,
     value_of,
 )
-from ..._native import encode_headers
+from ..._native import encode_headers, headers_without
 from ..._node.writes import new_tuple
 
 TTL_STATUSES = {200, 203, 204, 301, 308, 404, 410}  # the option `ttl` applies to these
@@ -50,6 +50,8 @@ PASSING_HEADERS = {b"range", b"if-range", b"if-match", b"if-unmodified-since", b
 BODY_HEADERS = {b"content-length", b"content-encoding", b"content-range", b"content-md5", b"etag"}
 VALUES_REMEMBERED = 64  # an upstream sends the same `Cache-Control` again and again, and each `Date` for a second
 
+_OF_CALLER = HOP_BY_HOP | {b"set-cookie", b"age"}
+_SENDABLE = re.compile(rb"[^\x00-\x1f\x7f]+")  # a client refuses to send a control character
 _DATE = re.compile(
     rb"\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d GMT"
     rb"|\w{6,9}, \d\d-\w{3}-\d\d \d\d:\d\d:\d\d GMT"
@@ -173,11 +175,6 @@ def stated_length(headers: Headers) -> int | None:
     return length_of(headers)
 
 
-def may_read_ahead(headers: Headers, bytes_max: int) -> bool:
-    """Return whether a body may end soon and within this size, so that it is worth reading before its caller asks."""
-    return not is_event_stream(headers) and (stated_length(headers) or 0) <= bytes_max
-
-
 def is_event_stream(headers: Headers) -> bool:
     return b"event-stream" in value_of(headers, b"content-type").lower()
 
@@ -207,15 +204,16 @@ def why_personal(
     headers: Headers, is_unkeyed: Callable[[bytes], object], ignores_cookie: Callable[[bytes], object]
 ) -> Unstored | None:
     """Return why a response may not fit another request with the same key, or None."""
-    for name, value in headers:
-        if name == b"set-cookie" and not ignores_cookie(value.partition(b"=")[0].strip()):
-            return Unstored.SET_COOKIE
+    if b"set-cookie" in dict(headers):
+        for name, value in headers:
+            if name == b"set-cookie" and not ignores_cookie(value.partition(b"=")[0].strip()):
+                return Unstored.SET_COOKIE
     return Unstored.VARY if varies_beyond_key(headers, is_unkeyed) else None
 
 
 def varies_beyond_key(headers: Headers, is_unkeyed: Callable[[bytes], object]) -> bool:
     names = names_in(headers, b"vary")
-    return b"*" in names or any(map(is_unkeyed, names))
+    return bool(names) and (b"*" in names or any(map(is_unkeyed, names)))
 
 
 def lifetime_of(status: int, headers: Headers, terms: PathTerms, *, sent_at: float, now: float) -> Lifetime:
@@ -257,8 +255,7 @@ def _with_windows(age_s: float, fresh_s: float, control: Control, terms: PathTer
 def for_others(reply: Reply, headers: Headers) -> Reply:
     """Return a response without the headers that concern only its caller (3.1). `headers` are its own, lowered."""
     status, reason, version, given, body = reply
-    dropped = {*HOP_BY_HOP, *names_in(headers, b"connection"), b"set-cookie", b"age"}
-    kept = [header for header in given if header[0].lower() not in dropped]
+    kept = headers_without(given, _OF_CALLER.union(names_in(headers, b"connection")))
     return new_tuple(Reply, (status, reason, version, kept, body))
 
 
@@ -267,13 +264,11 @@ def conditions_for(stored: Reply) -> Headers:
     if stored.status not in VALIDATED_STATUSES:
         return []
     headers = lowered(stored.headers)
-    conditions = []
-    for validator, condition in (b"etag", b"If-None-Match"), (b"last-modified", b"If-Modified-Since"):
-        value = value_of(headers, validator).strip()
-        if validator == b"last-modified" and value == value_of(headers, b"date"):
-            continue  # a later change in that same second would never be noticed
-        if value and min(value) >= ord(" ") and b"\x7f" not in value:  # a client refuses to send a control character
-            conditions.append((condition, value))
+    etag = value_of(headers, b"etag").strip()
+    conditions = [(b"If-None-Match", etag)] if _SENDABLE.fullmatch(etag) else []
+    modified = value_of(headers, b"last-modified").strip()
+    if _SENDABLE.fullmatch(modified) and modified != value_of(headers, b"date"):  # that second may have later changes
+        conditions.append((b"If-Modified-Since", modified))
     return conditions
 
 
@@ -292,9 +287,8 @@ def confirms(not_modified: Headers, stored: Reply) -> bool:
 
 def revalidated(stored: Reply, not_modified: Reply) -> Reply:
     """Return a stored response with the headers of the 304 that has confirmed it (4.3.4)."""
-    news = [header for header in not_modified.headers if header[0].lower() not in BODY_HEADERS]
-    replaced = {b"date", *dict(lowered(news))}
-    kept = [header for header in stored.headers if header[0].lower() not in replaced]
+    news = headers_without(not_modified.headers, BODY_HEADERS)
+    kept = headers_without(stored.headers, {b"date", *dict(lowered(news))})
     return new_tuple(Reply, (*stored[:3], kept + news, stored.body))
 
 

@@ -92,6 +92,7 @@ class Call(abc.ABC):
     incoming = Body()  # the body of the response, once `send` has returned
     waited_s = 0.0  # the part of the read timeout that has gone to the fleet, a queue or another caller's fetch
     has_awaited_fetch = False  # some of that time was the upstream's silence towards another caller
+    has_reached_hook = False  # `send` has led to a hook, which has covered and counted it as a call of its own
 
     @property
     @abc.abstractmethod
@@ -134,11 +135,6 @@ class Call(abc.ABC):
 
         The exception is a caller who needs the whole body, and has already waited in vain for another's fetch of it."""
         return self.head_timeout_s if self.has_awaited_fetch and self.reads_all() else self.read_timeout_s
-
-    @property
-    def has_reached_hook(self) -> bool:
-        """Whether `send` has led to a hook, which has covered and counted the request as a call of its own."""
-        return False
 
     @property
     def can_flow(self) -> bool:

@@ -21,7 +21,6 @@ from ..._cache.http_paths.generations import Paths
 from .. import _registry
 from .._caching.invalidation import invalidate
 from .._dispatch import SAFE_METHODS, Cover
-from .._model import paths
 from .._model.calls import Call
 from .._model.routes import Route
 from .._registry import Scope
@@ -49,8 +48,9 @@ class Transport:
         response = await self.send_in(scope, send)
         if not scope.is_reached and request.method not in SAFE_METHODS:
             url = str(request.url)
-            above = paths.above(target_of(url)) if response.status_code < 400 else set()
-            await invalidate(self.cover.fleets_of(url), Paths({target_of(url)}, above), None, is_async=self._is_async)
+            own = target_of(url)
+            changed = Paths({own}, child=own if response.status_code < 400 else None)
+            await invalidate(self.cover.fleets_of(url), changed, None, is_async=self._is_async)
         return response
 
     def scope_below_turn(self, url: str) -> Scope:
@@ -86,7 +86,7 @@ class TransportCall(Call):
         """Return the library's response."""
 
     @property
-    def has_reached_hook(self) -> bool:
+    def has_reached_hook(self) -> bool:  # type: ignore[override]
         return self.scope is not None and self.scope.is_reached
 
     async def respond(self) -> Any:

@@ -17,10 +17,10 @@ from ..._errors.throttled import ThrottledError
 from ..._node.writes import new_tuple
 from ..._throttles._slots import FAILED, NEITHER, SUCCEEDED
 from .._model import cache_rules
-from .._model.bodies import PART_BYTES, Body, Progress
+from .._model.bodies import PART_BYTES, Progress
 from .._model.cache_rules import Reply
 from .._model.cache_status import CacheStatus
-from .._model.calls import Call, Fault, once
+from .._model.calls import Call, Fault
 from .._model.views import ResponseView
 from . import stated_limits
 from .answers import Answer, own_answer, refused_answer
@@ -50,26 +50,19 @@ class Fetch:
         self.refusal: ThrottledError | None = None
         self.reply: Reply | None = None
         self.headers: Headers = []  # those of the reply, in lower case
+        self.length: int | None = None  # that those headers state, if anybody needs the body
         self.is_whole = False  # the reply has all of the body. Otherwise it has none of it
         self.error: Exception | None = None
         self.fault: Fault | None = None  # of the error
+        self.has_failed = True  # until a reply has come that is no failure
         self.sent_at: float | None = None  # by `time.time`
-
-    @once
-    def length(self) -> int | None:
-        """The length that the reply's headers state."""
-        return cache_rules.stated_length(self.headers)
-
-    @property
-    def body(self) -> Body:
-        return self.call.incoming
 
     async def close(self) -> None:
         """Drop the upstream's response, which its caller does not get."""
         try:
             await self.call.close()
         finally:
-            await self.body.end()
+            await self.call.incoming.end()
 
     async def run(self, conditions: Headers, on_progress: Progress | None = None) -> None:
         """Send the request with these further headers. `on_progress` is called before each wait for the body."""
@@ -99,6 +92,7 @@ class Fetch:
             return
         self.reply = reply
         self.headers = cache_rules.lowered(reply.headers)
+        self.has_failed = reply.status >= 400 and (is_failure(reply.status) or self.is_limited)
         if (
             reply.status < 400
             and not self.limits.has_predicate
@@ -119,6 +113,7 @@ class Fetch:
         await self._take_body(reply, conditions, on_progress)
         assert self.reply is not None
         self._stated_s = stated_limits.pause_s(self.call, reply.status, self.headers, self.reply.body)
+        self.has_failed |= self._stated_s is not None
         if early is None or self._stated_s is not None:
             is_judged = may_be_declared and self.is_whole and reply.status != 304 and not self.has_failed
             is_declared = is_judged and self.limits.declares_failure(self.view())
@@ -130,8 +125,9 @@ class Fetch:
         if not (needs_content or self._needs_end) or reply.status in UNREAD_STATUSES or not self.call.can_read_ahead:
             return
         body = self.call.incoming
+        self.length = cache_rules.stated_length(self.headers)
         length = self.length if cache_rules.has_body(self.call.method, reply.status) else 0
-        if not needs_content and (length == 0 or body.has_arrived()):
+        if not needs_content and (length == 0 or body.has_arrived(length)):
             self._has_ended = True
             return
         if needs_content or not body.arrives_unread:
@@ -154,20 +150,28 @@ class Fetch:
     async def _read_ahead(self, status: int, length: int | None, wait_s: float, on_progress: Progress | None) -> None:
         """Read as much of the body as its caller allows. One who may be streaming waits for at most `wait_s`."""
         body = self.call.incoming
-        if length == 0 or self.call.reads_all():
+        bytes_max = self._read_ahead_max(status)
+        if length == 0 or (bytes_max is not None and body.has_arrived(length)):
+            await body.read_ahead(math.inf)
+        elif self.call.reads_all():
             await body.read_ahead(math.inf, on_wait=on_progress)
-        elif (bytes_max := self._read_ahead_max(status)) is not None:
+        elif bytes_max is not None:
             await body.read_ahead(bytes_max, wait_s, on_progress)
-        elif self.limits.counts_streams and cache_rules.may_read_ahead(self.headers, PART_BYTES):
+        elif self.limits.counts_streams and self._is_short(PART_BYTES):
             await body.read_ahead(PART_BYTES, GLANCE_S)
 
     def _read_ahead_max(self, status: int) -> int | None:
         """Return how much of the body is read ahead for a caller who may be streaming. None: it is left untouched."""
         may_be_short = self._may_state_limit or self.length is not None
-        return PART_BYTES if may_be_short and cache_rules.may_read_ahead(self.headers, PART_BYTES) else None
+        return PART_BYTES if may_be_short and self._is_short(PART_BYTES) else None
+
+    def _is_short(self, bytes_max: int) -> bool:
+        """Return whether the body may end soon and within this size, so that it is worth reading ahead."""
+        return (self.length or 0) <= bytes_max and not cache_rules.is_event_stream(self.headers)
 
     def _note_error(self, error: Exception) -> None:
         self.error = error
+        self.has_failed = True
         self.fault = Fault.OTHER if is_interruption(error) else self.call.errors.fault_of(error)
 
     def view(self) -> ResponseView:
@@ -180,7 +184,7 @@ class Fetch:
             if self.refusal is not None or isinstance(self.error, self.call.errors.unsent):
                 self.limits.refund()
         elif self.limits.are_set and self.is_flowing and 200 <= self.reply.status < 400 and self.call.can_flow:
-            Stream(self.call, self.limits, self.reply.status, self.headers).follow(self.body)
+            Stream(self.call, self.limits, self.reply.status, self.headers).follow(self.call.incoming)
             return
         elif self.is_whole and self.limits.settles:
             self.limits.settle(self.view())
@@ -202,13 +206,6 @@ class Fetch:
         assert self.sent_at is not None
         has_timed_out = time.time() - self.sent_at > call.head_timeout_s / 2
         return has_timed_out and self.limits.have_succeeded_within(2 * call.read_timeout_s)
-
-    @property
-    def has_failed(self) -> bool:
-        if self.reply is None or self.error is not None:
-            return True
-        status = self.reply.status
-        return self._stated_s is not None or (status >= 400 and (is_failure(status) or self.is_limited))
 
     @property
     def is_limited(self) -> bool:

@@ -100,6 +100,38 @@ class Limits:
                 await turn.obey(pause, headers)
 
 
+class NoLimits(Limits):
+    """The only throttle of a request, if it has no limits. The request then needs a Turn only around a pause."""
+
+    _slot: _slots.Slot | None = None  # if it has entered without a Turn
+
+    def __init__(self, throttle: Throttle, call: Call, options: Options) -> None:
+        self._of_turn = throttle, call, options
+        self.wait_s = _slots.wait_seconds(throttle)
+
+    @once
+    def _turns(self) -> list[Turn]:  # type: ignore[override]
+        return [Turn(*self._of_turn)]
+
+    async def enter(self) -> None:
+        self._slot = _slots.enter_freely(self._of_turn[0])
+        if self._slot is None:
+            await super().enter()
+
+    async def leave(self, outcome: int, label: str = "", *, is_aborted: bool = False) -> None:
+        if self._slot is None:
+            await super().leave(outcome, label, is_aborted=is_aborted)
+        else:
+            self._slot.leave_nowait(outcome, label)
+
+
+def limits_of(throttle: Throttle, call: Call, options: Options) -> Limits:
+    """Return the limits of a request that has only one throttle."""
+    if throttle._limits or options.throttle_patterns or options.is_priced or options.failed is not None:
+        return Limits([Turn(throttle, call, options)])
+    return NoLimits(throttle, call, options)
+
+
 class Turn:
     """One declared throttle of a request, and the slots that the request holds there and in its parts."""
 
