@@ -1,5 +1,6 @@
 """Each test, outside suite and check of faults belongs to CI's gate or to a part of its full run."""
 
+import collections
 import re
 import subprocess
 
@@ -33,6 +34,13 @@ def test_every_listed_test_exists(name):
         defined = re.findall(r"def (test_\w+)", file.read_text())
         named = {test.partition("[")[0] for test in tests if not test.startswith("*")}
         assert named <= set(defined), f"correct tests/{name}"
+
+
+@pytest.mark.quick
+def test_no_two_test_files_share_a_name(root):
+    """pytest can't collect both in one run."""
+    names = collections.Counter(path.name for path in root.glob("tests/**/test_*.py"))
+    assert [name for name, count in names.items() if count > 1] == []
 
 
 def test_the_runner_explains_its_arguments(root):

@@ -126,8 +126,8 @@ def of_engine(engine: Any) -> str:
     address: str | None
     if (address := vars(engine).get(ADDRESS)) is None:
         url = engine.url
-        address = url.difference_update_query(["password"]).render_as_string(hide_password=True).partition("://")[2]
-        address += _of_connect_args(engine)
+        shown: str = url.difference_update_query(["password"]).render_as_string(hide_password=True)
+        address = shown.partition("://")[2] + _of_connect_args(engine)
         if url.get_backend_name() == "sqlite" and url.database in (None, "", ":memory:"):
             address += _random_name(engine)
         vars(engine)[ADDRESS] = address

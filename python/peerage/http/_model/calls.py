@@ -27,7 +27,9 @@ _CAUSES_MAX = 8
 Classes = tuple[type[BaseException], ...]
 
 if TYPE_CHECKING:
-    from functools import cached_property as once
+    import functools
+
+    once = functools.cached_property
 else:
 
     class once:  # noqa: N801  (it is used like `property`)
