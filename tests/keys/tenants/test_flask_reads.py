@@ -20,6 +20,8 @@ import structlog
 from flask import g, request, session
 from flask_login import current_user
 
+from peerage._keys import key_values
+
 pytestmark = pytest.mark.quick
 
 USERS = {"ann": 1, "bob": 2}
@@ -82,7 +84,12 @@ def name_in_session():
     return session["name"]
 
 
+def name_by_key(arguments):
+    return "ann" if b"ann" in key_values.text(arguments) else "bob"
+
+
 COVERED = {
+    "all arguments": (lambda: request.args, lambda: request.args["user"]),
     "key": (lambda: session.get("name", ""), lambda: "name" in session and session["name"]),
     "header": (lambda: request.headers["X-User"], lambda: request.headers.get("x-user")),
     "cookie": (lambda: {"of": request.cookies["user"]}, lambda: request.cookies.get("user", type=str)),
@@ -116,6 +123,7 @@ UNCOVERED = {
         lambda: [*USERS][session["pk"] - 1],
     ),
     "an equal text": (lambda: request.args["user"].replace("bob", "ann").lower(), lambda: request.args["user"]),
+    "a key of all": (lambda: request.args["shop"], lambda: request.args["shop"] and name_by_key(request.args)),
     "presence": (lambda: "name" in session, lambda: session["name"]),
     "conversion": (lambda: request.args.get("code", type=int), lambda: [*USERS][len(request.args["code"]) - 2]),
     "all keys": (lambda: request.args["shop"], lambda: request.args["shop"] and dict(request.args)["user"]),
@@ -140,6 +148,23 @@ def test_an_empty_container_counts_although_code_in_c_reads_it(app, peers):
     for query, answer in ("", {}), ("user=ann", {"user": "ann"}):
         with app.test_request_context(f"/?{query}"):
             assert json.loads(page()) == answer
+
+
+@pytest.mark.parametrize("container", ["args", "cookies", "values"])
+def test_a_container_has_the_same_key_inside_a_run(app, cache, container):
+    runs = []
+    inner = cache.cached(name="inner")(lambda given: runs.append(1) or given["user"])
+    outer, _ = counted(cache, lambda: inner(getattr(request, container)))
+    assert visits(app, lambda: inner(getattr(request, container))) == visits(app, outer) == [*USERS] * 2
+    assert len(runs) == 2
+
+
+def test_a_container_that_is_passed_as_an_argument_is_no_read(app, peers):
+    cache = peers.cache("c", vary=lambda: request.args.get("shop"))
+    inner = cache.cached(name="inner")(lambda given: given["user"])
+    outer = cache.cached(name="outer")(lambda given: inner(given))
+    assert visits(app, lambda: outer(request.args)) == [*USERS] * 2
+    assert visits(app, lambda: outer.lookup(request.args).tier) == ["local"] * 4
 
 
 def test_an_outer_function_needs_only_the_same_vary(app, peers):
@@ -279,6 +304,14 @@ def test_a_vary_on_the_locale_covers_no_selected_time_zone(app, peers, has_selec
 def test_an_undefined_name_costs_no_hits_beside_flask_login(app, cache):
     page, runs = counted(cache, lambda: flask.render_template_string("{{ title or 'Home' }}"))
     assert visits(app, page) == ["Home"] * 4 and runs == [1]
+
+
+def test_processors_count_if_a_signal_gets_their_values_first(app, cache):
+    def add_name(_, template, context):
+        context["name"] = context["current_user"].name
+
+    with flask.before_render_template.connected_to(add_name, app):
+        assert visits(app, counted(cache, lambda: flask.render_template_string("{{ name }}"))[0]) == [*USERS] * 2
 
 
 def test_processors_count_if_no_template_of_jinja_gets_their_values(app, cache):

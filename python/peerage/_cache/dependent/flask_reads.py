@@ -179,7 +179,8 @@ def _for_any_access(base: Any, holder: str) -> dict[str, Any]:
         try:
             # What a property reads counts as a part of that property.
             value = diverting({}, base.__getattribute__, held, name)
-            if holder == "request" and name in CONTAINERS and _watch_container(held, name, value):
+            is_container = holder == "request" and name in CONTAINERS
+            if is_container and not _is_bystander(sys._getframe(1)) and _watch_container(held, name, value):
                 read = Read(f"request.{name}", view=CONTAINER)
             return value
         finally:
@@ -190,6 +191,15 @@ def _for_any_access(base: Any, holder: str) -> dict[str, Any]:
         maker, *rest = base.__reduce_ex__(held, protocol)
         return base if maker is type(held) else maker, *rest
 
+    def cache_key(held: object) -> object:
+        """Give a multi-dict the key of its own class. A key refuses the subclass, which its module lacks."""
+        from ..._keys.arguments import state_of
+
+        _note(Read(holder), held, None)
+        return diverting({}, state_of, held, base)
+
+    if hasattr(base, "lists") and not hasattr(base, "__cache_key__"):
+        methods["__cache_key__"] = cache_key
     return methods | {"__getattribute__": get_attribute, "__reduce_ex__": reduce}
 
 

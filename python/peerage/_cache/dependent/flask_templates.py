@@ -73,15 +73,24 @@ def _updating(context_class: Any, update: Callable[..., None]) -> Callable[..., 
             collecting.get() is not None
             and sys._getframe(1).f_globals.get("__name__") == "flask.templating"
             and app.jinja_env.context_class is context_class
+            and not _may_be_edited(app)
         )
         if not is_for_jinja:  # nothing would show which values are used, so all reads count
             return update(app, *args, **kwargs)
         context = args[-1]
         processing = _Processing(app, context)
         update(processing, *args, **kwargs)
-        context[READS] = processing.reads_by_name()
+        if any((reads := processing.reads_by_name()).values()):
+            context[READS] = reads
 
     return update_context
+
+
+def _may_be_edited(app: Any) -> bool:
+    """Return whether a signal's receiver gets the values before the template. Sentry's uses none of them."""
+    signal = sys.modules["flask"].before_render_template
+    receivers = signal.receivers_for(app) if getattr(signal, "receivers", None) else ()
+    return any(getattr(each, "__module__", "") != "sentry_sdk.integrations.flask" for each in receivers)
 
 
 def _resolving(resolve: Callable[[Any, str], Any]) -> Callable[[Any, str], Any]:
