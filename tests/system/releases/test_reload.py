@@ -127,6 +127,12 @@ def test_in_a_master_of_the_last_release_a_first_use_works_or_fails_as_the_manua
     assert {use: said for use, said in outcomes.items() if not known.search(said)} == {}
 
 
+def test_in_a_master_of_the_last_release_the_first_row_asks_for_a_restart(tmp_path):
+    uses = [f"import peerage._cache.rows.{name}" for name in ("storing", "edits", "django_saves")]
+    outcomes = outcomes_after_an_upgrade(tmp_path, "peerage.cache().cached(pickle=True)(lambda: 1)", uses)
+    assert {use: said for use, said in outcomes.items() if RESTART not in said} == {}
+
+
 def test_a_master_that_holds_only_the_extension_asks_for_a_restart_too(tmp_path):
     program = MASTER.format(before="peerage.Error", installed=str(ROOT / "python/peerage"), uses=FIRST_USES)
     install(LAST, tmp_path)

@@ -23,6 +23,7 @@ from sqlalchemy.orm import Session
 from sqlalchemy.orm.exc import DetachedInstanceError
 from sqlalchemy.orm.session import _new_sessionid
 
+from ..._base import reload_check  # noqa: F401
 from ..._keys.holders import users_in
 from ..._keys.sources import Given, last_given
 from .. import row_port

@@ -9,6 +9,7 @@ import pickle
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ..._base import reload_check  # noqa: F401
 from ..._base.interruptions import ignoring
 from ..._errors.errors import UnstorableError
 from ..._keys.rows.models import model_of
