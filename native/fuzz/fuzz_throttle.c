@@ -44,7 +44,7 @@ static void set_decider(struct fuzzed_node *n, uint64_t decider_id)
 
 static void enter_or_exit(struct fuzzed_node *n, struct throttle_ticket **ticket, uint32_t real_cost)
 {
-    struct throttle_request request = {span_text("a"), {2, 2, 1, 1000, 50, 10, 1000}, 100, COST};
+    struct throttle_request request = {span_text("a"), {2, 2, 1, 1000, 50, 10, 1000}, .wait_ms = 100, .cost = COST};
 
     if (!*ticket) {
         *ticket = throttles_enter(n->core, &request, n->now_ms, &n->effects);
