@@ -90,6 +90,15 @@ def test_the_link_follows_the_workers_that_stay_when_a_deploy_is_aborted(process
     assert str(tmp_path / "old") in once(START, PEER_STATE_DIR=tmp_path / "new")
 
 
+def test_each_server_that_a_test_starts_may_have_its_own_temporary_directory(once, tmp_path):
+    (temporary := tmp_path / "tmp").mkdir()
+    of_test = {"TMPDIR": temporary, "PYTEST_CURRENT_TEST": "test_shop.py::test_login (setup)"}
+    once(STORE, PEER_STATE_DIR=temporary / "first", **of_test)
+    assert once(READ, PEER_STATE_DIR=temporary / "second", **of_test) is None
+    once(STORE, PEER_STATE_DIR=temporary / "third", **of_test | {"PYTEST_CURRENT_TEST": None})
+    assert str(temporary / "third") in once(START)
+
+
 def test_a_rotation_hides_no_directory(once, secret, tmp_path):
     once(STORE, PEER_STATE_DIR=tmp_path / "old")
     assert str(tmp_path / "old") in once(START, PEER_SECRET=f"{secrets.token_hex(32)},{secret}")

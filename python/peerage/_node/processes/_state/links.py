@@ -45,7 +45,7 @@ class Links:
     def point_to(self, directory: Path) -> None:
         """Record that this deployment uses the directory."""
         for link in self._own(self._writable):
-            if _read(link) != directory:
+            if _read(link) != directory and not _outlasts_test(link, directory):
                 with contextlib.suppress(OSError):
                     make_durably(link.parent, parents_mode=0o700)
                     link.unlink(missing_ok=True)
@@ -74,6 +74,16 @@ def _local_folders(bases: list[str]) -> list[Path]:
     """Return the folders of links below these bases. One that several machines share would mix up their links."""
     folders = (Path(base, FOLDER) for base in bases)
     return [folder for folder in folders if not default_directory.is_on_network(folder)]
+
+
+def _outlasts_test(link: Path, directory: Path) -> bool:
+    """Return whether a test has started this process with a temporary directory, and the link is not temporary.
+
+    Such a link would refuse the server of the next test, and the developer's own."""
+    if "PYTEST_CURRENT_TEST" not in os.environ:
+        return False
+    temporary = os.path.realpath(os.environ.get("TMPDIR") or "/tmp")
+    return directory.is_relative_to(temporary) and not Path(os.path.realpath(link.parent)).is_relative_to(temporary)
 
 
 def _read(link: Path) -> Path | None:
