@@ -293,6 +293,59 @@ def write_that_only_the_database_knows_is_not_shared():
     assert alone(plain, table.read) == before
 
 
+def invalidation_bypasses_only_functions_that_query():
+    @orm.cached()
+    def token(db):
+        return ran("secret")
+
+    @orm.cached()
+    def plain(db, text):
+        return sql(db, text)
+
+    table = Spare()
+    before = alone(plain, table.read)
+    token(None)
+    with transaction() as db:
+        sql(db, table.bump)
+        plain.invalidate(db, "SELECT 1")
+        assert (counted(token, None), plain(db, table.read)) == (("secret", 0), before + 1)
+        token.invalidate(None)
+        assert counted(token, None) == ("secret", 1)
+
+
+def transaction_is_tracked_from_its_begin():
+    @orm.cached()
+    def plain(db, text):
+        return sql(db, text)
+
+    table = Spare()
+    before = alone(sql, table.read)
+    with orm.begun() as db:
+        orm.raw_cursor(db).execute(table.bump)
+        plain.invalidate(db, table.read)
+        assert elsewhere(plain, table.read) == before
+    assert alone(plain, table.read) == before + 1
+
+
+def edit_that_no_session_would_save_raises():
+    @orm.cached(pickle=True)
+    def find(db):
+        return db.get(orm.Seat, 9000)
+
+    alone(sql, "INSERT INTO seat VALUES (9000, 1, 0)")
+    alone(find)
+    for level, end in (None, "commit"), ("AUTOCOMMIT", "flush"):
+        with transaction(level) as db:
+            seat = find(db)
+            seat.concert_id += 1
+            assert raised(getattr(db, end)) is orm.DetachedInstanceError
+            db.add(seat)
+        find.invalidate(db)
+        alone(find)
+    assert alone(sql, "SELECT concert_id FROM seat WHERE id = 9000") == 3
+    alone(sql, "DELETE FROM seat WHERE id = 9000")
+
+
 def holder_keeps_stale_results_and_cached_errors():
     @orm.cached(tables=True, ttl=0.01, stale="1h")
     def shaky(db):

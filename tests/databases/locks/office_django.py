@@ -43,7 +43,7 @@ from peerage.integrations import django as integration  # noqa: E402
 
 cached = functools.partial(integration.cached, ttl="1h")
 cached_many = functools.partial(integration.cached_many, ttl="1h")
-autocommit = contextlib.nullcontext
+autocommit, begun = contextlib.nullcontext, atomic
 
 
 class Seat(models.Model):

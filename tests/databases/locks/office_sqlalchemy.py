@@ -13,6 +13,7 @@ import sqlalchemy as sa
 from sqlalchemy.exc import DBAPIError as DatabaseError  # noqa: F401
 from sqlalchemy.ext.asyncio import create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
+from sqlalchemy.orm.exc import DetachedInstanceError  # noqa: F401
 from sqlalchemy.util import await_only, greenlet_spawn
 
 import peerage
@@ -75,7 +76,7 @@ def sql(db, text):
 
 
 def raw_cursor(db):
-    return db.connection().connection.cursor()
+    return (db.connection() if isinstance(db, Session) else db).connection.cursor()
 
 
 def count_tickets(db, concert):
@@ -91,6 +92,10 @@ def transaction(level=None):
     with Session(engine.execution_options(isolation_level=level) if level else engine) as db:
         yield db
         db.commit()
+
+
+def begun():
+    return engine.begin()
 
 
 def autocommit():

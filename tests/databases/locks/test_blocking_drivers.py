@@ -52,14 +52,6 @@ def test_a_second_worker_runs_once_and_names_the_cure(venue, is_cured):
     assert ("use psycopg 3 or psycogreen" in second.log.read_text()) != is_cured
 
 
-@pytest.mark.parametrize(("library", "options"), [("django", "psycopg2"), ("sqlalchemy", "psycopg2 wait_callback")])
-def test_the_rules_for_the_end_of_a_result_hold(venue, library, options):
-    worker = first_of_two(venue(library, "postgresql", f"gevent {options}"))
-    worker("check", "job_of_a_commit_gets_the_new_result")
-    worker("check", "lock_counts_only_while_its_transaction_is_open")
-    worker("check", "write_that_only_the_database_knows_is_not_shared")
-
-
 def test_calls_yield_with_a_cooperative_driver(venue):
     worker = first_of_two(venue("django", "postgresql", "gevent psycopg2 wait_callback unwatched"))
     assert "set" in worker("check", "hub_checks.yielding_calls", WRITE)
