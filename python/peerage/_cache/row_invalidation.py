@@ -6,6 +6,7 @@ import copy
 import functools
 import logging
 from collections.abc import Iterable, Iterator
+from typing import Any
 
 from .._keys.keys import Key, Names
 from .._native import Error
@@ -38,6 +39,9 @@ class AllCaches:
 
     def present_request(self) -> object | None:
         return own_invalidations.present_request()
+
+    def autocommits(self, connection: Any) -> bool:
+        return databases.load().autocommits(connection)
 
 
 def connect() -> None:

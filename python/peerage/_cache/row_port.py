@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Protocol
+from typing import Any, Protocol
 
 Holder = tuple[bytes, bytes, bytes]  # a result that holds a row: the prefix of its cache, its key and its channel
 
@@ -17,6 +17,9 @@ class Caches(Protocol):
 
     def present_request(self) -> object | None:
         """Return an object that all threads and tasks of the caller's request share, or None outside of a request."""
+
+    def autocommits(self, connection: Any) -> bool:
+        """Return whether each statement on a connection of SQLAlchemy commits at once."""
 
 
 caches: Caches  # row_invalidation.py sets it

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from .._cache.terms import Terms
 from .._native import Node
@@ -52,6 +52,12 @@ class Databases:
     open_transactions = staticmethod(callers.all_open)
     invalidators = staticmethod(callers.invalidators)
     has_effects = staticmethod(unseen_effects.has_effects)
+
+    def autocommits(self, connection: Any) -> bool:
+        """Return whether each statement on a connection of SQLAlchemy commits at once."""
+        from .sqlalchemy import connections
+
+        return connections.has_autocommit_on(connection) and not connections.has_begun(connection)
 
     def sees_uncommitted(self, terms: Terms) -> bool:
         return any(transaction.has_changes() for transaction in callers.current(terms.transactions))

@@ -240,7 +240,7 @@ class Repository:
 
 
 @pytest.mark.parametrize("given", [lambda db: db, Repository])
-def test_only_the_ignored_session_raises_in_whichever_context_it_commits(peers, db, given):
+def test_the_ignored_session_raises_in_whichever_context_it_commits_and_no_later_one_does(peers, db, given):
     find = peers.cache("c", pickle=True).cached(ignore=["source"])(lambda source: db.get(Author, 1))
     source = given(db)
     find(source)
@@ -250,6 +250,68 @@ def test_only_the_ignored_session_raises_in_whichever_context_it_commits(peers, 
         other.commit()
     with pytest.raises(DetachedInstanceError):
         in_other_context(db.commit)
+
+
+@pytest.fixture
+def hit_for(peers, db):
+    """hit_for(ignored) -> the row of a hit, whose miss has ignored that session and returned a row of `db`."""
+    find = peers.cache("c", pickle=True).cached(ignore=["ignored"])(lambda ignored: db.get(Author, 1))
+    return lambda ignored: find(ignored) and find(ignored)
+
+
+@pytest.mark.parametrize("scope", [contextlib.nullcontext, RequestAge])
+@pytest.mark.parametrize("is_closed", [False, True])
+def test_the_commit_of_another_session_than_the_ignored_one_raises_too(hit_for, db, scope, is_closed):
+    with scope(), Session(db.bind) as ignored:
+        author = hit_for(ignored)
+        is_closed and ignored.close()
+        author.name = "new"
+        pytest.raises(DetachedInstanceError, db.commit)
+
+
+def test_only_the_close_of_the_ignored_session_discards_its_edit(hit_for, db):
+    with Session(db.bind) as ignored:
+        hit_for(ignored).name = "new"
+        db.close()
+        pytest.raises(DetachedInstanceError, ignored.commit)
+        hit_for(ignored).name = "shown"
+    db.commit()
+
+
+@pytest.mark.parametrize("start", [asyncio.create_task, lambda edit: asyncio.to_thread(asyncio.run, edit)])
+def test_an_edit_in_a_child_task_fails_the_commit_of_its_parent_and_of_no_stranger(hit, db, start):
+    async def edit():
+        hit.name = "new"
+
+    async def stranger():
+        with Session(db.bind) as own:
+            await asyncio.sleep(0)
+            await edited.wait()
+            own.commit()
+
+    async def parent():
+        other = asyncio.create_task(stranger())
+        await asyncio.sleep(0)
+        with Session(db.bind) as own:
+            await start(edit())
+            edited.set()
+            await other
+            pytest.raises(DetachedInstanceError, own.commit)
+
+    edited = asyncio.Event()
+    asyncio.run(parent())
+
+
+@pytest.mark.parametrize("attach", [None, Session.add, Session.merge])
+def test_a_flush_under_autocommit_counts_as_a_commit(hit, db, attach):
+    db.close()
+    with Session(db.bind.execution_options(isolation_level="AUTOCOMMIT")) as own:
+        hit.name = "new"
+        own.scalar(sa.select(Post.id))
+        attach and attach(own, hit)
+        with contextlib.nullcontext() if attach else pytest.raises(DetachedInstanceError, match="before the flush"):
+            own.flush()
+    assert read(db, "select name from author") == ("new" if attach else "old",)
 
 
 @pytest.mark.parametrize("ignores_session", [True, False])

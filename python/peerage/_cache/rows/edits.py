@@ -1,10 +1,13 @@
 """Makes a commit raise if it would have saved an edit after a miss, but the row of the hit belongs to no session.
 
 When such a row is unpickled, its state gets a guard in place of `_modified_event`, which SQLAlchemy calls before each
-change. No other row pays for that. The guard lists the edit where the commit will find it:
+change. No other row pays for that. The guard lists the edit wherever a commit may look for it:
 
 1. with the sessions among the call's ignored arguments, because another thread may commit those;
-2. or else with the caller's request, or outside of one with its context. Any commit there raises.
+2. with the caller's request;
+3. outside of a request, with the caller's context, and with the sessions that it has made or inherited.
+
+Under autocommit, the application's own flush counts as a commit.
 
 Adding or merging the row settles its edit. So does a close or rollback, which would have discarded it after a miss.
 """
@@ -24,13 +27,16 @@ from sqlalchemy.orm.exc import DetachedInstanceError
 from sqlalchemy.orm.session import _new_sessionid
 
 from ..._base import reload_check  # noqa: F401
+from ..._base.interruptions import ignoring
 from ..._keys.holders import users_in
 from ..._keys.sources import Given, last_given
 from .. import row_port
+from . import made_sessions
 from .notes import FUNCTION, info_of
 
 # In the `__dict__` of a state, this is its open edit. In that of a session or request, it is the list of their edits.
 KEY = "_peerage_edits"
+_AUTOFLUSHES = "_peerage_autoflushes"  # in the `__dict__` of a session, during an autoflush
 LISTED_MAX = 100  # a list keeps only its newest edits, since a program that edits rows for display may never commit
 
 _of_context: contextvars.ContextVar[tuple[Edit, ...]] = contextvars.ContextVar("peerage.edits", default=())
@@ -39,9 +45,21 @@ _of_context: contextvars.ContextVar[tuple[Edit, ...]] = contextvars.ContextVar("
 class Edit:
     """Stands for the changes of one detached row, until a session takes or discards them."""
 
-    def __init__(self, row: Any) -> None:
+    def __init__(self, row: Any, ignored: list[Any]) -> None:
         self._row = row  # None once it is settled
-        self.number = _new_sessionid()  # sessions that are made later have greater ones
+        self.mapper = row._sa_instance_state.mapper
+        self._ignored = {session.hash_key for session in ignored}  # the sessions among the call's ignored arguments
+        self._number = _new_sessionid()  # sessions that are made later have greater ones
+
+    def is_due_at(self, session: Any) -> bool:
+        """Return whether this session's commit raises. Beside an ignored session, that of a later one does not."""
+        return self.is_open() and (not self._ignored or session.hash_key < self._number)
+
+    def is_discarded_by(self, session: Any) -> bool:
+        """Return whether a close or rollback of this session ends the edit, as that of the miss's session would."""
+        if not isinstance(session, Session):  # a scoped one stands for all that it makes, and ends those itself
+            return not self._ignored
+        return session.hash_key in self._ignored if self._ignored else session.hash_key < self._number
 
     def is_open(self) -> bool:
         return self._row is not None and self._row._sa_instance_state.detached
@@ -107,17 +125,16 @@ def _sessions_of(state: Any, given: Given | None) -> list[Any]:
     return [session for session in sessions if isinstance(session, Session)]
 
 
-def _list_edit(state: Any, sessions: list[Any]) -> None:
-    owners = sessions
-    if not owners and (request := row_port.caches.present_request()) is not None:
-        owners = [request]
-    if not owners and type(threading.current_thread()).__module__.startswith("anyio."):
+def _list_edit(state: Any, ignored: list[Any]) -> None:
+    request = row_port.caches.present_request()
+    if not ignored and request is None and type(threading.current_thread()).__module__.startswith("anyio."):
         # This thread has a copy of the request's context, so a dependency's commit would not find the edit.
         raise _error_for(state, "add the row to a session first, or add the middleware Transactions")
-    edit = vars(state)[KEY] = Edit(state.obj())
-    for owner in owners:
+    edit = vars(state)[KEY] = Edit(state.obj(), ignored)
+    owners = made_sessions.of_caller() if request is None else [request]
+    for owner in (*ignored, *owners):
         vars(owner)[KEY] = _with(edit, vars(owner).get(KEY, ()))
-    if not owners:
+    if request is None:
         _of_context.set(_with(edit, _of_context.get()))
 
 
@@ -143,10 +160,18 @@ def note_taken(state: Any) -> None:
         edit.settle()
 
 
-def _edits_of_caller() -> tuple[Edit, ...]:
+def _edits_for(session: Any) -> tuple[Edit, ...]:
+    """Return the edits that are listed with a session or with its caller."""
     request = row_port.caches.present_request()
     of_request: tuple[Edit, ...] = () if request is None else vars(request).get(KEY, ())
-    return _of_context.get() + of_request
+    of_session: tuple[Edit, ...] = vars(session).get(KEY, ())
+    return of_session + _of_context.get() + of_request
+
+
+def _refuse(edits: list[Edit], end: str) -> None:
+    """Settle these edits, and raise if one of them is unsaved."""
+    if unsaved := [state for edit in edits if (state := edit.settle()) is not None]:
+        raise _error_for(unsaved[0], f"add the row to a session before the {end}")
 
 
 def refusing_unsaved(commit: Callable[..., None]) -> Callable[..., None]:
@@ -154,13 +179,43 @@ def refusing_unsaved(commit: Callable[..., None]) -> Callable[..., None]:
 
     @functools.wraps(commit)
     def commit_transaction(transaction: Any, *args: Any, **kwargs: Any) -> None:
-        if transaction._parent is None and (edits := vars(transaction.session).pop(KEY, ()) + _edits_of_caller()):
-            unsaved = [state for edit in edits if (state := edit.settle()) is not None]
-            if unsaved:
-                raise _error_for(unsaved[0], "add the row to a session before the commit")
+        if transaction._parent is None and (edits := _edits_for(transaction.session)):
+            _refuse([edit for edit in edits if edit.is_due_at(transaction.session)], "commit")
         commit(transaction, *args, **kwargs)
 
     return commit_transaction
+
+
+def refusing_in_autocommit(flush: Callable[..., None]) -> Callable[..., None]:
+    """Wrap the flush of a session. Under autocommit, no commit need follow it."""
+
+    @functools.wraps(flush)
+    def flush_session(session: Any, *args: Any, **kwargs: Any) -> None:
+        if _AUTOFLUSHES not in vars(session) and (edits := _edits_for(session)):
+            _refuse([edit for edit in edits if edit.is_due_at(session) and _autocommits(session, edit)], "flush")
+        flush(session, *args, **kwargs)
+
+    return flush_session
+
+
+def noting_autoflush(autoflush: Callable[..., None]) -> Callable[..., None]:
+    """Wrap the flush before a query or merge. It ends no edit, since the application may still add the row."""
+
+    @functools.wraps(autoflush)
+    def autoflush_session(session: Any, *args: Any, **kwargs: Any) -> None:
+        try:
+            vars(session)[_AUTOFLUSHES] = True
+            autoflush(session, *args, **kwargs)
+        finally:
+            vars(session).pop(_AUTOFLUSHES, None)
+
+    return autoflush_session
+
+
+def _autocommits(session: Any, edit: Edit) -> bool:
+    with ignoring(Exception):  # the session may have no database for this row
+        return row_port.caches.autocommits(session.connection(bind_arguments={"mapper": edit.mapper}))
+    return False
 
 
 def discarding(end: Callable[..., None]) -> Callable[..., None]:
@@ -176,9 +231,6 @@ def discarding(end: Callable[..., None]) -> Callable[..., None]:
 
 
 def _discard(session: Any) -> None:
-    for edit in vars(session).pop(KEY, ()):
-        edit.settle()
-    for edit in _edits_of_caller():
-        # A session that was made after the edit can't have held its row. A scoped one stands for all that it makes.
-        if not isinstance(session, Session) or session.hash_key < edit.number:
+    for edit in _edits_for(session):
+        if edit.is_discarded_by(session):
             edit.settle()

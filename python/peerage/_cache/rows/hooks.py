@@ -8,7 +8,7 @@ from sqlalchemy import orm
 from sqlalchemy.orm import attributes, collections, persistence, unitofwork
 
 from ..._base.patches import install
-from . import bulk_saves, conflicts, edits, flushes, merges
+from . import bulk_saves, conflicts, edits, flushes, made_sessions, merges
 
 
 @functools.cache
@@ -18,6 +18,8 @@ def watch() -> bool:
     with install("sqlalchemy.edits") as patch:
         patch.wrap(orm.InstanceState, "__setstate__", edits.guarding)
         patch.wrap(orm.SessionTransaction, "commit", edits.refusing_unsaved)
+        patch.wrap(orm.Session, "flush", edits.refusing_in_autocommit)
+        patch.wrap(orm.Session, "_autoflush", edits.noting_autoflush)
         patch.wrap(orm.SessionTransaction, "rollback", edits.discarding)
         for name in "rollback", "expunge_all":  # each way to close a session calls the latter
             patch.wrap(orm.Session, name, edits.discarding)
@@ -33,5 +35,5 @@ def watch() -> bool:
         patch.wrap(orm.Session, "bulk_save_objects", bulk_saves.checking, takes=takes)
         for kind in orm.ColumnProperty, orm.RelationshipProperty:
             patch.wrap(kind, "merge", merges.merging_edits, takes=("session", "source_state", "source_dict"))
-        is_installed = True
+        is_installed = made_sessions.watch()
     return is_installed

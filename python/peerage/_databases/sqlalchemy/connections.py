@@ -54,6 +54,12 @@ def has_autocommit_on(connection: Connection) -> bool:
     return bool(getattr(connection, "_is_autocommit_isolation", bool)())
 
 
+def has_begun(connection: Connection) -> bool:
+    """Return whether the application has sent its own BEGIN on a connection in autocommit mode."""
+    is_inside = driver_of(connection).is_inside()
+    return record_of(connection).has_own_begin if is_inside is None else is_inside
+
+
 def level_of_driver(connection: Connection) -> str | None:
     """Return the isolation level that is set on PostgreSQL's driver, perhaps without SQLAlchemy's knowledge."""
     if connection.dialect.name != "postgresql":
