@@ -143,6 +143,31 @@ def test_an_async_session_is_asked(servers, peers, driver, is_async):
     assert (asyncio.run(main()), len(runs)) == ([11, 10, 10], 2)
 
 
+@pytest.mark.parametrize("driver", ["asyncpg", "psycopg"])
+@pytest.mark.parametrize("end", [AsyncSession.commit, AsyncSession.rollback, AsyncSession.close])
+def test_another_task_may_end_a_session_that_the_function_only_holds(servers, peers, driver, end):
+    engine = create_async_engine(f"postgresql+{driver}://postgres@127.0.0.1:{servers('postgresql').port}/postgres")
+    has_run = asyncio.Event()
+
+    @peers.cache(ttl="1h").cached(ignore=["db"])
+    async def rate(db, key):
+        return has_run.set() or 7
+
+    async def other_task(db):
+        await has_run.wait()
+        await end(db)
+
+    async def main():
+        for key in range(2):  # the end begins during the probe, and then before it
+            async with AsyncSession(engine) as db:
+                await db.execute(sa.text("SELECT 1"))
+                assert await asyncio.gather(other_task(db), rate(db, key)) == [None, 7]
+        assert (await rate.lookup(AsyncSession(engine), 0)).tier == "local"
+        await engine.dispose()
+
+    asyncio.run(main())
+
+
 @pytest.mark.parametrize("begin", ["engine", "connection", "session"])
 def test_a_transaction_repeats_an_invalidation_from_before_its_first_statement(shop, peers, begin):
     engine = sa.create_engine(f"sqlite:///{shop.sql('SELECT file FROM pragma_database_list')}")

@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import sys
 import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -46,6 +47,7 @@ from .connections import (
     driver_in_pool,
     driver_of,
     has_autocommit_on,
+    has_begun,
     level_of_driver,
     record_of,
 )
@@ -67,6 +69,8 @@ class Tracked(Transaction):
     is_unused = False  # `Connection.begin` has made it, and no statement has followed
     _unseen_tables: frozenset[str] = frozenset()  # those that were invalidated before its session had a connection
     _has_autocommit_on: bool | None = None
+    _is_ending = False  # the commit or rollback of an async connection has begun
+    _probes: frozenset[asyncio.Event] = frozenset()  # one for each probe that is under way on an async connection
     # `keep` stores its last check of unflushed changes here, so that all results of one run can share it. The pair has
     # that run's serial number, and the function that tells whether the changes still stand. That reference is weak,
     # because the function holds rows, which may refer to their session.
@@ -145,15 +149,28 @@ class Tracked(Transaction):
         if self._has_autocommit_on is False or (connection := self._connection()) is None:
             return False
         self._has_autocommit_on = self._has_autocommit_on or has_autocommit_on(connection)
-        if not self._has_autocommit_on:
-            return False
-        is_inside = driver_of(connection).is_inside()
-        return not (record_of(connection).has_own_begin if is_inside is None else is_inside)
+        return self._has_autocommit_on and not has_begun(connection)
 
     async def _probe(self, driver: Driver, query: str, *, is_async: bool) -> bool:
-        if self.is_async and is_async:
-            return await greenlet_spawn(unseen_effects.probe, driver, query)
-        return await super()._probe(driver, query, is_async=is_async)
+        if not self.is_async:
+            return await super()._probe(driver, query, is_async=is_async)
+        if self._is_ending:
+            return True
+        answered = asyncio.Event()
+        try:
+            self._probes |= {answered}
+            if is_async:
+                return await greenlet_spawn(unseen_effects.probe, driver, query)
+            return unseen_effects.probe(driver, query)
+        finally:
+            self._probes -= {answered}
+            answered.set()
+
+    def end_probes(self) -> None:
+        """Wait for the probes of other tasks, and allow no more. asyncpg refuses a commit or rollback during one."""
+        self._is_ending = True
+        for answered in self._probes:
+            await_only(answered.wait())
 
     def may_hold_locks(self) -> bool:
         return self.is_open() and not self._autocommits()
@@ -275,8 +292,23 @@ class _Idle(Tracked):
 # -- connections -----------------------------------------------------------------------------------------
 
 
+def _tracking(begin: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a method that begins the transaction of a connection."""
+
+    @functools.wraps(begin)
+    def begin_and_track(connection: Connection, /, *args: Any, **kwargs: Any) -> Any:
+        begun = begin(connection, *args, **kwargs)
+        # A session has its own record, which `_on_session_connect` ties to the connection next.
+        caller = sys._getframe().f_back  # None at the start of a greenlet
+        if caller is None or caller.f_globals.get("__name__") != Session.__module__:
+            _on_begin(connection)
+        return begun
+
+    return begin_and_track
+
+
 @guarded
-def _on_begin(connection: Connection, /, *_: object, **__: object) -> None:
+def _on_begin(connection: Connection) -> None:
     """Track a transaction before its first statement, because the application may write on the driver's cursor."""
     begun = Tracked()
     begun.is_unused = True
@@ -406,6 +438,8 @@ def _end_by(
         if kwargs.get("recover") and is_commit and isinstance(connection, Connection):
             _note_recovery(connection)
         if (record := _existing_record(connection)) is not None:
+            if dialect.is_async and record.transaction is not None:
+                record.transaction.end_probes()
             if is_commit and record.tables is not None:
                 record.tables.before_commit()
             ending = record.transaction and _before_end(record.transaction, is_commit)
@@ -507,7 +541,7 @@ def _on_session_connect(session: Session, transaction: SessionTransaction, conne
     if own is None or own is other:
         return
     if other is not None and other.is_unused and not (other.invalidations or other.writes):
-        other.end()  # usually the session itself has called `begin`
+        other.end()
     if other is None or not other.is_open():
         other = own if own.root is None else Tracked()
         other.connect(connection, record)
@@ -599,4 +633,4 @@ for _listener in LISTENERS:
 with install("sqlalchemy.transactions", fall_back=LIBRARY.turn_cache_off) as _patch:
     choices.watch_engines(_patch)
     for _name in "begin", "begin_twophase":  # a listener of their events would slow every statement down
-        _patch.wrap(Connection, _name, calling(after=_on_begin))
+        _patch.wrap(Connection, _name, _tracking)
