@@ -17,7 +17,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import importlib
-from collections.abc import Awaitable, Collection, Hashable, Mapping
+from collections.abc import Awaitable, Collection, Hashable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from .._cache.dependent.runs import Run
@@ -37,6 +37,7 @@ from .transactions.callers import invalidators, tables_of_next_flush, written_ta
 
 if TYPE_CHECKING:
     from .transactions.run_watcher import Watcher
+    from .transactions.transaction import Transaction
 
 
 @functools.cache  # only the first miss pays for the import
@@ -53,6 +54,7 @@ class DatabaseIsolation(Isolation):
     _locks: CallerLocks | None = None
     _run: Run | None = None
     _screen: DependentScreen | None = None
+    _to_ask: Sequence[Transaction] = ()  # those that `has_to_ask` has found
 
     def __init__(self, node: Node, calls: Calls, inputs: Mapping[Hashable, Inputs], outer: Run | None) -> None:
         self._node = node
@@ -194,10 +196,11 @@ class DatabaseIsolation(Isolation):
         return bool(self._locks and self._run and self._run.lock_state)
 
     def has_to_ask(self) -> bool:
-        return bool(self._watcher and self._watcher.seemingly_clean())
+        self._to_ask = self._watcher.seemingly_clean() if self._watcher else ()
+        return bool(self._to_ask)
 
     async def ask_connections(self, *, is_async: bool) -> None:
-        for transaction in self._watcher.seemingly_clean() if self._watcher else ():
+        for transaction in self._to_ask:
             await transaction.ask_for_effects(is_async=is_async)
 
     def may_hold(self) -> bool:

@@ -65,7 +65,7 @@ class Isolation:
         return False
 
     def has_to_ask(self) -> bool:
-        """Return False after a run if `ask_connections` has nothing to do."""
+        """Find the transactions for `ask_connections` after a run, and return whether there are any."""
         return False
 
     async def ask_connections(self, *, is_async: bool) -> None:
