@@ -6,8 +6,10 @@ import shutil
 import signal
 import sys
 import tempfile
+import threading
 import time
 from contextlib import ExitStack, closing
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from playwright.sync_api import Page, sync_playwright
@@ -18,6 +20,28 @@ SHOP = Path(__file__).with_name("shop.py")
 WORKERS = 6
 WIDE = {"viewport": {"width": 1200, "height": 900}}
 PHONE = {"viewport": {"width": 390, "height": 844}, "device_scale_factor": 2, "is_mobile": True, "has_touch": True}
+
+
+class Stock(BaseHTTPRequestHandler):
+    """The shop's upstream, which answers each request after 60 ms."""
+
+    def do_GET(self) -> None:
+        time.sleep(0.06)
+        self.send_response(200)
+        self.send_header("Content-Length", "2")
+        self.end_headers()
+        self.wfile.write(b"12")
+
+    def log_message(self, format: str, *arguments: object) -> None:
+        pass
+
+
+def start_stock(stack: ExitStack) -> str:
+    """Start the shop's upstream, and return its origin."""
+    server = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Stock))
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    stack.callback(server.shutdown)
+    return f"http://127.0.0.1:{server.server_port}"
 
 
 def start(stack: ExitStack, visits: float, *more: str) -> tuple[list[Process], str]:
@@ -44,7 +68,7 @@ def main() -> None:
     options = parser.parse_args()
     errors: list[str] = []
     with ExitStack() as stack:
-        workers, url = start(stack, options.visits, "--bad-key")
+        workers, url = start(stack, options.visits, "--bad-key", "--stock", start_stock(stack))
         time.sleep(60 * options.minutes)
         chromium = stack.enter_context(sync_playwright()).chromium
         browser = chromium.launch(executable_path=shutil.which("chromium"))
@@ -60,7 +84,7 @@ def main() -> None:
             return page
 
         phone = open_page(**PHONE)
-        phone.locator("#usage").evaluate("section => section.scrollIntoView({block: 'end'})")
+        phone.locator("#usage").evaluate("section => section.scrollIntoView({block: 'start'})")
         take(phone, options.folder / "dashboard-phone.png", whole=False)
         light = open_page(**WIDE)
         light.get_by_label("Where is a key?").fill("shop.product 1")

@@ -1,10 +1,11 @@
 """A worker of a small shop with made-up visitors, which shows the dashboard at `/fleet/`: for scripts/dashboard.sh and
 its tests.
 
-    python scripts/lib/shop.py PORT [--visits N] [--steady] [--bad-key]
+    python scripts/lib/shop.py PORT [--visits N] [--steady] [--bad-key] [--stock URL]
 
 N visits a second (default 60); with `--steady` in even steps, for measurements. With `--bad-key`, visitors also call a
-function that never hits. `/times` has the seconds that the visits since the last such request took, as JSON.
+function that never hits. With `--stock`, they ask that shielded upstream. `/times` has the seconds that the visits since
+the last such request took, as JSON.
 """
 
 import argparse
@@ -14,10 +15,12 @@ import math
 import random
 import threading
 import time
+import urllib.request
 
 import uvicorn
 
 import peerage
+import peerage.http
 from peerage.dashboard import Dashboard
 from peerage.integrations.asgi import Lifespan
 
@@ -74,6 +77,9 @@ def visit(visitor: int, steady: bool) -> None:
         return      # one visit in a hundred would run a slow function, and the p99 be that function's time
     if options.bad_key and random.random() < 0.15:
         offers(random.choice(WORDS), time.time())
+    if options.stock and random.random() < 0.2:
+        with urllib.request.urlopen(f"{options.stock}/stock/{number}", timeout=8) as response:
+            response.read()
     if random.random() < 0.1:
         search(" ".join(random.sample(WORDS, 2)))
     if random.random() < 0.05:
@@ -94,7 +100,7 @@ def visits(a_second: float, steady: bool) -> None:
         began = time.perf_counter()
         try:
             visit(random.randrange(400), steady)
-        except ConnectionError:
+        except OSError:
             pass
         times.append(time.perf_counter() - began)
 
@@ -116,7 +122,11 @@ if __name__ == "__main__":
     parser.add_argument("--visits", type=float, default=60)
     parser.add_argument("--steady", action="store_true")
     parser.add_argument("--bad-key", action="store_true")
+    parser.add_argument("--stock", metavar="URL")
     options = parser.parse_args()
+    if options.stock:
+        limits = {"failures": 10, "/stock/*": {"concurrency": 8}}
+        peerage.http.upstream(options.stock, ttl={"/stock/*": "1m"}, stale="1h", throttle=limits)
     for _ in range(4 if options.visits else 0):
         threading.Thread(target=visits, args=(options.visits / 4, options.steady), daemon=True).start()
     uvicorn.run(Lifespan(app), host="127.0.0.1", port=options.port, log_level="warning")
