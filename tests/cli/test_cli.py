@@ -58,11 +58,12 @@ def test_wrong_usage_and_wrong_settings_print_one_line_and_exit_2(peer_env):
 
 
 def test_commands_exit_1_if_no_peer_answers(peer_env):
-    commands = (["status"], ["owner", "durov"], ["status", "--json"])
-    with ThreadPoolExecutor(3) as pool:     # each command searches for some seconds
+    commands = (["status"], ["owner", "durov"], ["upstreams"], ["status", "--json"])
+    with ThreadPoolExecutor(4) as pool:     # each command searches for some seconds
         *plain, as_json = pool.map(lambda command: peerage(*command, env=peer_env()), commands)
     for code, out, errors in plain:
         assert (code, out) == (1, "") and "no peer answers" in errors and "doctor" in errors
+    assert "PEER_STATE_DIR" in plain[-1][2]
     assert as_json[0] == 1 and json.loads(as_json[1]) == {"error": "no peer answers"}
 
 

@@ -99,11 +99,11 @@ def others(peers: Peers) -> list[Any]:
     return [m for m in peers.members() if not m.self and not m.observer]
 
 
-def nobody(as_json: bool) -> int:
+def nobody(as_json: bool, advice: str = "") -> int:
     if as_json:
         print_json({"error": "no peer answers"})
     else:
-        print("peerage: no peer answers; `peerage doctor` finds out why", file=sys.stderr)
+        print(f"peerage: no peer answers; `peerage doctor` finds out why{advice}", file=sys.stderr)
     return NOT_WELL
 
 
@@ -396,7 +396,7 @@ def upstreams(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     peers = join_or_stand_in(env)
     try:
         if not others(peers) and not peers._node.works_on_snapshots:
-            return nobody(options.json)
+            return nobody(options.json, upstreams_command.IF_ENDED)
         upstreams_command.show(peers._node, options)
     finally:
         peers.close(0)

@@ -16,6 +16,7 @@ NOTHING = (
     "No request has been observed. Start the program with PEER_UPSTREAMS=observe, or put `observe = true` at the top "
     "of its file"
 )
+IF_ENDED = ". If your program is no server and has ended, export PEER_STATE_DIR, and run it and this command again"
 PREAMBLE = """\
 ## This file changes nothing until you remove the first # from a table, and add options below that table.
 ## A repeat does not prove that a response may be reused: polls, tokens, nonces and alerts repeat too.
