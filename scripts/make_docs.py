@@ -199,7 +199,8 @@ GROUPS = {
 
 # These count steps of the engine, and call for no action of an operator. So they stand among the developers' pages.
 OF_THE_ENGINE = re.compile("|".join((
-    "flights|rebalancing|tombstones|counter_keys|throttles_(calls|names|deciding)",
+    "flights|rebalancing|tombstones|counter_keys",
+    "throttles_(calls|names|deciding|running|waiting|pauses|breakers_open|entered|refused)",
     "connections_(in|idle|accepted|cut|broken|refused_full|without_exchange)|waits_stretched|hosts_returned",
     "(hits|misses|adds)_window|writes_posted|loads_(finished|claimed)|asks_by_.*|calls|served_(hits|misses|loads|not_me)",
     "permits_.*|peeks.*|pushes.*|handoff_pages|stored_refused|evicted_copies|deletes_applied|entries_repaired",
