@@ -1,4 +1,4 @@
-"""Sorts a request into reads, writes and those that pass the cache by, and answers local hits."""
+"""Sorts requests into reads, writes and those that bypass the cache, and answers local hits."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ class Cover(NamedTuple):
         return answer
 
     async def _pass_by(self, call: Call, resource: Resource, reason: str, asked: Directives) -> Answer:
-        """Return the answer to a read that passes the cache by."""
+        """Return the answer to a read that bypasses the cache."""
         status = bypassed(reason)
         answering = _not_cached(call) if b"only-if-cached" in asked else self._forward(call, status, resource.origin)
         answer = await resource.origin.counted(call, answering, status)
@@ -98,7 +98,10 @@ class Cover(NamedTuple):
         return answer
 
     def fleets_of(self, url: str) -> Fleets:
-        """Return where a write to a URL invalidates. A client without a cache belongs to the fleet of its throttle."""
+        """Return the nodes and caches in which a write to a URL invalidates.
+
+        A client without a cache belongs to the fleet of its throttle.
+        """
         fleets: dict[Node, list[bytes]] = {}
         for shield in self.shields:
             if store := shield.stores.get(False):
@@ -122,7 +125,7 @@ class Cover(NamedTuple):
         return Limits(list(turns.values()))
 
     async def _send(self, call: Call, status: CacheStatus, origin: Origin | None) -> Answer:
-        """Send a request that is no read. A client without a cache has no `origin` that counts it."""
+        """Send a request that is no read, and return its answer. For a client without a cache, `origin` is None."""
         fleets = None if call.method in SAFE_METHODS else self.fleets_of(call.url)
         if not fleets:
             return await self._forward(call, status, origin)
@@ -150,7 +153,7 @@ def _log_unavailable(error: Error) -> None:
 
 
 def _why_passed(call: Call, resource: Resource, notable: set[bytes], asked: Directives) -> str:
-    """Return why a read passes the cache by, as the `detail` of its `Cache-Status`, or "" if it does not."""
+    """Return why a read bypasses the cache, as the `detail` of its `Cache-Status`, or "" if it does not."""
     if bypassing.get():
         return "bypass"
     if b"no-store" in asked:

@@ -33,7 +33,7 @@ class Shield:
     def __init__(self, cache: Cache | None, options: Options, throttle: ThrottleOption) -> None:
         self.options = options
         self.keys = Keys(options, "" if cache is None else cache.name)
-        # By whether the caller is async.
+        # The stores, by whether the caller is async.
         self.stores = {} if cache is None else {each: Store(cache, is_async=each) for each in (False, True)}
         self.resource_at = functools.lru_cache(URLS_REMEMBERED)(self._make_resource)
         self._search_at = functools.lru_cache(URLS_REMEMBERED)(self._make_search)
@@ -54,7 +54,7 @@ class Shield:
         return Resource(self.options, self.keys, store, target.origin, origin, terms, store.generations_of(target))
 
     def _make_search(self, url: str, is_async: bool) -> Resource:
-        """Return the resource of a POST, which also ends with the path above it."""
+        """Return the resource of a POST that reads. A write to the path above it invalidates it too."""
         resource = self.resource_at(url, is_async)
         [own] = resource.generations.targets
         return resource._replace(generations=resource.store.generations_of(own, paths.searched_by(own)))

@@ -1,4 +1,4 @@
-"""A caller whose lookups and changes together end within a time, so that it needs no thread to keep to a timeout."""
+"""Asks the node within a time limit, which covers all lookups and changes of one caller and needs no thread."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ WAIT_S_MAX = 86400.0
 
 
 def wait_ms(wait_s: float | None) -> int:
-    """Return a timeout as the engine takes it, for which 0 is none."""
+    """Convert a timeout in seconds to the engine's milliseconds, in which 0 means no limit."""
     return 0 if wait_s is None else max(math.ceil(min(wait_s, WAIT_S_MAX) * 1000), 1)
 
 
 class _TimedChange(Change):
-    """A change with the engine's last two arguments: whether it is hasty, and its timeout."""
+    """A change that also passes the engine's last two arguments: whether it is hasty, and its timeout."""
 
     ending: tuple[bool, int]
 

@@ -36,7 +36,7 @@ from .callers import TimedCaller
 
 FORMAT = 1
 LISTS = 64
-CACHES_MAX = 32  # in one list. A further one pushes out the one that was added first
+CACHES_MAX = 32  # the most caches in one list; a further one pushes out the oldest
 ALL_SHAPES = -1
 CHANGED = b":"  # no cache has this name. Its bits stand for origins
 ORIGIN_BITS = 64
@@ -50,7 +50,8 @@ _TERMS = Terms(NAMES, None, 0, 0, 0, None, None, False)
 
 Shapes = dict[bytes, int]  # for the name of each cache, a bit for each shape
 
-_seen: weakref.WeakKeyDictionary[Node, dict[bytes, Shapes]] = weakref.WeakKeyDictionary()  # by the list's key
+# All that each node has seen, by the list's key.
+_seen: weakref.WeakKeyDictionary[Node, dict[bytes, Shapes]] = weakref.WeakKeyDictionary()
 
 
 @functools.lru_cache(ORIGINS_REMEMBERED)
@@ -60,7 +61,7 @@ def bit_of(origin: str) -> int:
 
 
 def is_listed(node: Node, origin: str, name: bytes, bit: int) -> bool:
-    """Return whether this process has a list in which a cache, or CHANGED, has this bit. It never waits."""
+    """Return whether this process has a list in which a cache, or CHANGED, has this bit. This never waits."""
     hit = node.native.peek(_key_of(origin), _TERMS.reading)
     return type(hit) is Hit and bool(_parsed(hit.value).get(name, 0) & bit)
 

@@ -32,14 +32,14 @@ NAME = b"peerage.http"  # it stands where a function's name stands in its keys
 
 
 class Paths(NamedTuple):
-    """What one request invalidates. Each path also stands for its spelling with or without a final slash."""
+    """The paths that one request invalidates. Each also stands for its spelling with or without a final slash."""
 
-    named: Set[Target]  # the request or its response names these
-    implied: Set[Target] = frozenset()  # their other addresses
+    named: Set[Target]  # the paths that the request or its response names
+    implied: Set[Target] = frozenset()  # the other addresses of those paths
     child: Target | None = None  # the paths above this named one are implied too
 
     def spellings(self) -> set[tuple[str, str]]:
-        """Return the origin and the path of each."""
+        """Return the origin and the path of each target, with and without a final slash."""
         return {
             (target.origin, path)
             for target in (*self.named, *self.implied)
@@ -69,8 +69,9 @@ def tag_of(origin: str) -> FullTag:
 async def delete(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -> None:
     """Invalidate paths in all caches. `caches` are those of the caller's own client.
 
-    The first write that implies paths of an origin notes that. A reader may have adopted a response of 0.13.0 until
-    then, so it deletes once more. After a LoadTimeout, call it again."""
+    The first write that implies paths of an origin records that in the origin's list. Until then, a reader may have
+    adopted a response of 0.13.0, so that write deletes once more. After a LoadTimeout, call this function again.
+    """
     deletion, unnoted = await _deletion_of(caller, caches, paths)
     await caller.change(deletion)
     if not unnoted or not (origins := unnoted & paths.implying_origins()):
@@ -86,9 +87,10 @@ async def delete(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -
 
 
 async def _deletion_of(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -> tuple[Change, set[str]]:
-    """Return the change that invalidates paths, and those of their origins that lack a `_note_change`.
+    """Return the change that invalidates these paths, and their origins for which `_note_change` is still due.
 
-    In `caches`, the named paths are deleted even if they are not listed, because workers of 0.13.0 list nothing."""
+    In `caches`, the named paths are deleted even if they are not listed, because workers of 0.13.0 list nothing.
+    """
     named, implied, child = paths
     found = set(itertools.product(caches, named))
     lists: dict[str, directory.Shapes] = {}
@@ -110,7 +112,10 @@ async def _deletion_of(caller: TimedCaller, caches: Collection[bytes], paths: Pa
 async def _shapes_of(
     caller: TimedCaller, origin: str, caches: Collection[bytes]
 ) -> tuple[directory.Shapes, directory.Shapes]:
-    """Return an origin's list, and the shapes to delete: all if the list may be outdated, as one from Redis may."""
+    """Return an origin's list, and the shapes to delete in each cache.
+
+    All shapes are deleted if the list can't be read, or may be outdated, as one from Redis may.
+    """
     try:
         listed, seen = await directory.read(caller, origin)
     except expected(ClosedError):
@@ -124,12 +129,12 @@ async def _shapes_of(
 
 
 async def _note_change(caller: TimedCaller, origin: str) -> None:
-    """End the adoption of an origin's responses of 0.13.0."""
+    """Record that an origin has had a write, so that its responses of 0.13.0 are no longer adopted."""
     await directory.enlist(caller, origin, directory.CHANGED, directory.bit_of(origin))
 
 
 def dropped_by(url: object) -> Target:
-    """Return what `drop` means by a URL. For a whole origin, the path is empty."""
+    """Return the origin and the path that `drop` removes for a URL. For a whole origin, the path is empty."""
     if not isinstance(url, str):
         raise TypeError(f'url: a str such as "https://api.example.com/items", not {checks.kind(url)}')
     scheme, host, _, rest = split_url(url.strip())
@@ -144,7 +149,7 @@ def dropped_by(url: object) -> Target:
 
 
 def drop(node: Node, target: Target) -> asking.Report:
-    """Invalidate a result of `dropped_by` in all caches, and return who has confirmed that."""
+    """Invalidate a target from `dropped_by` in all caches, and return a report of who has confirmed that."""
     run_to_end(_note_change(TimedCaller(node), target.origin))
     if not target.path:
         return asking.change(node, Change.mark(directory.NAMES.tag(tag_of(target.origin)))).report

@@ -54,12 +54,12 @@ from ..loading.steps import UNCOUNTED
 from ..terms import Loaded, Terms
 from .callers import TimedCaller, wait_ms
 
-REDIS_UP = 2  # of the statistic `redis_state`
+REDIS_UP = 2  # the value of the statistic `redis_state` while Redis is connected
 NAME = "a shielded client"  # for the log
 
 
 class Results:
-    """The values in one cache."""
+    """Finds and loads the values of `peerage.http` in one cache."""
 
     def __init__(self, cache: Cache, *, is_async: bool) -> None:
         self.node = cache._node
@@ -93,7 +93,10 @@ class Results:
         return None if hit is MISS else hit
 
     async def find(self, key: bytes, wait_s: float | None, refused_token: bytes = b"") -> Hit | None:
-        """Return any worker's value, or None, also after an error or `wait_s`. It waits for nobody's load."""
+        """Return the value that any worker has, or None. It is also None after an error, or after `wait_s`.
+
+        This waits for nobody's load.
+        """
         with ignoring(Error):
             return await Loading(self, key).ask(SKIP_LOADS, wait_s, refused_token=refused_token)
         return None
@@ -104,7 +107,7 @@ class Results:
             outer.add_call(self.node.native, key, b"", self.names.tag(tag), None, b"")
 
     async def drop_copies(self, key: bytes, began: float, wait_s: float | None) -> None:
-        """Drop the other workers' copies of a value that a load has replaced, which `began` at that time."""
+        """Drop the other workers' copies of a value that a load has replaced. `began` is when that load began."""
         since_ms = math.ceil((time.monotonic() - began) * 1000)
         caller = TimedCaller(self.node, wait_s, is_async=self.caller.is_async)
         await caller.change(Change(Verb.RENEW, [(key, b"")], amount=since_ms))
@@ -116,7 +119,8 @@ class Results:
             return
         with Loading(self, key) as loading:
             await loading.ask(LOADS | FRESH | HERE, None)
-            if loading.is_ours:  # a result that is not stored removes the copy. Should it reach anybody, it is a miss
+            # A result that is not stored removes the copy; if it reaches anybody, it counts as a miss.
+            if loading.is_ours:
                 loading.end_with([Item(b"", *encode(os.urandom(8).hex().encode(), False), 0)])
 
 
@@ -197,7 +201,7 @@ class Loading:
             return await self.ask(flags, wait_s, run_s, UNCOUNTED, refused_token)
         if answer is not Verdict.UNCACHED:
             raise LoadLostError(UNREADABLE)
-        self.is_ours = True  # as with a closed node, its value goes nowhere
+        self.is_ours = True  # the value then goes nowhere, as with a closed node
         return None
 
     def _send_here(self, request: tuple[Any, ...]) -> None:
@@ -207,7 +211,10 @@ class Loading:
             self._claims[:] = [PASS]
 
     async def _send(self, request: tuple[Any, ...]) -> None:
-        """A greenlet lets others run even under a database's lock, as its request to the upstream would."""
+        """Send a request to the node, and put the answer into `_claims`.
+
+        A greenlet lets others run even under a database lock, as its request to the upstream would.
+        """
         results = self._results
         if tracing.tracer is None and results.caller.is_async:
             self._claims[:] = [await asking.ask_from_loop(results.node, request)]
@@ -235,7 +242,10 @@ class Loading:
         self.end_with(items)
 
     async def _large_items(self, value: Loaded[Any]) -> list[Item]:
-        """Write a value's pieces if it needs any. If no worker can store it, remove the value that it outdates."""
+        """Return the items of a large value, after writing its pieces if it needs any.
+
+        If no worker can store the value, remove the older value that it replaces.
+        """
         terms = self._results.terms
         native = self._results.node.native
         is_async = self._results.caller.is_async
@@ -259,6 +269,6 @@ class Loading:
 
 
 class _Blocker:
-    """The log names this for a sync client that blocks an event loop."""
+    """Stands for a sync client that blocks an event loop, so that the log can name it."""
 
     __qualname__ = NAME.capitalize()

@@ -31,7 +31,10 @@ _KEYED_THEN = "x-stripe-client-user-agent"
 
 
 async def find(resource: Resource, name: Name, call: Call) -> Found | None:
-    """Return the former entry of a read that has a `former_generation`, if the present rules have a use for it."""
+    """Return the entry that 0.13.0 has stored for a read, converted, or None if there is none that is of use.
+
+    The read must have a `former_generation`.
+    """
     hit = await resource.store.find_former(name, _digest_of(resource, name, call), resource.origin_name, call)
     if hit is None or type(hit.value) is not tuple or hit.value[:1] != (ENTRY_FORMAT,):
         return None

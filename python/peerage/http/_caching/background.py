@@ -47,7 +47,7 @@ def start_task(key: bytes, job: Job, owners: tuple[object, ...]) -> None:
 
 
 def start_thread(key: bytes, job: Job, owners: tuple[object, ...]) -> None:
-    """`start_task`, for a sync client."""
+    """Start a job in a thread, as `start_task` does for an async client."""
     done = threading.Event()
 
     def end() -> None:
@@ -98,7 +98,7 @@ def closing_later(close: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def aclosing_later(close: Callable[..., Any]) -> Callable[..., Any]:
-    """`closing_later`, for an async method."""
+    """Return an async method that closes a pool or client after its revalidations."""
 
     async def close_after_revalidations(owner: object, *arguments: Any, **options: Any) -> Any:
         try:

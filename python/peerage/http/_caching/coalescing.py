@@ -32,7 +32,7 @@ from .resources import Resource
 from .shared_failures import FetchError, failure_of
 from .store import Found, Name, SlowFleetError, found_in
 
-UNLIMITED_WAIT_S = 60.0  # a caller without a timeout waits so long for another's fetch
+UNLIMITED_WAIT_S = 60.0  # a caller without a timeout waits this long for another caller's fetch
 PROGRESS_EVERY_S = 0.1
 GIVE_WAY_S = 0.05  # the longest that a waiter lets those with more time left ask first
 
@@ -52,12 +52,14 @@ class Offer:
         # Any waiter may take a fetch over, so the time after which it is repeated must be long enough for others too.
         self._fetch_s = max(sum(filter(None, call.timeouts_s)) + limits.wait_s, UNLIMITED_WAIT_S)
         self._began_at = time.monotonic() - call.waited_s
-        self.old = old  # the entry that was not good enough
+        self.old = old  # the stored entry that has expired or was refused, if there is one
 
     async def take(self, step: Step) -> Found | None:
-        """Return another entry than the old one, or None: this caller has `fetch`ed, or has not waited to the end.
+        """Carry out a step, and return an entry other than the old one.
 
-        Raise FetchError if another caller's fetch has failed, and LoadTimeout after this caller's timeout."""
+        Return None if this caller has made the fetch itself, or has not waited to the end. Raise FetchError if another
+        caller's fetch has failed, and LoadTimeout after this caller's timeout.
+        """
         if step is Step.FETCH or step is Step.REFRESH:
             return await self._load(step, b"")
         assert self.old is not None
@@ -144,9 +146,10 @@ class Offer:
         await loading.finish(entry.pack(stored_s), stored_s)
 
     async def _load_successor(self, step: Step, old: Entry) -> Found | None:
-        """Revalidate under a key of its own, where the engine knows no conditional load.
+        """Revalidate an entry under a key of its own, in the cases in which the engine has no conditional load.
 
-        That is so among processes that share only Redis, for a value in pieces, and at an owner of release 0.13.0."""
+        Those are processes that share only Redis, a value in pieces, and an owner of release 0.13.0.
+        """
         store = self._store
         with store.loading(store.successor_key(self._name, old)) as loading:
             found = found_in(await self._ask(loading, step, UNCOUNTED), self._name)
@@ -173,7 +176,7 @@ class Offer:
         return None if found is None or (self.old is not None and found.entry.token == self.old.token) else found
 
     async def revalidate_unseen(self, keep_cookies: Callable[[Headers], None]) -> None:
-        """Revalidate for a caller who has gone on with the stale response."""
+        """Revalidate an entry in the background, for a caller who has already got the stale response."""
         assert self.old is not None
         age_s = self.old.lifetime.age_s
         try:
@@ -190,7 +193,7 @@ class Offer:
             await self.close()
 
     async def keep_longer(self, entry: Entry) -> None:
-        """Store an entry that `goes_early` again, without a fetch, for as long as the name's terms can use it."""
+        """Store an entry that `goes_early` again, without a fetch, for as long as the present options can use it."""
         began = time.monotonic()
         with ignoring(FetchError, Error):
             with self._store.loading(self._name.key) as loading:

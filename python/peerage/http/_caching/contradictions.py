@@ -25,7 +25,7 @@ from .store import Name
 
 STATUSES = 206, 412
 _FIRST = b"1"  # the note of the first ETag that was stored for a URL
-_OTHER = b"2"  # that of the first one that has differed from it
+_OTHER = b"2"  # the note of the first ETag that has differed from that one
 
 
 async def note_etag(resource: Resource, read: Name, call: Call, entry: Entry) -> None:

@@ -28,7 +28,7 @@ _OF_PACKED_BODY = b"content-encoding", b"content-length"
 
 class _Body(NamedTuple):
     packed: bytes
-    inflated: bytes | None  # None: the library must deal with it
+    inflated: bytes | None  # None: it can't be inflated here, so the library must deal with it
 
 
 _bodies: collections.OrderedDict[bytes, _Body] = collections.OrderedDict()  # by their trailers, which spares a hash
@@ -66,7 +66,7 @@ def _inflated(packed: bytes, resource: Resource) -> bytes | None:
 
 
 def _inflate(packed: bytes, bytes_max: int) -> bytes | None:
-    """Return None unless the body is one whole member of gzip within this size."""
+    """Return an inflated body, or None unless `packed` is one whole gzip member that inflates to at most this size."""
     inflater = zlib.decompressobj(_GZIP_BITS)
     try:
         body = inflater.decompress(packed, bytes_max)

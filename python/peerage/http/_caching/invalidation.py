@@ -45,14 +45,17 @@ async def invalidate(fleets: Fleets, paths: Paths, wait_s: float | None, *, is_a
 
 
 async def _all_of(invalidations: Iterable[Awaitable[bool]]) -> bool:
-    """Await them together. asyncio would log a bare `gather` that the end of its loop cancels as a lost exception."""
+    """Await the invalidations together, and return whether all have ended in time.
+
+    asyncio would log a bare `gather` as a lost exception if the end of its loop cancels it.
+    """
     return all(await asyncio.gather(*invalidations))
 
 
 async def _invalidate(
     node: Node, caches: Collection[bytes], paths: Paths, wait_s: float | None, *, is_async: bool
 ) -> bool:
-    ended: list[None] = []  # it gets an item, perhaps in another thread
+    ended: list[None] = []  # it gets an item when the invalidation ends, perhaps in another thread
 
     async def delete(timeout_s: float | None) -> None:
         is_over = True

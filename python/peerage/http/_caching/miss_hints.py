@@ -13,12 +13,12 @@ from .._keys.request_keys import CREDENTIAL_HEADERS
 from .._model.cache_rules import Unstored
 from .._options.ttl_patterns import Patterns
 
-LIFELESS_MIN = 5  # so many responses without a lifetime, and none with one, get a line in the log
-UNFITTED_MIN = 20  # so many unstored responses, while no pattern of `ttl` has ever fitted, get a line
-PASSED_MIN = 20  # so many reads that their caller keeps from the cache get a line, unless hits are more
-VALUES_MIN = 20  # so many values of a header in the misses of one URL get a line
-URLS_MAX = 32  # of one origin, whose misses are compared
-HEADERS_MAX = 64  # of one URL
+LIFELESS_MIN = 5  # this many responses without a lifetime, and none with one, get a line in the log
+UNFITTED_MIN = 20  # so do this many unstored responses, if no pattern of `ttl` has ever matched
+PASSED_MIN = 20  # so do this many reads that their caller keeps from the cache, unless there are more hits
+VALUES_MIN = 20  # so do this many values of one header in the misses of one URL
+URLS_MAX = 32  # the most URLs of one origin whose misses are compared
+HEADERS_MAX = 64  # the most headers of one URL that are compared
 
 _OF_CALLERS = origins.CACHE_CONTROL, origins.UPLOAD  # the reasons that a client may cause without its user's knowledge
 

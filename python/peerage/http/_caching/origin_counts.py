@@ -29,11 +29,11 @@ from .._sending.answers import Answer
 from .._sending.fetch import Fetch
 from .miss_hints import Hints
 
-ORIGINS_MAX = 100  # of one node, beside those that `upstream` has named
+ORIGINS_MAX = 100  # the most origins of one node, apart from those that `upstream` has named
 STALE_LOG_EVERY_S = 60.0
 LEAST_S = 1e-6  # an unanswered request has waited at least so long, whatever the clock says
 
-# The reasons whose `detail` means something else for a request that passes the cache by than for a response.
+# The reasons whose `detail` has another meaning for a request that bypasses the cache than for a response.
 _OF_BYPASS = {"no-store": origins.CACHE_CONTROL, "stream": origins.UPLOAD}
 _OF_FORWARD = {"request": origins.CACHE_CONTROL, "uri-miss": origins.MISS, "stale": origins.STALE}
 
@@ -51,7 +51,8 @@ class Origin:
         room = LABEL_BYTES_MAX - len(names.prefix) - 2
         if room > 0:
             self.usage.tally += b"/" + escaped(name)[:room]
-        self.label = self.usage.owner_label  # under which a key's owner counts its entry and its misses
+        # The label under which a key's owner counts the origin's entries and misses.
+        self.label = self.usage.owner_label
         self.hints = Hints(self.usage)
         node.figures.watch(self.usage)
         self._stale_logged_at = -STALE_LOG_EVERY_S
@@ -61,7 +62,7 @@ class Origin:
         self.usage.answers["local"] += 1
 
     async def counted(self, call: Call, answering: Awaitable[Answer], bypass: CacheStatus | None = None) -> Answer:
-        """Await the answer to a request, and count it. `bypass` says why the request passes the cache by, if so."""
+        """Await the answer to a request, and count it. `bypass` says why the request bypasses the cache, if it does."""
         try:
             answer = await answering
         except BaseException as error:
@@ -188,7 +189,7 @@ def origin_named(node: Node, names: Names, name: str) -> Origin:
 
 
 def _forget_fetches() -> None:
-    """The fetches of a parent's threads never end in its child."""
+    """Forget all running fetches in a forked child, because those of its parent's threads never end there."""
     for known in list(_of_nodes.values()):
         for origin in known.values():
             origin.usage.fetches.clear()

@@ -1,4 +1,4 @@
-"""The fetch of a read, and the entry that its response makes."""
+"""Fetches the response of a read, and makes an entry of it if it may be stored."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class ReadFetch(Fetch):
     _revalidated: Reply | None = None  # the stored reply, if the upstream has confirmed it
     _has_stale = False  # an earlier response could hide a failure
     _is_wanted = False  # the head of the response makes it worth storing
-    _is_declared = False  # the option `failed` has named the response
+    _is_declared = False  # the option `failed` has returned true for the response
 
     def __init__(self, call: Call, limits: Limits, resource: Resource, name: Name) -> None:
         super().__init__(call, limits)
@@ -80,7 +80,7 @@ class ReadFetch(Fetch):
             origin.hints.note_new_key(self.call.url, self._name.headers)
 
     def _ask_failed(self) -> bool | None:
-        """Return whether the option `failed` names the response, or None if its function has raised."""
+        """Return whether the option `failed` takes the response for a failure, or None if its function has raised."""
         failed = self._resource.options.failed
         if failed is None or self.reply is None or self.has_failed or not self.is_whole or self.reply.status == 304:
             return False
@@ -113,7 +113,7 @@ class ReadFetch(Fetch):
         return cache_rules.lifetime_of(status, headers, self._resource.terms, sent_at=self.sent_at, now=time.time())
 
     def _judge(self, reply: Reply, headers: Headers, length: int | None) -> None:
-        """Make the entry of a response whose head is judged already. `length` is the one that it states."""
+        """Make the entry of a response whose head has been judged already. `length` is the length that it states."""
         self.entry = UNSHARED
         if self._unstored is not None:
             return

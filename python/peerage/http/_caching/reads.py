@@ -31,7 +31,7 @@ STEPS_MAX = 4  # a miss may find an expired entry, and a revalidation a later on
 
 
 class Read:
-    """One caller's way to a response. `asked` has the directives of its request."""
+    """Finds the response for one caller's read. `asked` has the `Cache-Control` directives of its request."""
 
     def __init__(self, resource: Resource, call: Call, name: Name, limits: Limits, asked: Directives) -> None:
         self._resource = resource
@@ -97,9 +97,10 @@ class Read:
         return entry._replace(reply=Reply(304, b"Not Modified", reply.version, headers))
 
     async def _coalesced(self, found: Found | None, *, is_repeat: bool = False) -> Answer:
-        """Return the best answer that is to be had with one fetch for all.
+        """Return the best answer that one fetch for all callers can give.
 
-        The waiters who outlast a timeout share one further fetch. After that, each fetches for itself."""
+        The waiters who outlast a timeout share one further fetch. After that, each fetches for itself.
+        """
         failure = None
         try:
             found = await self._take_steps(found)
@@ -159,7 +160,10 @@ class Read:
         return None
 
     def _revalidate_in_background(self) -> bool:
-        """Return False if this caller must revalidate, because its library can't send the request later."""
+        """Start a revalidation in the background if there is room for one, and return True.
+
+        Return False if this caller must revalidate, because its library can't send the request later.
+        """
         key = self._name.key
         if not background.has_room_for(key):
             return True

@@ -33,16 +33,18 @@ class FetchError(Exception):
 
 
 class Failure(NamedTuple):
-    """A refusal, a response, a transport error, or a response whose body has that error.
+    """A failed fetch as its waiters see it: a refusal, a response, a transport error, or a response that broke off.
 
-    With none of them, it concerns only its own caller."""
+    With none of them, the failure concerns only the caller that has fetched.
+    """
 
-    name: str = ""  # for the log; of an error, its class in the library
+    name: str = ""  # for the log; for an error, the name of its class in the library
     reply: tuple[Any, ...] | None = None  # the fields of a Reply
-    throttle: str = ""  # the one that has refused
-    reason: str = ""  # of that refusal
-    read_timeout_s: float | None = None  # of the request that has got the error, or has left the queue for it
-    text: str = SHARED_ERROR  # of that error. The library's own may have a URL or a header
+    throttle: str = ""  # the name of the throttle that has refused the request
+    reason: str = ""  # the reason of that refusal
+    # The timeout of the request that has got the error, or has left the queue because of it.
+    read_timeout_s: float | None = None
+    text: str = SHARED_ERROR  # the text of that error; the library's own text may have a URL or a header
 
     def concerns(self, call: Call, limits: Limits) -> bool:
         """Return whether a waiter would have failed too. With more time left or another throttle, it may not."""

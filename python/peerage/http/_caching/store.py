@@ -48,7 +48,7 @@ class SlowFleetError(Error):
 
 
 class Generations(NamedTuple):
-    """Where a cache keeps the generation of a read's path, and for a POST also that of the path which it searches."""
+    """The keys of a read's generations: that of its path, and for a POST also that of the path which it searches."""
 
     keys: tuple[bytes, ...]
     targets: tuple[Target, ...]
@@ -60,10 +60,10 @@ class Name(NamedTuple):
 
     key: bytes
     digest: bytes
-    headers: Headers  # those that are keyed
+    headers: Headers  # the headers that are part of the key
     terms: PathTerms
     tenant: bytes
-    former_generation: bytes  # that of its path, if 0.13.0 has made it. Otherwise it is empty
+    former_generation: bytes  # the generation of its path if 0.13.0 has made that, and otherwise empty
 
 
 class Found(NamedTuple):
@@ -198,7 +198,7 @@ class Store:
         return None
 
     async def drop_copies(self, name: Name, call: Call, began: float) -> None:
-        """Drop the other workers' copies of an entry that a load has replaced, which `began` at that time."""
+        """Drop the other workers' copies of an entry that a load has replaced. `began` is when that load began."""
         if self.node.enabled:
             drop = functools.partial(self._results.drop_copies, name.key, began)
             wait_s = waits.news_s(call, self.node, time.time() - (time.monotonic() - began))

@@ -19,7 +19,7 @@ from .s3_deletes import listed_targets
 async def write(fetch: Fetch, fleets: Fleets) -> None:
     """Run the fetch, and invalidate what it may have changed. A streamed write does that again at its end."""
     call = fetch.call
-    is_fleet_slow = False  # the caller does not wait for it twice
+    is_fleet_slow = False  # once true, the caller does not wait for the fleet a second time
 
     async def invalidate_paths(sent_at: float | None) -> None:
         nonlocal is_fleet_slow
@@ -48,7 +48,10 @@ async def write(fetch: Fetch, fleets: Fleets) -> None:
 
 
 def _changed_by(call: Call, response_headers: Headers, *, has_succeeded: bool) -> Paths:
-    """Return what a write invalidates. A failed one leaves the lists above it, which may have to hide an outage."""
+    """Return the paths that a write invalidates.
+
+    A failed write spares the paths above it, because their stale lists may have to hide an outage.
+    """
     own = target_of(call.url)
     named = written_targets(call.url, response_headers)
     if "?" in call.url:

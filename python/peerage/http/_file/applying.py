@@ -22,7 +22,7 @@ log = logging.getLogger("peerage")
 
 
 def check(path: str) -> str:
-    """Return the text of a right file, or raise an error with the whole message. The process must end afterwards."""
+    """Return the text of a valid file, or raise an error with the whole message. The process must end afterwards."""
     logging.disable()  # the program's own process gives any warning again
     get_peers()  # a wrong setting is no mistake of the file
     try:
@@ -51,7 +51,7 @@ class File:
     def __init__(self, path: str, first_text: str) -> None:
         self._path = path
         self._first_text = first_text
-        self._text: str | None = None  # the one that is applied
+        self._text: str | None = None  # the text that is applied now
         self._handles: dict[str, Upstream] = {}  # by origin
 
     def apply(self, text: str) -> None:
@@ -79,7 +79,10 @@ class File:
             self._fall_back(str(error))
 
     def check_unnamed(self, origin: str) -> None:
-        """Raise ValueError if the program is about to name an origin of the file. An edit that added it is undone."""
+        """Raise ValueError if the program is about to name an origin that the file has named.
+
+        If only a later edit of the file has added that origin, fall back on the first text instead.
+        """
         if origin not in self._handles:
             return
         if origin in tables.parse(self._first_text).options:

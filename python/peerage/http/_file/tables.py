@@ -121,7 +121,7 @@ def arguments_of(options: dict[str, Any], folder: str) -> dict[str, Any]:
 def _fix_for(error: Exception, text: str) -> str:
     place = _LINE.search(str(error))
     line = text.split("\n")[int(place[1]) - 1] if place else ""
-    if str(error).startswith("Cannot"):  # it is valid in itself, and repeats another
+    if str(error).startswith("Cannot"):  # the line is valid in itself, but repeats an earlier one
         return "; name each origin and each option once"
     return next((f"; {fix}" for pattern, fix in _FIXES.items() if re.search(pattern, line)), "")
 

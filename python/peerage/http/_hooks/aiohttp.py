@@ -37,12 +37,12 @@ _NEEDED = (
     "TCPConnector._get_fingerprint",
     "TCPConnector._get_ssl_context",
 )
-_SMALL_BODY_BYTES = 65536  # a socket takes so much without a wait
+_SMALL_BODY_BYTES = 65536  # a socket takes this much without a wait
 _OF_ENCODED_BODY = b"content-encoding", b"content-length"
 
 
 class _Sending(NamedTuple):
-    """One call of `_request`. As its middleware, it adds no coroutine to a request that is not covered."""
+    """The middleware for one call of `_request`. It adds no coroutine to a request that is not covered."""
 
     module: Any
     errors: Errors
@@ -172,7 +172,8 @@ class _Call(Call):
         timeout = sending.options.get("timeout", sending.session.timeout)
         if timeout is None or isinstance(timeout, (int, float)):
             return sending.module.ClientTimeout(total=timeout)
-        return timeout if isinstance(timeout, sending.module.ClientTimeout) else sending.session.timeout  # its sentinel
+        # Aiohttp's sentinel means the default.
+        return timeout if isinstance(timeout, sending.module.ClientTimeout) else sending.session.timeout
 
     @property
     def timeouts_s(self) -> tuple[float | None, ...]:
@@ -201,10 +202,12 @@ class _Call(Call):
         return Reply(response.status, _encoded(response.reason or ""), b"HTTP/1.1", headers)
 
     async def _within_timeout(self, step: Any) -> Any:
-        """The total timeout of a detached call has ended with its caller's response.
+        """Await a step of the request, and limit it to the time that is left if aiohttp would not.
 
-        `sock_read` can't be shortened by itself, and this limit also covers the pool's queue and the upload. So it
-        applies only after a long wait, and to a small request."""
+        A detached call needs that, because its total timeout has ended with its caller's response. So does a call that
+        has waited for long, because `sock_read` can't be shortened by itself. But this limit also covers the pool's
+        queue and the upload, so such a call gets it only if its body is small.
+        """
         is_small = self.body is not None and len(self.body) <= _SMALL_BODY_BYTES
         if self._is_detached or (is_small and self.waited_s > (self.read_timeout_s or math.inf) * FLEET_SHARE):
             return await asyncio.wait_for(step, self.head_timeout_s)

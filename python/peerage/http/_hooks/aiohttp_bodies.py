@@ -32,7 +32,7 @@ _running: set[asyncio.Task[None]] = set()
 class ReaderBody(Body):
     arrives_unread = True
     _ending: asyncio.Task[None] | None = None
-    _held_error: Exception | None = None  # it came while we kept the caller from reading the bytes before it
+    _held_error: Exception | None = None  # an error that came while we kept the caller from reading the bytes before it
 
     def __init__(self, reader: Any) -> None:
         self._reader = reader
@@ -102,13 +102,14 @@ class ReaderBody(Body):
             reader._protocol = NO_PROTOCOL
         elif not self.is_followed:
             return
-        self._context = contextvars.copy_context()  # the loop feeds the reader in that of the connection's first user
+        # The loop feeds the reader in the context of the connection's first user.
+        self._context = contextvars.copy_context()
         reader._buffer = _Buffer(reader._buffer)
         reader._buffer.body = self
         reader.__class__ = _followed_class(reader.__class__)
 
     def end_soon(self, error: Exception | None = None) -> None:
-        """Begin the endings from code that can't await."""
+        """Start a task that calls the functions of `on_end`, for code that can't await."""
         loop = self._reader._loop
         if self._ending is None and self.is_followed and not loop.is_closed():
             self._ending = self._context.run(loop.create_task, self.end(error))

@@ -51,7 +51,7 @@ def made_response(module: Any, request: Any, answer: Answer, read_bufsize: int) 
 
 @functools.cache
 def _further_arguments(module: Any) -> dict[str, object]:
-    """aiohttp 3.14 has added a parameter."""
+    """Return the further arguments of `ClientResponse` in this version. aiohttp 3.14 has added a parameter."""
     has_writer = "stream_writer" in inspect.signature(module.ClientResponse.__init__).parameters
     return {"stream_writer": SimpleNamespace(output_size=0)} if has_writer else {}
 

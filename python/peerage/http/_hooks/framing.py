@@ -30,7 +30,8 @@ class Framing:
     def __init__(self, length: int | None, *, is_chunked: bool) -> None:
         self._is_chunked = is_chunked
         self._state = _State.SIZE if is_chunked else _State.END if length == 0 else _State.DATA
-        self._left: float = math.inf if length is None else length  # of the body or its present chunk
+        # The bytes that are left of the body, or of its present chunk.
+        self._left: float = math.inf if length is None else length
         self._line = bytearray()
 
     @property
@@ -38,9 +39,10 @@ class Framing:
         return self._state is _State.END
 
     def feed(self, received: bytes) -> bytes:
-        """Return the content in these bytes. None at all mean that the connection has ended.
+        """Return the content in these bytes, without the framing. Empty bytes mean that the connection has ended.
 
-        A body that is cut off or malformed raises `IncompleteRead`."""
+        A body that is cut off or malformed raises `IncompleteRead`.
+        """
         if not received:
             if self._state is not _State.TRAILER and (self._is_chunked or self._left != math.inf):
                 raise http.client.IncompleteRead(b"")

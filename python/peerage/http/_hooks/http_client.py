@@ -15,7 +15,7 @@ from .._sending.answers import Answer
 from .http_client_bodies import BrokenFile, MadeFile, SocketBody
 from .senders import message_of
 
-# The library makes these from parts of the request that are in the key.
+# The library makes these headers from parts of the request that are in the key.
 _AUTOMATIC_HEADERS = {b"host", b"accept-encoding", b"user-agent", b"content-length", b"transfer-encoding"}
 
 

@@ -30,7 +30,8 @@ LEAST_WAIT_S = 0.001  # a timeout of 0 would give another error than the library
 class SocketBody(Body):
     """The body of the response `low`. It keeps no reference to `low`, which must be collected when it is dropped."""
 
-    _unpassed_error: Exception | None = None  # we have met it in the file, and the caller has not yet
+    # An error that we have met in the file, and that the caller has not met yet.
+    _unpassed_error: Exception | None = None
     _silent_s = 0.0  # for how long we have kept the caller waiting since the last bytes
 
     def __init__(self, low: Any, sock: Any, *, has_body: bool) -> None:
@@ -107,7 +108,7 @@ class SocketBody(Body):
             self.socket.settimeout(timeout_s)
 
     def _was_only_silence(self, error: Exception) -> bool:
-        """Return whether a read has only run out of time. That loses no byte, so we make the file usable again."""
+        """Return whether a read has only timed out. That loses no byte, so the file is made usable again."""
         is_timeout = isinstance(error, TimeoutError) and error.errno is None
         if self.socket is None or not (is_timeout or isinstance(error, ssl.SSLWantReadError)):
             return False
@@ -169,11 +170,11 @@ class _OwnFile(io.RawIOBase):
         self._body = body
         self._hang_up = hang_up
         self._sock = body.socket
-        self._rest = io.BytesIO()  # of the bytes that the body has given last
+        self._rest = io.BytesIO()  # what is left of the bytes that the body has given last
 
     @property
     def _timeout_occurred(self) -> bool:
-        """A caller resets this to read on after a timeout."""
+        """Whether the socket's last read has timed out. A caller resets this to go on reading after a timeout."""
         return bool(self._body.file.raw._timeout_occurred)
 
     @_timeout_occurred.setter

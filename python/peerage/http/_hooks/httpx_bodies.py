@@ -30,12 +30,12 @@ def bytes_of(stream: Any) -> bytes | None:
 class StreamBody(Body):
     """The body in the stream of a response with these extensions."""
 
-    _iterator: Any = None  # of the stream, once we have begun to read
-    _helper: Helper | None = None  # while it may be reading
+    _iterator: Any = None  # the stream's iterator, once we have begun to read
+    _helper: Helper | None = None  # the helper, while it may be reading
     _wants_more = True  # the helper may begin another read
 
     def __init__(self, stream: Any, extensions: dict[str, Any], *, is_async: bool) -> None:
-        self._stream = stream  # while it is open
+        self._stream = stream  # the original stream, while it is open
         self._extensions = extensions
         self._is_async = is_async
         self._parts: collections.deque[bytes] = collections.deque()  # read ahead, and not yet passed on

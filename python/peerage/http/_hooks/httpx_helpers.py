@@ -29,7 +29,7 @@ class Helper(abc.ABC):
 
     def __init__(self, network: Any) -> None:
         self._network = network
-        self._waited_s = 0.0  # by the caller, since the last bytes and before its present wait
+        self._waited_s = 0.0  # how long the caller has waited since the last bytes, without its present wait
         self._waiting_since: float | None = None
 
     @abc.abstractmethod
@@ -54,7 +54,7 @@ class Helper(abc.ABC):
             self._waiting_since = None
 
     async def _run(self, reading: Coroutine[Any, Any, None], read: Any) -> None:
-        """Run the reading while `read` stands for the method of the network stream."""
+        """Await the reading, and meanwhile let `read` replace the method of the network stream."""
         if self._network is None:
             await reading
             return

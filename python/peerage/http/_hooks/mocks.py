@@ -17,7 +17,7 @@ from typing import Any
 
 from ..._base import patches
 
-lock = threading.RLock()  # of all changes to the libraries
+lock = threading.RLock()  # held during all changes to the libraries
 
 _guards: dict[type, _Guard] = {}
 
@@ -70,7 +70,7 @@ def with_real_classes(module: ModuleType, names: Iterable[str]) -> ModuleType:
 
 
 def notice_ends() -> None:
-    """Do now what the guards would do at the next request."""
+    """Check all guarded methods now, and hook those whose mock has ended, as the next request would."""
     for guard in list(_guards.values()):
         for name in list(guard.methods):
             guard.check(name)
@@ -82,7 +82,8 @@ class _Guard:
     def __init__(self, owner: Any) -> None:
         self._owner = owner
         self._earlier = vars(owner).get("__getattribute__")
-        self.methods: dict[str, tuple[Callable[[], bool], Callable[[], None]]] = {}  # its test, and what follows
+        # For each method, the test of whether it has changed, and the repair that follows.
+        self.methods: dict[str, tuple[Callable[[], bool], Callable[[], None]]] = {}
         look_up = owner.__getattribute__
 
         def check_and_look_up(instance: object, name: str) -> Any:
@@ -123,7 +124,10 @@ def _never() -> bool:
 
 
 def _is_replaced(owner: type, name: str, foreign: object) -> bool:
-    """Compare what a class has. `partialmethod` and the like give a new object each time, which costs only a retry."""
+    """Return whether a class no longer has this foreign method.
+
+    `partialmethod` and the like give a new object each time, which costs only a retry.
+    """
     return getattr(owner, name, None) is not foreign
 
 
@@ -140,7 +144,7 @@ def _is_own(owner: type, method: object) -> bool:
 
 
 def _is_mock(method: object) -> bool:
-    """Return whether it is a mock of `unittest.mock`, or the function that `autospec` puts around one."""
+    """Return whether an object is a mock of `unittest.mock`, or the function that `autospec` puts around one."""
     mock_class = getattr(sys.modules.get("unittest.mock"), "NonCallableMock", ())
     return isinstance(method, mock_class) or isinstance(getattr(method, "mock", None), mock_class)
 

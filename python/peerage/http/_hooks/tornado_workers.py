@@ -26,7 +26,10 @@ def plan() -> None:
 
 
 def _hook() -> None:
-    """Tornado has no frame that marks a worker. But each of its workers adds the sockets, after any fork."""
+    """Wrap Tornado's `add_sockets`, so that it starts the nodes.
+
+    Tornado has no frame that marks a worker. But each of its workers adds the sockets, after any fork.
+    """
 
     def starting(add_sockets: Callable[..., Any]) -> Callable[..., Any]:
         def start_and_add_sockets(*arguments: Any, **options: Any) -> Any:

@@ -101,7 +101,7 @@ def _errors_of(errors: Any) -> Errors:
 
 
 def _open_tunnel(library: _Library, pool: Any, connection: Any, target: str) -> None:
-    """Do what `urlopen` does for a closed connection to a proxy, unless it has done so."""
+    """Open the tunnel through a proxy as `urlopen` does, unless the connection is open or needs none."""
     if pool.scheme != "https" or getattr(connection, "sock", None) is not None:
         return
     if library.needs_tunnel(pool.proxy, pool.proxy_config, None if target.startswith("/") else split_url(target)[0]):
@@ -215,7 +215,7 @@ class _Call(ClientCall):
         return self._is_as_keyed
 
     def detach(self) -> Detached | None:
-        """The copy has a connection of its own, because the pool may be full or closed by then."""
+        """Return an unsent copy of the call. It has its own connection, since the pool may be full or closed later."""
         options = self._options | {"headers": (self._options.get("headers") or {}).copy()}
         call = _Call(self._library, self.pool, self.pool._new_conn(), (self.method, self.target), options)
         if call.route != self.route:

@@ -62,7 +62,10 @@ def read_route(pool: Any, connection: Any, *, anew: bool = False) -> Route:
 
 
 def _with_tls(route: Route, pool: Any, said: dict[str, Any], *, anew: bool) -> Route:
-    """urllib3 sets the checks of a context, and loads the connection's files into it, each time that it connects."""
+    """Return a route with the TLS settings of a connection, as they will be once it connects.
+
+    urllib3 sets the checks of a context, and loads the connection's files into it, each time that it connects.
+    """
     verifies = said.get("cert_reqs") not in (ssl.CERT_NONE, "CERT_NONE", "NONE")
     files = tls.read_files(said["cert_file"], said.get("key_file")) if said.get("cert_file") else b""
     route = route._replace(certificate=route.certificate + files).adding(verifies, repr(list(map(said.get, _CHECKS))))

@@ -22,7 +22,7 @@ from .._model.calls import Call, encoded
 REMEMBERED = 4096
 _FEATURES = re.compile(rb" m/\S*")  # botocore lists the features that it has used in `User-Agent`, in a random order
 
-# By the header `Authorization`: the method and the URL that were signed, and who has signed them.
+# For each `Authorization` header that this process has made: the method and URL that were signed, and the signer.
 _signed: collections.OrderedDict[bytes, tuple[str, str, bytes]] = collections.OrderedDict()
 
 

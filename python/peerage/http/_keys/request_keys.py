@@ -28,9 +28,9 @@ from .._model.routes import Route, is_local
 from .._options.options import Options
 from . import aws_signatures
 
-FOR_THE_CACHE = {b"cache-control", b"pragma", *CONDITIONS}  # we answer these ourselves
+FOR_THE_CACHE = {b"cache-control", b"pragma", *CONDITIONS}  # the cache handles these headers itself
 CREDENTIAL_HEADERS = b"authorization", b"x-api-key", b"cookie"
-KEY_FORMAT = 3  # those of format 1 were made above the transport, and those of format 2 had `ttl` and `stale`
+KEY_FORMAT = 3  # keys of format 1 were made above the transport, and those of format 2 had `ttl` and `stale`
 _NAMES_REMEMBERED = 256
 
 _process_secret = os.urandom(32)
@@ -52,7 +52,7 @@ def written_targets(url: str, response_headers: Headers) -> set[Target]:
 
 
 def keyed_digest(node: Node, parts: tuple[object, ...]) -> bytes:
-    """Return a digest by the fleet's secret. Without one, nothing is shared with other processes, so any will do."""
+    """Return a digest that is keyed with the fleet's secret. Without a secret, no other process shares the keys."""
     return _hasher_of(node.settings.get("secret"), parts).hexdigest().encode()
 
 
@@ -75,14 +75,14 @@ def _keyed_baggage(header: bytes) -> bytes:
 
 
 def digest_of_body(body: bytes, headers: Headers) -> bytes:
-    """Return a digest, so that no body is remembered. It is of the decoded body, since gzip adds the time."""
+    """Return a digest of a request's decoded body, so that no body is kept. gzip's bytes would include the time."""
     with ignoring(ValueError):
         return hashlib.blake2b(content_codings.decoded(body, headers)).digest()
     return hashlib.blake2b(body, person=b"undecoded").digest()
 
 
 class _Rules(dict[bytes, bool | Callable[[bytes], bytes]]):
-    """Says by its name whether a header is keyed. For some names, a function returns the keyed part of the value."""
+    """Maps a header's name to whether it is part of the key, or to a function that returns the part which is."""
 
     def __init__(self, options: Options) -> None:
         self._options = options

@@ -39,7 +39,8 @@ class Reading:
         self.loads: list[None] = []  # an item for each running `load_cert_chain`
         self.authorities: bytes | None = None
         self.loaded_files: set[object] = set()  # the authorities that `load_authorities` has given it
-        self.earlier: weakref.WeakKeyDictionary[Any, weakref.WeakSet[Any]] = weakref.WeakKeyDictionary()  # by pool
+        # For each pool, its connections that are older than this reading.
+        self.earlier: weakref.WeakKeyDictionary[Any, weakref.WeakSet[Any]] = weakref.WeakKeyDictionary()
         self._counts: object = None
         self.update_authorities(context)
 

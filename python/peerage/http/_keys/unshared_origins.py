@@ -1,6 +1,6 @@
 """Remembers the origins that can tell this process's callers apart by something that no key has.
 
-Their reads pass the cache by from then on.
+Their reads bypass the cache from then on.
 """
 
 from __future__ import annotations

@@ -27,13 +27,13 @@ def parts_of(body: bytes) -> Iterator[bytes]:
 
 
 class Watcher:
-    """Is told what happens to a followed body. This one does nothing."""
+    """A listener that is told what happens to a followed body. This base class does nothing."""
 
     def note_reading(self, *, is_reading: bool) -> None:
-        """The caller begins a read, or that read is over."""
+        """Note that the caller begins a read, or that this read is over."""
 
     def note_part(self, part: bytes) -> None:
-        """This is the next part of the content, without framing."""
+        """Take the next part of the content, without its framing."""
 
 
 _NOBODY = Watcher()
@@ -43,9 +43,9 @@ class Body:
     """The body of one response. This class itself stands for a body that we can't read."""
 
     arrives_unread = False  # its library receives it by itself, so we learn of its end without a read
-    bytes_ahead = 0  # of the content that has been read ahead
+    bytes_ahead = 0  # how many bytes of the content have been read ahead
     is_whole = False  # the upstream has sent its end
-    error: Exception | None = None  # that has ended the reading ahead
+    error: Exception | None = None  # the error that has ended the reading ahead
     is_followed = False
     watcher = _NOBODY
     _endings: tuple[Ending, ...] = ()
@@ -53,7 +53,7 @@ class Body:
     # Reading ahead.
 
     def has_arrived(self, length: int | None) -> bool:
-        """Return whether the library is known to have all of the body already. The headers state this length."""
+        """Return whether the library is known to have the whole body already. `length` is what the headers state."""
         return False
 
     async def read_ahead(self, bytes_max: float, wait_s: float = math.inf, on_wait: Progress | None = None) -> None:

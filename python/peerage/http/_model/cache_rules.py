@@ -44,9 +44,9 @@ UNDERSTOOD_STATUSES = TTL_STATUSES | {300, 302, 303, 307, 400, 405, 414}  # for 
 MISSING_S_MAX = 10.0  # the most that `ttl` gives a 404, because what is missing now may be on its way
 CONFLICT_STATUSES = {409, 412}  # a write with one of these shows that the stored response is outdated
 VALIDATED_STATUSES = {200, 203, 204}  # a server ignores the conditions of a request that would get another
-# A request with one of these passes the cache by.
+# A request with one of these headers bypasses the cache.
 PASSING_HEADERS = {b"range", b"if-range", b"if-match", b"if-unmodified-since", b"upgrade"}
-# A 304 does not change these, since they describe the stored bytes (3.2).
+# A 304 does not change these headers, since they describe the stored bytes (3.2).
 BODY_HEADERS = {b"content-length", b"content-encoding", b"content-range", b"content-md5", b"etag"}
 VALUES_REMEMBERED = 64  # an upstream sends the same `Cache-Control` again and again, and each `Date` for a second
 
@@ -92,7 +92,7 @@ class Control(NamedTuple):
     """The `Cache-Control` of a response, parsed."""
 
     said: Directives
-    states_lifetime: bool  # so `Expires` does not count
+    states_lifetime: bool  # if so, `Expires` does not count
     lifetime_s: float | None
     must_revalidate: bool
     while_loading_s: int

@@ -58,8 +58,8 @@ class Errors(NamedTuple):
     """Sorts the exceptions of one library, and makes them again for the callers who have waited for a failed fetch."""
 
     transport: Classes
-    local: Classes  # those that this process has caused
-    unsent: Classes  # those that prove that the request has not reached the upstream
+    local: Classes  # the exceptions that this process has caused
+    unsent: Classes  # the exceptions that prove that the request has not reached the upstream
     makers: Mapping[str, Callable[[Any, str], Exception]]  # by the name of a class. Each gets the call and a text
 
     def fault_of(self, error: Exception) -> Fault:
@@ -160,7 +160,7 @@ class Call(abc.ABC):
         return []
 
     def note_hidden(self) -> None:
-        """Log that this read passes the cache by, because its route is hidden."""
+        """Log that this read bypasses the cache, because its route is hidden."""
         warn_once(
             f"Requests through {self.route.hidden_by} are throttled but not cached, because it sends in its own way "
             "and may add credentials. If it adds nothing that differs between callers, pass identity= to shield()"

@@ -13,7 +13,7 @@ from .cache_rules import Lifetime, PathTerms, Reply
 
 FORMAT = 2
 ITEM_COUNT = 13
-KEPT_S = 3600  # for how long an expired response keeps its validator, and a key its note that nothing is shared
+KEPT_S = 3600  # how long an expired response is kept for its validator, and so is the note that a key shares nothing
 STORED_S_MAX = 30 * 86400
 SLACK_S = 1.0  # an entry is not stored again to gain less than this
 
@@ -21,7 +21,7 @@ SLACK_S = 1.0  # an entry is not stored again to gain less than this
 class Arrival(NamedTuple):
     """What a lifetime depends on besides the options and the stored headers, so that other options can judge it."""
 
-    sent_at: float  # both by `time.time`
+    sent_at: float  # this time and the next come from `time.time`
     arrived_at: float
     stated_age: bytes  # the header `Age`
     has_authorization: bool
@@ -39,7 +39,7 @@ class Entry(NamedTuple):
     reply: Reply
     lifetime: Lifetime
     basis: tuple[Any, ...] = ()  # the PathTerms that have given the lifetime, the age on arrival, and the Arrival
-    goes_early: bool = False  # it was stored under other terms, and the store would drop it while it is still of use
+    goes_early: bool = False  # it was stored under other options, so the store would drop it while it is still of use
 
     @property
     def is_fresh(self) -> bool:
@@ -47,7 +47,7 @@ class Entry(NamedTuple):
 
     @property
     def is_servable(self) -> bool:
-        """Whether it is fresh, or may be served while somebody revalidates it."""
+        """Whether the response is fresh, or may be served while somebody revalidates it."""
         return self.lifetime.age_s < self.lifetime.loading_s
 
     @property
@@ -56,11 +56,11 @@ class Entry(NamedTuple):
 
     @property
     def is_shareable(self) -> bool:
-        """Whether it was servable when it arrived. Its successor is then worth waiting for."""
+        """Whether the response was servable when it arrived. Its successor is then worth waiting for."""
         return self.lifetime.loading_s > 0
 
     def stored_s(self) -> float:
-        """Return for how long the store keeps it."""
+        """Return for how many seconds the store keeps this entry."""
         age_s, fresh_s, loading_s, failing_s = self.lifetime
         stored_s = max(loading_s, failing_s) - age_s
         if not self.is_shareable or cache_rules.conditions_for(self.reply):
@@ -68,13 +68,13 @@ class Entry(NamedTuple):
         return min(stored_s, STORED_S_MAX)
 
     def replaces(self, earlier: Entry | None) -> bool:
-        """Return whether storing it would change anything. Two entries without a lifetime often say the same."""
+        """Return whether storing this entry would change anything. Two entries without a lifetime are often equal."""
         if earlier is None or self.lifetime.failing_s or earlier.lifetime.failing_s:
             return True
         return cache_rules.conditions_for(self.reply) != cache_rules.conditions_for(earlier.reply)
 
     def pack(self, stored_s: float) -> tuple[Any, ...]:
-        """Return the value that the store keeps for so long."""
+        """Return the entry as the value that the store keeps for `stored_s` seconds."""
         status, reason, version, headers, body = self.reply
         return FORMAT, status, reason, version, tuple(headers), body, *self.lifetime, stored_s, self.basis, self.token
 
@@ -112,7 +112,7 @@ def unpack(hit: Hit, terms: PathTerms) -> Entry:
 
 
 def fresh_reply(hit: Hit) -> tuple[Reply, float]:
-    """Return the reply in an entry that `find_response` has found fresh, and the age up to which it is."""
+    """Return the reply in an entry that `find_response` has found fresh, and the age up to which it stays fresh."""
     packed = hit.value
     return new_tuple(Reply, packed[1:6]), packed[7]
 

@@ -28,7 +28,7 @@ class Route(NamedTuple):
     others: tuple[object, ...]  # the library, the proxy, the checks of TLS and the trusted authorities
     certificate: bytes = b""  # a digest
     is_local: bool = False  # a Unix socket or a local proxy leads to another upstream on each host
-    hidden_by: str = ""  # the foreign class
+    hidden_by: str = ""  # the name of the foreign class that hides the route
     token: bytes = b""  # random, if the route is private
     private_because: str = ""  # for the log
 
@@ -48,7 +48,8 @@ def is_local(host: str) -> bool:
     else:
         name = host if host.count(":") > 1 else host.partition(":")[0]
     try:
-        address: Any = ipaddress.ip_address(name if ":" in name else socket.inet_aton(name))  # also such as "127.1"
+        # This also reads short forms such as "127.1".
+        address: Any = ipaddress.ip_address(name if ":" in name else socket.inet_aton(name))
     except (OSError, ValueError):
         return name.rstrip(".").rpartition(".")[2] == "localhost"
     address = getattr(address, "ipv4_mapped", None) or address

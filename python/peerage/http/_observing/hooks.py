@@ -97,13 +97,16 @@ def _observed_async(send: Method, observer: Observer, request_of: RequestOf, out
 
 
 def _standing_for(send: Method, wrapper: Any) -> Method:
-    """respx reads the names of a method's parameters, and does not follow `__wrapped__`."""
+    """Make a wrapper look like the method that it wraps, including its signature.
+
+    respx reads the names of a method's parameters, and does not follow `__wrapped__`.
+    """
     wrapper.__signature__ = inspect.signature(send)
     return functools.wraps(send)(wrapper)
 
 
 def _warn(error: Exception) -> None:
-    """Name only the class, since the text may quote the request."""
+    """Log that a request was not observed. The line names only the error's class, whose text may quote the request."""
     warn_once(f"Some requests are not observed, because reading them has raised {type(error).__name__}")
 
 
@@ -182,7 +185,7 @@ def _raw(response: Any) -> Outcome:
 
 
 def _decoded(response: Any) -> Outcome:
-    """Return the outcome of a response of urllib3 or `http.client`."""
+    """Return the status and the notable headers of a response of urllib3 or `http.client`."""
     headers = response.headers
     if _NOTABLE.isdisjoint(map(str.lower, headers)):
         return response.status, ()

@@ -57,10 +57,10 @@ class Observer:
 
     def _reset(self) -> None:
         self._queue: collections.deque[tuple[Request, Outcome, float]] = collections.deque()
-        self._counting = real_lock()  # of `_table` and `_asked`
+        self._counting = real_lock()  # guards `_table` and `_asked`
         self._table = Table()
         self._asked: dict[int, obstacles.Asked] = {}  # the latest headers, by a request's fingerprint
-        self._saving = real_lock()  # of the rest
+        self._saving = real_lock()  # guards the remaining fields
         self._unsaved: fleet_table.Addition | None = None
         self._saved_clients: set[str] = set()
         self._save_at = 0.0
@@ -80,7 +80,10 @@ class Observer:
                     self._counting.release()
 
     def note_uncovered_client(self) -> None:
-        """Let a script's node start, because no request of that client will do so. A server starts its own."""
+        """Start a script's node after it has imported a client without a hook, whose requests would never start it.
+
+        A server starts its own node.
+        """
         if self.is_on and self._node.needs_caller_to_start():
             self._prepare_node()
 
@@ -128,7 +131,7 @@ class Observer:
                 self._count_queue()
 
     def save(self) -> None:
-        """Add the counts to the fleet's, or keep them for the next call. It blocks."""
+        """Add the counts to the fleet's, or keep them for the next call. This blocks."""
         if not (self.is_on and self._node.enabled):
             return
         with self._saving, ignoring(Error):

@@ -22,7 +22,7 @@ _OF_AWS_SIGNATURE = b"authorization", b"x-amz-date", b"date", b"user-agent"  # t
 class Asked(NamedTuple):
     """What the headers of a request mean to a cache."""
 
-    hashes: dict[bytes, int]  # of each header that is part of the key
+    hashes: dict[bytes, int]  # a hash of each header that is part of the key
     obstacles: list[str]
 
 
@@ -50,7 +50,7 @@ def _read_request(headers: Headers) -> Asked:
 
 
 def of_difference(former: Asked, present: Asked) -> list[str]:
-    """Name the headers in which two requests for the same thing differ."""
+    """Return an obstacle for each header in which two otherwise equal requests differ."""
     names = {name for name, _ in former.hashes.items() ^ present.hashes.items()}
     return [f"differs in {name.decode() if _NAME.fullmatch(name) else '*'}" for name in sorted(names)]
 

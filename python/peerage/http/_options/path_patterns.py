@@ -17,7 +17,9 @@ _PLACEHOLDER = re.compile(r"/(\{[^/]*\}|<[^/]*>|:\w+)(?=/|$)")  # as the routers
 def fits(pattern: str, text: str) -> bool:
     """Return whether a pattern matches the whole text.
 
-    The text may be another pattern. Only a wildcard fits its `*`, and then fits all that this `*` stands for."""
+    The text may be another pattern. Only a wildcard then matches that one's `*`, so a match means that this pattern
+    covers all that the other does.
+    """
     return fnmatch.fnmatchcase(text, pattern.replace("[", "[[]"))
 
 

@@ -106,7 +106,10 @@ def _checked_limits(limits: object, shown: str) -> dict[str, Any]:
 
 
 def _refuse_if_hidden(pattern: ThrottlePattern, earlier: Sequence[ThrottlePattern]) -> None:
-    """A request to a model may have any path, so a pattern of paths hides a model's only if it fits them all."""
+    """Raise ValueError if an earlier pattern matches all requests of this one.
+
+    A request to a model may have any path, so a pattern of paths hides a model's only if it matches all paths.
+    """
     if hiding := first_fitting(earlier, pattern.path or "/*", pattern.model):
         raise ValueError(
             f"throttle: the pattern {checks.shown(pattern.text)} never counts, because the earlier "

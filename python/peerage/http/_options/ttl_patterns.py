@@ -10,7 +10,7 @@ from ..._base import checks, durations
 from ..._base.warn_once import warn_once
 from .path_patterns import checked_path, fits
 
-UNCACHED_POSTS_MIN = 20  # so many POSTs that a pattern should perhaps have made reads get a line in the log
+UNCACHED_POSTS_MIN = 20  # this many POSTs that a pattern should perhaps have made reads get a line in the log
 _METHOD = re.compile(r"([A-Za-z]+) +(?=[/*])")
 
 
@@ -34,7 +34,7 @@ class Patterns:
 
     def __init__(self, ttl: object) -> None:
         self.listed: list[Pattern] = []
-        self.has_fitted = False  # any of them, any request so far
+        self.has_fitted = False  # a pattern has matched a request so far
         if isinstance(ttl, Mapping):
             for text, duration in ttl.items():
                 self._add(_parsed(text, duration))
@@ -43,8 +43,8 @@ class Patterns:
         # The patterns of POSTs that have fitted no request, and those that have yielded no read, with their requests.
         self._unfitting = {each for each in self.listed if each.method == "POST" and each.ttl_s}
         self._overruled = dict.fromkeys(self._unfitting, 0)
-        self._posts = 0  # that no pattern has fitted
-        self._posts_for_gets = 0  # those of them whose path a pattern of GETs fits
+        self._posts = 0  # the POSTs that no pattern has matched
+        self._posts_for_gets = 0  # those of them whose path a pattern for GETs matches
 
     def _add(self, pattern: Pattern) -> None:
         path = pattern.path if pattern.path.startswith("/") else "/" + pattern.path
@@ -64,7 +64,7 @@ class Patterns:
         return None
 
     def note_unfitted_post(self, path: str) -> None:
-        """Log that a pattern of POSTs fits none, or that the method may be missing in another."""
+        """Count a POST that no pattern matches. After many, log an unused POST pattern, or one that lacks `POST`."""
         if self._unfitting:
             self._posts += 1
             if self._posts == UNCACHED_POSTS_MIN:

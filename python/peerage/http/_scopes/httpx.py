@@ -59,7 +59,7 @@ class _Wrapper:
 
     async def handle_async_request(self, request: Any) -> Any:
         if asyncio._get_running_loop() is None:
-            refuse()  # trio, before a write is sent that could not invalidate
+            refuse()  # refuse trio before a write is sent that could not invalidate
         return await self._handle(request)
 
     async def _handle(self, request: Any) -> Any:

@@ -54,7 +54,7 @@ class Transport:
         return response
 
     def scope_below_turn(self, url: str) -> Scope:
-        """Return the scope of a request that has its turn already."""
+        """Return the scope for a request that has already got its turn in the client's throttle."""
         throttle = self._shield.throttle_of(target_of(url).origin)
         return Scope(self.cover._replace(held="" if throttle is None else throttle.name), split_url(url)[3])
 
@@ -105,5 +105,5 @@ class TransportCall(Call):
         return response
 
     def is_as_keyed(self) -> bool:
-        """A hook has seen more of the request than its key has."""
+        """Return False if a hook has seen the request, because the transport may then have added what the key lacks."""
         return self.scope is None or not (self.scope.is_reached or self.scope.has_others)

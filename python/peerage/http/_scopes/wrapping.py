@@ -24,7 +24,8 @@ def original_method(client: Any, name: str) -> Callable[..., Any]:
 def replace_attributes(client: Any, **wrappers: Any) -> None:
     """Give a client these attributes, and mark it as shielded. It then can't be copied or pickled.
 
-    With the wrappers, a copy would send this client's credentials. Without them, it would pass the throttle by."""
+    With the wrappers, a copy would send this client's credentials. Without them, it would bypass the throttle.
+    """
     vars(client).update(wrappers, __reduce_ex__=_refuse_copy)
     vars(client)[SHIELDED] = True
 

@@ -13,7 +13,7 @@ from .._model.calls import Call
 
 _SIGNED_SERVICE = re.compile(rb"/([^/, ]+)/aws4_request")
 _S3_SERVICES = b"s3", b"s3express", b"s3-object-lambda", b"s3-outposts"
-_OTHER_XML_SERVICES = b"cloudfront", b"route53"  # with those of S3, these are all that use REST with XML
+_OTHER_XML_SERVICES = b"cloudfront", b"route53"  # with those of S3, these are all services that use REST with XML
 _CBOR = b"rpc-v2-cbor"
 _CBOR_MAP_OF_TWO = b"\xa2"
 _CBOR_TEXT = b"\x79"  # two bytes of length follow

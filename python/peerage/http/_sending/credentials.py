@@ -37,9 +37,10 @@ Holder = tuple[object, ...]  # it is empty for a request without credentials
 
 
 class Credentials:
-    """Those of one request: the keys in its headers, or else those in its query, or else its cookies.
+    """The credentials of one request: the keys in its headers, or else those in its query, or else its cookies.
 
-    0.13.0 knows only the keys in `Authorization` and `X-Api-Key`. The `former` holders are those that it finds."""
+    0.13.0 knows only the keys in `Authorization` and `X-Api-Key`. The `former` holders are those that it finds.
+    """
 
     def __init__(self, call: Call, options: Options) -> None:
         self._options = options
@@ -63,7 +64,10 @@ class Credentials:
         return self._holders_after(self._former_keys, headers)
 
     def _holders_after(self, keys: list[object], headers: Headers) -> set[Holder]:
-        """The client's jar may take none of the response's cookies, those that it has sent already, or all."""
+        """Return each holder that a client with these keys may be after a response with these headers.
+
+        The client's jar may take none of the response's cookies, those that it has sent already, or all.
+        """
         holder = self._holder_with(keys, self._cookies)
         if not holder:
             return {holder}

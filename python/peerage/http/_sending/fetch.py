@@ -49,11 +49,11 @@ class Fetch:
         self.limits = limits
         self.refusal: ThrottledError | None = None
         self.reply: Reply | None = None
-        self.headers: Headers = []  # those of the reply, in lower case
-        self.length: int | None = None  # that those headers state, if anybody needs the body
+        self.headers: Headers = []  # the reply's headers, with their names in lower case
+        self.length: int | None = None  # the length that those headers state, if anybody needs the body
         self.is_whole = False  # the reply has all of the body. Otherwise it has none of it
         self.error: Exception | None = None
-        self.fault: Fault | None = None  # of the error
+        self.fault: Fault | None = None  # whose fault the error is
         self.has_failed = True  # until a reply has come that is no failure
         self.sent_at: float | None = None  # by `time.time`
 
@@ -103,7 +103,7 @@ class Fetch:
             await self._take_body_and_pause(reply, conditions, on_progress)
 
     async def _take_body_and_pause(self, reply: Reply, conditions: Headers, on_progress: Progress | None) -> None:
-        """`_take_body`, for a response that may ask for a pause."""
+        """Take the body of a response that may ask for a pause, and begin that pause."""
         may_be_declared = self.limits.has_predicate and any(each.is_spent for each in windows_of(self.headers))
         self._may_state_limit = may_be_declared or stated_limits.may_be_stated(self.call, reply.status, self.headers)
         early = None

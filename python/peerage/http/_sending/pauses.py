@@ -11,7 +11,7 @@ from ..._base.http_limits import is_limit, text_of, windows_of
 from ..._base.interruptions import ignoring
 from ..._throttles import _retry_after
 
-LEAST_S = 1.0  # of a limit that states no time, or whose reset has passed by our clock
+LEAST_S = 1.0  # the pause for a limit that states no time, or whose reset has passed by our clock
 _HEADERS_OF_MILLISECONDS = "retry-after-ms", "x-ms-retry-after-ms", "x-amz-retry-after"  # OpenAI, Azure and AWS
 _MILLISECONDS = re.compile(r"[0-9]{1,11}(\.[0-9]+)?")
 _RFC_3339 = re.compile(r"([0-9-]{10}T[0-9:]{5,8})(?:\.[0-9]+)?(Z|[+-][0-9:]{5})")

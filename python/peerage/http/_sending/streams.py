@@ -31,7 +31,7 @@ from .throttling import Limits
 
 IDLE_S = 60.0
 CHECK_EVERY_S = 1.0
-KEPT_BYTES_MAX = 8_000_000  # of a body that is no event stream, for `used`
+KEPT_BYTES_MAX = 8_000_000  # the most bytes that are kept for `used` of a body that is no event stream
 
 
 class Stream(Watcher):
@@ -105,7 +105,10 @@ class Stream(Watcher):
             self._limits.leave_nowait(SUCCEEDED if self._has_part else NEITHER)
 
     def _close(self) -> bool:
-        """Return whether it was still open. If two threads both think so, the slots count only the first."""
+        """Mark the stream as closed, and return whether it was still open.
+
+        Two threads may both get True, but the slots count only the first.
+        """
         if not self._is_open:
             return False
         self._is_open = False

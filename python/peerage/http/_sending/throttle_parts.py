@@ -58,7 +58,7 @@ class Parts:
         return self.own.name if self._is_model else throttle_names.of_others(self.own.name)
 
     def former_pause_name(self, holder: Holder) -> str:
-        """Return the same for a worker of 0.13.0, which knows no parts."""
+        """Return the throttle that a worker of 0.13.0 pauses for these credentials. That release knows no parts."""
         return self._of_holder(self.declared.name, holder) if holder else self.declared.name
 
     def _of_holder(self, name: str, holder: Holder) -> str:

@@ -70,7 +70,7 @@ class Limits:
             await turn.leave(outcome, label, is_aborted=is_aborted)
 
     def leave_nowait(self, outcome: int) -> None:
-        """`leave`, for a finalizer or a timer."""
+        """Give the slots back without waiting, as a finalizer or a timer must."""
         for turn in self._turns:
             turn.leave_nowait(outcome)
 
@@ -90,7 +90,7 @@ class Limits:
             turn.settle(0)
 
     def declares_failure(self, response: ResponseView) -> bool:
-        """Return whether the option `failed` names this response."""
+        """Return whether the option `failed` takes this response for a failure."""
         return any(turn.failed.ask(response, None) for turn in self._turns if turn.failed is not None)
 
     async def obey(self, pause: Pause | None, headers: Headers) -> None:
@@ -101,7 +101,7 @@ class Limits:
 
 
 class NoLimits(Limits):
-    """The only throttle of a request, if it has no limits. The request then needs a Turn only around a pause."""
+    """The throttles of a request that has only one, without limits. It needs a Turn only while something is paused."""
 
     _slot: _slots.Slot | None = None  # if it has entered without a Turn
 
@@ -141,7 +141,7 @@ class Turn:
         self._call = call
         self._options = options
         self._slots: list[tuple[Throttle, _slots.Slot]] = []
-        self._own = throttle  # the narrowest that has a say in its entry
+        self._own = throttle  # the narrowest throttle that decides on this request
         self._throttles = [throttle]
         self.limits: set[str] = set()
         if throttle._limits or options.throttle_patterns:  # otherwise no part has a limit either
@@ -256,7 +256,7 @@ class Turn:
             slot.leave_nowait(self._outcome_in(throttle, outcome))
 
     async def leave(self, outcome: int, label: str = "", *, is_aborted: bool = False) -> None:
-        """The narrowest comes last, because the wait for its news covers those of the others."""
+        """Give the slots back. The narrowest throttle comes last, because the wait for its news covers the others."""
         if outcome == _slots.SUCCEEDED and "failures" in self.limits:
             _succeeded_at[self._own.name] = time.monotonic()
         for throttle, slot in reversed(self._slots):
@@ -270,7 +270,10 @@ class Turn:
         return _succeeded_at.get(self._own.name, -math.inf)
 
     def _outcome_in(self, throttle: Throttle, outcome: int) -> int:
-        """The breaker of an outer throttle is that of other requests, so not even a success may reach it."""
+        """Return the outcome to report to one of the request's throttles.
+
+        The breaker of an outer throttle belongs to other requests, so not even a success may reach it.
+        """
         return _slots.NEITHER if throttle is not self._own and "failures" in throttle._limits else outcome
 
     async def obey(self, pause: Pause, headers: Headers) -> None:

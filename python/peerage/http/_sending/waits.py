@@ -86,9 +86,10 @@ def counted(call: Call) -> Iterator[None]:
 
 
 async def news_ends_within(wait_s: float | None, job: TimedJob, node: Node, *, is_async: bool) -> bool:
-    """`ends_within`, for an invalidation, which may be repeated.
+    """Run an invalidation, which may be repeated, and return whether it has ended within `wait_s`.
 
-    Its caller runs it. It begins again in a thread or task only if that caller runs out of time, or is cancelled."""
+    Its caller runs it. It begins again in a thread or task only if that caller runs out of time, or is cancelled.
+    """
     if wait_s != 0 and is_ready(node):
         try:
             await job(wait_s)
