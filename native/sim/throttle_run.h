@@ -196,7 +196,8 @@ bool fault_keeps_steady(const struct throttle_run *);
 bool fault_has_divided(const struct throttle_run *, uint64_t since_ms);
 /* Return whether the fault may have delayed a grant since then. */
 bool fault_has_delayed(const struct throttle_run *, uint64_t since_ms);
-/* Return whether a caller is not to begin, because its calls would fetch the grants that its node can't be sent. */
+/* Return whether a caller must not begin now. Its node takes no calls, and the caller's own calls would fetch the
+ * grants that the fault is meant to hold up. */
 bool fault_silences(const struct throttle_run *, const struct throttle_caller *);
 /* Return whether a node that has been a member for a while before the fault still runs, and is not the one that stalls. */
 bool fault_leaves_witness(const struct throttle_run *);

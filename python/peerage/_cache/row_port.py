@@ -1,4 +1,4 @@
-"""Names what `rows/` needs from the rest of this package. It can't import that, because `terms.py` imports `rows/`."""
+"""Declares what `rows/` needs from the rest of this package, which it can't import, since `terms.py` imports it."""
 
 from __future__ import annotations
 

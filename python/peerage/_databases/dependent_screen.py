@@ -1,4 +1,4 @@
-"""Judges a result that is dependent only because its run has used others, for a caller inside a transaction."""
+"""Decides whether a caller inside a transaction may use a result that has turned out to depend on others."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .transactions.callers import invalidators, tables_of_next_flush, written_ta
 
 
 class DependentScreen:
-    """Make it before the lookup, because a commit could end in between."""
+    """Judges such results for one caller. Make it before the lookup, because a commit could end in between."""
 
     def __init__(self, node: Node, calls: Calls, outer: Run | None) -> None:
         self._node = node

@@ -76,9 +76,10 @@ class DatabaseIsolation(Isolation):
             self.doubts_dependent_results = True
 
     def _may_screen(self) -> bool:
-        """Return whether the caller's transactions judge each stored result by what it has used, once it has come.
+        """Return whether the caller's transactions judge each stored result after its lookup, by what it has used.
 
-        That is so unless the function is declared as dependent, and is bypassed or has a `restriction`."""
+        They do unless the function is declared as dependent, and is bypassed or has a `restriction`.
+        """
         if not self._terms.dependent:
             return True
         if self._terms.tables or self._written or self._unflushed or self._locks:
@@ -142,7 +143,7 @@ class DatabaseIsolation(Isolation):
         return origins
 
     def _lock_out(self, keys: Collection[Hashable]) -> None:
-        """Count misses because the caller's locks keep it from stored results, or from waiting for a run."""
+        """Count a miss for each key whose result or run the caller's locks keep it from using."""
         for key in keys:
             if self._locks and key not in self.locked_out:
                 self.locked_out.add(key)

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, Protocol
 
 from .databases import BETWEEN, REPLICAS_MAX, of_alias, replicas_of
 
-DUMMY = "django.db.backends.dummy"  # the engine of an empty entry
+DUMMY = "django.db.backends.dummy"  # Django's engine for an empty entry of DATABASES
 
 
 class Chooser(enum.Enum):
@@ -57,7 +57,7 @@ class Known:
             self.count_again()
 
     def count_again(self) -> None:
-        """Call it whenever there may be a new database."""
+        """Count the known databases again. Call this whenever there may be a new one."""
         if not self._were_several and self.are_several():
             self._were_several = True
             self.on_change()
@@ -104,7 +104,7 @@ known: Known = Known()
 
 
 def may_be_mirror(database: Database) -> bool:
-    """Return whether Django's setting `TEST: MIRROR` could end this choice."""
+    """Return whether a chosen database may be a replica, so that Django's setting `TEST: MIRROR` could help."""
     return database.chooser in (Chooser.ROUTER, Chooser.ARGUMENT) and database.address in _of_django()
 
 

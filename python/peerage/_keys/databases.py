@@ -27,7 +27,7 @@ CHOOSING = (
 
 Addresser = Callable[[Any], str]
 
-_replicas: dict[str, Set[str]] = {}  # by the address of each of them
+_replicas: dict[str, Set[str]] = {}  # the addresses of each group of replicas, by the address of each member
 
 
 @functools.lru_cache(maxsize=1024)
@@ -49,7 +49,10 @@ def address_of(value: object) -> str:
 
 
 def _of_plain_session(session: Any) -> str:
-    """Return what `_of_session` does. For a session with one engine and no schemas, it takes a fifth of the time."""
+    """Return the address of a session's database, as `_of_session` does.
+
+    For a session with one engine and no schemas, this takes a fifth of the time.
+    """
     try:
         held = session.__dict__
         bind = engine = held["bind"]
@@ -145,7 +148,8 @@ def _random_name(engine: Any) -> str:
 def _of_connect_args(engine: Any) -> str:
     """Return those of an engine's `connect_args` that choose its data. Only the closure of its creator has them."""
     creator = getattr(engine.pool, "_creator", None)
-    if getattr(creator, "__module__", "") != "sqlalchemy.engine.create":  # the application's own may connect anywhere
+    # The application's own creator may connect to any database.
+    if getattr(creator, "__module__", "") != "sqlalchemy.engine.create":
         return f" creator={_random_name(engine)}"
     given = inspect.getclosurevars(creator).nonlocals.get("cparams", {})  # type: ignore[arg-type]
     url = engine.url  # its dialect could translate it, but may warn or log in while it does

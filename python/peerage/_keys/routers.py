@@ -60,7 +60,10 @@ def _content(cell: object) -> object:
 
 
 def _is_constant(value: object) -> bool:
-    """Return whether this value can't name the current tenant. A text can, and so can a list or dict of texts."""
+    """Return whether a value that a router reads can't name the current tenant.
+
+    A text can, and so can a list or dict of texts.
+    """
     if type(value) in (set, frozenset, tuple) or issubclass(type(value), type):
         return True
     if any(value is function for function in FUNCTIONS):

@@ -15,7 +15,7 @@ from .._node.diagnosis.throttle_names import Facts, facts_of, parent_of
 from .usage_text import span
 
 QUESTION = "throttles"
-RECENT_S = 60.0  # a refusal is named for this long
+RECENT_S = 60.0  # the monitors show a refusal for this long
 LONG_BLOCK_S = 10.0  # a block that runs longer while callers are refused may have leaked its slot
 SAME_PAUSE_S = 2.0  # workers answer at different moments, so their views of one pause differ by up to this
 SPENT_SHARE = 0.01  # a quota refills all the time, so it counts as spent until it has more than this

@@ -192,7 +192,10 @@ def _for_any_access(base: Any, holder: str) -> dict[str, Any]:
         return base if maker is type(held) else maker, *rest
 
     def cache_key(held: object) -> object:
-        """Give a multi-dict the key of its own class. A key refuses the subclass, which its module lacks."""
+        """Return the key that a watched multi-dict would have with its original class.
+
+        A key can't be made of the subclass, because that can't be found in its module.
+        """
         from ..._keys.arguments import state_of
 
         _note(Read(holder), held, None)

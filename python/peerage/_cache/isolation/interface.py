@@ -26,7 +26,7 @@ from .calls import NOTHING_WITHHELD, LookUp, Made, Restriction, Sharer, Withheld
 
 
 class Isolation:
-    """Answers for one attempt. This base class serves the calls that no database concerns."""
+    """Answers a miss's questions for one attempt. This base class serves the calls that no database concerns."""
 
     locked_out: Collection[Hashable] = ()  # the keys whose misses are already counted as caused by a lock
     doubts_dependent_results = False  # the function is not declared as dependent, and its results must pass `allows`
@@ -53,7 +53,7 @@ class Isolation:
         return False
 
     def watching(self, run: Run | None) -> AbstractContextManager[None] | None:
-        """Note the start of a run, and return the context manager that watches its queries, if one must."""
+        """Note the start of a run, and return the context manager that watches its queries, if one is needed."""
         return None
 
     def guard_around(self, work: Any, *, is_async: bool) -> Awaitable[Any] | None:
@@ -72,7 +72,7 @@ class Isolation:
         """Ask each transaction that the run has used, and that seems to have written nothing, whether that is so."""
 
     def may_hold(self) -> bool:
-        """Return False after a run if `hold` has nothing to do, unless the run has used cached results."""
+        """Return whether `hold` may have something to do after this run, even if the run has used no cached result."""
         return False
 
     def hold(self, made: Made, loads: Mapping[Hashable, int], sharer: Sharer) -> Withheld:

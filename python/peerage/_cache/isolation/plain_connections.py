@@ -14,8 +14,8 @@ from typing import Any
 from ..._keys.attributes import attributes_of, may_hold
 from ..dependent.inputs import handed_over
 
-DEPTH = 3  # as in `self.service.repository.connection`
-OBJECTS_MAX = 64  # at each depth
+DEPTH = 3  # how many attributes deep the search goes, as in `self.service.repository.connection`
+OBJECTS_MAX = 64  # the most objects that are searched at each depth
 
 _CURSOR = "cursor"
 # These drivers can say whether a transaction has written. Those of MySQL can't.
@@ -37,7 +37,7 @@ _CLOSED_PACKAGES = "asyncpg", "django", "peerage", "psycopg2", "psycopg_pool", "
 
 
 def among(given: tuple[Any, ...]) -> list[tuple[str, Any]]:
-    """Return the connections among a call's arguments and their attributes, each after its database system."""
+    """Return the connections among a call's arguments and their attributes, as pairs of system and connection."""
     if sys.modules.keys().isdisjoint(_DRIVERS):
         return []
     level = handed_over(given)

@@ -25,7 +25,7 @@ from .answers import Answer, Verdict, decode
 from .attempt import run_blocking
 from .screen import Receiver
 
-WINDOW = 256  # both as in native/shell/client/batch.c, which does the same for threads
+WINDOW = 256  # both values are those of native/shell/client/batch.c, which does the same for threads
 LINGER_S = 0.01
 
 
@@ -96,7 +96,7 @@ class Caller:
         return answers
 
     def _report(self, outer: Receiver, places: list[Place], claims: list[object]) -> None:
-        """Take the origin off each answer that has come in a pair with one, and add it to the run."""
+        """Add the origin of each answer that has one to the outer run, and leave only the answer in `claims`."""
         for at, said in enumerate(claims):
             if type(said) is tuple:
                 claims[at], origin = said

@@ -22,8 +22,11 @@ NOTHING = contextlib.nullcontext()
 
 
 class Work(Judge):
-    """One call of a function, and the terms of its result. `loader` is the name by which the owner
-    finds the function, if it runs there. `around` makes a context manager for each such run."""
+    """One call of a function, and the terms of its result.
+
+    `loader` is the name by which the owner finds the function, if it runs there. `around` makes a context manager for
+    each such run.
+    """
 
     __slots__ = (
         "function",
@@ -79,17 +82,17 @@ class Work(Judge):
         self.is_result = True  # False: an integration loads it for itself, so no run uses it
         self.outer: Run | None = None  # the run that has made this call
         self.is_private = False  # only the caller's transactions have got the result of its run
-        self.database = ""  # the address of its caller's database, if the key can't (other_databases.py)
+        self.database = ""  # the address of its caller's database, if the key can't contain that (other_databases.py)
         self.inputs: Inputs | None = None  # the arguments that may be older than its run
 
     def count_unshared(self, *, held: bool) -> None:
-        """Count a run without a load, of which no owner knows. `held`: it runs for the caller's transactions alone."""
+        """Count a run without a load, of which no owner knows. A `held` run is only for the caller's transactions."""
         if not self.is_refresh:
             self.terms.usage.note("not_shared")
             self.terms.usage.note("held", held)
 
     def begin_uncached(self, node: Node) -> None:
-        """Call it before a run without the cache. The run around it depends on this call all the same."""
+        """Tell the outer run of this call, which is about to run without the cache. That run still depends on it."""
         if self.is_result and (outer := enclosing()) is not None:
             outer.note_uncached(node, self.terms, self.place, self.tags)
 

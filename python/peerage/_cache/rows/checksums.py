@@ -1,4 +1,4 @@
-"""Tells whether a column still has the value with which its row was cached, without a second copy of that value."""
+"""Tells by a checksum whether a column still has the value with which its row was cached."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ CONTAINERS = dict, list, tuple, set, frozenset
 
 
 def checksum(value: object) -> int:
-    """Return a number that is equal in all processes. A value whose text has its address counts as edited."""
+    """Return a checksum of a value that is equal in all processes.
+
+    A value whose text contains its memory address never matches, and so counts as edited.
+    """
     if type(value) is memoryview:
         value = bytes(value)
     return zlib.crc32(ascii(value).encode())

@@ -1,4 +1,4 @@
-"""Ends a checked write of a SQLAlchemy row: it invalidates the row's holders, and prepares the retry of a conflict."""
+"""Ends a checked write of a SQLAlchemy row: invalidates the results that hold it, and prepares for a retry."""
 
 from __future__ import annotations
 

@@ -18,9 +18,10 @@ from ..._base.interruptions import ignoring
 from . import holders
 from .checksums import CONTAINERS, checksum, fingerprint, matches
 
-CHECKSUMS = "peerage_cached"  # the names of the columns, and their packed checksums. Release 0.13.0 has only this one
-FINGERPRINTS = "peerage_fingerprints"  # by name, of the columns that the database may spell otherwise
-HOLDERS = "peerage_holders"  # the row of the miss has it too
+# The names of the columns, and their packed checksums; release 0.13.0 has only this attribute.
+CHECKSUMS = "peerage_cached"
+FINGERPRINTS = "peerage_fingerprints"  # the fingerprints of the columns that the database may spell otherwise, by name
+HOLDERS = "peerage_holders"  # the results that hold the row; the row of the miss has this attribute too
 _IS_SAVED = "peerage_saved"
 
 _RESPELLED = float, decimal.Decimal, *CONTAINERS
@@ -44,7 +45,7 @@ def note(row: Any, stored_state: Any) -> None:
 
 
 def note_save_in_run(row: Any) -> None:
-    """Note that a cached function has saved a row, which so has the application's spelling of its values."""
+    """Note that a cached function has saved a row, whose values may therefore be spelled unlike the database's."""
     setattr(row._state, _IS_SAVED, True)
 
 
@@ -69,7 +70,7 @@ def holders_of(row: Any) -> holders.Holders:
 
 
 def is_of_hit(row: Any) -> bool:
-    """Return whether a row was unpickled with a note, even if all its columns have left that since."""
+    """Return whether a row comes from a cache hit, even if all its columns have been saved or refreshed since."""
     return hasattr(row._state, CHECKSUMS)
 
 
@@ -78,7 +79,7 @@ def has_checksums(row: Any) -> bool:
 
 
 def lacks_holders(row: Any) -> bool:
-    """Return whether 0.13.0 has stored this row."""
+    """Return whether a row names no results that hold it, because 0.13.0 has stored it."""
     return is_of_hit(row) and not hasattr(row._state, HOLDERS)
 
 
@@ -116,7 +117,7 @@ def columns_of(row: Any, fields: Iterable[str]) -> list[str]:
 
 
 def forget(row: Any, fields: Iterable[str] | None) -> None:
-    """Take these fields out of the note, or all of them. The primary key stays while any other column does."""
+    """Note that these fields, or all, no longer have cached values. The primary key counts while any other does."""
     if not has_checksums(row):
         return
     kept = {}

@@ -31,7 +31,7 @@ from . import holders
 from .checksums import is_computed
 from .storing import UNGUARDED
 
-BATCH_ROWS = 400  # of one query. SQLite takes 999 parameters
+BATCH_ROWS = 400  # the most rows in one query, since SQLite takes only 999 parameters
 
 _is_storing = contextvars.ContextVar("peerage.storing", default=False)
 
@@ -44,7 +44,8 @@ def watch() -> bool:
         patch.wrap(Model, "__getstate__", _noting)
         patch.wrap(Model, "save", _checking)
         patch.wrap(QuerySet, "bulk_update", _checking_many, takes=("objs", "fields"))
-        patch.wrap(ReverseManyToOneDescriptor, "__get__", _checking_collections)  # also that of many-to-many relations
+        # This also covers the descriptor of many-to-many relations.
+        patch.wrap(ReverseManyToOneDescriptor, "__get__", _checking_collections)
         patch.wrap(Model, "refresh_from_db", _forgetting)
         is_installed = True
     return is_installed
@@ -143,7 +144,10 @@ def _checking_many(update: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _checking_collections(get: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap the access to a related manager. Django makes a class for each relation, so its object gets the check."""
+    """Wrap the access to a related manager, so that its `set` is checked.
+
+    Django makes a manager class for each relation, so the check is put on the manager object.
+    """
 
     @functools.wraps(get)
     def get_manager(descriptor: Any, row: Any, *args: Any, **kwargs: Any) -> Any:
@@ -173,7 +177,7 @@ def _is_in_a_result(row: Any) -> bool:
 
 
 def _is_checked(row: Any, fields: Collection[str] | None) -> bool:
-    """Return whether a write of these fields, or of all, may put values that build on the cache over the row."""
+    """Return whether a write of these fields, or of all, may store values that were computed from cached ones."""
     if row.pk is None:
         return False
     return fields is None or any(_has_computed_value(row, name) for name in notes.columns_of(row, fields))
@@ -230,7 +234,10 @@ def _conflict(row: Any, changed: str) -> DatabaseError:
 
 @contextlib.contextmanager
 def _invalidating(rows: list[Any]) -> Iterator[None]:
-    """Invalidate the holders of these rows after the block, because an autocommitted write gets no repeat."""
+    """Invalidate the results that hold these rows, after the block.
+
+    An earlier invalidation would not do, because nothing repeats it after a write in autocommit mode.
+    """
     try:
         yield
     finally:
@@ -242,7 +249,10 @@ def _invalidating(rows: list[Any]) -> Iterator[None]:
 
 @functools.cache
 def _watch_unpickling() -> None:
-    """Make the rows of 0.13.0 misses once their class is outdated. Until one is, no hit pays for this."""
+    """Patch unpickling, so that the rows of 0.13.0 are misses once their class is outdated.
+
+    The patch is installed only when the first class is outdated, so that earlier hits don't pay for it.
+    """
     with install("django.edits") as patch:
         patch.wrap(Model, "__setstate__", _refusing_outdated)
 

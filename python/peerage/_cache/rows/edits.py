@@ -52,7 +52,10 @@ class Edit:
         self._number = _new_sessionid()  # sessions that are made later have greater ones
 
     def is_due_at(self, session: Any) -> bool:
-        """Return whether this session's commit raises. Beside an ignored session, that of a later one does not."""
+        """Return whether this session's commit raises for the edit.
+
+        If the call had an ignored session, the commit of a session that was made after the edit does not raise.
+        """
         return self.is_open() and (not self._ignored or session.hash_key < self._number)
 
     def is_discarded_by(self, session: Any) -> bool:
@@ -88,7 +91,7 @@ def guarding(set_state: Callable[..., None]) -> Callable[..., None]:
 
 
 def guard_attached(rows: list[Any], function_name: str) -> None:
-    """Give the note and the guard to the rows of a run whose own session is about to be closed."""
+    """Guard the edits of a run's rows as for the rows of a hit, because the run's session is about to be closed."""
     for state in (row._sa_instance_state for row in rows):
         if state.session is not None:
             state.info[FUNCTION] = function_name

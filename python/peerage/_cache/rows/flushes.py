@@ -51,7 +51,10 @@ def noting_slice(assign: Callable[..., None]) -> Callable[..., None]:
 
 
 def invalidating(execute: Callable[..., None]) -> Callable[..., None]:
-    """Wrap the statements of a flush. In autocommit mode, an earlier invalidation would let the old row come back."""
+    """Wrap the statements of a flush, so that the results which hold its rows are invalidated afterwards.
+
+    In autocommit mode, an earlier invalidation would let the old row come back.
+    """
 
     @functools.wraps(execute)
     def execute_flush(flush: Any, *args: Any, **kwargs: Any) -> None:
@@ -83,7 +86,10 @@ def checking(collect: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _prepare(flush: Any, state: Any, connection: Any) -> None:
-    """Check the writes of a row. A row with several tables comes once for each, but the first check is whole."""
+    """Check the writes of a row before its UPDATE.
+
+    A row with several tables comes here once for each, but the first check covers all its columns.
+    """
     columns = state.mapper.column_attrs
     computed = _computed_attributes(state)
     cached = [name for name in computed if notes.is_checkable(state, name)]

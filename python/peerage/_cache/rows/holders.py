@@ -18,8 +18,8 @@ KEPT_AT_EACH_END = 4
 
 Holders = tuple[Holder, ...]
 
-classes_without_holders: set[type] = set()  # this process has read a result of 0.13.0 with rows of these
-outdated_classes: set[type] = set()  # their stored rows are misses, unless they name their holders
+classes_without_holders: set[type] = set()  # the classes of whose rows this process has read a result of 0.13.0
+outdated_classes: set[type] = set()  # stored rows of these classes are misses, unless they name their holders
 
 
 def with_packed(earlier: Holders) -> Holders:
@@ -42,7 +42,7 @@ def tracks_tables() -> bool:
 
 
 def refuse_if_outdated(cls: type) -> None:
-    """Raise LookupError, which makes a result a miss, if its rows of this class can't be served without holders."""
+    """Raise LookupError, which makes a result a miss, if rows of this class that name no holders may be outdated."""
     classes_without_holders.add(cls)
     if cls in outdated_classes:
         raise LookupError(f"an earlier release has stored this {cls.__name__}, which may have been written since")

@@ -77,7 +77,7 @@ def _restore_collections(state: Any) -> None:
 
 
 def _can_replace(own: Any, cached: Any, session: Session) -> bool:
-    """Return whether the session's row has all that the cached one has."""
+    """Return whether the session's own row can replace a cached one, because it has all that row's attributes."""
     is_alike = type(own) is type(cached) and vars(own).keys() >= vars(cached).keys()
     return is_alike and own._sa_instance_state not in session._deleted
 

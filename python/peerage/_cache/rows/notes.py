@@ -21,15 +21,15 @@ from . import holders
 from .checksums import CONTAINERS, checksum, fingerprint, is_computed, matches
 
 # The keys in `info`. Release 0.13.0 writes and reads the first two.
-FUNCTION = "peerage.function"  # names the function, if the row of the miss had a session, and that of a hit has none
-CHECKSUMS = "peerage.cached"  # of each column that can be edited in place, of which SQLAlchemy may not hear
-FINGERPRINTS = "peerage.fingerprints"  # of those among them that the database may spell otherwise
+FUNCTION = "peerage.function"  # names the function, if the row of the miss had a session but the row of a hit has none
+CHECKSUMS = "peerage.cached"  # a checksum of each column that can be edited in place, which SQLAlchemy may not notice
+FINGERPRINTS = "peerage.fingerprints"  # the fingerprints of those columns that the database may spell otherwise
 HOLDERS = "peerage.holders"
 DATABASES = "peerage.databases"  # the checksums of the addresses from which the row may have come
 OF_VALUES = CHECKSUMS, FINGERPRINTS, DATABASES
 
 # The keys in the `__dict__` of a state, of which pickle takes only SQLAlchemy's own entries.
-_ADDED_HOLDERS = "_peerage_holders"  # those that the row has got in this process
+_ADDED_HOLDERS = "_peerage_holders"  # the holders that the row has got in this process
 _READ_FROM = "_peerage_read_from"  # the DATABASES of the row of a miss, which an outer function may return too
 _RENEWED = "_peerage_renewed"  # the attributes that no longer have their cached values
 
@@ -67,7 +67,7 @@ def noted(states: list[Any], function_name: str | None) -> Iterator[None]:
 
 
 def note_values(state: Any, names: Collection[str] | None = None) -> None:
-    """Note the present values of these columns as cached, or of all. A column that has a note keeps it."""
+    """Record the present values of these columns, or of all, as the cached ones. An existing note is kept."""
     info = state.info
     columns = state.mapper.column_attrs
     checksums = dict(info.get(CHECKSUMS, ()))
@@ -106,12 +106,15 @@ def add_holders(state: Any, twin: Any) -> None:
 
 
 def is_cached(state: Any, name: str) -> bool:
-    """Return whether SQLAlchemy takes a cached value, which may be outdated, for the database's."""
+    """Return whether an attribute still has its cached value, which SQLAlchemy takes for the database's."""
     return CHECKSUMS in info_of(state) and name not in vars(state).get(_RENEWED, ())
 
 
 def is_checkable(state: Any, name: str) -> bool:
-    """Return whether a write of an attribute may be refused. With an empty list of holders, no retry would work."""
+    """Return whether a write of this attribute is checked against the database.
+
+    It is not if the row has an empty list of holders, because no retry would then work.
+    """
     return is_cached(state, name) and state.info.get(HOLDERS) != ()
 
 
@@ -184,7 +187,7 @@ def watch_class(cls: Any) -> None:
 
 
 def _on_refresh(state: Any, context: Any, names: Any) -> None:
-    if "info" in vars(state) and hasattr(context, "runid"):  # else no query is behind it
+    if "info" in vars(state) and hasattr(context, "runid"):  # otherwise no query has caused this event
         forget(state, None if names is None else state.dict.keys() & names)
 
 

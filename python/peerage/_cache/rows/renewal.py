@@ -28,7 +28,7 @@ _lock = threading.Lock()
 
 
 def arm(state: Any) -> None:
-    """Make the next query that finds this row renew it."""
+    """Make the next query that finds this row reload its unedited columns."""
     if (names := _columns.get(state.manager)) is None:
         names = _watch(state)
     state.runid = vars(state)[KEY] = _Renewal(state, names)
@@ -55,7 +55,7 @@ def _watch(state: Any) -> list[str]:
 
 def _on_refresh(state: Any, context: Any, names: Any) -> None:
     renewal = vars(state).get(KEY)
-    if renewal is not None and hasattr(context, "runid"):  # else no query is behind it
+    if renewal is not None and hasattr(context, "runid"):  # otherwise no query has caused this event
         renewal.finish(state, context, names)
 
 
@@ -125,13 +125,13 @@ class _Renewal:
 
 
 def _content(value: Any) -> bytes | None:
-    """Return a value's pickle, by which an edit in place shows."""
+    """Return a value's pickle, which shows whether the value was edited in place."""
     with ignoring(Exception):
         return pickle.dumps(value, 5)
     return None
 
 
 def _are_equal(one: Any, other: Any) -> bool:
-    with ignoring(Exception):  # arrays
+    with ignoring(Exception):  # comparing arrays raises
         return bool(one == other)
     return False

@@ -39,7 +39,7 @@ class Origin:
                 self.extras.setdefault(state, "loader option")
 
 
-# It is set while a call with `session=` stores its result.
+# This holds the `Origin` while a call with `session=` stores its result.
 origin: contextvars.ContextVar[Origin | None] = contextvars.ContextVar("peerage.origin", default=None)
 # Inside `together`: a function that completes the rows of all results, once.
 _complete_list: contextvars.ContextVar[Callable[[], None] | None] = contextvars.ContextVar("peerage.list", default=None)
@@ -47,7 +47,7 @@ _complete_list: contextvars.ContextVar[Callable[[], None] | None] = contextvars.
 
 @functools.lru_cache(maxsize=1024)
 def _usual_names(mapper: Any) -> frozenset[str]:
-    """Return what a row of this mapper may hold after any query."""
+    """Return the attributes that a row of this mapper may have loaded after any query."""
     lazy = [name for name, relationship in mapper.relationships.items() if relationship.lazy not in EAGER]
     deferred = [column.key for column in mapper.column_attrs if column.deferred]
     return frozenset({"_sa_instance_state", *mapper.attrs.keys()}).difference(lazy, deferred)
@@ -134,7 +134,7 @@ def _flaw_of(state: Any, named: Origin | None) -> str:
 
 
 def _is_edited(state: Any, named: Origin | None) -> bool:
-    """Return whether a session's row has an edit. If hits stay detached, setting a value that it had is none."""
+    """Return whether a session's row has an edit. If hits stay detached, assigning an equal value does not count."""
     return bool(state.modified and (named is not None or state.session.is_modified(state.obj())))
 
 

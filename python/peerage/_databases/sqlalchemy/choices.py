@@ -33,7 +33,10 @@ def _note_engine(engine: Engine) -> None:
 
 
 def note_session(session: Session, connection: Connection) -> None:
-    """Note who has picked a connection for a session. Routing by the model or by chance chooses nothing."""
+    """Note whether a session's `get_bind` has chosen this connection by the caller.
+
+    Routing by the model or at random is no such choice.
+    """
     cls: type = type(session)
     if type(session).get_bind.__module__ in BY_BINDS:
         return

@@ -290,7 +290,10 @@ class Watcher:
         return True
 
     def _is_void_refresh(self, place: Place, item: Item) -> bool:
-        """Return whether a refresh has failed, or was invalidated during its run. Its end would renew a kept result."""
+        """Return whether a refresh has failed, or was invalidated during its run, so that its result must not be kept.
+
+        Otherwise the end of the refresh would renew the kept result.
+        """
         if not self._calls.is_refresh:
             return False
         return item.value_type == ERROR or self._node.invalidated_since(*place, item.tags, self._moment, 0)

@@ -167,7 +167,7 @@ class Transaction:
         return frozenset()
 
     def guard_rows(self) -> Callable[[str], None]:
-        """Return a function that makes edits of the session's present rows raise its text, while they are detached."""
+        """Return a function that makes edits of the session's detached rows raise the message that it is given."""
         return lambda _: None
 
     def has_session_newer_than(self, number: int) -> bool:
@@ -271,7 +271,7 @@ class Transaction:
             invalidating.discard(self)
 
     def note_unflushed(self, writes: frozenset[Any]) -> None:
-        """Record writes that wait for a flush, so that the caller's hits ask for `tables_of_next_flush`."""
+        """Record writes that wait for a flush, so that the caller's cache hits check `tables_of_next_flush`."""
         if not self.has_ended:
             if not writes <= self.unflushed_writes:
                 self.unflushed_writes |= writes

@@ -18,15 +18,15 @@ from typing import Any
 from ..._base.interruptions import expected, ignoring
 from ..drivers import Driver
 
-# It returns no row for a transaction without an id, so the application's row factory does not matter.
+# This probe returns no row for a transaction without an id, so the application's row factory does not matter.
 PROBE = "SELECT 1 AS assigned WHERE pg_catalog.txid_current_if_assigned() IS NOT NULL"
 # A row lock that peerage has seen explains that id. So this probe also asks for a table lock that only a write takes.
 WRITE_PROBE = (
     f"{PROBE} AND EXISTS (SELECT FROM pg_catalog.pg_locks WHERE pid = pg_catalog.pg_backend_pid() "
     "AND locktype = 'relation' AND mode NOT IN ('AccessShareLock', 'RowShareLock'))"
 )
-PROBE_VERSION_MIN = 10  # of PostgreSQL
-LIBPQ_IN_TRANSACTION = 2  # the connection is idle, and its transaction has not failed
+PROBE_VERSION_MIN = 10  # the oldest PostgreSQL that can answer the probe
+LIBPQ_IN_TRANSACTION = 2  # libpq's status of a connection that is idle, in a transaction that has not failed
 
 
 def count_changes(connection: object) -> int:

@@ -57,7 +57,7 @@ def find_below_any_base(settings: Mapping[str, Any]) -> list[Path]:
 
 
 def path_of(settings: Mapping[str, Any]) -> Path:
-    """Return where the directory is, or would be made. There must be a base."""
+    """Return where the directory is, or would be made. Call this only if `bases` has a folder."""
     return Path(find(settings) or _paths(settings)[0])
 
 
