@@ -13,7 +13,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-import sys
 import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
@@ -292,23 +291,8 @@ class _Idle(Tracked):
 # -- connections -----------------------------------------------------------------------------------------
 
 
-def _tracking(begin: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap a method that begins the transaction of a connection."""
-
-    @functools.wraps(begin)
-    def begin_and_track(connection: Connection, /, *args: Any, **kwargs: Any) -> Any:
-        begun = begin(connection, *args, **kwargs)
-        # A session has its own record, which `_on_session_connect` ties to the connection next.
-        caller = sys._getframe().f_back  # None at the start of a greenlet
-        if caller is None or caller.f_globals.get("__name__") != Session.__module__:
-            _on_begin(connection)
-        return begun
-
-    return begin_and_track
-
-
 @guarded
-def _on_begin(connection: Connection) -> None:
+def _on_begin(connection: Connection, /, *_: object, **__: object) -> None:
     """Track a transaction before its first statement, because the application may write on the driver's cursor."""
     begun = Tracked()
     begun.is_unused = True
@@ -541,7 +525,7 @@ def _on_session_connect(session: Session, transaction: SessionTransaction, conne
     if own is None or own is other:
         return
     if other is not None and other.is_unused and not (other.invalidations or other.writes):
-        other.end()
+        other.end()  # usually the session itself has called `begin`
     if other is None or not other.is_open():
         other = own if own.root is None else Tracked()
         other.connect(connection, record)
@@ -633,4 +617,4 @@ for _listener in LISTENERS:
 with install("sqlalchemy.transactions", fall_back=LIBRARY.turn_cache_off) as _patch:
     choices.watch_engines(_patch)
     for _name in "begin", "begin_twophase":  # a listener of their events would slow every statement down
-        _patch.wrap(Connection, _name, _tracking)
+        _patch.wrap(Connection, _name, calling(after=_on_begin))
