@@ -232,6 +232,19 @@ int stage_close(void **unused)
     return 0;
 }
 
+bool stage_run_freely(unsigned node, const char *name)
+{
+    struct throttle_request request = {.name = span_text(name), .limits.burst = 1, .may_go_unreported = true};
+    struct throttle_ticket *ticket = throttles_pass(stage[node].core, &request, stage_clock(node), &effects);
+    bool has_passed = ticket;
+
+    if (ticket)
+        throttles_exit(stage[node].core, ticket, THROTTLE_SUCCEEDED, stage_clock(node), &effects);
+    carry_effects(node);
+    settle();
+    return has_passed;
+}
+
 struct stage_caller *stage_enter(unsigned node, struct throttle_request request)
 {
     struct stage_caller *c = callers;

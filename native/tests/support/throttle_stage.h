@@ -55,6 +55,8 @@ struct stage_caller *stage_await(unsigned node, struct throttle_request);
 void stage_exit(struct stage_caller *, enum throttle_outcome);
 /* Run a whole block, and return its verdict. */
 enum throttle_answer stage_run(unsigned node, struct throttle_request, enum throttle_outcome);
+/* Run a whole block without limits by `throttles_pass`, and return whether that has let it in. */
+bool stage_run_freely(unsigned node, const char *name);
 /* Run blocks until one is refused, and return how many have run. */
 unsigned stage_use_up(unsigned node, struct throttle_request);
 /* Pause "origin", or resume it. The call has returned once the waiter is in no list. */

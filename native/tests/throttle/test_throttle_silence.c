@@ -124,6 +124,24 @@ static void a_worker_that_takes_no_calls_obeys_after_its_lease(void **state)
     assert_int_equal(stage_run(1, unlimited, THROTTLE_SUCCEEDED), THROTTLE_PAUSED);
 }
 
+static void a_block_passes_at_once_only_while_its_worker_knows_that_nothing_is_paused(void **state)
+{
+    (void)state;
+    stage_open(3, 0);
+    assert_false(stage_run_freely(1, "other"));
+    calls_of_block(1);
+    calls_of_block(2);
+    for (unsigned node = 0; node < 3; node++)
+        assert_true(stage_run_freely(node, "other"));
+    stage[1].is_walled = true;
+    stage_pause(2, HOUR_MS);
+    stage_pass(THROTTLE_LEASE_MS);
+    for (unsigned node = 0; node < 3; node++) {
+        assert_false(stage_run_freely(node, "other"));
+        assert_int_equal(throttles_stats(stage[node].core).counts.running, 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -135,6 +153,7 @@ int main(void)
         STORY(the_pause_of_the_only_worker_waits_for_a_guest),
         cmocka_unit_test(a_worker_that_wakes_obeys_the_pause_that_it_has_missed),
         STORY(a_worker_that_takes_no_calls_obeys_after_its_lease),
+        STORY(a_block_passes_at_once_only_while_its_worker_knows_that_nothing_is_paused),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
