@@ -57,7 +57,7 @@ def older_worker(key: Timeline, breach: Breach) -> bool:
 @exemption(
     ["One run", "Shielding", "Recovery"],
     "concepts/guarantees.md",
-    "A `refresh` that outlasts `load_timeout` may end as a removal.",
+    "A `refresh` that outlasts `load_timeout` may delete the result instead of replacing it.",
 )
 def slow_refresh(key: Timeline, breach: Breach) -> bool:
     return breach.basis is not None and any(
@@ -201,7 +201,7 @@ def overtaken_refresh(key: Timeline, breach: Breach) -> bool:
 @exemption(
     ["One run"],
     "concepts/guarantees.md",
-    "a third may start although the other is still running. A failure of that other run may not start `negative_ttl`",
+    "a third may start while the remaining run goes on. If the remaining run fails, `negative_ttl` might not cache",
 )
 def rival_has_ended(key: Timeline, breach: Breach) -> bool:
     run = breach.basis
