@@ -70,9 +70,10 @@ TEXTS = {
     "replica_pairs_lost": "Times that a worker vanished while another was gone or stalled, so that writes may be lost",
     "sets_at_risk": "This worker's share of the set values that a crash of all workers would lose now. "
                     "journal_state says why",
-    "journal_state": "0 none, 1 it has all set values, 2 filling, 3 resting: there are other hosts, 4 resting: a worker of "
-                     "this host does not share it, 5 it can't be written, 6 it has no room. At 5 or 6, look at the log",
-    "state_dir": "0 no PEER_STATE_DIR, 1 it uses it, 2 it looks for the others there, 3 it can't join them. At 3, look at the log",
+    "journal_state": "The journal is 0 off, 1 complete, 2 still filling, 3 paused by other hosts, 4 paused by a worker "
+                     "that does not share it, 5 unwritable, or 6 full. At 5 or 6, look at the log",
+    "state_dir": "0 no state directory, 1 this worker uses it, 2 it looks for the directory's other workers, "
+                 "3 it can't join them. At 3, look at the log",
     "journal_durable": "1 if the journal is in a state directory. Otherwise it lasts only while the server's master lives",
     "journal_bytes": "The size of the journal's files, which all workers of the host share",
     "journal_cap_bytes": "The most that they may take. The set values must fit into half of it",
@@ -81,7 +82,7 @@ TEXTS = {
     "journal_recovery_percent": "How much of that reading this worker has done. 100 if it has nothing to read",
     "journal_compactions": "Times that this worker has merged the journal's files",
     "tags_forgotten": "Invalidations beyond 65,536 tags. Each one has dropped all older tagged values of its cache",
-    "sets_emptied": "Values that were set and are dropped after an absence beyond the horizon",
+    "sets_emptied": "Set values that this worker has dropped, because it was away for longer than the horizon",
     "rebalancing": "1 while this worker waits for a handoff or repair. Reads of moved keys then ask other workers",
     "tombstones": "Deletes that this worker remembers now",
     "horizon_seconds": "The longest stall or partition that can be repaired now. Below 900, tombstones have filled "
@@ -91,7 +92,7 @@ TEXTS = {
     "entries": "Entries in the store now",
     "cache_bytes": "Memory that they take",
     "cache_bytes_max": "Memory that they may take (PEER_CACHE_BYTES)",
-    "kept_bytes": "Memory that hot results take unpacked, beside that. At most an eighth of PEER_CACHE_BYTES",
+    "kept_bytes": "Extra memory for unpacked copies of popular results. At most an eighth of PEER_CACHE_BYTES",
     # Membership.
     "members": "Live members that this worker sees, with itself. If workers differ for minutes, run: peerage status",
     "owned_share": "The part of all keys that this worker owns. 0 while it starts or leaves. If it stays 0, look at the log",
