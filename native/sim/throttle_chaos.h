@@ -29,7 +29,7 @@
  * The checks allow for the time of one grant on its way. After a lost message or a change of members, they allow for a
  * retry and for gossip. The decider's crash may forget a burst, a count below the breaker's limit, and a tenth of the
  * quota or one second's refill. When the decider changes, an estimate that it has granted may count twice. A grant counts
- * as a running block if its reporter stalls just as it arrives.
+ * as a running block if its reporter stalls just as it arrives, and its estimate may stay paid.
  */
 #ifndef PEERAGE_SIM_THROTTLE_CHAOS_H
 #define PEERAGE_SIM_THROTTLE_CHAOS_H

@@ -45,6 +45,12 @@ bool fault_silences(const struct throttle_run *r, const struct throttle_caller *
     return c->node->takes_no_calls && r->net.now_ms < FAULT_AT_MS + 3000;
 }
 
+bool fault_strands_grant(struct throttle_run *r, const struct throttle_caller *c)
+{
+    return fault_is(r, FAULT_STALLED_REPORTER) && caller_waits(c) && c->node == r->fault.node &&
+           (throttle_net_is_calling(&r->net, c->node) || list_empty(&c->waiter.link));
+}
+
 bool fault_leaves_witness(const struct throttle_run *r)
 {
     for (unsigned i = 0; i < THROTTLE_NET_NODES; i++) {

@@ -198,6 +198,15 @@ static void lose_refunds(struct throttle_run *r, const struct throttle_node *nod
     }
 }
 
+/* The decider can't tell such a grant from a block that has run, so its estimate may stay paid. */
+static void lose_stranded_grants(struct throttle_run *r)
+{
+    FOREACH_CALLER(r, c) {
+        if (c->subject == &throttle_quota && fault_strands_grant(r, c))
+            r->quota.least -= c->request.cost;
+    }
+}
+
 static void forget_a_tenth(struct throttle_run *r)
 {
     r->quota.most = fmin(r->quota.most + forgettable(r), fullest(r));
@@ -267,6 +276,8 @@ static void step_quota(struct throttle_run *r)
     s->least = fmin(s->least + refill_in(r, 1), size_of(r));
     s->left_in_fault = r->net.now_ms < FAULT_AT_MS ? s->most : s->left_in_fault + refill_in(r, 1);
     notice_deciders(r);
+    if (r->net.now_ms == FAULT_AT_MS)
+        lose_stranded_grants(r);
     if (fault_has_divided(r, r->net.now_ms))
         step_division(r, surplus);
     check_order(r);

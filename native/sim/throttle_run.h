@@ -199,6 +199,8 @@ bool fault_has_delayed(const struct throttle_run *, uint64_t since_ms);
 /* Return whether a caller must not begin now. Its node takes no calls, and the caller's own calls would fetch the
  * grants that the fault is meant to hold up. */
 bool fault_silences(const struct throttle_run *, const struct throttle_caller *);
+/* At FAULT_AT_MS, return whether a waiter's reporter stalls just as its grant may arrive. */
+bool fault_strands_grant(struct throttle_run *, const struct throttle_caller *);
 /* Return whether a node that has been a member for a while before the fault still runs, and is not the one that stalls. */
 bool fault_leaves_witness(const struct throttle_run *);
 bool fault_holds_caller(const struct throttle_run *, const struct throttle_caller *);

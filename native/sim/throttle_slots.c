@@ -59,12 +59,8 @@ static bool is_slot_idle(struct throttle_run *r, unsigned running)
  * so is one in the answer to its last call. */
 static void count_seeming_blocks(struct throttle_run *r)
 {
-    bool is_calling = throttle_net_is_calling(&r->net, r->fault.node);
-
-    FOREACH_CALLER(r, c) {
-        if (c->subject == &throttle_slots && caller_waits(c) && c->node == r->fault.node)
-            r->slots.seem_to_run += is_calling || list_empty(&c->waiter.link);
-    }
+    FOREACH_CALLER(r, c)
+        r->slots.seem_to_run += c->subject == &throttle_slots && fault_strands_grant(r, c);
 }
 
 static void check_progress(struct throttle_run *r, unsigned running)
@@ -128,7 +124,7 @@ static void step_slots(struct throttle_run *r)
         check_shares(r);
     if (fault_is(r, FAULT_ONE_WAY))
         check_fetched_grants(r);
-    if (fault_is(r, FAULT_STALLED_REPORTER) && r->net.now_ms == FAULT_AT_MS)
+    if (r->net.now_ms == FAULT_AT_MS)
         count_seeming_blocks(r);
     check_progress(r, running + (fault_is(r, FAULT_STALLED_REPORTER) ? r->slots.seem_to_run : 0));
     r->slots.freed[(r->net.now_ms + 1) % RECENT_MS] = 0;
