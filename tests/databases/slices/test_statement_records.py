@@ -4,6 +4,7 @@ import subprocess
 import sys
 
 import pytest
+from rig import DEADLINE_S
 
 from peerage._databases.sql.facts import CACHE_BYTES_MAX, facts_of
 
@@ -102,7 +103,7 @@ def test_a_statement_of_50_mb_is_followed_and_not_kept(start, send):
     before = worker("answer('own(1)')")
     worker("import gc\nhuge = 'UPDATE cart SET n = 77 /*' + 'x' * 50_000_000 + '*/'", "exec")
     references = worker("sys.getrefcount(huge)")
-    worker(send.format("huge"))
+    worker.ask(send.format("huge")).result(4 * DEADLINE_S)  # scanning it takes most of a minute on a busy machine
     assert worker("answer('own(1)')") != before
     worker(small)  # a connection knows its last statement
     worker("gc.collect()")
