@@ -101,9 +101,9 @@ class Limits:
 
 
 class NoLimits(Limits):
-    """The throttles of a request that has only one, without limits. It needs a Turn only while something is paused."""
+    """Enters a request's only throttle, which has no limits. A Turn is made only if something may be paused."""
 
-    _slot: _slots.Slot | None = None  # if it has entered without a Turn
+    _slot: _slots.Slot | None = None  # set if the request has entered without a Turn
 
     def __init__(self, throttle: Throttle, call: Call, options: Options) -> None:
         self._of_turn = throttle, call, options
