@@ -251,6 +251,7 @@ with respx.mock:
 
 
 def test_respx_works_while_requests_are_observed(upstream, peer_env):
+    pytest.importorskip("respx")
     env = peer_env(ENABLE_PEERS="false", PEER_UPSTREAMS="observe")
     assert output_of("-c", RESPX, upstream.url, env=env).split() == ["mocked", "mocked"]
     assert len(upstream.visits) == 2

@@ -148,6 +148,7 @@ def test_without_the_variable_nothing_is_imported():
 
 @pytest.mark.parametrize("first", ["aiohttp", "botocore.auth", "httpcore", "requests", "peerage.http", "django.test"])
 def test_each_hook_fits_whichever_library_is_imported_first(run, first):
+    pytest.importorskip("botocore")
     program = f"""
 import {first}, aiohttp, botocore.auth, httpcore, json
 from peerage._base import patches
