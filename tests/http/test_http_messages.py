@@ -69,8 +69,8 @@ def test_a_304_is_one_load_that_tells_nobody_and_any_other_outcome_ends_the_copi
     for client in clients:  # the later ones have missed several 304s
         expire()
         assert "fwd-status=304; stored" in status_of(client.get(upstream.url))
-    for client in clients:
-        assert status_of(client.get(upstream.url, headers={"Cache-Control": "only-if-cached"})).startswith("hit")
+    only_cached = {"Cache-Control": "only-if-cached"}  # such a request does not wait for a result on its way
+    until(lambda: all(status_of(client.get(upstream.url, headers=only_cached)).startswith("hit") for client in clients))
     assert upstream.count() == 9
 
     for old, change in ("1", {"version": 2}), ("2", {"status": 403}):
