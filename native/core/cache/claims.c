@@ -78,6 +78,7 @@ static uint64_t post_result(struct cache *s, const struct message *push, struct 
     uint64_t position = board_end(&posts->own), spare = board_room(&posts->own, posts_oldest_unread(posts));
     if (w.failed || payload.bytes + posts->own.ring_bytes / RESERVED_PART > spare || !tells_replicas(s, &post))
         return 0;
+    /* NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): the analyzer does not know that `count` is at most 2 */
     return posts_add(posts, post, payload) && tells_replicas(s, &post) ? position : 0;
 }
 
