@@ -71,7 +71,7 @@ def slow_refresh(key: Timeline, breach: Breach) -> bool:
 @exemption(
     ["Age", "Shielding"],
     "concepts/guarantees.md",
-    "a worker whose own run is late may raise `LoadTimeout` although another has a result",
+    "a caller may get `LoadTimeout` although one of the runs has succeeded",
 )
 def late_run_at_owner(key: Timeline, breach: Breach) -> bool:
     call = breach.event
@@ -129,7 +129,7 @@ def run_in_other_worker(key: Timeline, breach: Breach) -> bool:
     )
 
 
-@exemption(["One run"], "concepts/guarantees.md", "`negative_ttl` does not outlast a stored result.")
+@exemption(["One run"], "concepts/guarantees.md", "A cached exception expires no later than the key's")
 def result_ends_pause(key: Timeline, breach: Breach) -> bool:
     failure = breach.basis
     if failure is None or failure.outcome != "error" or failure.ended > breach.until:

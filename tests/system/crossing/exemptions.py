@@ -107,7 +107,7 @@ def guest_hears_late(fleet, reader: Outcome, writer: Outcome) -> bool:
     return reader.role == "guest" and writer.role != "guest" and reader.began < writer.ended + LAG_S
 
 
-@exemption(MAY_COST_MORE, "../CHANGELOG.md", "`ResponseCache` shares no response with workers of 0.13.0")
+@exemption(MAY_COST_MORE, "../CHANGELOG.md", "That middleware also shares no response with workers of 0.13.0")
 def each_release_makes_its_own_responses(fleet, request: Request) -> bool:
     configuration = fleet.configuration
     is_asgi = configuration.orm == "sqlalchemy" and configuration.concurrency == "asyncio"
