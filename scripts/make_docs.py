@@ -207,8 +207,8 @@ OF_THE_ENGINE = re.compile("|".join((
     "journal_(durable|recovery_percent|recoveries|compactions)|joins_challenged|gossip_refused|updates_refused",
     "counter_(rounds|pages_.*|refused)|dials|dials_unix|redials|replaced_peers|busy_polls.*|frames_.*|datagrams_.*",
     "refused_(receiver|sender|replay|bound|full|fields|value)",
-    "reads_(held|waiting)|changes_late|refreshes_early|messages_(published|received)|counter_misplaced|kept_bytes",
-    "journal_bytes|host_new|redis_(counters_lost|refused)",
+    "reads_waiting|changes_late|refreshes_early|messages_(published|received)|counter_misplaced|kept_bytes",
+    "journal_recovering|tags_forgotten|host_new|redis_(counters_lost|refused)",
     "redis_(misses|load_leases|waits|writes|writes_refused|deletes|counters|connects)")))
 
 
