@@ -232,8 +232,9 @@ def test_a_refused_origin_is_named_once_and_its_failure_keeps_its_time(peers, or
     read(peers, origin, kind, token=token, throttle=throttle)
     last = row_of(peers, origin)["failure"]
     assert (last["exception"], last["ago_seconds"] >= 0.5) == (failure, True)
-    level, line = snapshot_with(peers, runs=1)["verdict"]
-    assert (level, line.count(origin)) == ("bad", 1)
+    # The figures grow in steps, so the refusals may show later than the run.
+    until(lambda: snapshot_with(peers, runs=1)["verdict"][0] == "bad")
+    assert snapshot_with(peers, runs=1)["verdict"][1].count(origin) == 1
 
 
 @pytest.mark.parametrize("stale", [0, "1h"])
