@@ -2,6 +2,7 @@
 #include "process.h"
 
 #include <pthread.h>
+#include <signal.h>
 #include <unistd.h>
 
 #include "core/store/tallies.h"
@@ -122,8 +123,30 @@ static void after_fork(void (*run_hooks)(void))
         PyGILState_Release(forking.gil);
 }
 
+static void end_child(int number)
+{
+    (void)number;
+    _exit(0);
+}
+
+/* Run Python's hooks in the child, and end it if the master stops or reloads meanwhile. A hook would swallow the
+ * KeyboardInterrupt, so the master would wait until it kills the child. The child has nothing to save yet. */
+static void run_child_hooks(void)
+{
+    static const int stops[] = {SIGINT, SIGHUP};
+    struct sigaction ending = {.sa_handler = end_child}, before[ARRAY_COUNT(stops)], found;
+
+    for (unsigned i = 0; i < ARRAY_COUNT(stops); i++)
+        sigaction(stops[i], &ending, &before[i]);
+    PyOS_AfterFork_Child();
+    for (unsigned i = 0; i < ARRAY_COUNT(stops); i++) {
+        if (sigaction(stops[i], NULL, &found) == 0 && found.sa_handler == end_child)    /* else a hook has set its own */
+            sigaction(stops[i], &before[i], NULL);
+    }
+}
+
 static void in_parent(void) { after_fork(PyOS_AfterFork_Parent); }
-static void in_child(void) { after_fork(PyOS_AfterFork_Child); }
+static void in_child(void) { after_fork(run_child_hooks); }
 
 /* guard_forks(before) makes the server's forks call `before` and Python's own hooks.
  * Call it once, on the thread that will fork. A node must have been made, so that

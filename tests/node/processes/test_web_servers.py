@@ -114,7 +114,7 @@ def test_uwsgi_may_patch_for_gevent_after_the_fork():
         assert "Traceback" not in server.log.read_text()
 
 
-JOINING_IMPORT = """
+STOP_MASTER = """
 import os, time
 def stop_master():
     while "master-start" not in open("log").read():
@@ -123,12 +123,17 @@ def stop_master():
     os.kill(os.getppid(), int(os.environ["STOP_SIGNAL"]))
     time.sleep(5)
     return []
-peerage._node.node._starting = stop_master
 """
+MOMENTS = {
+    "joining": "peerage._node.node._starting = stop_master",
+    "in fork hooks": "os.register_at_fork(after_in_child=stop_master)",
+}
 
 
 @pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])
-def test_uwsgi_stops_while_its_workers_are_joining(stop):
-    with serving(KINDS["uWSGI"].command, 1, AT_IMPORT=JOINING_IMPORT, STOP_SIGNAL=f"{stop:d}", **SETTINGS) as server:
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_uwsgi_stops_while_its_workers_are_starting(stop, moment):
+    at_import = STOP_MASTER + MOMENTS[moment]
+    with serving(KINDS["uWSGI"].command, 1, AT_IMPORT=at_import, STOP_SIGNAL=f"{stop:d}", **SETTINGS) as server:
         server.process.wait(50)
         assert "Traceback" not in (log := server.log.read_text()) and "NO MERCY" not in log
