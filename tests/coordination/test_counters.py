@@ -7,6 +7,7 @@ import asyncio
 import os
 import subprocess
 import sys
+import threading
 import time
 
 import peerage
@@ -220,6 +221,53 @@ def test_the_counts_of_a_script_reach_redis(redis, peer_env):
     env = peer_env(ENABLE_PEERS="false", PEER_REDIS_URL=redis.url)
     subprocess.run([sys.executable, "-c", ADDS], env=env, check=True, timeout=60)
     assert [redis("GET", key) for key in redis.keys("*:counter:*")] == [b"4"]
+
+
+@pytest.fixture
+def late_redis(redis):
+    """A Redis that answers a new connection only after half a second."""
+    redis.stop()
+    resuming = threading.Timer(0.5, redis.go_on)
+    resuming.start()
+    yield redis
+    resuming.join()
+
+
+@needs_redis
+@pytest.mark.parametrize("timeout", [0.01, 10])
+def test_adds_before_the_first_connection_reach_redis(late_redis, secret, timeout):
+    peers = peerage.Peers(enable_peers=False, redis_url=late_redis.url, secret=secret, timeout=timeout)
+    hits = peers.counter("hits", window=3600)
+    hits.add("durov", 3)
+    hits.add("durov")
+    peers.close()
+    assert [late_redis("GET", key) for key in late_redis.keys("*:counter:*")] == [b"4"]
+
+
+@needs_redis
+@pytest.mark.parametrize("is_async", [False, True])
+def test_a_take_before_the_first_connection_keeps_the_limit(redis, secret, request, is_async):
+    settings = {"enable_peers": False, "redis_url": redis.url, "secret": secret, "timeout": 10}
+    with peerage.Peers(**settings) as first:
+        assert first.counter("hits", window=3600).take("durov", 1)
+    request.getfixturevalue("late_redis")
+    second = peerage.Peers(**settings)
+    hits = second.counter("hits", window=3600)
+    try:
+        assert not (asyncio.run(hits.atake("durov", 1)) if is_async else hits.take("durov", 1))
+    finally:
+        second.close(0)
+
+
+@needs_redis
+@pytest.mark.timeout(50)  # below the node's timeout
+def test_a_take_waits_no_longer_for_a_redis_that_refuses_the_first_connection(ports, secret):
+    peers = peerage.Peers(enable_peers=False, redis_url=f"redis://127.0.0.1:{ports.base}", secret=secret, timeout=60)
+    hits = peers.counter("hits", window=3600)
+    try:
+        assert [bool(hits.take("durov", 1)) for _ in range(2)] == [True, False]
+    finally:
+        peers.close(0)
 
 
 def test_a_node_that_leaves_sends_its_last_counts(fleet):

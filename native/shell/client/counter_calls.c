@@ -1,5 +1,6 @@
 /* Counters, added to by a thread or an event loop. Counting takes the node's lock and is done at
- * once. If Redis is up, its sum counts, and the caller waits for it.
+ * once. If Redis is up, or the first connection to it is being made, its sum counts, and the caller
+ * waits for it.
  */
 #include "core/base/errors.h"
 #include "core/node/counter_exchange.h"
@@ -10,7 +11,9 @@
 
 static bool is_in_redis(struct peerage *p)
 {
-    return atomic_load(&p->redis.seen) == REDIS_UP;
+    int seen = atomic_load(&p->redis.seen);
+
+    return seen == REDIS_UP || seen == REDIS_TRYING;
 }
 
 static struct counter_name name_of(const struct peerage_counter *in)

@@ -47,25 +47,61 @@ static void counted(struct redis *r, uint64_t call_id, const redisReply *a)
     locked_end(p, &t);
 }
 
-/* If it can't be sent, a waiting caller goes on at core's deadline. */
-void redis_counter(struct redis *r, const struct effect *e)
+static bool send_count(struct redis *r, uint64_t call_id, const struct counter_step *step)
 {
-    const struct counter_step *step = &e->counter;
     const struct counter_name *c = &step->name;
     uint64_t end_ms = (step->window + 1) * c->window_ms, wall_ms = clock_wall_ms();
     uint64_t kept_ms = (end_ms > wall_ms ? end_ms - wall_ms : 0) + 2 * CLOCK_SKEW_MS_MAX;
-    bool behind = e->call_id == 0;
+
+    return redis_send(r, counted, call_id,
+                      "EVAL %s 1 " WINDOW_PREFIX "%b "
+                      "%" PRIu64 " %" PRIu64 " %" PRIu64,
+                      counter_script, r->settings->redis_prefix, r->settings->label, c->window_ms,
+                      step->window, (unsigned long)c->name.bytes, c->name.at, c->name.bytes, c->key.at,
+                      c->key.bytes, step->amount, kept_ms, step->limit);
+}
+
+/* A count that waits for the first connection. The bytes of its name and key follow the struct. */
+struct held_count {
+    struct list link;
+    uint64_t call_id;
+    struct counter_step step;
+};
+
+static bool hold_count(struct redis *r, uint64_t call_id, const struct counter_step *step)
+{
+    struct held_count *held = mem_alloc(sizeof *held + step->name.name.bytes + step->name.key.bytes);
+
+    if (!held)
+        return false;
+    *held = (struct held_count){.call_id = call_id, .step = *step};
+    held->step.name = counter_name_copy(&step->name, (uint8_t *)(held + 1));
+    list_add_tail(&r->held_counts, &held->link);
+    return true;
+}
+
+/* If it can't be sent, a waiting caller goes on at core's deadline. */
+void redis_counter(struct redis *r, const struct effect *e)
+{
+    bool behind = e->call_id == 0, is_early = redis_is_starting(r) && !redis_is_up(r);
 
     if ((!behind || r->counters_behind < BEHIND_MAX) &&
-        redis_send(r, counted, e->call_id,
-                   "EVAL %s 1 " WINDOW_PREFIX "%b "
-                   "%" PRIu64 " %" PRIu64 " %" PRIu64,
-                   counter_script, r->settings->redis_prefix, r->settings->label, c->window_ms,
-                   step->window, (unsigned long)c->name.bytes, c->name.at, c->name.bytes, c->key.at,
-                   c->key.bytes, step->amount, kept_ms, step->limit))
+        (is_early ? hold_count(r, e->call_id, &e->counter) : send_count(r, e->call_id, &e->counter)))
         r->counters_behind += behind;
     else
         count(&r->totals->counters_lost);
+}
+
+void redis_counters_go_on(struct redis *r)
+{
+    while (!list_empty(&r->held_counts)) {
+        struct held_count *held = CONTAINER_OF(r->held_counts.next, struct held_count, link);
+
+        list_remove(&held->link);
+        if (!send_count(r, held->call_id, &held->step))
+            counted(r, held->call_id, NULL);
+        mem_free(held);
+    }
 }
 
 /* The script that lists one page of sums. ARGV has the SCAN cursor, the window's prefix, and the
