@@ -8,7 +8,7 @@ import struct
 import time
 
 import pytest
-from rig import Failed, a_key_of, until
+from rig import Failed, until
 from rig.attack_fleet import Attacked, Datagrams
 from attacker import (
     ACCEPTED, AEAD, ASK, BUSY, CANCEL, DONE, FAILED, FRAME_MAX, HEAD_MAX, HELLO, HMAC,
@@ -399,7 +399,8 @@ def test_a_malformed_request_for_the_member_table_does_no_harm(fleet):
 @pytest.mark.parametrize("invented", [2**62, 2**64 - 2])
 def test_a_delete_with_an_invented_id_blocks_no_later_set(fleet, invented):
     fleet.wait_for_owners()
-    key = a_key_of(fleet.victim, f"gone-{invented}")
+    keys = (f"gone-{invented}-{n}" for n in itertools.count())
+    key = next(key for key in keys if fleet.victim("owner_of", key).endswith(f":{fleet.port}"))
     with fleet.client() as c:
         assert c.hello().ask(REPLICATE, timely(), deletion(c.me.label, fleet.victim("raw_key_of", key), invented)).kind == DONE
     fleet.honest("put", key, "back")
@@ -483,7 +484,7 @@ def test_a_node_stops_answering_while_its_answers_are_not_read(fleet):
         for kinds, reads in ((ASK,), True), ((ASK, ASK, REPLICATE), True), ((ASK, ASK, PUSH), False):
             with fleet.client() as c:
                 c.hello()
-                before = fleet.victim("stats")["frames_in"]
+                before = fleet.victim("stats")["served_hits"]
                 c.sock.sendall(b"".join(
                     c.frame(kind, timely(), deletion(c.me.label, "nobody-has-it", 2), request_id=n) if kind == REPLICATE else
                     c.frame(kind, {"key": name if kind == ASK else "nobody-has-it", "budget_ms": 200, "ttl_ms": 1},
@@ -491,7 +492,7 @@ def test_a_node_stops_answering_while_its_answers_are_not_read(fleet):
                     for n, kind in enumerate(itertools.islice(itertools.cycle(kinds), 16), 2)
                 ))  # fmt: skip
                 time.sleep(0.5)
-                assert fleet.victim("stats")["frames_in"] - before < 14, "the node did not wait"
+                assert 0 < fleet.victim("stats")["served_hits"] - before < 10, "the node did not wait"
                 if reads:
                     found = list(heads(c, 16))
                     assert [n for _, n, _ in found] == list(range(2, 18))
