@@ -14,7 +14,7 @@ import os
 import sys
 from collections.abc import Iterator
 
-RELEASE = 0, 14
+RELEASE = 0, 15
 
 
 def _held_release() -> tuple[int, ...] | None:
