@@ -2,7 +2,7 @@
 """Makes the parts of the documents that are made from others:
 
     docs/reference/api.md       its headings, constructors, fields and exceptions, from python/peerage
-    docs/reference/metrics-and-logs.md      its tables of statistics, from python/peerage/_node/help_texts.py
+    docs/reference/metrics-and-logs.md      its tables of statistics, from python/peerage/_monitoring/help_texts.py
     docs/dev/STATISTICS.md  the same, for the statistics that only trace the engine
     docs/dev/PERFORMANCE.md     its tables, from docs/dev/figures.json
     README.md               the same
@@ -28,7 +28,7 @@ import peerage  # noqa: E402
 from benching import tables  # noqa: E402
 from peerage import dashboard, health, http, metrics, testing
 from peerage._cache.functions import functions
-from peerage._node import help_texts  # noqa: E402
+from peerage._monitoring import help_texts  # noqa: E402
 from peerage.dashboard import django as django_dashboard, flask as flask_dashboard  # noqa: E402
 from peerage.integrations import (  # noqa: E402
     asgi, cachelib, celery, channels, django, dogpile, fastapi, gunicorn, limits, responses, socketio, sqlalchemy,

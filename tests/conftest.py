@@ -171,7 +171,7 @@ def keeps_the_clock(request):
 @pytest.fixture(autouse=True)
 def forgets_the_databases():
     """The engines of earlier tests would count as the databases of other tenants."""
-    if chosen := sys.modules.get("peerage._keys.chosen_databases"):
+    if chosen := sys.modules.get("peerage._databases.keys.chosen_databases"):
         chosen.known.forget()
 
 

@@ -1,7 +1,7 @@
 /* Lists the paths that a write invalidates, as far as a cache may have them.
  *
  * The *shape* of a path is its depth and whether it ends in a slash. Each shape has one of 64 bits, and
- * python/peerage/_cache/http_paths/directory.py keeps the bits of each cache. So a write makes no text for the others.
+ * python/peerage/http/_paths/directory.py keeps the bits of each cache. So a write makes no text for the others.
  */
 #include "http.h"
 

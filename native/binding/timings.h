@@ -1,6 +1,6 @@
 /* Timings: how long the latest timed calls of a decorated function took for their keys and copies.
  *
- * The diagnosis takes them from the time that a function saves (python/peerage/_node/diagnosis/observer.py). A function
+ * The diagnosis takes them from the time that a function saves (python/peerage/_monitoring/diagnosis/observer.py). A function
  * is timed only for a few calls at a time. For that time it has another entry point, so its other hits
  * read no clock and test no flag.
  */

@@ -143,7 +143,7 @@ static bool may_name_moved_module(struct span packed)
 PyObject *unpickling_load(struct span packed)
 {
     if (may_show_unselected_columns(packed))
-        return load_by("peerage._cache.rows.first_format", packed);
+        return load_by("peerage._databases.rows.first_format", packed);
     PyObject *value = load_as_usual(packed);
     if (value || !may_name_moved_module(packed))
         return value;

@@ -18,7 +18,7 @@ from ._databases.transactions import callers
 from ._base.log_lines import printable
 from ._native import Hit
 from ._values import annotated
-from ._values.differences import find_difference
+from ._differences import find_difference
 from ._values.sameness import are_same
 from ._cache.loading.work import Work, loaded
 from ._base.durations import Seconds

@@ -41,7 +41,7 @@ def net_gain(size: Size) -> Iterator[Row]:
 def compare(port: int, turns: int) -> None:
     """Print, for each function, the reported and the measured gain of a call in microseconds, and its hit ratio."""
     import peerage
-    from peerage._node.diagnosis import inquiry
+    from peerage._monitoring.diagnosis import inquiry
 
     notes, found = _set_up(port), {}
 

@@ -17,8 +17,8 @@ import peerage
 from peerage._monitoring import ends, fleet as fleets
 from peerage import testing
 from peerage.dashboard import Dashboard
-from peerage._cache.explain import find
-from peerage._node.figures import NOW_STEPS
+from peerage._monitoring.explain import find
+from peerage._monitoring.figures import NOW_STEPS
 from rig import until
 from rig.workers import gil_held, stop
 

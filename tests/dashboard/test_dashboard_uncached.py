@@ -7,7 +7,7 @@ import flask
 import sqlalchemy as sa
 from sqlalchemy import orm
 
-from peerage._cache.explain import of_view
+from peerage._monitoring.explain import of_view
 from peerage.dashboard.answers import Answers
 
 

@@ -5,14 +5,14 @@ from rig import output_of
 from rig.programs import PARTS
 from rig.servers import make_server, server_ports, servers  # noqa: F401
 
-from peerage._node.diagnosis import cures
+from peerage._monitoring.diagnosis import cures
 
 START = """
 import contextlib, logging, sys
 logging.basicConfig(stream=sys.stdout)
 logging.disable = lambda: None
 sys.path.append(sys.argv[1])
-from peerage._node.diagnosis import inquiry
+from peerage._monitoring.diagnosis import inquiry
 
 def explain(cache):
     print(*(row["says"] for row in inquiry.ask_fleet(cache._node)))

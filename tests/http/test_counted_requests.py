@@ -16,7 +16,7 @@ import peerage
 import peerage.http
 from peerage import metrics
 from peerage._monitoring import usage_text
-from peerage._node.diagnosis import inquiry, origins, traffic
+from peerage._monitoring.diagnosis import inquiry, origins, traffic
 from peerage.http._caching import origin_counts
 from peerage.http._caching.miss_hints import PASSED_MIN
 from peerage.http._model.cache_rules import PASSING_HEADERS

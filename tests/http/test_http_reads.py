@@ -12,8 +12,8 @@ from rig.seeds import one_seed
 from rig.shielded import FRESH, Site, begin, outcome, status_of
 
 import peerage
-from peerage._cache.http_paths.results import REDIS_UP
 from peerage.http._caching import coalescing
+from peerage.http._paths.results import REDIS_UP
 
 BRIEF_S = 0.3
 

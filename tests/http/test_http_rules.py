@@ -7,9 +7,8 @@ from types import SimpleNamespace
 import pytest
 from rig.seeds import seeds
 
-from peerage._base.http_headers import directives
-from peerage._base.urls import target_of
-from peerage._cache.http_paths.generations import Paths
+from peerage._adapters.http.headers import directives
+from peerage._adapters.http.urls import target_of
 from peerage._cache.terms import new_hit
 from peerage._native import encode_headers, find_response, path_shape, path_spellings
 from peerage.http._caching import s3_deletes
@@ -17,6 +16,7 @@ from peerage.http._keys import request_keys
 from peerage.http._model import cache_rules, entries, routes, signing_keys
 from peerage.http._model.cache_rules import Lifetime, Reply, Step, Unstored
 from peerage.http._options.options import Options
+from peerage.http._paths.generations import Paths
 
 pytestmark = pytest.mark.quick
 

@@ -13,12 +13,12 @@ from rig.shielded import FRESH, Site, begin, outcome
 from scripted_upstream import CHUNKED, Scripted, chunk
 
 import peerage.testing
+from peerage._adapters.http.urls import target_of
 from peerage._base.greenlets import run_to_end
-from peerage._base.urls import target_of
-from peerage._cache.http_paths import generations
 from peerage._native import LOADS
 from peerage.http import upstream
 from peerage.http._caching import invalidation, store
+from peerage.http._paths import generations
 from peerage.http._sending import waits
 
 TIMEOUT_S = 0.4

@@ -10,7 +10,7 @@ from rig import DEADLINE_S, output_of, until
 from rig.shielded import FRESH, Site, begin, outcome
 
 import peerage
-from peerage._node.diagnosis import upstreams
+from peerage._monitoring.diagnosis import upstreams
 from peerage.http import _registry, shield, upstream
 from peerage.http._sending import fetch
 

@@ -12,9 +12,9 @@ from rig import output_of, run_python, until
 from rig.shielded import Upstream
 
 import peerage.testing
-from peerage._cache.http_routes import fleet_table, table
-from peerage._cache.http_routes.table import Table
 from peerage.http._file import applying, tables
+from peerage.http._routes import fleet_table, table
+from peerage.http._routes.table import Table
 
 ORIGIN = "https://api.example.test"
 LIBRARIES = "httpx", "httpx-async", "httpx2", "requests", "urllib3", "urllib", "aiohttp"

@@ -13,10 +13,10 @@ from rig.shielded import FRESH, Site, begin, status_of
 import peerage.http
 import peerage.testing
 from peerage._cache import asking
-from peerage._cache.http_paths import directory
 from peerage._cli import clearing
 from peerage._native import UnreachableError
 from peerage._node.writes import Change, Verb
+from peerage.http._paths import directory
 
 MODIFIED = "Mon, 01 Jan 2024 10:00:00 GMT", "Mon, 01 Jan 2024 10:00:30 GMT"
 SIGNED = {"Authorization": "AWS4-HMAC-SHA256 Credential=a/20270101/eu-west-1/s3/aws4_request, Signature=1"}

@@ -10,7 +10,8 @@ from rig.shielded import Site, begin
 
 import peerage.http
 from peerage._monitoring import throttle_rows
-from peerage._node.diagnosis import throttle_names, throttle_series
+from peerage._monitoring.diagnosis import throttle_series
+from peerage._node import throttle_names
 from peerage._throttles import _reports
 
 CHAT = "/v1/chat/completions"

@@ -9,7 +9,7 @@ from django.http import HttpResponse
 from django.test import RequestFactory
 
 import peerage
-from peerage._node.diagnosis import inquiry
+from peerage._monitoring.diagnosis import inquiry
 from peerage.integrations.cachelib import PeerageCache
 from peerage.integrations.django import cache_page
 

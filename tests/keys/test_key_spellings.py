@@ -8,7 +8,7 @@ import logging
 import pydantic
 import pytest
 
-from peerage._cache.typed_keys import make_key
+from peerage._monitoring.typed_keys import make_key
 
 pytestmark = pytest.mark.quick
 

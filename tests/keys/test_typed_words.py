@@ -6,7 +6,7 @@ from typing import Annotated, NewType, Optional
 
 import pytest
 
-from peerage._cache.typed_keys import kinds_of, make_key
+from peerage._monitoring.typed_keys import kinds_of, make_key
 
 pytestmark = pytest.mark.quick
 

@@ -8,7 +8,7 @@ from rig import output_of, until
 
 import peerage.testing
 from peerage import metrics
-from peerage._node.diagnosis import series
+from peerage._monitoring.diagnosis import series
 
 
 def scrape(peers):

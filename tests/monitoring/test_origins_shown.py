@@ -16,9 +16,9 @@ from rig import DEADLINE_S, auntil, until
 import peerage
 import peerage.http
 from peerage import metrics
+from peerage._monitoring.diagnosis import failures, inquiry, origins
+from peerage._monitoring.diagnosis.verdicts import MISSES_MIN, NEW_MISSES_MIN
 from peerage._monitoring.fleet import Fleet
-from peerage._node.diagnosis import failures, inquiry, origins
-from peerage._node.diagnosis.verdicts import MISSES_MIN, NEW_MISSES_MIN
 from peerage.dashboard.answers import Answers
 from peerage.http._caching.origin_counts import ORIGINS_MAX
 from peerage.http._model.cache_rules import Unstored

@@ -12,7 +12,7 @@ from rig.simulated_fleet import FUNCTIONS, SimulatedFleet
 
 from peerage import ThrottledError
 from peerage._monitoring import ends, events, judgement, usage_text
-from peerage._node.diagnosis import failures, inquiry
+from peerage._monitoring.diagnosis import failures, inquiry
 
 pytestmark = pytest.mark.quick
 

@@ -14,8 +14,8 @@ from rig.shielded import FRESH, Upstream
 import peerage
 import peerage.http
 from peerage._monitoring import throttle_rows, throttle_text, upstream_rows
+from peerage._monitoring.diagnosis import traffic
 from peerage._monitoring.fleet import Fleet
-from peerage._node.diagnosis import traffic
 from peerage._throttles._reports import SHIELDED
 
 httpx = pytest.importorskip("httpx")

@@ -13,8 +13,8 @@ from rig.deploys import Deploys
 from rig.releases import LAST
 
 import peerage
+from peerage._monitoring.diagnosis import inquiry
 from peerage._monitoring.fleet import Fleet
-from peerage._node.diagnosis import inquiry
 
 ODD = '<img src=x>[bold]"\\\x1b[2J\n'
 ODD_SHOWN = "shop." + ODD.replace("\x1b", "%1B").replace("\n", "%0A")

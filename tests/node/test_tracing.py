@@ -7,7 +7,7 @@ import pytest
 
 import peerage
 import peerage.testing
-from peerage._node.help_texts import TEXTS
+from peerage._monitoring.help_texts import TEXTS
 
 
 @pytest.fixture(scope="module")

@@ -17,7 +17,7 @@ import pytest
 import peerage
 from peerage import metrics
 from peerage._databases.polling import status
-from peerage._node.diagnosis import series, throttle_series
+from peerage._monitoring.diagnosis import series, throttle_series
 from peerage._node.processes import _unreachable
 
 ROOT = Path(__file__).resolve().parents[2]

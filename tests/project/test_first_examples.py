@@ -18,7 +18,7 @@ from rig.manual import ROOT, blocks
 from rig.shielded import Upstream, outcome
 
 import peerage.testing
-from peerage._node.diagnosis import upstreams
+from peerage._monitoring.diagnosis import upstreams
 from peerage.http import _registry
 
 POSTS = [{"title": "first"}]

@@ -35,7 +35,7 @@ from django.test import RequestFactory
 from peerage.integrations.django import cache_page
 view = cache_page(60, vary=lambda request: 1)(lambda request: HttpResponse(len(vars(request))))
 assert "Age" in [view(RequestFactory().get("/")) for _ in range(2)][1]
-assert not any(map(loaded, ["peerage._keys.safety_net", "peerage._coordination.owned", "peerage._cache.rows"]))
+assert not any(map(loaded, ["peerage._adapters.safety_net", "peerage._coordination.owned", "peerage._databases.rows"]))
 assert not loaded("peerage._databases.tables")
 
 assert peerage.metrics.text and peerage.testing.clean

@@ -12,8 +12,8 @@ import pytest
 import peerage
 import peerage.shapes
 from peerage._base import log_lines
-from peerage._cache.rows import storing
-from peerage._values import columns, shapes
+from peerage._databases.rows import columns, storing
+from peerage._values import shapes
 
 pytestmark = pytest.mark.quick
 ROOT = Path(__file__).resolve().parents[2]

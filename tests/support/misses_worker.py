@@ -13,9 +13,9 @@ from django.http import HttpResponse
 from django.test import RequestFactory
 
 import peerage
+from peerage._monitoring.diagnosis import inquiry
 from peerage._monitoring.fleet import Fleet
-from peerage._node.diagnosis import inquiry
-from peerage._node.diagnosis import usage as usage_module
+from peerage._node import usage as usage_module
 from peerage.integrations.responses import ResponseCache
 
 settings.configure(ALLOWED_HOSTS=["*"], SECRET_KEY="for tests")

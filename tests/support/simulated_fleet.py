@@ -5,9 +5,9 @@ import json
 import logging
 
 from peerage import _native
-from peerage._monitoring import snapshot, throttle_rows
-from peerage._node import figures
-from peerage._node.diagnosis import failures, traffic, usage
+from peerage._monitoring import figures, snapshot, throttle_rows
+from peerage._monitoring.diagnosis import failures, traffic
+from peerage._node import usage
 
 TICK_S = 0.25
 FUNCTIONS = "shop.feed", "shop.price"

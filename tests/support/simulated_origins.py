@@ -7,7 +7,7 @@ from rig.simulated_fleet import TICK_S, SimulatedFleet
 
 from peerage import ThrottledError
 from peerage._keys.key_values import escaped
-from peerage._node.diagnosis import origins, traffic, upstreams
+from peerage._monitoring.diagnosis import origins, traffic, upstreams
 
 ORIGINS = "https://chat.example", "https://feed.example"
 

@@ -49,7 +49,7 @@ def length_of(key):
 
 def causes():
     """Return the fleet's misses of the cache "sessions" by their cause."""
-    from peerage._node.diagnosis import inquiry
+    from peerage._monitoring.diagnosis import inquiry
 
     return next(row["misses"] for row in inquiry.ask_fleet(peers._node) if row["cache"] == "sessions")
 

@@ -7,9 +7,9 @@ import pytest
 
 import peerage
 from peerage._monitoring import throttle_rows, throttle_text
+from peerage._monitoring.diagnosis import cures
+from peerage._monitoring.diagnosis.latest_runs import RUNS_ENOUGH
 from peerage._monitoring.fleet import Fleet
-from peerage._node.diagnosis import cures
-from peerage._node.diagnosis.latest_runs import RUNS_ENOUGH
 
 pytestmark = pytest.mark.quick
 

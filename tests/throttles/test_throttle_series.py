@@ -9,7 +9,7 @@ from rig.throttle_fleet import PROGRAM
 
 import peerage
 from peerage import metrics
-from peerage._node.diagnosis.throttle_series import NAMES_MAX, OTHER
+from peerage._monitoring.diagnosis.throttle_series import NAMES_MAX, OTHER
 
 
 def scrape(peers):

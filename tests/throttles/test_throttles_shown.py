@@ -13,8 +13,8 @@ from rig import PATIENT_S, auntil, until
 import peerage
 from peerage import metrics, testing
 from peerage._base.log_lines import printable
+from peerage._monitoring.diagnosis import inquiry
 from peerage._monitoring.fleet import Fleet
-from peerage._node.diagnosis import inquiry
 from peerage.dashboard.answers import Answers
 
 NAME = '<b>"[red]bank'

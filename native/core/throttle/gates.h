@@ -3,7 +3,7 @@
  * Shielded HTTP clients make a throttle for each model and each user, and a visitor may cause any number of those.
  * So they take no room that a declared throttle needs: they are hidden first, saved last, and forgotten beyond
  * gate_kind_room. A mark in the name says the kind, since only the name reaches all nodes and outlasts them.
- * python/peerage/_node/diagnosis/throttle_names.py writes those marks.
+ * python/peerage/_node/throttle_names.py writes those marks.
  */
 #ifndef PEERAGE_THROTTLE_GATES_H
 #define PEERAGE_THROTTLE_GATES_H

@@ -7,9 +7,9 @@ import logging
 from collections.abc import Callable, Hashable, Iterable
 from typing import Any, NamedTuple
 
+from .._adapters.answers import states_a_denial, states_an_answer
 from . import checks
 from . import interruptions as _interruptions
-from .answers import states_a_denial, states_an_answer
 
 log = logging.getLogger("peerage")
 

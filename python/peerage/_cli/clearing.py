@@ -11,13 +11,14 @@ from .._base import checks
 from .._cache.asking import Report, change
 from .._cache.functions.invalidation import drop_all
 from .._cache.functions.version_lists import LISTS, Versions
-from .._cache.http_paths import directory, generations
-from .._cache.listing import known, pages
-from .._cache.typed_keys import Unknown
+from .._cache.listing import pages
 from .._keys.keys import MANY_END, Names, without_versions
-from .._node.diagnosis.rows import OTHER_ORIGINS, is_origin
+from .._monitoring import known
+from .._monitoring.diagnosis.rows import OTHER_ORIGINS, is_origin
+from .._monitoring.typed_keys import Unknown
 from .._node.node import Node
 from .._node.writes import Change
+from ..http._paths import directory, generations
 from .patterns import is_of_django
 
 NAMES_MAX = 100  # an error message lists at most this many known names

@@ -42,7 +42,7 @@ from typing import Any
 
 from .. import _native
 from .._node import told_stats
-from .._cache import explain as explaining
+from .._monitoring import explain as explaining
 from .._monitoring import replica_health
 from . import redis_values
 from .._config import env_file, environment
@@ -58,7 +58,7 @@ from .._coordination.leases import _schedule_status
 from .._coordination.owned._upstream import command as hold
 from .._peers.peers import Peers
 from .._node.processes._state.places import has_stored_entries
-from .._cache.typed_keys import Unknown
+from .._monitoring.typed_keys import Unknown
 
 WELL, NOT_WELL, WRONG = 0, 1, 2
 FOUND_S = 3.0       # the wait for a first member

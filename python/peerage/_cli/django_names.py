@@ -12,8 +12,8 @@ from typing import Any
 from urllib.parse import unquote
 
 from .. import _native
+from .._adapters.django.location import without_password
 from .._cache.listing.glob import escape
-from .._config.location import without_password
 from .._keys.key_values import escaped
 
 DJANGO = b"(django."

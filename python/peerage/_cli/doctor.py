@@ -39,7 +39,7 @@ from .._monitoring.fleet import Fleet
 from .._monitoring.judgement import Problem
 from .._config import environment
 from .._native import Error, SettingError
-from .._base.patches import reports
+from .._monitoring import patch_reports as reports
 from .._monitoring.redis_states import REDIS
 from .._peers.peers import Member, Peers
 from .._node.processes import _unknown_server, _unreachable

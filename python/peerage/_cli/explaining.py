@@ -7,12 +7,12 @@ import difflib
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from .._base.urls import target_of
-from .._cache.explain import Place, Worker
-from .._cache.listing import known
-from .._cache.typed_keys import NEAR, Unknown
-from .._node.diagnosis import inquiry
-from .._node.diagnosis.rows import OTHER_ORIGINS, is_origin
+from .._adapters.http.urls import target_of
+from .._monitoring import known
+from .._monitoring.diagnosis import inquiry
+from .._monitoring.diagnosis.rows import OTHER_ORIGINS, is_origin
+from .._monitoring.explain import Place, Worker
+from .._monitoring.typed_keys import NEAR, Unknown
 from .._node.node import Node
 from .._peers.peers import Peers
 from . import patterns, usage_report

@@ -13,15 +13,14 @@ from typing import TypeVar
 from .._base import checks
 from .._base.log_lines import printable
 from .._cache import deletions as deletions
-from .._cache import explain
 from .._cache.asking import change
 from .._cache.cache import Cache
-from .._cache.listing import known
 from .._cache.listing.glob import checked, escape
 from .._cache.listing.search import KeySearch
-from .._cache.typed_keys import Unknown
-from .._keys.flask_keys import MARKERS, SEPARATOR
+from .._monitoring import explain, known
+from .._monitoring.typed_keys import Unknown
 from .._peers.peers import Peers
+from ..integrations._flask_keys import MARKERS, SEPARATOR
 from . import stored, usage_report
 from .output import print_json, say
 

@@ -15,7 +15,7 @@ from typing import Any
 
 from .. import _native
 from .._config import settings
-from .._config.redis_url import RedisUrl
+from .._coordination.redis_url import RedisUrl
 from .django_names import DjangoNames
 
 HEAD_BYTES = 16

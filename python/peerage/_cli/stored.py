@@ -11,8 +11,8 @@ from itertools import chain
 from urllib.parse import unquote
 
 from .._cache.listing import pages
-from .._cache.typed_keys import Unknown
 from .._keys.keys import READABLE_BYTES, Key, Names
+from .._monitoring.typed_keys import Unknown
 from .._node.node import Node
 
 

@@ -12,10 +12,10 @@ from typing import Any, NamedTuple
 
 from .._base import checks, durations
 from .._base.log_lines import printable
-from .._cache.typed_keys import NEAR, Unknown
 from .._monitoring import saved_reports, throttle_rows, throttle_text
 from .._monitoring.throttle_rows import Row
-from .._node.diagnosis.throttle_names import OTHERS_MARK
+from .._monitoring.typed_keys import NEAR, Unknown
+from .._node.throttle_names import OTHERS_MARK
 from .._peers.peers import Peers
 from .._throttles import _arguments, _waits
 from .output import print_json, print_table, say

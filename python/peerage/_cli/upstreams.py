@@ -6,9 +6,9 @@ import argparse
 from collections.abc import Iterator
 from typing import Any
 
-from .._cache.http_routes import fleet_table
-from .._cache.http_routes.table import OTHER_ORIGINS
 from .._node.node import Node
+from ..http._routes import fleet_table
+from ..http._routes.table import OTHER_ORIGINS
 from .output import print_json, print_table, say
 
 HEADS = "ORIGIN", "METHOD", "PATH", "REQUESTS", "REPEATS", "FAILURES", "SECONDS", "IN_REPEATS", "OBSTACLES"

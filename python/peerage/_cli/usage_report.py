@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 from .._base import checks
 from .._monitoring import usage_text
-from .._node.diagnosis import inquiry
-from .._node.diagnosis.rows import Row, is_named
-from .._node.diagnosis.usage import shown
+from .._monitoring.diagnosis import inquiry
+from .._monitoring.diagnosis.rows import Row, is_named
 from .._node.node import Node
+from .._node.usage import shown
 from .output import print_table, say
 
 NO_NAME = "-"  # a worker that understands the request answers it for this name with an empty list

@@ -29,7 +29,7 @@ from .._node.inboxes import wait
 from .._keys.keys import KEY_BYTES_MAX, named
 from .._node.loops import in_loop, weakly
 from .._node.node import Node
-from .._node.processes._connections import check_connections, doubt_connections, start_check
+from .._adapters.django.connections import check_connections, doubt_connections, start_check
 
 log = logging.getLogger("peerage")
 

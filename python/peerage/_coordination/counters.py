@@ -12,7 +12,7 @@ from typing import Any
 
 from .. import _native
 from .._base import checks, durations
-from .._cache.listing.counts import KEYS_MAX, Ranking
+from .counts import KEYS_MAX, Ranking
 from .._cache.asking import Amount, atake, take
 from .._base.durations import Seconds
 from .._base.moved import exported

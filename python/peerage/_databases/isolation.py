@@ -24,8 +24,8 @@ from .._cache.dependent.runs import Run
 from .._cache.isolation.calls import Calls, LookUp, Made, Origins, Restriction, Sharer, Withheld
 from .._cache.isolation.databases import watches_queries
 from .._cache.isolation.interface import Isolation
+from .._monitoring.diagnosis import lock_misses
 from .._native import HELD, OUTDATED, Hit, Node, has_detour
-from .._node.diagnosis import lock_misses
 from .._node.writes import Place
 from .ages.argument_ages import Inputs
 from .ages.overtaken import Overtaken, may_keep

@@ -9,7 +9,7 @@ from typing import ParamSpec, TypeVar
 from .._base.interruptions import expected
 from .._base.patches import note_failure
 from .._base.warn_once import warn_once
-from .._node.diagnosis.usage import begin_overhead, end_overhead
+from .._node.usage import begin_overhead, end_overhead
 from . import libraries
 from .drivers import LostConnection
 

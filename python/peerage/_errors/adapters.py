@@ -9,8 +9,8 @@ import sys
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from .bodies import Bodies
-from .unsendable import client_class
+from .._adapters.http.bodies import Bodies
+from .._adapters.http.unsendable import client_class
 
 Fields = dict[str, Any]
 

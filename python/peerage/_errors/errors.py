@@ -94,7 +94,7 @@ def encode(error: BaseException, *, may_wait: bool = True) -> bytes:
 
 async def aencode(error: BaseException) -> bytes:
     """`encode`, from an event loop. A thread of its own waits for a body, since fetches may fill the loop's pool."""
-    from .bodies import MustWait
+    from .._adapters.http.bodies import MustWait
 
     try:
         return encode(error, may_wait=False)

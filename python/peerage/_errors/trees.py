@@ -11,12 +11,13 @@ import re
 from typing import Any
 
 from .. import _native
+from .._adapters.http import of_aiohttp, of_httpx, of_requests, of_urllib
+from .._adapters.http.bodies import Bodies, MustWait
 from .._base.interruptions import expected
 from .._base.log_lines import redact
 from .._base.moved import stored_module
-from . import classes, of_aiohttp, of_httpx, of_requests, of_urllib
+from . import classes
 from .adapters import imported
-from .bodies import Bodies, MustWait
 from .credentials import quotes_credentials, without_secret_headers
 
 VERSION = 1

@@ -23,7 +23,7 @@ from .._values.unwrapping import FROZENDICT, zone_name
 from .variants import VARIANT, UncachedError
 
 if TYPE_CHECKING:
-    from .safety_net.held import HeldReader
+    from .._adapters.safety_net.held import HeldReader
 
 VALUES_MAX = 1 << 20        # in one argument
 SORTED_BYTES_MAX = 1 << 20  # of an argument whose sets and dicts are put in order for a tag or channel
@@ -246,19 +246,19 @@ class Writer:
     def _inferred(self, value: Any, state: Any) -> Any:
         if not self._infers:
             raise UncachedError(f"{type(value).__name__} needs a method __cache_key__()")
-        from .safety_net.held import with_held
+        from .._adapters.safety_net.held import with_held
 
         return with_held(value, state)
 
     def _class_digest(self, cls: Any) -> bytes:
         if not self._infers:
             raise UncachedError(f"a function has made the class {cls.__name__}")
-        from .safety_net.held import class_digest
+        from .._adapters.safety_net.held import class_digest
 
         return class_digest(cls)
 
     def digest(self, record: Any, beside: dict[str, Any]) -> bytes:
-        from .safety_net.held import HeldReader
+        from .._adapters.safety_net.held import HeldReader
 
         self._reader = self._reader or HeldReader(VALUES_MAX)
         return self._reader.digest(record, beside)

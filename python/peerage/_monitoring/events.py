@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TypedDict
 
-from .._node.figures import EVENTS
+from .figures import EVENTS
 from .usage_text import span
 
 SAME_S = 30  # workers notice an event at different moments, and their clocks may differ by so much

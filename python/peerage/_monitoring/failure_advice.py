@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from .._node.diagnosis import cures, origins, refusals
-from .._node.diagnosis.rows import is_origin
 from . import throttle_rows, throttle_text, usage_text
+from .diagnosis import cures, origins, refusals
+from .diagnosis.rows import is_origin
 
 
 def of_function(row: usage_text.Row, throttles: Sequence[throttle_rows.Row]) -> str:

@@ -1,4 +1,4 @@
-"""Asks all workers for their figures (_node/figures.py), for the dashboard, `peerage top` and the doctor. snapshot.py
+"""Asks all workers for their figures (_monitoring/figures.py), for the dashboard, `peerage top` and the doctor. snapshot.py
 adds them up."""
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._base import greenlets
 from . import saved_reports, snapshot, throttle_rows
-from .._node.figures import STEP_S, STEPS
+from .figures import STEP_S, STEPS
 
 if TYPE_CHECKING:
     from .._node.node import Node

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
-from .._node.diagnosis import origins, refusals
-from .._node.diagnosis.rows import RecentFailure, is_origin
-from .._node.diagnosis.throttle_names import facts_of
 from .._node.processes import _unknown_server
+from .._node.throttle_names import facts_of
 from . import failure_advice, replica_health, throttle_rows, throttle_text, upstream_rows, usage_text
+from .diagnosis import origins, refusals
+from .diagnosis.rows import RecentFailure, is_origin
 from .usage_text import ago, span
 
 Snapshot = Mapping[str, Any]  # see snapshot.py

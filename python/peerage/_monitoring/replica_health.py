@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from .._node.figures import REPLICA_STATS as STATS
+from .figures import REPLICA_STATS as STATS
 
 HORIZON_S = 900
 JOURNAL = ("off", "on", "filling", "other hosts", "not shared", "failing", "full")  # indexed by `journal_state`

@@ -10,8 +10,8 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, TypedDict
 
-from .._node.diagnosis.internal import RETRY_AFTER
-from .._node.diagnosis.throttle_names import Facts, facts_of, parent_of
+from .._node.throttle_names import Facts, facts_of, parent_of
+from .diagnosis.internal import RETRY_AFTER
 from .usage_text import span
 
 QUESTION = "throttles"

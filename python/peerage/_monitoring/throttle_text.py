@@ -11,8 +11,8 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from .._base.log_lines import printable
-from .._node.diagnosis.internal import RETRY_AFTER
 from .._throttles._reports import SHIELDED
+from .diagnosis.internal import RETRY_AFTER
 from .throttle_rows import Row, is_blocked, is_spent, refusing_limit, slot_keeper
 from .usage_text import ago, span
 

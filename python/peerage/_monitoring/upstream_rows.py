@@ -9,11 +9,11 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypedDict
 
-from .._node.diagnosis.throttle_names import facts_of
-from .._node.diagnosis.traffic import commonest_first
-from .._node.diagnosis.upstreams import naming
-from .._node.figures import Name
+from .._node.throttle_names import facts_of
 from . import throttle_rows, throttle_text
+from .diagnosis.traffic import commonest_first
+from .diagnosis.upstreams import naming
+from .figures import Name
 from .usage_text import counted, listed, part, span
 
 ACTIVE = "active"

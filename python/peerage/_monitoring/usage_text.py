@@ -9,7 +9,7 @@ import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from .._node.diagnosis.gain import brief
+from .diagnosis.gain import brief
 
 Row = Mapping[str, Any]
 

@@ -6,8 +6,8 @@ import traceback
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 
+from .._adapters.django import caches as _django_caches
 from .node import aclose_all, astart_all
-from .processes import _django_caches
 
 log = logging.getLogger("peerage")
 

@@ -9,7 +9,7 @@ from .._base import checks, greenlets
 from .._errors import errors
 from .._native import Load, Node
 from .._keys.keys import without_versions
-from .diagnosis.usage import Usage
+from .usage import Usage
 
 
 class RegisteredTerms(Protocol):

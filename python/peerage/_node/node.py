@@ -24,16 +24,16 @@ from .. import _native
 from .._base import greenlets
 from .._config import settings
 from . import tracing
-from .diagnosis import telemetry
+from .._monitoring.diagnosis import telemetry
 from .._native import ClosedError
-from .figures import Figures
+from .._monitoring.figures import Figures
 from .inboxes import Inboxes
 from .loads import Registry
 from .loops import Loops, in_loop, weakly
 from .processes import _embedding, _exits
 from .processes._autostart import Autostart
 from .processes._closing import REFUSAL, Closing
-from .processes._connections import check_connections
+from .._adapters.django.connections import check_connections
 from .processes._refusal import as_part_of_start, refusing
 from .processes._role import Role
 from .._base.durations import to_ms

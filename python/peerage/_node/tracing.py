@@ -162,7 +162,7 @@ def export(node: _native.Node) -> None:
     _nodes.add(node)
     if not is_first:
         return
-    from .help_texts import GAUGES, TEXTS
+    from .._monitoring.help_texts import GAUGES, TEXTS
 
     meter = api.get_meter("peerage", _native.VERSION)
     for name in node.stats():

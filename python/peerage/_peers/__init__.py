@@ -4,4 +4,4 @@
 process's own `Peers`, behind `peerage.cache()` and the other functions of the package.
 """
 
-from .._base import reload_check  # noqa: F401
+from . import plugins_cache, plugins_keys, plugins_node, plugins_values  # noqa: F401

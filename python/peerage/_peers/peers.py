@@ -30,7 +30,7 @@ if TYPE_CHECKING:       # each is imported by the method that needs it
 
     from .._coordination.bus import Bus
     from .._coordination.counters import Counter
-    from .._cache.explain import Place
+    from .._monitoring.explain import Place
     from .._coordination.leases._schedule_registry import Schedules
     from .._coordination.leases.lease import Lease
     from .._coordination.leases.leases import Leases
@@ -392,7 +392,7 @@ class Peers:
         """Which workers have a result or a value, and which would answer: `explain(function, *arguments)` for a call of a
         decorated function, `explain(cache.key("name"))` for a key, `explain(view)` for why `cache_page` stores nothing. It
         asks all workers, and blocks until they have answered, or for twice `PEER_TIMEOUT`."""
-        from .._cache.explain import key_of_call, locate, of_view
+        from .._monitoring.explain import key_of_call, locate, of_view
 
         if view := getattr(key, "cached_view", None):
             self._node.ready()
@@ -426,7 +426,7 @@ def _answer(node: Node, question: str) -> bytes | None:
     """The node has its own figures. What a typed name stands for, only caches and functions know."""
     what, _, rest = question.partition(" ")
     if what == "patches":
-        from .._base.patches import reports
+        from .._monitoring import patch_reports as reports
 
         return reports.answer()
     if what == "table":
@@ -434,16 +434,16 @@ def _answer(node: Node, question: str) -> bytes | None:
 
         return named.answer(node, rest)
     if what == "top":
-        from .._cache.listing import counts
+        from .._coordination import counts
 
         return counts.answer(node, rest)
     if what == "routes":
-        from .._cache.http_routes import fleet_table
+        from ..http._routes import fleet_table
 
         return fleet_table.answer()
     if what not in ("cache", "key"):
         return node.figures.answer(question)
-    from .._cache import typed_keys
-    from .._cache.listing import known
+    from .._monitoring import typed_keys
+    from .._monitoring import known
 
     return (known.answer if what == "cache" else typed_keys.answer)(node, rest)

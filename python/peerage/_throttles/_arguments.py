@@ -10,7 +10,7 @@ import unicodedata
 from .._base import checks, durations
 from .._base.durations import BOUNDED_S_MAX
 from .._base.warn_once import warn_once
-from .._node.diagnosis.throttle_names import NAME_BYTES_MAX
+from .._node.throttle_names import NAME_BYTES_MAX
 
 COUNT_MAX = 10**9
 UNLIMITED = -1

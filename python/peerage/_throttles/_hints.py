@@ -12,7 +12,7 @@ from .. import _native
 from .._base import checks, greenlets
 from .._base.interruptions import ignoring
 from .._base.warn_once import warn_once
-from .._node.diagnosis import usage
+from .._node import usage
 from . import _reports
 from ._refusals import NO_ROOM
 

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from .. import _native
 from .._base.interruptions import expected
 from .._base.log_lines import printable
-from .._node.diagnosis.throttle_names import OTHERS_MARK, is_of_visitor
+from .._node.throttle_names import OTHERS_MARK, is_of_visitor
 
 NAMES_MAX = 1000
 LABEL_CHARS_MAX = 200

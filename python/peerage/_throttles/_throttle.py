@@ -10,7 +10,7 @@ from .._base import checks
 from .._base.durations import Seconds
 from .._base.expected import Expected, ExpectedOption
 from .._base.moved import exported
-from .._node.diagnosis import throttle_names
+from .._node import throttle_names
 from .._node.node import Node
 from .._node.processes._state import saved_throttles
 from . import _arguments, _hints, _reports, _retry_after, _saved_pauses, _waits

@@ -31,7 +31,7 @@ MODEL_SLOTS = ("__pydantic_extra__", "__pydantic_fields_set__", "__pydantic_priv
 ROW_CURE = "it is a database row. Return plain values, such as a dict of its fields, or pass pickle=True"
 MAPPED_ROW_CURE = (f"{ROW_CURE} and name its session with session=. Without session=, a row comes back detached, so "
                    "changes to it are not saved")
-COLUMN_MODULES = "sqlalchemy.engine.row", f"{__package__}.columns"        # they define rows of columns
+COLUMN_MODULES = "sqlalchemy.engine.row", "peerage._databases.rows.columns"        # they define rows of columns
 
 _unread: weakref.WeakSet[Returned] = weakref.WeakSet()
 
@@ -78,7 +78,7 @@ class ResultClasses:
             if form := library_types.form_of(cls):
                 return functools.partial(library_types.pack, form)
             if cls.__module__ in COLUMN_MODULES:
-                from . import columns
+                from .._databases.rows import columns
 
                 if columns.can_pack(cls):
                     return columns.pack
@@ -256,7 +256,7 @@ class Builders(dict[str, Builder]):
 
         self.update({subclasses.NAME: subclasses.build, library_types.NAME: library_types.build})
         if name.startswith("columns.") and COLUMN_MODULES[0] in sys.modules:
-            from . import columns
+            from .._databases.rows import columns
 
             self[columns.NAME] = columns.build
         for returned in list(_unread):

@@ -11,9 +11,9 @@ from urllib.parse import parse_qs, quote
 from .._base import reload_check  # noqa: F401
 from .._base import checks
 from .._peers.default import get_peers
-from .._cache.explain import Place, find
+from .._monitoring.explain import Place, find
 from .._monitoring.fleet import Fleet
-from .._cache.typed_keys import Unknown
+from .._monitoring.typed_keys import Unknown
 
 if TYPE_CHECKING:
     from .._peers.peers import Peers

@@ -5,10 +5,10 @@ from __future__ import annotations
 import contextlib
 from typing import NamedTuple
 
-from .._base.http_caching import Directives
-from .._base.http_headers import CONDITIONS, directives
+from .._adapters.http.caching import Directives
+from .._adapters.http.headers import CONDITIONS, directives
+from .._adapters.http.urls import target_of
 from .._base.interruptions import expected
-from .._base.urls import target_of
 from .._base.warn_once import warn_once
 from .._native import Error, bypassing
 from .._node.node import Node

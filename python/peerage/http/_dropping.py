@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from .._base.interruptions import ignoring
-from .._cache.http_paths import generations
 from .._native import ClosedError
 from .._peers.default import get_peers
 from ._caching.store import nodes_with_stores
+from ._paths import generations
 
 
 def drop(url: str) -> None:

@@ -8,10 +8,10 @@ import threading
 from collections.abc import Callable
 from typing import NamedTuple
 
+from .._adapters.http.urls import origin_of, path_of
 from .._base import between_tests
-from .._base.urls import origin_of, path_of
-from .._node.diagnosis import upstreams
-from .._node.diagnosis.upstreams import NamedUpstream
+from .._monitoring.diagnosis import upstreams
+from .._monitoring.diagnosis.upstreams import NamedUpstream
 from ._dispatch import Cover
 from ._shield_settings import Shield
 

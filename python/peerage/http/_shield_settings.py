@@ -5,8 +5,8 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable
 
+from .._adapters.http.urls import target_of
 from .._base import checks
-from .._base.urls import target_of
 from .._base.warn_once import warn_once
 from .._cache.cache import Cache
 from .._throttles._throttle import Throttle

@@ -7,16 +7,15 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from .._adapters.http.urls import origin_of, split_url
 from .._base import checks
 from .._base.durations import Seconds
 from .._base.interruptions import expected, ignoring
 from .._base.suggestions import suggests_keywords
-from .._base.urls import origin_of, split_url
 from .._cache.cache import Cache
-from .._cache.http_paths.generations import DEFAULT_CACHE
 from .._cache.integration_api import node_of
-from .._node.diagnosis.throttle_names import shortened
-from .._node.diagnosis.upstreams import NamedUpstream
+from .._monitoring.diagnosis.upstreams import NamedUpstream
+from .._node.throttle_names import shortened
 from .._peers.default import get_peers
 from .._throttles._throttle import Throttle
 from . import _hooks, _registry
@@ -24,6 +23,7 @@ from ._hooks import tornado_workers
 from ._model.views import RequestView, ResponseView
 from ._options import throttle_patterns
 from ._options.options import MAX_BODY, Options, check_cache, check_quota, check_throttle
+from ._paths.generations import DEFAULT_CACHE
 from ._sending.throttle_parts import new_throttle, part_of
 from ._shield_settings import Shield, ThrottleOption
 

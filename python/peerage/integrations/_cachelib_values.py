@@ -21,9 +21,9 @@ from typing import Any
 from .._base.warn_once import warn_once
 from .._cache import integration_api as _integration_api
 from .._cache.cache import Cache
-from .._keys.flask_keys import MARKERS, SEPARATOR
 from .._native import MISS, Hit
 from .._peers.default import cache
+from ._flask_keys import MARKERS, SEPARATOR
 
 CLOCK_STEP_MS = 10  # the tolerance in comparing ages, because a local hit reads a coarse clock
 # Ages are inexact by the time that they took to reach this worker. These two margins allow for that.

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 
+from .._adapters.django import caches as _django_caches
 from .._config.settings import FLAGS
 from .._node.node import has_nodes
-from .._node.processes import _django_caches
 from .._peers.default import get_peers
 
 

@@ -1,6 +1,6 @@
 """Reads from ASGI headers what a shared cache may store, and for how long.
 
-The rules and the cited sections are those of RFC 9111. _base/http_caching.py has those that `peerage.http` shares.
+The rules and the cited sections are those of RFC 9111. _adapters/http/caching.py has those that `peerage.http` shares.
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ import re
 import time
 from collections.abc import Iterable
 
-from .._base import http_caching
-from .._base.http_headers import (
+from .._adapters.http import caching
+from .._adapters.http.headers import (
     Headers,
     directives,
     end_to_end,
@@ -47,7 +47,7 @@ def shared_max_age(cache_control: bytes) -> int:
 
 def initial_age(headers: Headers) -> int:
     """Return the age in seconds of a response that the application has just sent, perhaps from a cache (4.2.3)."""
-    return int(http_caching.initial_age_s(headers, time_of(headers, b"date"), now=int(time.time())))
+    return int(caching.initial_age_s(headers, time_of(headers, b"date"), now=int(time.time())))
 
 
 def with_age(headers: Headers, age: int) -> Headers:
@@ -64,7 +64,7 @@ def is_for_one_visitor(headers: Headers, body: bytes = b"") -> bool:
 
 
 def is_storable(status: int) -> bool:
-    return http_caching.is_storable(status, stores_refusals=True)
+    return caching.is_storable(status, stores_refusals=True)
 
 
 def lifetime(start: Message) -> tuple[int, int] | None:
@@ -94,13 +94,13 @@ def stated_lifetime(headers: Headers) -> int:
     said = directives(headers)
     if b"private" in said or b"no-store" in said:
         return 0
-    return int(http_caching.stated_lifetime_s(said) or 0)
+    return int(caching.stated_lifetime_s(said) or 0)
 
 
 def stale_s(headers: Headers) -> int:
     """Return the seconds for which `Cache-Control` allows a stale response while a new one is made."""
     said = directives(headers)
-    return 0 if http_caching.must_revalidate(said) else http_caching.while_revalidating_s(said)
+    return 0 if caching.must_revalidate(said) else caching.while_revalidating_s(said)
 
 
 def etag_of(headers: Headers, body: bytes) -> bytes:

@@ -15,8 +15,8 @@ from contextvars import ContextVar, Token
 from fnmatch import fnmatchcase
 from typing import Any
 
+from .._adapters.http.headers import Headers, names_in
 from .._base.greenlets import restore
-from .._base.http_headers import Headers, names_in
 from ._http_caching import selected
 
 # The headers that are read for logs and traces. They differ for each request, and change no page.

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 import peerage.http
-from peerage._base.urls import target_of
+from peerage._adapters.http.urls import target_of
 
 Send = Callable[[str, str], int]  # from a method and a URL to a status
 

@@ -7,7 +7,8 @@ import pytest
 from django.dispatch import Signal
 
 from peerage._base import patches as _patches
-from peerage._base.patches import install, reports
+from peerage._base.patches import install
+from peerage._monitoring import patch_reports as reports
 
 pytestmark = pytest.mark.quick
 NAME = "django.rows"

@@ -25,7 +25,7 @@ LOOKED_UP = re.compile(r"sys\.modules|importlib\.import_module\(|pkgutil\.resolv
 NO_PATCHES = {
     "_base/patches/__init__.py": {"signal.connect"},
     "_databases/sqlalchemy/transactions.py": {"context.post_exec"},
-    "_node/processes/_connections.py": {"mock.patch.object"},
+    "_adapters/django/connections.py": {"mock.patch.object"},
     "_node/processes/_exits.py": {"signal.signal"},
     "_coordination/owned/_upstream/holder.py": {"signal.signal", "loop.add_signal_handler"},  # a program of its own
     "http/_hooks/mocks.py": {"owner.__getattribute__"},  # a step of `Changes.wrap`, so it runs inside of `install`

@@ -11,7 +11,7 @@ import pytest
 
 import peerage
 import peerage.testing
-from peerage._node.diagnosis import inquiry
+from peerage._monitoring.diagnosis import inquiry
 
 pytestmark = pytest.mark.quick
 

@@ -16,7 +16,7 @@ import sqlalchemy.exc
 import werkzeug.exceptions
 
 import peerage
-from peerage._base.answers import states_an_answer
+from peerage._adapters.answers import states_an_answer
 
 pytestmark = pytest.mark.quick
 

@@ -17,7 +17,8 @@ from rig.seeds import seeds
 from rig.workers import until_waiting
 
 from peerage import _native
-from peerage._errors import bodies, errors
+from peerage._adapters.http import bodies
+from peerage._errors import errors
 
 FAILURES = ["status", "redirect", "compressed", "chunked", "unsized", "timeout", "refused", "closed", "half", "tls"]
 STREAMS = ["urllib", "requests-stream"]

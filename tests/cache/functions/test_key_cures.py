@@ -10,8 +10,8 @@ import pytest
 
 import peerage
 import peerage.testing
-from peerage._node.diagnosis import cures, gain, inquiry
-from peerage._node.diagnosis.rows import Subject, empty_row
+from peerage._monitoring.diagnosis import cures, gain, inquiry
+from peerage._monitoring.diagnosis.rows import Subject, empty_row
 
 pytestmark = pytest.mark.quick
 
@@ -105,7 +105,7 @@ def test_a_vary_that_keeps_changing(tried):
 
 
 def test_new_keys_without_samples(peers, tried, monkeypatch):
-    monkeypatch.setattr("peerage._node.diagnosis.observer.Observer.count_run", lambda _: False)
+    monkeypatch.setattr("peerage._monitoring.diagnosis.observer.Observer.count_run", lambda _: False)
     check(cures.CHECK_ARGUMENTS, tried(lambda f, n: f("a", n)), tried(lambda f, n: f("a", n), ignore=["now"]))
 
 

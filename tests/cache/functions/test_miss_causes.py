@@ -12,9 +12,9 @@ import pytest
 from rig import until
 
 import peerage
+from peerage._monitoring.diagnosis import inquiry, sentences, verdicts
+from peerage._monitoring.diagnosis.rows import Subject, empty_row
 from peerage._monitoring.fleet import Fleet
-from peerage._node.diagnosis import inquiry, sentences, verdicts
-from peerage._node.diagnosis.rows import Subject, empty_row
 
 pytestmark = pytest.mark.quick
 

@@ -7,10 +7,11 @@ import types
 import pytest
 
 from peerage._cache import terms
+from peerage._monitoring.diagnosis import inquiry, verdicts
+from peerage._monitoring.diagnosis.rows import Subject, empty_row
 from peerage._monitoring.usage_text import report
-from peerage._node.diagnosis import call_costs as _call_costs
-from peerage._node.diagnosis import inquiry, usage, verdicts
-from peerage._node.diagnosis.rows import Subject, empty_row
+from peerage._node import call_costs as _call_costs
+from peerage._node import usage
 
 pytestmark = pytest.mark.quick
 

@@ -12,7 +12,7 @@ from decimal import Decimal
 import pytest
 
 import peerage.testing
-from peerage._cache import explain
+from peerage._monitoring import explain
 from peerage._monitoring.fleet import Fleet
 
 quick = pytest.mark.quick

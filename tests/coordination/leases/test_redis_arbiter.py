@@ -10,9 +10,9 @@ from rig.redis_server import RedisServer
 from rounds import TTL, Asker
 
 import peerage
-from peerage._config.redis_url import RedisUrl
 from peerage._coordination.leases.arbiter import AwayError
 from peerage._coordination.leases.redis import RedisArbiter
+from peerage._coordination.redis_url import RedisUrl
 
 
 @pytest.fixture

@@ -234,7 +234,7 @@ def stale(session, cls, **values):
 LOOKUPS = "peerage._databases.slices.lookups"
 peers, runs, unsent = peerage.get_peers(), [], []
 # Each function gets its tenant as an argument. Releases until 0.13.0 neither need nor know this declaration.
-DECLARED = {"acknowledge": ["database"]} if os.path.exists(f"{peerage.__path__[0]}/_keys/routers.py") else {}
+DECLARED = {"acknowledge": ["database"]} if os.path.exists(f"{peerage.__path__[0]}/_databases/keys/routers.py") else {}
 cache = peerage.cache("carts", ttl="1h", transactions=True, **DECLARED)
 
 

@@ -15,7 +15,7 @@ def counted_share(read):
 
     answer(read)
     function = cache.cached(tables=True, name=f"of {len(read)}")(lambda: eval(read))
-    with mock.patch("peerage._node.diagnosis.usage.time", types.SimpleNamespace(monotonic=lambda: ticks)):
+    with mock.patch("peerage._node.usage.time", types.SimpleNamespace(monotonic=lambda: ticks)):
         sys.settrace(tick)
         function()
         sys.settrace(None)

@@ -6,15 +6,15 @@ import carts_schema
 import pytest
 from rig import until
 
+from peerage._monitoring.diagnosis import cures
+from peerage._monitoring.diagnosis.table_advice import CURES, NO_CURE, OF_FOLLOWED_ROWS
 from peerage._monitoring.usage_text import report
-from peerage._node.diagnosis import cures
-from peerage._node.diagnosis.table_advice import CURES, NO_CURE, OF_FOLLOWED_ROWS
 
 pytestmark = pytest.mark.timeout(600)
 
 TOOLS = """
 import itertools
-from peerage._node.diagnosis import inquiry
+from peerage._monitoring.diagnosis import inquiry
 numbers = itertools.count()
 Tag = _model("Tag", cart=_to(Cart), n=_n())
 Box = _model("Box", box=_n(), n=_n())

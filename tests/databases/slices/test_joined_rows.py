@@ -18,7 +18,7 @@ DJANGO, SQLALCHEMY = "rows(lines.filter(cart__person={}))", "fetch(LINES.join(L.
 def worker(start):
     [worker] = start()
     worker(
-        "import gc\nusages = [each for each in gc.get_objects() if type(each) is peerage._node.diagnosis.usage.Usage]",
+        "import gc\nusages = [each for each in gc.get_objects() if type(each) is peerage._node.usage.Usage]",
         "exec",
     )
     return worker

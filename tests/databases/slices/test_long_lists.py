@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from peerage._node.diagnosis import cures
+from peerage._monitoring.diagnosis import cures
 
 TOOLS = """
-from peerage._node.diagnosis import inquiry
+from peerage._monitoring.diagnosis import inquiry
 
 def tried(length, total, write="None", **options):
     "Ask twice for all carts in lists of this length. Return the misses of the second time, and the diagnosis."

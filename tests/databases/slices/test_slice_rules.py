@@ -97,7 +97,7 @@ def test_a_query_follows_rows_only_if_tree_and_text_agree(start, direct):
         assert words in described(worker, read)[table], read
 
     worker("[(answer('rows(carts.filter(n=1))'), carts.filter(pk=2).update(n=n)) for n in range(2, 150)] and None")
-    worker("from peerage._monitoring import usage_text\nfrom peerage._node.diagnosis import inquiry", "exec")
+    worker("from peerage._monitoring import usage_text\nfrom peerage._monitoring.diagnosis import inquiry", "exec")
     report = "\n".join(worker("usage_text.report(*inquiry.ask_fleet(peers._node, 'answer'))"))
     assert "\n    note: all, because it has triggers\n" in report
     assert "most often to `cart`. It reads the whole table, because a query does not restrict it" in report

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 from rig import run_python
 
-from peerage._config.django_settings import switch, warn_of_ignored
+from peerage._adapters.django.settings import switch, warn_of_ignored
 
 SITE = """
 import django, django.conf, logging

@@ -378,7 +378,7 @@ def test_explain_lists_the_tables_and_names_the_one_that_causes_the_misses(shop)
     assert shop.do(f"{place}.tables, {place}.uses") == [["item", "shop"], ["tables_shop.query"]]
     assert "It has read the tables item, shop." in shop.do(f"{place}.would")
     shop.define(
-        "from peerage._monitoring import usage_text\nfrom peerage._node.diagnosis import inquiry\n"
+        "from peerage._monitoring import usage_text\nfrom peerage._monitoring.diagnosis import inquiry\n"
         "def report(name): return '\\n'.join(usage_text.report(*inquiry.ask_fleet(peers._node, name)))"
     )
     assert "tables          item, shop" in (report := shop.do("report('tables_shop.query')"))

@@ -246,7 +246,7 @@ def test_the_command_explain_shows_it_with_and_without_arguments(database, shops
 
 def test_the_advice_for_a_table_fits_the_cause_and_the_log_repeats_it(site):
     site.shop.define(
-        "from peerage._node.diagnosis import inquiry\n"
+        "from peerage._monitoring.diagnosis import inquiry\n"
         "def says(name): return inquiry.ask_fleet(peers._node, name)[0]['says']\n"
         "sole, own = function(int, 'sole'), function(lambda: sql('UPDATE other SET n = 1'), 'own')\n"
         "each = function(int, 'each')\n"

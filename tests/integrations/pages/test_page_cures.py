@@ -4,7 +4,7 @@ import pytest
 from django.http import HttpResponse
 from rig.page_visits import clean, renders, showing, visit  # noqa: F401
 
-from peerage._node.diagnosis import cures, inquiry
+from peerage._monitoring.diagnosis import cures, inquiry
 from peerage.integrations.django import cache_page, cached
 from peerage.integrations.django.results import results
 

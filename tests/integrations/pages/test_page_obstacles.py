@@ -19,7 +19,7 @@ from django.views import View
 from rig.page_visits import cart, clean, decorated, renders, showing, visit  # noqa: F401
 
 import peerage
-from peerage._node.diagnosis import inquiry
+from peerage._monitoring.diagnosis import inquiry
 from peerage.integrations.django import cache_page
 
 pytestmark = pytest.mark.quick

@@ -25,7 +25,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 from rig.page_visits import cart, clean, decorated, renders, showing, visit  # noqa: F401
 
-from peerage._node.diagnosis.unhit import STREAK
+from peerage._monitoring.diagnosis.unhit import STREAK
 from peerage.integrations.django import cache_page, cached, invalidate_tag
 from peerage.integrations.django.results import results
 

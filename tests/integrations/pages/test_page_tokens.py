@@ -18,7 +18,7 @@ from rig.page_api import ByToken, api, ask, by_asgi, by_wsgi
 from rig.page_visits import clean, visit  # noqa: F401
 
 import peerage
-from peerage._node.diagnosis import inquiry
+from peerage._monitoring.diagnosis import inquiry
 from peerage.integrations.django import cache_page, invalidate_tag
 from peerage.integrations.django.results import results
 

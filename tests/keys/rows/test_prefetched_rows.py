@@ -11,8 +11,8 @@ from django.db import models
 from django_rows import Product, Shop, django_rows, django_tables, unpickled  # noqa: F401
 from sqlalchemy import orm
 
-from peerage._keys.rows.prefetches import PREFETCHED
-from peerage._keys.rows.versions import Version
+from peerage._databases.keys.prefetches import PREFETCHED
+from peerage._databases.keys.versions import Version
 from peerage.integrations.django import cached
 
 pytestmark = pytest.mark.usefixtures("django_rows")

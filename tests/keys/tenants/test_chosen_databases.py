@@ -15,8 +15,8 @@ from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.ext.horizontal_shard import ShardedSession
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 
+from peerage._databases.keys.routers import may_choose_by_caller
 from peerage._databases.sql.switches import is_switch
-from peerage._keys.routers import may_choose_by_caller
 
 pytestmark = pytest.mark.quick
 

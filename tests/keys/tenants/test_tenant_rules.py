@@ -20,8 +20,8 @@ from django.test import RequestFactory, override_settings
 from django.utils import timezone, translation
 
 import peerage.testing
+from peerage._adapters.django import request_thread
 from peerage._base.warn_once import warn_once
-from peerage._keys.vary import request_thread
 from peerage._keys.vary.thread_free import is_thread_free
 from peerage.integrations.django import PeerageCache, cache_page, cached, cached_many
 

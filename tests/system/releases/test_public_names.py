@@ -16,7 +16,7 @@ import peerage
 from peerage import health, http, metrics
 from peerage._cli import cli
 from peerage._config import environment
-from peerage._node.diagnosis import series
+from peerage._monitoring.diagnosis import series
 from peerage.http._file import tables
 
 LINES = Path(__file__).with_name("public_names.txt").read_text().splitlines()

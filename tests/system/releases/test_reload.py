@@ -128,7 +128,7 @@ def test_in_a_master_of_the_last_release_a_first_use_works_or_fails_as_the_manua
 
 
 def test_in_a_master_of_the_last_release_the_first_row_asks_for_a_restart(tmp_path):
-    uses = [f"import peerage._cache.rows.{name}" for name in ("storing", "edits", "django_saves")]
+    uses = [f"import peerage._databases.rows.{name}" for name in ("storing", "edits", "django_saves")]
     outcomes = outcomes_after_an_upgrade(tmp_path, "peerage.cache().cached(pickle=True)(lambda: 1)", uses)
     assert {use: said for use, said in outcomes.items() if RESTART not in said} == {}
 

@@ -28,8 +28,8 @@ from ..._base.greenlets import releasing_hub, restore
 from ..._base.interruptions import INTERRUPTIONS
 from ..._errors import errors
 from ..._native import HAS_RESULT, HERE, LOADS, MISS, SKIP_LOADS, STALE, Hit, Load, LoadTimeout, Node
-from ..._node.diagnosis.usage import Outcome
 from ..._node.loops import in_loop
+from ..._node.usage import Outcome
 from ..._node.writes import Place
 from ..dependent.runs import enclosing
 from ..isolation import databases
@@ -347,7 +347,7 @@ class Batch:
             for id_, entry in made.items():
                 attempt.outer.note_result(*self._described(id_), entry)
         if self._terms.pickle and "sqlalchemy.orm" in sys.modules:
-            from ..rows.storing import together
+            from ..._databases.rows.storing import together
 
             with together([made[id_] for id_ in ids]):
                 items = self._pack(ids, made)

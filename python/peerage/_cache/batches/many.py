@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 from ..._base import checks, reload_check  # noqa: F401
 from ..._base.greenlets import run_to_end
 from ..._base.signatures import POSITIONAL
+from ..._databases.keys.versions import ATOMS
 from ..._keys.call_keys import VARIABLE, Arguments, Call
 from ..._keys.keys import MANY_END, Key, Names, is_readable, named
-from ..._keys.rows.versions import ATOMS
 from ..._keys.vary.variation import Variation
 from ..._native import MISS, Hit, batch_keys, bypassing
 from ..._node import tracing
@@ -31,7 +31,7 @@ from ..loading.work import Work, loaded
 from .batch import RUN_IDS_MAX, Batch, entries_of
 
 if TYPE_CHECKING:
-    from ..functions.sessions import SessionOption
+    from ..._databases.rows.sessions import SessionOption
     from ..isolation.databases import Inputs, Visit
 
 UNSUPPORTED = "at_owner", "around", "early"

@@ -11,12 +11,13 @@ import functools
 from collections.abc import Iterable
 from typing import Any
 
+from ..._adapters.flask import reads as flask_reads
+from ..._adapters.flask import vary as flask_vary
+from ..._adapters.flask.reads import Read
+from ..._databases.keys.chosen_databases import Chooser, Database, may_be_mirror, note_database
 from ..._keys import responses
-from ..._keys.chosen_databases import Chooser, Database, may_be_mirror, note_database
 from ..._keys.vary.variation import Supplied, Variation
 from ..terms import Terms
-from . import flask_reads, flask_vary
-from .flask_reads import Read
 from .runs import Run
 
 

@@ -16,7 +16,7 @@ from ..terms import Loaded, Terms
 from .headers import NO_HEADER, HeldHeader
 
 if TYPE_CHECKING:
-    from ..row_port import Holder
+    from ..._databases.rows.row_port import Holder
 
 WRITES_MAX = 10_000  # a run that has written more names than this records no further writes
 

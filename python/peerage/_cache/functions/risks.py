@@ -14,7 +14,7 @@ from collections.abc import Callable
 from types import FunctionType, ModuleType
 from typing import Any
 
-from ..._keys.chosen_databases import known
+from ..._databases.keys.chosen_databases import known
 from ..._keys.keys import LOADED_TAG
 from ..._native import Error
 from ..._node.node import Node

@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 
 from ..._base.interruptions import is_interruption, is_own_cancellation
-from ..._node.diagnosis.usage import Usage
 from ..._node.node import Node
+from ..._node.usage import Usage
 
 _once_cancelled: set[bytes] = set()  # the functions whose tasks need a witness
 

@@ -12,7 +12,7 @@ from ..._errors import (
 )
 from ..._errors.throttled import count_down
 from ..._native import Failed, Hit, Load
-from ..._node.diagnosis.usage import Outcome
+from ..._node.usage import Outcome
 from . import outcomes
 from .running import Running
 

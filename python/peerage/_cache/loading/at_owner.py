@@ -8,19 +8,19 @@ import contextvars
 from collections.abc import Callable
 
 from ... import _native
-from ..._base.greenlets import holding_hub, run_in_greenlet, run_to_end
-from ..._native import Hit, Load
-from ..._node.diagnosis.failures import note_if_stale
-from ..._node.diagnosis.usage import Outcome
-from ..._node.loads import fail_before_run, log_if_hidden
-from ..._node.node import Node
-from ..._node.processes._connections import (
+from ..._adapters.django.connections import (
     async_job_connections,
     job_connections,
     may_have_connections,
     sparing_test_case,
 )
+from ..._base.greenlets import holding_hub, run_in_greenlet, run_to_end
+from ..._monitoring.diagnosis.failures import note_if_stale
+from ..._native import Hit, Load
+from ..._node.loads import fail_before_run, log_if_hidden
+from ..._node.node import Node
 from ..._node.tracing import trace_here, within_trace
+from ..._node.usage import Outcome
 from . import outcomes
 from .aborts import Aborts, TaskAborts
 from .running import KEY, Running

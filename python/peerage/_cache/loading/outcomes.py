@@ -13,7 +13,7 @@ from collections.abc import Callable
 from ..._base.interruptions import is_interruption, is_own_cancellation
 from ..._errors import errors
 from ..._native import decode, encode
-from ..._node.diagnosis.usage import Outcome
+from ..._node.usage import Outcome
 from ..terms import Terms
 
 HEADING = "The predicate in expected= has taken this exception for an answer.\n"

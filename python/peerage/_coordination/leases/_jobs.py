@@ -10,11 +10,11 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from ..._adapters.django.connections import async_job_connections, job_connections
 from ..._base import checks
 from ..._base.greenlets import Wakeup
 from ..._base.signatures import signature_of
 from ..._node.node import Node
-from ..._node.processes._connections import async_job_connections, job_connections
 from ..._node.processes._shutdown import shutdown
 from .lease import Held
 

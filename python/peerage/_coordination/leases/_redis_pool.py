@@ -12,7 +12,7 @@ from typing import Any
 import redis
 from redis import exceptions
 
-from ..._config.redis_url import Address
+from ..redis_url import Address
 
 IDLE_S = 1.0  # a connection is tested after this idle time; no failover is quicker
 # The errors that Redis answers in place of running a command. A cluster's client raises the last one before it sends.

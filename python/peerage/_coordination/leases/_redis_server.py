@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from ..._config.redis_url import Address, RedisUrl
+from ..redis_url import Address, RedisUrl
 from ._urls import UNREADABLE, ArbiterUrl
 from .arbiter import RefusedError
 

@@ -19,7 +19,7 @@ from ..leases.lease import LeaseLost
 from ..leases.leases import FOR_OWNED, Leases
 from ..._node.loops import in_loop
 from ..._node.node import DRAIN_S, Node
-from ..._node.processes._connections import acheck_connections
+from ..._adapters.django.connections import acheck_connections
 from ..._node.processes._exits import before_loop_stops, is_stop_unannounced, why_loop_stops_abruptly
 from ..._node.processes._refusal import refuse, refusing
 from ..._node.processes._shutdown import shutdown

@@ -23,7 +23,7 @@ from ..._base.checks import readable, shown
 from ..leases.keeper import Claim, Keeper
 from ..._node.loops import next_change
 from ..._node.node import Node
-from ..._node.processes._connections import job_connections, start_check
+from ..._adapters.django.connections import job_connections, start_check
 from ._loop_watch import LoopWatch
 from .board import Board
 from .shares import TURN_S, Shares

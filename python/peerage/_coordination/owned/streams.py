@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ..._native import UnreachableError
-from ..._node.processes._connections import acheck_connections
+from ..._adapters.django.connections import acheck_connections
 from .relays import END, MORE, REFUSED, Connection
 
 READ_BYTES = 1 << 16

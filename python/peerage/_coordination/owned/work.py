@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from ..leases.lease import LeaseLost
 from ..._node.processes._closing import create_owned_task
-from ..._node.processes._connections import acheck_connections, start_check
+from ..._adapters.django.connections import acheck_connections, start_check
 
 log = logging.getLogger("peerage")
 

@@ -18,10 +18,10 @@ from ..._cache.isolation.moments import Moments, first_moments, note_first
 from ..._cache.terms import Terms
 from ..._keys.rows.arguments import Objects
 from ..._keys.rows.models import ADAPTERS, Model, behind, model_of
-from ..._keys.rows.versions import ATOMS, RELATED_MAX
 from ..._native import Hit, Node
 from ..._node.writes import Item, Place
 from .. import libraries
+from ..keys.versions import ATOMS, RELATED_MAX
 from ..transactions.invalidations import places_of
 from . import requests, rows
 from .ignored_arguments import search

@@ -1,14 +1,14 @@
-"""Tells a run which chosen databases of Django it reads (_keys/chosen_databases.py)."""
+"""Tells a run which chosen databases of Django it reads (_databases/keys/chosen_databases.py)."""
 
 from __future__ import annotations
 
 from django.db import connections, router
 from django.db.backends.base.base import BaseDatabaseWrapper
 
-from ..._keys.chosen_databases import Chooser, known, note_database
-from ..._keys.databases import address_of, of_alias
-from ..._keys.routers import may_choose_by_caller
 from ..._native import collecting
+from ..keys.chosen_databases import Chooser, known, note_database
+from ..keys.databases import address_of, of_alias
+from ..keys.routers import may_choose_by_caller
 from ..listeners import guarded
 
 

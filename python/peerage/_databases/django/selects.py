@@ -12,7 +12,7 @@ from django.db.models.sql import datastructures
 from django.db.models.sql.constants import INNER, LOUTER
 from django.db.models.sql.query import Query
 
-from ..._node.diagnosis.usage import OpenOverhead, end_overhead
+from ..._node.usage import OpenOverhead, end_overhead
 from ..slices.occurrences import Occurrence, plain_name
 from ..slices.ties import Join, Reference, Select, Tie
 from .comparisons import comparisons_of

@@ -10,7 +10,7 @@ from django.db.models.sql.compiler import SQLCompiler, SQLDeleteCompiler, SQLIns
 
 from ..._base.interruptions import expected
 from ..._base.patches import install
-from ..._node.diagnosis.usage import begin_overhead
+from ..._node.usage import begin_overhead
 from ..drivers import LostConnection
 from ..listeners import note_unfollowed_rows
 from ..slices.connection import ConnectionSlices

@@ -19,7 +19,7 @@ from django.db.models.expressions import Col
 from django.db.models.fields.related_lookups import RelatedExact, RelatedIn
 from django.db.models.sql.where import AND, WhereNode
 
-from ..._node.diagnosis.usage import OpenOverhead, end_overhead
+from ..._node.usage import OpenOverhead, end_overhead
 from ..listeners import RowsGuard
 from ..slices.connection import ConnectionSlices
 from .transactions import tables_of

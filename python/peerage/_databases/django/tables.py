@@ -10,9 +10,9 @@ from django.db.backends.utils import CursorWrapper
 from django.db.models import Model
 
 from ..._base.interruptions import ignoring
-from ..._keys.rows.prefetches import PREFETCHED
 from ..catalog.refresh import Database, Options
 from ..drivers import Fetched
+from ..keys.prefetches import PREFETCHED
 from ..sql.facts import SqlFacts
 from ..tables import run_reads
 from ..tables.connection import Connection

@@ -11,8 +11,8 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Protocol
 
 from ..._keys.keys import KEY_BYTES_MAX
+from ..._monitoring.diagnosis.rows import TABLE_SOURCE
 from ..._native import Collector, Error, Node
-from ..._node.diagnosis.rows import TABLE_SOURCE
 from ..._node.writes import DELETE, Change, HastyChange
 from .witnesses import Ask, Witnesses
 

@@ -15,15 +15,15 @@ import threading
 from collections.abc import Iterator
 from typing import Any, Protocol
 
+from ..._adapters.django.connections import async_job_connections, job_connections
 from ..._base import greenlets
 from ..._base.interruptions import expected, ignoring
 from ..._base.warn_once import warn_once
-from ..._cache.rows.search import rows_in
 from ..._cache.terms import Terms
 from ..._native import LoadTimeout, chain, collecting
-from ..._node.processes._connections import async_job_connections, job_connections
 from ..._node.tracing import trace_here, within_trace
 from .. import libraries
+from ..rows.search import rows_in
 from ..transactions.callers import current, invalidators
 from ..transactions.transaction import Transaction
 from . import watchdog
@@ -141,7 +141,7 @@ class _SeparateRun:
         if self._job.terms.pickle:
             with ignoring(Exception):  # storing the result reports that it can't be pickled
                 if rows := rows_in(result):
-                    from ..._cache.rows import edits, hooks
+                    from ..rows import edits, hooks
 
                     hooks.watch()
                     edits.guard_attached(rows, self._job.terms.function_name)

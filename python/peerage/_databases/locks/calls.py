@@ -11,9 +11,9 @@ from ..._base import greenlets
 from ..._cache.dependent.headers import Header
 from ..._cache.dependent.runs import Run
 from ..._cache.isolation.calls import Calls, Made
+from ..._monitoring.diagnosis import lock_misses
+from ..._monitoring.diagnosis.rows import TABLE_SOURCE
 from ..._native import PASS_TYPE, Collector, Hit, Node, header_of, labels_of
-from ..._node.diagnosis import lock_misses
-from ..._node.diagnosis.rows import TABLE_SOURCE
 from .. import libraries
 from ..transactions.callers import current
 from . import announcements, holders, waivers

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from ..._cache.dependent.runs import Run
 from ..._cache.terms import Terms
-from ..._node.diagnosis.usage import usages_running
+from ..._node.usage import usages_running
 
 _site_default: Callable[[], bool] = bool
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import fnmatch
 
-from ..._node.diagnosis.rows import WHOLE
+from ..._monitoring.diagnosis.rows import WHOLE
 from . import reasons
 from .keys import NO_KEY
 
-# The reasons for reading a whole table, by the name of their advice in _node/diagnosis/table_advice.py.
+# The reasons for reading a whole table, by the name of their advice in _monitoring/diagnosis/table_advice.py.
 # The first match counts. For any other reason, `peerage explain` says that there is no cure.
 _CURED_BY = {
     "restrict": [reasons.UNRESTRICTED],

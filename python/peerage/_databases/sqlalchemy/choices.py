@@ -1,4 +1,4 @@
-"""Finds SQLAlchemy's databases, and tells a run which chosen ones it reads (_keys/chosen_databases.py)."""
+"""Finds SQLAlchemy's databases, and tells a run which chosen ones it reads (_databases/keys/chosen_databases.py)."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from sqlalchemy.orm import Session
 from ..._base.interruptions import ignoring
 from ..._base.patches import Changes
 from ..._cache.dependent.runs import Run, current
-from ..._keys.chosen_databases import Chooser, known, note_database
-from ..._keys.databases import of_bind, of_engine
-from ..._keys.routers import BY_BINDS, may_choose_by_caller
+from ..keys.chosen_databases import Chooser, known, note_database
+from ..keys.databases import of_bind, of_engine
+from ..keys.routers import BY_BINDS, may_choose_by_caller
 from ..listeners import calling
 
 CHOOSER = "_peerage_chooser"  # in the `__dict__` of a connection that a session's own `get_bind` has picked

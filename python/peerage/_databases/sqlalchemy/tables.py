@@ -24,7 +24,7 @@ from sqlalchemy.util import await_only
 from ..._base.interruptions import INTERRUPTIONS, expected, ignoring
 from ..._base.patches import install
 from ..._native import collecting
-from ..._node.diagnosis.usage import Overhead
+from ..._node.usage import Overhead
 from ..catalog.refresh import Database, Options
 from ..drivers import Fetched
 from ..listeners import calling, guarded

@@ -29,7 +29,7 @@ from ..._base.interruptions import INTERRUPTIONS, ignoring, is_interruption
 from ..._base.patches import failures, install
 from ..._cache.isolation.moments import Moments
 from ..._native import collecting
-from ..._node.diagnosis.usage import begin_overhead, end_overhead
+from ..._node.usage import begin_overhead, end_overhead
 from ..drivers import Driver, Fate, is_snapshot, text_of
 from ..listeners import calling, guarded
 from ..sql.facts import facts_of

@@ -1,4 +1,4 @@
-"""Lets the rows of a hit join the session that the option `session=` names (_cache/rows)."""
+"""Lets the rows of a hit join the session that the option `session=` names (_databases/rows)."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from ..._cache.isolation.moments import moments
 from ..._cache.loading import single
 from ..._cache.loading.callers import Caller
 from ..._cache.loading.work import Work, loaded
-from ..._cache.rows import joining
-from ..._cache.rows.storing import Origin, origin
 from ..._cache.terms import with_value
 from ..._native import LOADS, Hit
 from ..ages import rows
+from ..rows import joining
+from ..rows.storing import Origin, origin
 from . import ages
 
 

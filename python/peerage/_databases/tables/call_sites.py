@@ -11,8 +11,8 @@ from collections.abc import Iterator
 from types import FrameType
 from typing import Any
 
-from ..._node.diagnosis.usage import shown
 from ..._node.processes._stacks import callers
+from ..._node.usage import shown
 
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib") + os.sep, "<frozen"
 _INSTALLED = {"site-packages", "dist-packages"}

@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, timezone
 from itertools import islice
 
-from ..._node.diagnosis.usage import Usage
+from ..._node.usage import Usage
 from ..sql.facts import SqlFacts
 from ..sql.transaction_effects import READ
 

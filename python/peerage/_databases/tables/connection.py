@@ -29,7 +29,7 @@ from ..._base.log_lines import printable
 from ..._base.warn_once import warn_once
 from ..._cache.isolation.moments import Moments, moments
 from ..._native import collecting
-from ..._node.diagnosis.usage import Preparation
+from ..._node.usage import Preparation
 from ..catalog.refresh import RETRY_S, Circumstances, Database, Reading
 from ..catalog.touched_tables import ALL, ANYTHING, CATALOG, NOTHING, REDEFINITION, Catalog, Touched
 from ..drivers import Cursor, Driver, Fate, LostConnection

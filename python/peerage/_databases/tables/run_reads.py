@@ -14,7 +14,7 @@ from ..._cache.dependent.runs import Run
 from ..._cache.isolation.moments import Moments
 from ..._cache.terms import DATABASE_LIBRARIES
 from ..._native import Node, collecting
-from ..._node.diagnosis.usage import OWN_WRITE, shown
+from ..._node.usage import OWN_WRITE, shown
 from .. import libraries
 from ..catalog.refresh import Database, databases_of, without
 from ..catalog.touched_tables import ALL, CATALOG, HIDDEN, Touched

@@ -1,4 +1,4 @@
-"""Records, for some runs of a cached function, which line has read each table and how (_node/diagnosis/queries.py).
+"""Records, for some runs of a cached function, which line has read each table and how (_monitoring/diagnosis/queries.py).
 
 Neither the SQL nor a parameter of a query is kept beyond the run.
 """
@@ -10,8 +10,8 @@ import functools
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from ..._node.diagnosis.rows import WHOLE, QuerySite, Subject
-from ..._node.diagnosis.usage import Usage, shown, usages_running
+from ..._monitoring.diagnosis.rows import WHOLE, QuerySite, Subject
+from ..._node.usage import Usage, shown, usages_running
 from .call_sites import place_of_query
 
 if TYPE_CHECKING:

@@ -16,9 +16,9 @@ from collections.abc import Iterable
 
 from ..._base.warn_once import warn_once
 from ..._cache.terms import Terms
-from ..._node.diagnosis.rows import Subject
-from ..._node.diagnosis.usage import Usage, shown
+from ..._monitoring.diagnosis.rows import Subject
 from ..._node.processes._stacks import callers, place_of
+from ..._node.usage import Usage, shown
 from .clock import ClockUse
 
 SHORT_TTL_MS = 60_000  # a result with at most this ttl gets no warning, as it can't stay outdated for long

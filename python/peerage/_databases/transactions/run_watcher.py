@@ -10,11 +10,11 @@ from ..._cache.dependent.inputs import handed_over
 from ..._cache.isolation.calls import ERROR, Calls, Made, Share, Sharer
 from ..._cache.isolation.moments import Moments
 from ..._cache.terms import Item
-from ..._keys.databases import addresser_of
 from ..._native import PASS_TYPE, Hit, Node, collecting
 from ..._node.writes import Place
 from .. import libraries
 from ..ages.withheld_results import REPORTED_CALLS
+from ..keys.databases import addresser_of
 from . import queryless
 from .callers import all_open
 from .held_results import HeldResult

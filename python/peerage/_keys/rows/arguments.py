@@ -12,12 +12,12 @@ from collections.abc import Container, Iterable, Iterator
 from typing import Any, NamedTuple, cast
 
 from ..._base.interruptions import ignoring
+from ..._databases.keys.prefetches import Watch
+from ..._databases.keys.versions import ATOMS, CURE, Version
 from ..._values.unwrapping import DICTS, attributes_of
 from ..arguments import field_names
 from .models import Model, behind, is_lazy, model_of
-from .prefetches import Watch
 from .proxies import may_be_proxy, unwrapped
-from .versions import ATOMS, CURE, Version
 
 log = logging.getLogger("peerage")
 

@@ -11,13 +11,13 @@ import zlib
 from collections.abc import Container, Iterable
 from typing import Any
 
+from ..._databases.keys.versions import Version, usual_context_digest
 from ..._native import key_text
 from .. import key_values, variants
 from ..variants import VARIANT, UncachedError
 from .arguments import Objects, record_rows
 from .models import Model, behind, is_lazy, model_of
 from .proxies import is_blank, may_be_proxy, unwrapped
-from .versions import Version, usual_context_digest
 
 ROW = b"R="  # begins the text of a row
 RELATED_IN_ALL_MAX = 10_000  # the most related rows that all rows of one argument may have loaded together

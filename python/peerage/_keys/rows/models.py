@@ -125,7 +125,7 @@ def _plain(value: Any) -> Any:
 
 def _adapters() -> list[Any]:
     return [
-        importlib.import_module(f"{__package__}.{name}") for module, name in ADAPTERS.items() if module in sys.modules
+        importlib.import_module(f"peerage._databases.keys.{name}") for module, name in ADAPTERS.items() if module in sys.modules
     ]
 
 

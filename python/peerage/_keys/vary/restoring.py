@@ -62,7 +62,7 @@ def _managers(variation: Variation, around: Around | None, end: bytes) -> Iterat
 async def _end_of_queries(variation: Variation) -> Any:
     """Return what `vary` gives on the thread of this task's queries, or on the loop if it gives nothing there."""
     if variation.source() is not None:
-        from .request_thread import Failure, ask
+        from ..._adapters.django.request_thread import Failure, ask
 
         if (found := await ask(variation.end)) not in (Failure.RAISED, Failure.NO_THREAD):
             return found

@@ -16,7 +16,7 @@ from .equivalence import are_equivalent
 from .thread_free import is_thread_free
 
 if TYPE_CHECKING:
-    from .request_thread import KeySource
+    from ..._adapters.django.request_thread import KeySource
 
 THREAD_WAS_BUSY = (
     "its tenant is unknown, because the request's thread was busy for a second. If that thread waits "
@@ -98,7 +98,7 @@ class Variation:
         """
         if "django.db" not in sys.modules or not (self._may_read_thread or self._scope_needs_thread()):
             return None
-        from . import request_thread
+        from ..._adapters.django import request_thread
 
         request_thread.adopt_locals()
         self._source = self._source or request_thread.KeySource()
@@ -149,7 +149,7 @@ class Variation:
         source = self.source()
         ends = [when_called, self.end_if_any()]
         if source is not None:
-            from .request_thread import Failure, ask
+            from ..._adapters.django.request_thread import Failure, ask
 
             if (on_thread := await ask(self.end)) is Failure.BUSY:
                 return _unknown_end()

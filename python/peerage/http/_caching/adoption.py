@@ -4,7 +4,7 @@ A key is a digest, so only a request can find its entry. The caller who would fe
 former one, if 0.13.0 has made its path's generation. That key has `ttl` and `stale`, so the options must be the same.
 
 An invalidation can miss such a generation, because it is neither listed nor tagged. It then ends the adoption for its
-whole origin (_cache/http_paths/directory.py).
+whole origin (http/_paths/directory.py).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import operator
 import os
 import time
 
-from ..._base.http_headers import value_of
+from ..._adapters.http.headers import value_of
 from ..._native import Hit
 from .._keys.request_keys import digest_of_body, keyed_digest
 from .._model import cache_rules, signing_keys

@@ -15,15 +15,15 @@ import math
 import time
 from collections.abc import Callable
 
-from ..._base.http_headers import Headers
+from ..._adapters.http.headers import Headers
 from ..._base.interruptions import expected, ignoring
-from ..._cache.http_paths.results import Loading
 from ..._cache.loading.steps import UNCOUNTED
 from ..._native import FRESH, LOADS, SKIP_LOADS, Error, Hit, LoadTimeout
 from .._model.bodies import Body
 from .._model.cache_rules import Step
 from .._model.calls import Call
 from .._model.entries import Entry
+from .._paths.results import Loading
 from .._sending import waits
 from .._sending.throttling import Limits
 from . import adoption, contradictions

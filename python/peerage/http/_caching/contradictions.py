@@ -7,15 +7,15 @@ also noted under its URL.
 
 from __future__ import annotations
 
-from ..._base.http_headers import Headers, value_of
+from ..._adapters.http.headers import Headers, value_of
+from ..._adapters.http.urls import target_of
 from ..._base.interruptions import ignoring
-from ..._base.urls import target_of
-from ..._cache.http_paths.generations import Paths
 from ..._native import Error
 from .._keys.request_keys import keyed_digest
 from .._model import cache_rules
 from .._model.calls import Call
 from .._model.entries import Entry
+from .._paths.generations import Paths
 from .._sending import waits
 from .._sending.answers import Answer
 from . import s3_addresses

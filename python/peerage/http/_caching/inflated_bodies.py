@@ -10,8 +10,8 @@ import collections
 import zlib
 from typing import NamedTuple
 
+from ..._adapters.http.headers import value_of
 from ..._base import between_tests
-from ..._base.http_headers import value_of
 from ..._base.interruptions import expected, ignoring
 from .._model.cache_rules import Reply, lowered
 from .._model.calls import Call

@@ -7,14 +7,14 @@ import os
 import time
 from collections.abc import Awaitable, Collection, Iterable, Mapping
 
+from ..._adapters.http.urls import Target
 from ..._base.interruptions import expected
-from ..._base.urls import Target
 from ..._base.warn_once import warn_once
-from ..._cache.http_paths import generations
-from ..._cache.http_paths.callers import TimedCaller
-from ..._cache.http_paths.generations import Paths
 from ..._native import ClosedError, Error, LoadTimeout
 from ..._node.node import Node
+from .._paths import generations
+from .._paths.callers import TimedCaller
+from .._paths.generations import Paths
 from .._sending import waits
 
 Fleets = Mapping[Node, Collection[bytes]]  # the nodes of a request's shields, each with the names of their caches

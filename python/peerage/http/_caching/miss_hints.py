@@ -5,10 +5,10 @@ Nothing here keeps or shows a path, a query or the value of a header.
 
 from __future__ import annotations
 
-from ..._base.http_headers import Headers
-from ..._node.diagnosis import origins
-from ..._node.diagnosis.rows import OTHER_ORIGINS
-from ..._node.diagnosis.traffic import Traffic
+from ..._adapters.http.headers import Headers
+from ..._monitoring.diagnosis import origins
+from ..._monitoring.diagnosis.rows import OTHER_ORIGINS
+from ..._monitoring.diagnosis.traffic import Traffic
 from .._keys.request_keys import CREDENTIAL_HEADERS
 from .._model.cache_rules import Unstored
 from .._options.ttl_patterns import Patterns

@@ -17,12 +17,12 @@ from typing import Any
 from ..._base.interruptions import is_interruption
 from ..._keys.key_values import escaped
 from ..._keys.keys import Names
-from ..._node.diagnosis import origins, traffic, upstreams
-from ..._node.diagnosis.rows import OTHER_ORIGINS
-from ..._node.diagnosis.traffic import Traffic
-from ..._node.diagnosis.usage import LABEL_BYTES_MAX, shown
+from ..._monitoring.diagnosis import origins, traffic, upstreams
+from ..._monitoring.diagnosis.rows import OTHER_ORIGINS
+from ..._monitoring.diagnosis.traffic import Traffic
 from ..._node.node import Node
 from ..._node.tracing import trace_run
+from ..._node.usage import LABEL_BYTES_MAX, shown
 from .._model.cache_status import CacheStatus
 from .._model.calls import Call, Errors, Fault
 from .._sending.answers import Answer

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from ..._base.http_headers import CONDITIONS, Headers, value_of
+from ..._adapters.http.headers import CONDITIONS, Headers, value_of
 from .._keys import unshared_origins
 from .._model import cache_rules, signing_keys
 from .._model.bodies import Progress

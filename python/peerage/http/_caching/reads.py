@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import math
 
-from ..._base.http_caching import Directives
-from ..._base.http_headers import is_unmodified
+from ..._adapters.http.caching import Directives
+from ..._adapters.http.headers import is_unmodified
 from ..._base.interruptions import expected, ignoring
 from ..._native import Error, LoadTimeout, headers_without
 from .._model import cache_rules

@@ -10,9 +10,9 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from ..._base.http_headers import value_of
-from ..._base.urls import Target, target_of
-from ..._node.diagnosis import upstreams
+from ..._adapters.http.headers import value_of
+from ..._adapters.http.urls import Target, target_of
+from ..._monitoring.diagnosis import upstreams
 from .._model.calls import Call
 
 _SIGNED = re.compile(r"(?:/|%2F)([\w-]*)(?:/|%2F)s3(?:express)?(?:/|%2F)aws4_request|^AWS |[?&]AWSAccessKeyId=", re.I)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import io
 from urllib.parse import parse_qs
 
+from ..._adapters.http.urls import Target, target_of
 from ..._base.interruptions import expected
-from ..._base.urls import Target, target_of
 
 
 def listed_targets(url: str, body: bytes | None) -> set[Target]:

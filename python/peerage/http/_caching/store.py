@@ -2,7 +2,7 @@
 
 It has five kinds of keys. All their values are results of ordinary loads, so they may be evicted:
 
-    generation   a random text for each path, which is part of the keys of that path's entries (_cache/http_paths)
+    generation   a random text for each path, which is part of the keys of that path's entries (http/_paths)
     entry        an `Entry`. For the engine it is fresh for as long as it is of any use, and we judge its age ourselves.
                  Each fetch is this key's load
     successor    the load of this key is the right to revalidate one entry, where a conditional load can't give that
@@ -19,13 +19,10 @@ import time
 import weakref
 from typing import Any, NamedTuple
 
-from ..._base.http_headers import Headers
+from ..._adapters.http.headers import Headers
+from ..._adapters.http.urls import Target
 from ..._base.interruptions import expected, ignoring
-from ..._base.urls import Target
 from ..._cache.cache import Cache
-from ..._cache.http_paths import directory, generations
-from ..._cache.http_paths.callers import TimedCaller
-from ..._cache.http_paths.results import Loading, Results
 from ..._cache.integration_api import is_ready
 from ..._keys.keys import FullTag
 from ..._native import FRESH, LOADS, ClosedError, Error, Hit, LoadTimeout, collecting, find_response, path_shape
@@ -34,6 +31,9 @@ from ..._node.writes import new_tuple
 from .._model.cache_rules import PathTerms
 from .._model.calls import Call
 from .._model.entries import STORED_S_MAX, Entry, unpack
+from .._paths import directory, generations
+from .._paths.callers import TimedCaller
+from .._paths.results import Loading, Results
 from .._sending import waits
 from . import invalidation
 

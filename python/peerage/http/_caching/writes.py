@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from ..._base.http_headers import Headers
-from ..._base.urls import target_of
-from ..._cache.http_paths.generations import Paths
+from ..._adapters.http.headers import Headers
+from ..._adapters.http.urls import target_of
 from ..._node.writes import new_tuple
 from .._keys.request_keys import written_targets
 from .._model.calls import Call
 from .._model.inference import model_of
+from .._paths.generations import Paths
 from .._sending import waits
 from .._sending.fetch import Fetch
 from . import s3_addresses

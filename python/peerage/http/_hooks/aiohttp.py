@@ -13,9 +13,9 @@ import operator
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
-from ..._base.http_headers import Headers
+from ..._adapters.http.headers import Headers
+from ..._adapters.http.urls import origin_of
 from ..._base.patches import Changes
-from ..._base.urls import origin_of
 from ..._native import encode_headers
 from ..._node.writes import new_tuple
 from .. import _registry

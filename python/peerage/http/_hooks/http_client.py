@@ -5,7 +5,7 @@ from __future__ import annotations
 import http.client
 from typing import Any
 
-from ..._base.http_headers import Headers
+from ..._adapters.http.headers import Headers
 from ..._base.warn_once import warn_once
 from ..._native import encode_headers
 from .._model.cache_rules import Reply, has_body

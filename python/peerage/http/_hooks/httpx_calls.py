@@ -6,7 +6,7 @@ import abc
 from collections.abc import Callable
 from typing import Any
 
-from ..._base.http_headers import Headers
+from ..._adapters.http.headers import Headers
 from .._model.cache_rules import Reply
 from .._model.calls import Call, Errors
 from . import senders

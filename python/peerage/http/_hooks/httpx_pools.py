@@ -13,10 +13,10 @@ import weakref
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from ..._adapters.http.headers import Headers
+from ..._adapters.http.urls import origin_of
 from ..._base.greenlets import run_to_end
-from ..._base.http_headers import Headers
 from ..._base.patches import Changes
-from ..._base.urls import origin_of
 from ..._base.warn_once import warn_once
 from .. import _registry
 from .._caching import background

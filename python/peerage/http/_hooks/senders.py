@@ -13,7 +13,7 @@ from collections.abc import Collection
 from types import FrameType, SimpleNamespace
 from typing import Any
 
-from ..._base.http_headers import Headers
+from ..._adapters.http.headers import Headers
 
 HTTPX = "httpx._client", "httpx2._client"
 REQUESTS = ("requests.sessions",)

@@ -10,10 +10,10 @@ import ssl
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from ..._adapters.http.headers import Headers
+from ..._adapters.http.urls import split_url
 from ..._base.greenlets import run_to_end
-from ..._base.http_headers import Headers
 from ..._base.patches import Changes
-from ..._base.urls import split_url
 from ..._native import encode_headers
 from .. import _registry
 from .._keys import tls

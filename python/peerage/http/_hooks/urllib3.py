@@ -14,11 +14,11 @@ import ssl
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from ..._adapters.http.headers import Headers
+from ..._adapters.http.urls import origin_of, split_url
 from ..._base.greenlets import run_to_end
-from ..._base.http_headers import Headers
 from ..._base.interruptions import expected
 from ..._base.patches import Changes
-from ..._base.urls import origin_of, split_url
 from ..._native import encode_headers
 from .. import _registry
 from .._model.cache_rules import Reply

@@ -13,10 +13,10 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import unquote
 
-from ..._base.http_headers import Headers, value_of
+from ..._adapters.http.headers import Headers, value_of
+from ..._adapters.http.urls import target_of
 from ..._base.interruptions import ignoring
 from ..._base.patches import Changes
-from ..._base.urls import target_of
 from .._model.calls import Call, encoded
 
 REMEMBERED = 4096

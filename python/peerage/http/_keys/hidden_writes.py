@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import parse_qsl
 
-from ..._base.http_headers import value_of
+from ..._adapters.http.headers import value_of
+from ..._adapters.http.urls import target_of
 from ..._base.interruptions import expected
-from ..._base.urls import target_of
 from .._model import content_codings
 from .._model.calls import Call
 from . import body_fields

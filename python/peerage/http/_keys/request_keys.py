@@ -15,9 +15,9 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import urljoin
 
-from ..._base.http_headers import CONDITIONS, Headers
+from ..._adapters.http.headers import CONDITIONS, Headers
+from ..._adapters.http.urls import Target, target_of
 from ..._base.interruptions import ignoring
-from ..._base.urls import Target, target_of
 from ..._base.warn_once import warn_once
 from ..._config import settings
 from ..._native import keyed_headers

@@ -5,9 +5,9 @@ Their reads bypass the cache from then on.
 
 from __future__ import annotations
 
+from ..._adapters.http.headers import value_of
+from ..._adapters.http.urls import target_of
 from ..._base import between_tests
-from ..._base.http_headers import value_of
-from ..._base.urls import target_of
 from ..._base.warn_once import warn_once
 from .._model.calls import Call
 from .._options.options import Options

@@ -1,6 +1,6 @@
 """The rules of HTTP caching, without I/O: which response may be stored, for how long, and which request it answers.
 
-The cited sections are those of RFC 9111, and the two stale windows are those of RFC 5861. _base/http_caching.py has the
+The cited sections are those of RFC 9111, and the two stale windows are those of RFC 5861. _adapters/http/caching.py has the
 rules that `ResponseCache` shares. We deviate in two further ways:
 
 - The key has all request headers. So credentials don't prevent storing, and `Vary` selects nothing.
@@ -23,9 +23,9 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from ..._base import http_caching
-from ..._base.http_caching import Directives
-from ..._base.http_headers import (
+from ..._adapters.http import caching
+from ..._adapters.http.caching import Directives
+from ..._adapters.http.headers import (
     HOP_BY_HOP,
     NUMBER_MAX,
     Headers,
@@ -150,11 +150,11 @@ def _control_in(header: bytes) -> Control:
     said = directives_in(header)
     return Control(
         said,
-        http_caching.stated_lifetime_s(said, expires_in_s=math.inf) != math.inf,
-        http_caching.stated_lifetime_s(said),
-        http_caching.must_revalidate(said),
-        http_caching.while_revalidating_s(said),
-        http_caching.after_error_s(said),
+        caching.stated_lifetime_s(said, expires_in_s=math.inf) != math.inf,
+        caching.stated_lifetime_s(said),
+        caching.must_revalidate(said),
+        caching.while_revalidating_s(said),
+        caching.after_error_s(said),
     )
 
 
@@ -186,7 +186,7 @@ def has_validator(headers: Headers) -> bool:
 
 def why_unstored(status: int, headers: Headers, terms: PathTerms, *, has_authorization: bool) -> Unstored | None:
     """Return why the status or `Cache-Control` of a response forbids storing it (3), or None."""
-    if not http_caching.is_storable(status, stores_refusals=False):
+    if not caching.is_storable(status, stores_refusals=False):
         return Unstored.STATUS
     said = _control_in(value_of(headers, b"cache-control")).said
     is_forced = terms.force and _ttl_applies(status, terms)
@@ -229,7 +229,7 @@ def lifetime_of(status: int, headers: Headers, terms: PathTerms, *, sent_at: flo
     if fresh_s is None:
         return Lifetime()
     latest = None if date is None else date + 1  # a date is rounded down to a second
-    age_s = http_caching.initial_age_s(headers, latest, now=now, delay_s=now - sent_at)
+    age_s = caching.initial_age_s(headers, latest, now=now, delay_s=now - sent_at)
     if control.must_revalidate:
         return Lifetime(age_s, fresh_s, fresh_s, fresh_s) if fresh_s else Lifetime()
     if not fresh_s:  # it may be a new token, so only the upstream's own word lets it hide a failure

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..._base.http_headers import Headers
+from ..._adapters.http.headers import Headers
 from ..._base.warn_once import warn_once
 from .bodies import Body
 from .cache_rules import Reply

@@ -7,7 +7,7 @@ import zlib
 from collections.abc import Callable
 from typing import Any
 
-from ..._base.http_headers import Headers, value_of
+from ..._adapters.http.headers import Headers, value_of
 from ..._base.interruptions import expected
 
 DECODED_BYTES_MAX = 100_000_000

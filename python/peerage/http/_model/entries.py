@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import Any, NamedTuple
 
-from ..._base.http_headers import Headers
+from ..._adapters.http.headers import Headers
 from ..._native import Hit, entry_age
 from ..._node.writes import new_tuple
 from . import cache_rules

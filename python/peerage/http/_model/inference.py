@@ -9,9 +9,9 @@ from __future__ import annotations
 import json
 import re
 
-from ..._base.http_headers import value_of
+from ..._adapters.http.headers import value_of
+from ..._adapters.http.urls import target_of
 from ..._base.interruptions import expected, ignoring
-from ..._base.urls import target_of
 from . import content_codings
 from .calls import Call
 

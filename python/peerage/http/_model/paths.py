@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from ..._base.urls import Target
+from ..._adapters.http.urls import Target
 
 _FORM_OF_SEARCH = re.compile(r"(/(?:search|query|recommend|discover))/(?:batch|groups)$")  # as Qdrant has them
 

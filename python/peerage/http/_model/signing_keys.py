@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 
-from ..._base.http_headers import Headers
+from ..._adapters.http.headers import Headers
 from ..._base.interruptions import expected
 from . import content_codings
 

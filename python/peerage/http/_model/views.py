@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from ..._base.http_headers import Headers, value_of
+from ..._adapters.http.headers import Headers, value_of
 from . import cache_rules, content_codings
 from .calls import Call
 from .event_streams import Events

@@ -16,10 +16,10 @@ from typing import Any, NamedTuple
 
 from _peerage_startup import UNCOVERED
 
+from ..._adapters.http.urls import split_url
 from ..._base import patches
 from ..._base.after_import import after_import
 from ..._base.interruptions import expected
-from ..._base.urls import split_url
 from ..._base.warn_once import warn_once
 from ..._native import encode_headers
 from ..._peers.default import get_peers

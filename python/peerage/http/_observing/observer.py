@@ -19,15 +19,15 @@ from typing import Any
 
 from _peerage_startup import UNCOVERED
 
+from ..._adapters.http.urls import origin_of
 from ..._base.greenlets import real_lock
 from ..._base.interruptions import ignoring
-from ..._base.urls import origin_of
 from ..._base.warn_once import warn_once
-from ..._cache.http_routes import fleet_table
-from ..._cache.http_routes.table import OTHER_ORIGINS, Table
 from ..._native import Error
 from ..._node.node import Node
 from .._keys.request_keys import keyed_digest
+from .._routes import fleet_table
+from .._routes.table import OTHER_ORIGINS, Table
 from . import obstacles
 
 QUEUE_MAX = 64

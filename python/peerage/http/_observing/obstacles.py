@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from ..._base.http_headers import Headers, directives, value_of
+from ..._adapters.http.headers import Headers, directives, value_of
 from ..._native import encode_headers
 from .._keys.request_keys import Keys
 from .._options.options import Options

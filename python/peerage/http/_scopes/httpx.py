@@ -11,8 +11,8 @@ import functools
 from types import ModuleType
 from typing import Any
 
+from ..._adapters.http.headers import CONDITIONS, Headers
 from ..._base.greenlets import refuse, run_to_end
-from ..._base.http_headers import CONDITIONS, Headers
 from ..._native import UnsupportedError
 from .. import _hooks
 from .._hooks.httpx_bodies import MadeStream, OwnStream, bytes_of

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from types import ModuleType
 from typing import Any
 
+from ..._adapters.http.headers import CONDITIONS, Headers
 from ..._base.greenlets import run_to_end
-from ..._base.http_headers import CONDITIONS, Headers
 from ..._base.interruptions import expected
 from ..._native import encode_headers
 from .. import _hooks

@@ -15,14 +15,14 @@ import weakref
 from collections.abc import Awaitable, Callable
 from typing import Any
 
+from ..._adapters.http.urls import split_url, target_of
 from ..._base.greenlets import restore
-from ..._base.urls import split_url, target_of
-from ..._cache.http_paths.generations import Paths
 from .. import _registry
 from .._caching.invalidation import invalidate
 from .._dispatch import SAFE_METHODS, Cover
 from .._model.calls import Call
 from .._model.routes import Route
+from .._paths.generations import Paths
 from .._registry import Scope
 from .._sending.answers import Answer
 from .._shield_settings import Shield

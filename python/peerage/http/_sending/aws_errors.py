@@ -7,7 +7,7 @@ import json
 import re
 from typing import NamedTuple
 
-from ..._base.http_headers import Headers, value_of
+from ..._adapters.http.headers import Headers, value_of
 from .._keys import hidden_writes
 from .._model.calls import Call
 

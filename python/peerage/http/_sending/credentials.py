@@ -11,7 +11,7 @@ import json
 import re
 from urllib.parse import parse_qsl
 
-from ..._base.http_headers import Headers, value_of
+from ..._adapters.http.headers import Headers, value_of
 from ..._base.interruptions import ignoring
 from .._model.calls import Call
 from .._options.options import Options

@@ -9,9 +9,9 @@ from __future__ import annotations
 import math
 import time
 
-from ..._base.http_caching import is_failure
-from ..._base.http_headers import Headers
-from ..._base.http_limits import is_limit, windows_of
+from ..._adapters.http.caching import is_failure
+from ..._adapters.http.headers import Headers
+from ..._adapters.http.limits import is_limit, windows_of
 from ..._base.interruptions import expected, is_interruption
 from ..._errors.throttled import ThrottledError
 from ..._node.writes import new_tuple

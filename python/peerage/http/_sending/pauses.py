@@ -6,8 +6,8 @@ import re
 from datetime import datetime
 from typing import NamedTuple
 
-from ..._base.http_headers import Headers
-from ..._base.http_limits import is_limit, text_of, windows_of
+from ..._adapters.http.headers import Headers
+from ..._adapters.http.limits import is_limit, text_of, windows_of
 from ..._base.interruptions import ignoring
 from ..._throttles import _retry_after
 

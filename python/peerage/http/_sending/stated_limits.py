@@ -14,10 +14,10 @@ import json
 import re
 from typing import Any
 
+from ..._adapters.http.headers import Headers, value_of
+from ..._adapters.http.urls import target_of
 from ..._base.durations import DAY_S
-from ..._base.http_headers import Headers, value_of
 from ..._base.interruptions import expected
-from ..._base.urls import target_of
 from .._model import content_codings
 from .._model.calls import Call
 from .pauses import LEAST_S

@@ -17,8 +17,8 @@ import os
 import time
 import weakref
 
+from ..._adapters.http.headers import Headers
 from ..._base import greenlets
-from ..._base.http_headers import Headers
 from ..._base.interruptions import expected, is_interruption
 from ..._throttles._slots import FAILED, NEITHER, SUCCEEDED
 from .._model import cache_rules

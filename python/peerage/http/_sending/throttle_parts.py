@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..._base.urls import target_of
-from ..._node.diagnosis import throttle_names
+from ..._adapters.http.urls import target_of
+from ..._node import throttle_names
 from ..._node.node import Node
 from ..._throttles import _reports, _slots
 from ..._throttles._throttle import Throttle

@@ -11,13 +11,13 @@ import functools
 import math
 import time
 
+from ..._adapters.http.headers import Headers
 from ..._base.bounded import BoundedDict
-from ..._base.http_headers import Headers
 from ..._base.interruptions import expected, ignoring
 from ..._base.warn_once import warn_once
 from ..._errors.throttled import UNKNOWN_RETRY_S, ThrottledError
+from ..._monitoring.diagnosis.internal import RETRY_AFTER
 from ..._native import Error, has_former_release, has_pauses, paused_ms
-from ..._node.diagnosis.internal import RETRY_AFTER
 from ..._throttles import _slots, _waits
 from ..._throttles._throttle import Throttle
 from .._model.calls import Call, once

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 from urllib.parse import quote, unquote
 
-from ..._base.http_headers import CONDITIONS, Headers, is_unmodified, length_of, stated_age, value_of
+from ..._adapters.http.headers import CONDITIONS, Headers, is_unmodified, length_of, stated_age, value_of
 from ..._cache.cache import Cache
 from ..._keys.keys import Key
 from .._http_caching import is_storable, with_age

@@ -14,8 +14,8 @@ import contextlib
 import functools
 from collections.abc import Callable
 
+from ..._adapters.http.headers import Headers
 from ..._base.bounded import BoundedDict
-from ..._base.http_headers import Headers
 from ..._cache import integration_api as _integration_api
 from ..._cache.cache import Cache
 from ..._native import Error

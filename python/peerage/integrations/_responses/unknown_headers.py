@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from fnmatch import translate
 
-from ..._base.http_headers import Headers
+from ..._adapters.http.headers import Headers
 
 REMEMBERED_MAX = 1024
 # No pattern may match a header with which a proxy names a user, such as X-Forwarded-User or Cf-Access-Jwt-Assertion.

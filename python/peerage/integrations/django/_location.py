@@ -7,11 +7,11 @@ from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
 
+from ..._adapters.django.location import without_password
 from ..._base import checks
 from ..._base.suggestions import nearest_option, warn_of_misspelt
 from ..._base.warn_once import warn_once
 from ..._config import settings
-from ..._config.location import without_password
 
 EMPTY: tuple[Any, ...] = None, "", (), [], {}  # an option with such a value has no effect
 OF_DJANGO = {"MAX_ENTRIES", "CULL_FREQUENCY"}  # accepted silently: PEER_CACHE_BYTES bounds the memory instead

@@ -7,8 +7,8 @@ import functools
 from django.apps import apps
 from django.conf import settings
 
+from ..._adapters.django.settings import UPSTREAMS, WATCH_ROWS, WATCH_TABLES, switch, warn_of_ignored
 from ..._base.warn_once import warn_once
-from ..._config.django_settings import UPSTREAMS, WATCH_ROWS, WATCH_TABLES, switch, warn_of_ignored
 from ..._peers.default import get_peers
 
 APPLICATION = "peerage.integrations.django"

@@ -13,9 +13,9 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.core.signals import setting_changed
 
+from ..._adapters.django.settings import UPSTREAMS
+from ..._adapters.http.urls import target_of
 from ..._base import checks
-from ..._base.urls import target_of
-from ..._config.django_settings import UPSTREAMS
 
 _handles = contextlib.ExitStack()
 

@@ -16,7 +16,7 @@ from typing import Any
 from .... import _native
 from ...._base import greenlets
 from ...._base.interruptions import ignoring
-from ...diagnosis.throttle_names import is_of_visitor
+from ...throttle_names import is_of_visitor
 from ...writes import SET, Item
 from .._role import Role
 

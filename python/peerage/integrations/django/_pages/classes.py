@@ -31,8 +31,8 @@ def contents_of_class(cls: type) -> str:
     """
     if not is_made(cls):
         return ""
-    from ...._keys.safety_net.held import class_digest  # a site with `vary` seldom needs the safety net
-    from ...._keys.safety_net.held_parts import KNOWN_LIBRARIES
+    from ...._adapters.safety_net.held import class_digest  # a site with `vary` seldom needs the safety net
+    from ...._adapters.safety_net.held_parts import KNOWN_LIBRARIES
 
     if package_of(cls) in KNOWN_LIBRARIES:
         return ""
@@ -116,6 +116,6 @@ def _code_identity(module: str, code: CodeType) -> str | None:
 
 
 def _readable_digest(value: object) -> str | None:
-    from ...._keys.safety_net.held import readable_digest
+    from ...._adapters.safety_net.held import readable_digest
 
     return readable_digest(value)

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from ...._cache import integration_api as _integration_api
 from ...._cache.dependent.runs import is_private_for_locks
-from ...._node.diagnosis.rows import AT_ROUTE
+from ...._monitoring.diagnosis.rows import AT_ROUTE
 from ..results import results
 from .declarations import ADDRESS
 from .input_names import ALL_BUT_ADDRESS, ALL_META, CONTEXT, SCOPE_CLIENT, InputKind, InputName, parse_name
@@ -114,7 +114,7 @@ class Reports:
         `mismatched` names the inputs in which the request differed from the URL's stored page. `context` has the
         digests of the request's thread-locals.
         """
-        if is_private_for_locks():  # _node/diagnosis/lock_misses.py reports that
+        if is_private_for_locks():  # _monitoring/diagnosis/lock_misses.py reports that
             return
         if not mismatched:
             if self._detector.keeps_missing(self.name, self.url):

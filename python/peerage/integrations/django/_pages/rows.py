@@ -18,13 +18,13 @@ from django.http import HttpRequest
 from django.utils.functional import LazyObject
 from django.views import View
 
+from ...._adapters.django.settings import SKIP_TABLES
 from ...._base.checks import table_names
 from ...._base.interruptions import ignoring
-from ...._config.django_settings import SKIP_TABLES
 from ...._databases.catalog.typed_names import matcher_of
+from ...._databases.keys.versions import ATOMS, Version
 from ...._databases.tables import earlier_rows
 from ...._keys.rows.models import behind, model_of
-from ...._keys.rows.versions import ATOMS, Version
 from ...._keys.variants import UNKNOWN
 from ...._values.unwrapping import DICTS, attributes_of
 from .digests import OPAQUE, UNREAD, is_lazy

@@ -1,0 +1,1 @@
+"""What peerage knows of Django, apart from its ORM."""

@@ -1,0 +1,279 @@
+"""Makes the key of an async call on the thread of its Django request.
+
+Django runs a request's sync middleware and its queries on one thread. The event loop sees nothing of that thread's
+connections and thread-locals, so a tenant that lives there is unknown on the loop. A tenant that async code has set
+may in turn be unknown on the thread. So both places are asked, and the thread counts unless only the loop knows a
+tenant.
+
+asgiref keeps the values of a `Local` in the context, but shows them only on a thread to which it has carried that
+context itself. It has not done so for a loop that got its task by `run_coroutine_threadsafe`. So `adopt_locals` makes
+the values visible on the loop before the loop is asked.
+
+The thread may itself be waiting for the call, so it gets one second to answer. A verb waits longer only if a thread's
+answer has once been the one that counts, and the loop knows no tenant.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import enum
+import functools
+import logging
+import threading
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, NamedTuple, TypeVar, cast
+
+import asgiref.sync
+from asgiref.sync import SyncToAsync, sync_to_async
+from django.conf import settings
+
+from ..._base.bounded import BoundedDict
+from ..._base.interruptions import expected
+from ..._base.warn_once import warn_once
+from .settings import switch
+
+T = TypeVar("T")
+
+log = logging.getLogger("peerage")
+
+SETTING = "PEERAGE_KEYS_NEED_THREAD"
+# The wait for the thread has steps, so that a stall of the event loop costs only one.
+STEPS = 10
+STEP_S = 0.1
+CHOICES_MAX = 4096
+# The request's thread counts as having no tenant only if this many new threads give the same answer as it does.
+NEW_THREADS = 8
+CURE = f"If no key depends on that thread, set {SETTING} = False"
+WAITS = (
+    "An async call waits for its request's thread, which has the tenant. If that thread waits for the call, both "
+    "hang; use async_to_sync"
+)
+
+
+class Failure(enum.Enum):
+    """Stands for a result that a place could not give."""
+
+    RAISED = enum.auto()  # the function has raised, as it may where there is no tenant
+    NO_THREAD = enum.auto()  # no query could run either: the task has outlived its request, or runs on its thread
+    BUSY = enum.auto()  # the thread has not answered in time
+
+
+class Place(enum.Enum):
+    """Says where a key is to be made."""
+
+    THREAD = enum.auto()
+    LOOP = enum.auto()
+    LOOP_SINCE_BUSY = enum.auto()
+
+    @property
+    def is_busy(self) -> bool:
+        return self is Place.LOOP_SINCE_BUSY
+
+
+class Found(NamedTuple):
+    place: Place
+    value: Any  # what the function has given there, or Failure.RAISED
+
+    def value_or(self, function: Callable[[], T]) -> T:
+        """Return the value. If there is none, call the function again, so that it raises for its caller."""
+        if self.value is Failure.RAISED:
+            return function()
+        return cast("T", self.value)
+
+
+def is_wanted() -> bool:
+    """Return whether Django is in use, and the site has not declared that its keys need no thread."""
+    return settings.configured and switch(settings, SETTING, default=True)
+
+
+def adopt_locals() -> None:
+    """Make the `Local` values of the task's context visible on this thread, as `sync_to_async` does when it returns."""
+    if restore := getattr(asgiref.sync, "_restore_context", None):
+        # `restore` asks each value for its class, which would evaluate a lazy object of the application.
+        restore(
+            {
+                variable: value
+                for variable, value in contextvars.copy_context().items()
+                if type(value).__module__ == "asgiref.local"
+            }
+        )
+
+
+def _tried(function: Callable[[], Any]) -> Any:
+    try:
+        return function()
+    except expected(Exception):
+        return Failure.RAISED
+
+
+_tried_on_thread = sync_to_async(_tried)
+
+
+@functools.cache
+def _announce() -> None:
+    log.info("Async calls wait for their request's thread, because their keys may name a tenant there. %s", CURE)
+
+
+async def ask(function: Callable[[], Any], *, has_deadline: bool = True) -> Any:
+    """Return what the function gives on the thread of this task's queries, or a Failure."""
+    if _is_this_thread():
+        return Failure.NO_THREAD
+    _announce()
+    deadline = _Deadline() if has_deadline else None
+    try:
+        return await _tried_on_thread(function)
+    except asyncio.CancelledError:
+        if deadline is not None and deadline.stop():
+            return Failure.BUSY
+        warn_once(
+            "An async call was cancelled, as by a timeout, while it waited for its request's thread, which may "
+            f"have its tenant. {CURE}"
+        )
+        raise
+    except expected(RuntimeError):  # asgiref has no thread for this task
+        return Failure.NO_THREAD
+    finally:
+        if deadline is not None:
+            deadline.stop()
+
+
+class _Deadline:
+    """Cancels the current task after the wait for the thread, as `asyncio.timeout` does from Python 3.11 on.
+
+    A second task with `asyncio.wait` would make each async verb a third slower.
+    """
+
+    def __init__(self) -> None:
+        self._task: Any = asyncio.current_task()
+        self._cancellations = getattr(self._task, "cancelling", int)()
+        self._has_cancelled = False
+        self._timer = asyncio.get_running_loop().call_later(STEP_S, self._step, STEPS - 1)
+
+    def _step(self, left: int) -> None:
+        if left:
+            self._timer = asyncio.get_running_loop().call_later(STEP_S, self._step, left - 1)
+        else:
+            self._has_cancelled = self._task.cancel()
+
+    def stop(self) -> bool:
+        """End the wait, and return whether only the deadline has cancelled the task. Python 3.10 can't see others."""
+        self._timer.cancel()
+        has_cancelled, self._has_cancelled = self._has_cancelled, False
+        return has_cancelled and getattr(self._task, "uncancel", int)() <= self._cancellations
+
+
+def _is_this_thread() -> bool:
+    """Return whether a sync view has started this event loop, as by `asyncio.run`. If asgiref hides that, the deadline
+    ends the wait."""
+    request = SyncToAsync.thread_sensitive_context.get(None)
+    executor = request and SyncToAsync.context_to_thread_executor.get(request)
+    return threading.current_thread() in getattr(executor, "_threads", ())
+
+
+class KeySource:
+    """Chooses the place for the keys that one piece of the application's code makes, such as a KEY_FUNCTION.
+
+    Its methods take `make`, which gives the keys of one call, and `probe`, which gives a hashable value that depends on
+    the tenant as `make` does, but not on the call.
+    """
+
+    def __init__(self) -> None:
+        self._has_chosen_thread = False  # a thread's answer has once been preferred to a different answer of the loop
+        # The place that counts, by what `probe` gives on the loop and on the thread.
+        self._choices: dict[tuple[Any, Any], Place] = BoundedDict(CHOICES_MAX)
+
+    async def make(self, make: Callable[[], T], probe: Callable[[], Any]) -> T:
+        """Return what `make` gives on the request's thread, unless only the event loop knows a tenant."""
+        found = await self.find(make, probe)
+        if found.place.is_busy:
+            warn_once(
+                "An async call has made its key on the event loop, because its request's thread was busy for a "
+                f"second. If that thread waits for the call, use async_to_sync. {CURE}"
+            )
+        return found.value_or(make)
+
+    async def find(self, make: Callable[[], Any], probe: Callable[[], Any]) -> Found:
+        """Return the place that counts, and what `make` gives there."""
+
+        def on_thread() -> tuple[Any, Any]:
+            there = _tried(make)
+            return there, None if there == here else _tried(probe)
+
+        # Ask now, because another task may change the loop's tenant while this one waits.
+        here = _tried(make)
+        probed_here = _tried(probe)
+        answer = await ask(on_thread)
+        if type(answer) is Failure and self._has_chosen_thread and here == await _without_tenant(make):
+            if answer is Failure.BUSY:
+                warn_once(WAITS)
+                answer = await ask(on_thread, has_deadline=False)
+            else:
+                warn_once(
+                    "An async call has made its key without a tenant, because it has no request's thread. A task "
+                    "that outlives its request must set the tenant itself"
+                )
+        if type(answer) is Failure:
+            return Found(Place.LOOP_SINCE_BUSY if answer is Failure.BUSY else Place.LOOP, here)
+        there, probed = answer
+        if there == here:
+            return Found(Place.THREAD, there)
+        if there is Failure.RAISED or (
+            here is not Failure.RAISED and await self._choose((probed_here, probed), make, here, there) is Place.LOOP
+        ):
+            return Found(Place.LOOP, here)
+        self._has_chosen_thread = True
+        return Found(Place.THREAD, there)
+
+    async def _choose(self, probed: tuple[Any, Any], make: Callable[[], Any], here: Any, there: Any) -> Place:
+        """Choose between two different answers. That takes a new thread, so each pair of tenants is judged once."""
+        if (place := self._choices.get(probed)) is None:
+            place = await _knowing_place(make, here, there)
+            if probed[0] != probed[1]:
+                self._choices[probed] = place
+        return place
+
+
+async def _knowing_place(make: Callable[[], Any], here: Any, there: Any) -> Place:
+    """Return the place that knows a tenant.
+
+    If both do, the loop's counts only if this task has set it. A thread-local of the loop's thread may be left from
+    the import of a module.
+    """
+    if here == (bare := await _without_tenant(make)):
+        return Place.THREAD
+    if _is_set_by_task(make, here) or (there == bare and await _is_same_on_new_threads(make, bare)):
+        return Place.LOOP
+    return Place.THREAD
+
+
+async def _is_same_on_new_threads(make: Callable[[], Any], value: Any) -> bool:
+    """Return whether `make` gives this value on several new threads, which all live at once.
+
+    One thread would not be enough. It may reuse the id of a thread that has ended, and the application may still keep a
+    tenant under that id.
+    """
+    executors = [ThreadPoolExecutor(1) for _ in range(NEW_THREADS)]
+    try:
+        return all([value == await _on_thread_of(executor, make) for executor in executors])
+    finally:
+        for executor in executors:
+            executor.shutdown(wait=False)
+
+
+def _is_set_by_task(make: Callable[[], Any], here: Any) -> bool:
+    return bool(here != contextvars.Context().run(_tried, make))
+
+
+async def _without_tenant(make: Callable[[], Any]) -> Any:
+    """Return what `make` gives on a new thread, which has this task's context and no tenant of its own."""
+    executor = ThreadPoolExecutor(1)
+    try:
+        return await _on_thread_of(executor, make)
+    finally:
+        executor.shutdown(wait=False)
+
+
+async def _on_thread_of(executor: ThreadPoolExecutor, make: Callable[[], Any]) -> Any:
+    return await sync_to_async(_tried, thread_sensitive=False, executor=executor)(make)

@@ -1,0 +1,1 @@
+"""Notices what a cached function reads of the request of Flask."""

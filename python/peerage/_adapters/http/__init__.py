@@ -1,0 +1,1 @@
+"""The exceptions of HTTP clients, and the rules of HTTP that several features share."""

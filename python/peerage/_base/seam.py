@@ -1,0 +1,55 @@
+"""Defines the seam, the only way by which the core reaches a feature (docs/dev/ARCHITECTURE.md).
+
+A package of the core declares what it asks as a `Protocol`, and gives a default that is right if the feature is absent:
+
+    monitor: Seam[Monitor] = Seam(NoMonitor())
+
+`_peers/plugins.py` says which feature fills each seam, and the core asks `monitor.current`. The first such read imports
+the feature. A miss may find no free file descriptor, so whoever defines a cache or a function makes that read early.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+T = TypeVar("T")
+
+
+class Seam(Generic[T]):
+    """Holds the implementation of one protocol: a feature's if the package has that feature, and else the default."""
+
+    current: T
+
+    def __init__(self, default: T) -> None:
+        self.default = default
+        self._load: Callable[[], T] | None = None
+
+    def filled_by(self, load: Callable[[], T]) -> Callable[[], T]:
+        """Decorate the function that imports and returns a feature's implementation. Two threads may both call it."""
+        self._load = load
+        return load
+
+    def _resolve(self) -> T:
+        if self._load is None:  # `_peers` is not imported yet, as in gunicorn's master
+            return self.default
+        try:
+            found = self._load()
+        except ModuleNotFoundError as error:
+            if not is_absent_feature(error):
+                raise
+            found = self.default
+        resolved: T = vars(self).setdefault("current", found)
+        return resolved
+
+    if not TYPE_CHECKING:  # or type checkers would accept any name
+
+        def __getattr__(self, name: str) -> Any:
+            if name != "current":
+                raise AttributeError(name)
+            return self._resolve()
+
+
+def is_absent_feature(error: ModuleNotFoundError) -> bool:
+    """Return whether an import has failed because a whole feature, such as `peerage.http`, is not in the package."""
+    return (error.name or "").rpartition(".")[0] == "peerage"

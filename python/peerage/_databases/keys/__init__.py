@@ -1,0 +1,1 @@
+"""Says how rows and databases stand in a key."""

@@ -1,0 +1,82 @@
+"""Gives the series of each function, view and cache to OpenTelemetry, as the metrics `peerage.function.*`."""
+
+from __future__ import annotations
+
+import functools
+import weakref
+from collections import defaultdict
+from typing import TYPE_CHECKING, Any, Protocol
+
+from ... import _native
+from ..._node import tracing
+
+if TYPE_CHECKING:
+    from .series import Point
+
+
+class SeriesSource(Protocol):
+    """The part of a node's Figures that the metrics need."""
+
+    def read_series(self) -> list[Point]: ...
+
+
+_sources: weakref.WeakKeyDictionary[SeriesSource, _native.Node] = weakref.WeakKeyDictionary()
+
+
+def export(source: SeriesSource, native: _native.Node) -> None:
+    """Add a node to the metrics, if the application has imported OpenTelemetry."""
+    api = tracing._api("opentelemetry.metrics")
+    if api is None:
+        return
+    is_first = not _sources
+    _sources[source] = native
+    if not is_first:
+        return
+    from .series import METRICS
+
+    meter = api.get_meter("peerage", _native.VERSION)
+    collected = _Collected(api, {name: metric.label for name, metric in METRICS.items()})
+    for name, metric in METRICS.items():
+        if metric.is_counter:
+            make = meter.create_observable_counter
+        else:
+            make = meter.create_observable_gauge
+        make(f"peerage.function.{name}", [functools.partial(collected.observe, name)], description=metric.help)
+
+
+class _Collected:
+    """Holds one reading of all nodes for all metrics of a collection, because a reading goes through every function."""
+
+    def __init__(self, api: Any, metrics: dict[str, str]) -> None:
+        """Begin without a reading. `metrics` has the name of each metric's third label."""
+        self._api = api
+        self._metrics = metrics
+        self._unread: dict[str, dict[tuple[str, str, str, str], float]] = {}
+
+    def observe(self, metric: str, _options: object) -> list[Any]:
+        """Return the observations of one metric. A metric that is asked for again begins a new reading."""
+        values = self._unread.pop(metric, None)
+        if values is None:
+            unread = _read_all(list(self._metrics))
+            values = unread.pop(metric)
+            self._unread = unread
+        label = self._metrics[metric]
+        return [self._api.Observation(value, _attributes(label, *labels)) for labels, value in values.items()]
+
+
+def _read_all(metrics: list[str]) -> dict[str, dict[tuple[str, str, str, str], float]]:
+    """Return each metric's values by address, cache, function and cause. Nodes without an address are added up."""
+    values: dict[str, dict[tuple[str, str, str, str], float]] = {metric: defaultdict(float) for metric in metrics}
+    for source, native in list(_sources.items()):
+        address = native.address()
+        for point in source.read_series():
+            values[point.metric][address, point.cache, point.function, point.cause] += point.value
+    return values
+
+
+def _attributes(label: str, address: str, cache: str, function: str, cause: str) -> dict[str, str]:
+    """Return the attributes of a series. The cache and the function have the same attribute names as in spans."""
+    attributes = {"peerage.address": address, "peerage.cache": cache, "code.function.name": function}
+    if cause:
+        return attributes | {f"peerage.{label}": cause}
+    return attributes

@@ -1,0 +1,1 @@
+"""Says which feature fills each seam of `_node`."""
