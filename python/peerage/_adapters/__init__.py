@@ -1,8 +1,10 @@
 """Holds what peerage knows of other libraries without being asked. `integrations` has what a program asks for.
 
-    django/       Django's settings, its connections in background jobs, and the thread of its request
-    flask/        notices what a cached function reads of Flask's request
-    http/         the exceptions of HTTP clients, and the rules of HTTP that several features share
-    safety_net/   finds state that a key misses
-    answers.py    recognizes the exceptions by which a framework answers a request
+django/       Django's settings, its connections in background jobs, and the thread of its request
+flask/        notices what a cached function reads of Flask's request
+http/         the exceptions of HTTP clients, and the rules of HTTP that several features share
+safety_net/   finds state that a key misses
+answers.py    recognizes the exceptions by which a framework answers a request
 """
+
+from . import patches  # noqa: F401

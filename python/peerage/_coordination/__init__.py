@@ -4,4 +4,4 @@
 messages, `presence.py` says who is connected, and `counters.py` counts in windows of time.
 """
 
-from .._base import reload_check  # noqa: F401
+from . import patches  # noqa: F401

@@ -15,4 +15,4 @@ A *run* is one execution of a cached function. A *node* is this process's member
 a reading of a node's logical clock (_cache/isolation/moments.py).
 """
 
-from .._base import reload_check  # noqa: F401
+from . import patches  # noqa: F401

@@ -14,7 +14,7 @@ import sysconfig
 from collections.abc import Iterable, Iterator
 
 from .._base.patches import failures, installed
-from .._base.patches.catalog import CATALOG
+from .._peers.catalogs import whole_catalog
 
 QUESTION = "patches"
 FIX = "Upgrade peerage, or use an earlier version of that library (docs/reference/settings.md)"
@@ -29,9 +29,10 @@ def answer() -> bytes:
 
 def findings(answers: Iterable[bytes | None]) -> Iterator[tuple[str, str, str, str]]:
     """Yield the level, kind, text and fix of the doctor's findings. None stands for a worker without an answer."""
+    catalog = whole_catalog()
     reports: list[Report] = [json.loads(said) for said in answers if said]
     if not reports:
-        names = ", ".join(name for name in CATALOG if _is_available(name.partition(".")[0]))
+        names = ", ".join(name for name in sorted(catalog) if _is_available(name.partition(".")[0]))
         yield "ok", "patches-possible", f"no worker has listed its patches. These may apply here: {names}", ""
         return
     counts = collections.Counter(outcome for report in reports for outcome in report.items())
@@ -39,7 +40,7 @@ def findings(answers: Iterable[bytes | None]) -> Iterator[tuple[str, str, str, s
         yield "ok", "patches-none", "no worker has patched anything", ""
     for (name, reason), count in sorted(counts.items()):
         where = f"in {count} of {len(reports)} workers"
-        patch = CATALOG.get(name)  # a worker of a later release may have others
+        patch = catalog.get(name)  # a worker of a later release may have others
         if reason:
             said = f"{name} has failed {where} ({reason}). {patch.loss if patch else ''}".strip()
             yield "note", "patch-failed", said, FIX

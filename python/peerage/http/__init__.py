@@ -19,13 +19,16 @@ its files.
 - `_caching/`: answers reads from the cache, and invalidates after writes
 - `_sending/`: sends one request within its throttles
 - `_keys/`: decides who may get whose response
+- `_paths/`: the generations by which responses are invalidated, and the lookups in the cache
+- `_routes/`: the counts of observed requests, which `peerage upstreams` shows
 - `_options/`: checks the options
 - `_model/`: the records and rules that all share, without I/O
+- `_patches.py`: describes the hooks for the log and `peerage doctor`
 
 The logic is written once, as coroutines. For a sync client they never suspend, and `run_to_end` drives them.
 """
 
-from .._base import reload_check  # noqa: F401
+from . import _patches  # noqa: F401
 from ._dropping import drop
 from ._model.views import RequestView, ResponseView
 from ._shield import shield

@@ -8,7 +8,9 @@ from restarting.web_servers import GUNICORN, HOOKS, KINDS, serving
 from rig import run_python, until
 
 import peerage
-from peerage._base.patches.catalog import CATALOG
+from peerage._peers.catalogs import whole_catalog
+
+CATALOG = whole_catalog()
 
 FAILED = re.compile(r"The patch (\S+) does not fit")
 

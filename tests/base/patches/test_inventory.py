@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 from rig import output_of
 
-from peerage._base.patches.catalog import CATALOG
+from peerage._peers.catalogs import whole_catalog
 
+CATALOG = whole_catalog()
 ROOT = Path(__file__).resolve().parents[3]
 PACKAGE = ROOT / "python/peerage"
 

@@ -1,15 +1,16 @@
 """Installs and records every lasting change that peerage makes to another library or to the interpreter.
 
-    with install("sqlalchemy.get") as patch:
-        patch.wrap(Session, "get", calling(before=_on_get))
+    with install("uvicorn.shutdown") as patch:
+        patch.wrap(Server, "shutdown", handing_off)
 
 A patch never makes the program fail. If the block raises, `install` takes back what `patch` has changed, logs one
 line, and lets the program go on.
 
 A patch leaves the same kind of object as it found, so that another library can wrap it too, before us or after us.
 
-To add a patch, name it in `catalog.py`, describe it in docs/reference/settings.md, and break its target in
-tests/base/patches/test_degradation.py. The other tests of that folder find a patch that does not go through `install`.
+To add a patch, name it in `catalog.py` or in its feature's part of that catalog, describe it in docs/dev/PATCHES.md,
+and break its target in tests/base/patches/test_degradation.py. The other tests of that folder find a patch that does
+not go through `install`.
 """
 
 from __future__ import annotations
@@ -62,23 +63,10 @@ class Changes:
         self.replace(owner, name, shaped_like(original, wrapper))
 
     def connect(self, signal: Any, receiver: Callable[..., Any], **options: Any) -> None:
-        """Connect a receiver to a signal of Django, Celery or Flask."""
+        """Connect a receiver to a library's signal, which has the methods `connect` and `disconnect`."""
         signal.connect(receiver, **options)
         options.pop("weak", None)
         self._undo_steps.append(lambda: signal.disconnect(receiver, **options))
-
-    def listen(self, target: Any, name: str, listener: Callable[..., None], *, is_first: bool = False) -> None:
-        """Add a raw listener to a mapper or class manager of SQLAlchemy, by replacing its list of listeners.
-
-        `event.listen` changes that list in place, so an event that is running in any thread would raise. The
-        listener is still registered, because SQLAlchemy can clear only a list whose members it knows."""
-        from sqlalchemy.event.registry import _EventKey
-
-        event = getattr(target.dispatch, name).for_modify(target.dispatch)
-        key = _EventKey(target, name, listener, target)
-        listeners = event.listeners.copy()
-        (key.prepend_to_list if is_first else key.append_to_list)(event, listeners)
-        self.replace(event, "listeners", listeners)
 
     def undo(self) -> None:
         while self._undo_steps:

@@ -17,6 +17,7 @@ from sqlalchemy.orm.base import NO_VALUE
 from ..._base.patches import install
 from ..._native import collecting
 from ..keys.versions import ATOMS
+from ..sqlalchemy.events import add_listener
 from . import holders
 from .checksums import CONTAINERS, checksum, fingerprint, is_computed, matches
 
@@ -179,10 +180,11 @@ def watch_class(cls: Any) -> None:
     with _lock:
         if _IS_WATCHED not in vars(manager):
             with install("sqlalchemy.renewal") as patch:
-                patch.listen(manager, "expire", forget)
-                patch.listen(manager, "refresh", _on_refresh)  # after that of renewal.py, which corrects the names
+                add_listener(patch, manager, "expire", forget)
+                # It runs after the listener of renewal.py, which corrects the names.
+                add_listener(patch, manager, "refresh", _on_refresh)
                 for attribute in list(manager.values()):
-                    patch.listen(attribute, "modified", _on_flag)
+                    add_listener(patch, attribute, "modified", _on_flag)
             setattr(manager, _IS_WATCHED, True)
 
 

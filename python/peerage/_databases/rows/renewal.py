@@ -20,6 +20,7 @@ from typing import Any
 from ..._base.interruptions import ignoring
 from ..._base.patches import install
 from ..keys.versions import ATOMS
+from ..sqlalchemy.events import add_listener
 
 KEY = "_peerage_renewal"  # in the state's `__dict__`, of which pickle takes only SQLAlchemy's own entries
 
@@ -46,9 +47,9 @@ def _watch(state: Any) -> list[str]:
     with _lock:
         if state.manager not in _columns:
             with install("sqlalchemy.renewal") as patch:
-                patch.listen(state.manager, "refresh", _on_refresh, is_first=True)
+                add_listener(patch, state.manager, "refresh", _on_refresh, is_first=True)
                 if mapper.composites:
-                    patch.listen(state.manager, "refresh", _after_refresh)
+                    add_listener(patch, state.manager, "refresh", _after_refresh)
             _columns[state.manager] = names
     return names
 

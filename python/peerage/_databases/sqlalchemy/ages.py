@@ -21,6 +21,7 @@ from ..ages import rows
 from ..ages.withheld_results import Age
 from ..listeners import LIBRARY_HAS_CHANGED, calling, listener_of
 from . import LIBRARY
+from .events import add_listener
 from .sessions import SessionRecord, record_of_session
 
 # Our keys in `QueryContext.attributes`.
@@ -53,10 +54,10 @@ def watch_rows(cls: type) -> None:
     _watch_queries()
     with install("sqlalchemy.rows") as patch:
         manager = cls._sa_class_manager
-        patch.listen(manager, "load", _on_load)
-        patch.listen(manager, "refresh", _on_refresh)
-        patch.listen(manager.mapper, "before_insert", _before_insert)
-        patch.listen(manager.mapper, "after_update", _after_update)
+        add_listener(patch, manager, "load", _on_load)
+        add_listener(patch, manager, "refresh", _on_refresh)
+        add_listener(patch, manager.mapper, "before_insert", _before_insert)
+        add_listener(patch, manager.mapper, "after_update", _after_update)
 
 
 def was_loaded_unseen(row: object, **_: bool) -> bool:
