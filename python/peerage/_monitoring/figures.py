@@ -19,14 +19,17 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterable
 from functools import reduce
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from .. import _native
 from .diagnosis.rows import WorkerRow, for_sending, latest_of, table_of
 from .._keys.keys import Names
+from .._node import tracing
 from .._node.usage import NAMES_MAX, Findings, Totals, Uncached, Usage
 
 if TYPE_CHECKING:
+    from .._node.node import Node
+    from .._node.processes._unknown_server import UnknownServer
     from .diagnosis.latest_runs import LatestRuns
     from .diagnosis.series import Point
     from .diagnosis.traffic import Traffic
@@ -91,6 +94,8 @@ class Polled(Protocol):
 
 
 class Figures:
+    """The `Recorder` of `_node/seams.py`."""
+
     def __init__(self, native: _native.Node) -> None:
         self._native = native
         self.uncached = Uncached(native)
@@ -127,10 +132,9 @@ class Figures:
         from .diagnosis.ledger import UsageLedger
         from .diagnosis.series import MetricSeries
         from .diagnosis.throttle_series import ThrottleSeries
-        from .._node.processes._unknown_server import UnknownServer
 
         self._step = 0
-        self.unknown_server = UnknownServer(self._native)
+        self._unknown_server: UnknownServer | None = None
         self.uncached.reset()
         self.unfollowed.reset()
         if self._detector is not None:
@@ -148,6 +152,17 @@ class Figures:
         self._now = b""             # the answer to "figures", the same for a whole step
         self._now_at = 0.0          # when it was made
         self._events: deque[tuple[float, int, str]] = deque(maxlen=EVENTS)
+
+    def begin(self, node: Node) -> None:
+        """Hear that the node has started."""
+        self.deaths, self._unknown_server = node._restart.read_deaths, node.unknown_server
+        if api := tracing._api("opentelemetry.metrics"):
+            from .diagnosis import telemetry
+
+            telemetry.export(api, self, self._native)
+
+    def _has_unknown_server(self) -> bool:
+        return self._unknown_server is not None and self._unknown_server.is_found
 
     def watch(self, usage: Usage, is_brief: bool = False) -> None:
         """`is_brief`: it may be gone before the next step, as in `peerage.cache("pages").get(key)`. So it is kept for a
@@ -239,7 +254,7 @@ class Figures:
         if what == "polls":
             return _encoded(self.polls()) if self.polled else None
         if what == "role":
-            return _encoded({"unknown_server": self.unknown_server.is_found})
+            return _encoded({"unknown_server": self._has_unknown_server()})
         if what == "throttles":
             return _encoded(self.throttles())
         if what == "throttle_series":
@@ -315,7 +330,7 @@ class Figures:
             "uncached": self.uncached.recent(SHOWN), "unfollowed": self.unfollowed.recent(SHOWN),
             "usage": self.usage_rows(), "upstreams": upstreams.rows(),
             "unreachable": [member.line for member in _unreachable.of_node(self._native)],
-            "unknown_server": self.unknown_server.is_found,
+            "unknown_server": self._has_unknown_server(),
             "waited": [[*name, count] for name, count in waited.items() if count],
             "caches": caches,
             "functions": sorted(functions, key=lambda row: ((row[0], row[1]) not in failing, -row[4] - row[7]))[:SHOWN],
@@ -352,6 +367,11 @@ class Figures:
         """[step, *FIELDS] of each step later than `since` in which there was something."""
         steps = self._steps.get((cache, function))
         return steps.since(max(since, self._step - STEPS)) if steps is not None else []
+
+
+def figures_of(node: Node) -> Figures:
+    """Return a node's figures. The core knows them only as a `Recorder`."""
+    return cast(Figures, node.figures)
 
 
 STATS = ("entries", "cache_bytes", "cache_bytes_max", "owned_share", "redis_state", "connections_in")

@@ -6,7 +6,7 @@ import traceback
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 
-from .._adapters.django import caches as _django_caches
+from . import seams
 from .node import aclose_all, astart_all
 
 log = logging.getLogger("peerage")
@@ -27,7 +27,7 @@ class NodeLifespan:
         self.app = app
 
     def _expect_caches(self) -> None:
-        _django_caches.backends()  # opening them makes their node
+        seams.frameworks.current.open_caches()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "lifespan":

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from .._native import ClosedError, Load, LoopClient, Node
+from . import seams
 
 
 class Loops:
@@ -45,7 +46,7 @@ class Loops:
         closed, the next loop that does so takes its place. `is_startup`: the caller starts the application, and is
         no request."""
         if self.first() is None:
-            self.first_is_temporary = _serves_one_call(loop)
+            self.first_is_temporary = seams.frameworks.current.is_bridge_loop(loop) or _is_within_request()
             self._first = weakref.ref(loop)
             self.node.set_load_client(self.client(loop))
             self._has_first(is_startup)
@@ -107,10 +108,9 @@ async def next_change(event: asyncio.Event, seconds: float) -> None:
     event.clear()
 
 
-def _serves_one_call(loop: Any) -> bool:
-    """Was the running loop made by `async_to_sync`, or within a WSGI request or a Celery task?"""
-    bridge = getattr(sys.modules.get("asgiref.sync"), "AsyncToSync", None)
-    return loop in getattr(bridge, "loop_thread_executors", ()) or any(
+def _is_within_request() -> bool:
+    """Was the running loop made within a WSGI request or a Celery task?"""
+    return any(
         frame.f_code.co_varnames[: frame.f_code.co_argcount][-1:] == ("start_response",)
         or frame.f_globals.get("__name__") == "celery.app.trace" for frame, _ in traceback.walk_stack(sys._getframe()))
 

@@ -23,17 +23,14 @@ from typing import TYPE_CHECKING, Any
 from .. import _native
 from .._base import greenlets
 from .._config import settings
-from . import tracing
-from .._monitoring.diagnosis import telemetry
+from . import seams, tracing
 from .._native import ClosedError
-from .._monitoring.figures import Figures
 from .inboxes import Inboxes
 from .loads import Registry
 from .loops import Loops, in_loop, weakly
 from .processes import _embedding, _exits
 from .processes._autostart import Autostart
 from .processes._closing import REFUSAL, Closing
-from .._adapters.django.connections import check_connections
 from .processes._refusal import as_part_of_start, refusing
 from .processes._role import Role
 from .._base.durations import to_ms
@@ -55,7 +52,7 @@ _of_process: weakref.WeakSet[Node] = weakref.WeakSet()
 class Node:
     """Owns the native node and its Python side: event loops, threads, registered functions."""
 
-    def __init__(self, given: Mapping[str, Any], observer: bool, answer: Callable[[Node, str], bytes | None]) -> None:
+    def __init__(self, given: Mapping[str, Any], observer: bool) -> None:
         from .processes._stamps import Stamps
 
         with refusing():
@@ -65,7 +62,8 @@ class Node:
         self._reads_environment = False
         self._may_use_default_directory = True
         self._read(given, checked, observer)
-        self.role, self._answer = Role(), answer
+        self.role = Role()
+        self._jobs, _ = seams.jobs.current, seams.frameworks.current     # the first read imports them
         self._on_notice: dict[int, list[Callable[[str], Any]]] = {}
         self._at_close: list[Callable[[float], float | None]] = []
         self._at_start: dict[Any, tuple[Callable[..., Any], tuple[Any, ...]]] = {}
@@ -80,7 +78,7 @@ class Node:
         self.is_under_test = False      # `testing.clean` has given it its settings
         self.life = 0       # how often the native node was replaced
         self.throttles_life = -1        # the `life` in which throttles were last prepared
-        self.figures = Figures(self.native)
+        self.figures = seams.monitor.current.recorder(self.native)
         self.loops = Loops(self.native, self.registry.serve, weakly(self._begin_on_loop))
         self._lock = threading.RLock()          # starting and closing
         self._reset()
@@ -142,6 +140,7 @@ class Node:
         from .processes._state.places import Places
         from .processes._state.warm_restart import WarmRestart
         from .processes._status_log import StatusLog
+        from .processes._unknown_server import UnknownServer
 
         self._running = self._closed = self._is_between_servers = False
         self.started_at = 0.0       # when its start ended, by `wait_clock`
@@ -156,6 +155,7 @@ class Node:
         places = Places(self.settings, self.role, may_use_default=self._may_use_default_directory)
         self._restart = WarmRestart(self.native, places, self.role, self._may_own)
         self._status_log = StatusLog(self.native)
+        self.unknown_server = UnknownServer(self.native)
         self.private_cache: PrivateCache | None = None
         self._last_lines: list[Callable[[], None]] = []     # they run before the node leaves, also at exit
         self._at_end = weakref.finalize(self, _end, self.native, self._restart, self._threads, self._last_lines)
@@ -210,8 +210,6 @@ class Node:
             self._running = True
             self._threads.start()
             tracing.find_provider()
-            tracing.export(self.native)
-            telemetry.export(self.figures, self.native)
             for function, arguments in list(self._at_start.values()) if self.runs_schedules else ():
                 function(*arguments)
             self.started_at = wait_clock()
@@ -247,7 +245,7 @@ class Node:
             from .processes._reloader import drop_results
             from .processes._state import saved_causes, saved_throttles
 
-        self.figures.deaths = self._restart.read_deaths
+        self.figures.begin(self)
         self._member_log = MemberLog(self.native)
         self._last_lines += self._member_log.close, self._status_log.look
         self._last_lines.append(functools.partial(drop_results, self.native, self.settings, self.role, self.stamps))
@@ -263,7 +261,7 @@ class Node:
 
     def _watch_for_server(self) -> None:
         is_undeclared = self._may_own and not self.settings.get("role") and self.role.process.kind == "other"
-        self.figures.unknown_server.tick(is_guest_by_default=self.is_guest and is_undeclared)
+        self.unknown_server.tick(is_guest_by_default=self.is_guest and is_undeclared)
 
     def _take_role(self) -> None:
         self.role.decide(self.settings.get("role"))
@@ -367,8 +365,8 @@ class Node:
                 self.start(False)
         if self.role.is_guest and self._restart.is_due():
             greenlets.run_blocking(self._restart.catch_up)
-        if self.role.is_guest and self.figures.unknown_server.wants_look:
-            self.figures.unknown_server.look()
+        if self.role.is_guest and self.unknown_server.wants_look:
+            self.unknown_server.look()
         return self._through_hub() if self.in_greenlets else self.native
 
     def needs_caller_to_start(self) -> bool:
@@ -453,8 +451,8 @@ class Node:
             await asyncio.shield(starting)
         if self.role.is_guest and self._restart.is_due():
             await loop.run_in_executor(None, self._restart.catch_up)
-        if self.role.is_guest and self.figures.unknown_server.wants_look:
-            self.figures.unknown_server.look()
+        if self.role.is_guest and self.unknown_server.wants_look:
+            self.unknown_server.look()
 
     def _check_fork(self) -> None:
         if self.native.inherited():
@@ -582,7 +580,7 @@ class Node:
             self.registry.report_given_up(line.encode())
         for callback in list(self._on_notice.get(kind, ())):
             try:
-                check_connections()
+                self._jobs.check_connections()
                 callback(line)
             except BaseException:       # sys.exit() in one callback must not keep the news from the others
                 log.exception("a callback failed")
@@ -590,7 +588,7 @@ class Node:
     def answer(self, question: str) -> bytes | None:
         """Answer another worker's question about this process (STATS in docs/dev/PROTOCOL.md). None: it does not know
         the question."""
-        return self._answer(self, question)
+        return seams.monitor.current.answer(self, question)
 
 
 def has_nodes() -> bool:

@@ -1,4 +1,4 @@
-"""OpenTelemetry: spans for questions to other workers and for runs of functions, and the statistics as metrics.
+"""OpenTelemetry: spans for questions to other workers and for runs of functions.
 
 Nothing has to be turned on. If the application has set a provider of OpenTelemetry, peerage uses it. Otherwise it costs
 nothing, although many libraries import OpenTelemetry's API. Answers from the own store make no span, because they take
@@ -10,12 +10,9 @@ If a function runs at the key's owner, its span belongs to the trace of the call
 from __future__ import annotations
 
 import contextlib
-import functools
 import struct
 import sys
 import traceback
-import weakref
-from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import Any, Protocol, TypeVar
 
@@ -145,33 +142,3 @@ def trace_run(usage: Named) -> Any:
     span = _Span(f"run {usage.function or usage.cache}", usage)
     span.__enter__()
     return span
-
-
-# -- metrics ------------------------------------------------------------------------------------------------
-
-
-_nodes: weakref.WeakSet[_native.Node] = weakref.WeakSet()
-
-
-def export(node: _native.Node) -> None:
-    """Give the statistics of this node to OpenTelemetry, under the names `peerage.<name>`."""
-    api = _api("opentelemetry.metrics")
-    if api is None:
-        return
-    is_first = not _nodes
-    _nodes.add(node)
-    if not is_first:
-        return
-    from .._monitoring.help_texts import GAUGES, TEXTS
-
-    meter = api.get_meter("peerage", _native.VERSION)
-    for name in node.stats():
-        make = meter.create_observable_gauge if name in GAUGES else meter.create_observable_counter
-        make(f"peerage.{name}", [functools.partial(_observe, api, name)], description=TEXTS[name])
-
-
-def _observe(api: Any, name: str, _: object) -> list[Any]:
-    found: dict[str, float] = defaultdict(float)
-    for node in list(_nodes):           # with the layer off, none has an address
-        found[node.address()] += node.stats()[name]
-    return [api.Observation(value, {"peerage.address": address}) for address, value in found.items()]

@@ -87,7 +87,7 @@ class Peers:
 
     def __init__(self, *, observer: bool = False, **given: Any) -> None:
         given = settings.hide(given)
-        self._node = Node(given, observer, _answer)
+        self._node = Node(given, observer)
         self._caches: WeakValueDictionary[Any, Cache] = WeakValueDictionary()
         self._transactions: dict[str, bool] = {}        # by the name of each cache that says True or False
         self._parts: dict[Any, Any] = {}
@@ -420,30 +420,3 @@ def _end_leases() -> None:
     """Registered on import, so that the application's exit handlers run first and may still hold a lease."""
     if keeper := sys.modules.get("peerage._coordination.leases.keeper"):
         keeper.end_all()
-
-
-def _answer(node: Node, question: str) -> bytes | None:
-    """The node has its own figures. What a typed name stands for, only caches and functions know."""
-    what, _, rest = question.partition(" ")
-    if what == "patches":
-        from .._monitoring import patch_reports as reports
-
-        return reports.answer()
-    if what == "table":
-        from .._databases.tables import named
-
-        return named.answer(node, rest)
-    if what == "top":
-        from .._coordination import counts
-
-        return counts.answer(node, rest)
-    if what == "routes":
-        from ..http._routes import fleet_table
-
-        return fleet_table.answer()
-    if what not in ("cache", "key"):
-        return node.figures.answer(question)
-    from .._monitoring import typed_keys
-    from .._monitoring import known
-
-    return (known.answer if what == "cache" else typed_keys.answer)(node, rest)

@@ -1,17 +1,15 @@
-"""Gives the series of each function, view and cache to OpenTelemetry, as the metrics `peerage.function.*`."""
+"""Gives OpenTelemetry a node's statistics as `peerage.*`, and its functions, views and caches as `peerage.function.*`."""
 
 from __future__ import annotations
 
 import functools
 import weakref
 from collections import defaultdict
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from ... import _native
-from ..._node import tracing
-
-if TYPE_CHECKING:
-    from .series import Point
+from ..help_texts import GAUGES, TEXTS
+from .series import METRICS, Point
 
 
 class SeriesSource(Protocol):
@@ -23,18 +21,16 @@ class SeriesSource(Protocol):
 _sources: weakref.WeakKeyDictionary[SeriesSource, _native.Node] = weakref.WeakKeyDictionary()
 
 
-def export(source: SeriesSource, native: _native.Node) -> None:
-    """Add a node to the metrics, if the application has imported OpenTelemetry."""
-    api = tracing._api("opentelemetry.metrics")
-    if api is None:
-        return
+def export(api: Any, source: SeriesSource, native: _native.Node) -> None:
+    """Add a node to the metrics. `api` is the module `opentelemetry.metrics`."""
     is_first = not _sources
     _sources[source] = native
     if not is_first:
         return
-    from .series import METRICS
-
     meter = api.get_meter("peerage", _native.VERSION)
+    for name in native.stats():
+        make = meter.create_observable_gauge if name in GAUGES else meter.create_observable_counter
+        make(f"peerage.{name}", [functools.partial(_observe_statistic, api, name)], description=TEXTS[name])
     collected = _Collected(api, {name: metric.label for name, metric in METRICS.items()})
     for name, metric in METRICS.items():
         if metric.is_counter:
@@ -42,6 +38,13 @@ def export(source: SeriesSource, native: _native.Node) -> None:
         else:
             make = meter.create_observable_gauge
         make(f"peerage.function.{name}", [functools.partial(collected.observe, name)], description=metric.help)
+
+
+def _observe_statistic(api: Any, name: str, _options: object) -> list[Any]:
+    found: dict[str, float] = defaultdict(float)
+    for native in list(_sources.values()):  # with the layer off, none has an address
+        found[native.address()] += native.stats()[name]
+    return [api.Observation(value, {"peerage.address": address}) for address, value in found.items()]
 
 
 class _Collected:

@@ -27,6 +27,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from .. import seams
 from ._import_times import ImportTimes, process_start
 from ._recognition import recognise
 from ._source_files import Origin, digest_of, files_of, root_of
@@ -36,7 +37,6 @@ log = logging.getLogger("peerage")
 
 SLOW_S = 2.0
 CLOCK_ERROR_S = 0.05  # between the start of a process and the time of a file
-WRAPPERS_MAX = 100
 OUTDATED = (
     "This worker may run modules from before an edit in %s, so it shares no results with other hosts or commands. "
     "Restart the server, because a reload keeps the modules that its master has imported"
@@ -153,53 +153,23 @@ def origin_of_function(function: Callable[..., Any]) -> Origin | None:
 
 
 def origin_of_pages(app: object) -> Origin | None:
-    """Return a module of the ASGI application `app`, or without one of Django's project."""
+    """Return a module of the ASGI application `app`, or without one of the framework's project."""
     if app is None:
-        return _origin_of_django() or next(iter(origins_being_imported()), None)
-    routed = list(_origins_of_routes(app))
+        return _origin_of_project() or next(iter(origins_being_imported()), None)
+    routed = [origin for module in seams.frameworks.current.endpoint_modules(app) if (origin := _origin_in(vars(module)))]
     return next((origin for origin in (*routed, *origins_being_imported()) if not origin.is_installed), None) or next(
         iter(routed), None
     )
 
 
-def _origins_of_routes(app: object) -> Iterator[Origin]:
-    """Yield the modules of an ASGI application's endpoints, or of the application itself if it has no routes."""
-    for _ in range(WRAPPERS_MAX):
-        if routes := getattr(app, "routes", None):
-            for route in routes:
-                yield from _origins_of_routes(
-                    getattr(route, "endpoint", None) or getattr(route, "original_router", route)
-                )
-            return
-        if (inner := getattr(app, "app", None)) is None:
-            break
-        app = inner
-    module = sys.modules.get(getattr(app, "__module__", ""))
-    if (
-        module
-        and module.__name__.partition(".")[0] not in ("starlette", "fastapi")
-        and (origin := _origin_in(vars(module)))
-    ):
-        yield origin
-
-
 def origins_being_imported() -> list[Origin]:
-    """Return the application's module that has called peerage, and Django's settings."""
+    """Return the application's module that has called peerage, and one of the framework's project."""
     caller = next((origin for origin in _calling_origins() if not origin.is_installed), None)
-    return [origin for origin in (caller, _origin_of_django()) if origin]
+    return [origin for origin in (caller, _origin_of_project()) if origin]
 
 
-def _origin_of_django() -> Origin | None:
-    settings = getattr(sys.modules.get("django.conf"), "settings", None)
-    if settings is None:
-        return None
-    names = [os.environ.get("DJANGO_SETTINGS_MODULE")]
-    if settings.configured:  # after `settings.configure`, there is no module of settings
-        names = [settings.SETTINGS_MODULE, getattr(settings, "ROOT_URLCONF", None)]
-    for name in names:
-        if isinstance(name, str) and (origin := _origin_of_name(name)):
-            return origin
-    return None
+def _origin_of_project() -> Origin | None:
+    return next(filter(None, map(_origin_of_name, seams.frameworks.current.project_modules())), None)
 
 
 def _origin_of_name(name: str) -> Origin | None:

@@ -14,12 +14,14 @@ from collections.abc import Iterable, Iterator
 from hashlib import sha256
 from typing import NamedTuple
 
+from .. import seams
+
 ROOT_MARKERS = "pyproject.toml", "setup.py", "setup.cfg", "requirements.txt", "Pipfile", "manage.py", ".git"
 ENVIRONMENT_MARKERS = {"pyvenv.cfg", "conda-meta"}
 ENVIRONMENT_FOLDERS = {"bin", "etc", "include", "lib", "lib64", "pkgs", "share"}  # a project may be its own environment
 INSTALLED = {"site-packages", "dist-packages"}
-SUFFIXES = ".py", ".html", ".htm", ".jinja", ".jinja2", ".j2", ".mako", ".tmpl", ".tpl", ".mo"
-TEMPLATE_FOLDERS = {"templates", "jinja2"}  # any file in them counts
+SUFFIXES = ".py", ".html", ".htm", ".mako", ".tmpl", ".tpl", ".mo"
+TEMPLATE_FOLDER = "templates"  # any file in it counts
 # These hold what programs write or install. One that is a Python package counts all the same.
 DATA_FOLDERS = {
     *INSTALLED, "node_modules", "build", "dist", "htmlcov", "static", "staticfiles", "media", "upload", "uploads",
@@ -97,17 +99,19 @@ def _walk(folder: str, *, has_templates: bool = False, is_common: bool = False, 
         return
     if not ENVIRONMENT_MARKERS.isdisjoint(entries):
         entries = {name: entry for name, entry in entries.items() if name not in ENVIRONMENT_FOLDERS}
+    frameworks = seams.frameworks.current
+    suffixes = SUFFIXES + frameworks.template_suffixes
     for name in sorted(entries):
         entry = entries[name]
         if name.startswith((".", "#")) or name.endswith("~") or name == "__pycache__":
             continue
         with contextlib.suppress(OSError):
             if not entry.is_dir():
-                if (has_templates or name.endswith(SUFFIXES)) and entry.is_file():
+                if (has_templates or name.endswith(suffixes)) and entry.is_file():
                     yield entry.path
                 continue
             is_doubtful = is_common or entry.is_symlink() or name in DATA_FOLDERS
-            is_for_templates = has_templates or name in TEMPLATE_FOLDERS
+            is_for_templates = has_templates or name in (TEMPLATE_FOLDER, *frameworks.template_folders)
             links_left = links - entry.is_symlink()
             if links_left >= 0 and (not is_doubtful or is_for_templates or _is_package(entry.path)):
                 yield from _walk(entry.path, has_templates=is_for_templates, links=links_left)

@@ -53,7 +53,7 @@ class Stamps:
         return True
 
     def define_pages(self, cache: bytes, start: bytes, app: object, description: Any) -> None:
-        """Define pages of the ASGI application `app`, or of Django's project if that is None."""
+        """Define pages of the ASGI application `app`, or of the framework's project if that is None."""
         self.define(cache, start, description, _source_digest.origin_of_pages(app))
 
     def read_sources_at(self, origin: Origin | None) -> None:
