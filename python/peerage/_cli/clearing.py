@@ -14,11 +14,11 @@ from .._cache.functions.version_lists import LISTS, Versions
 from .._cache.listing import pages
 from .._keys.keys import MANY_END, Names, without_versions
 from .._monitoring import known
+from .._monitoring.diagnosis import internal
 from .._monitoring.diagnosis.rows import OTHER_ORIGINS, is_origin
 from .._monitoring.typed_keys import Unknown
 from .._node.node import Node
 from .._node.writes import Change
-from ..http._paths import directory, generations
 from .patterns import is_of_django
 
 NAMES_MAX = 100  # an error message lists at most this many known names
@@ -59,6 +59,8 @@ def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]
     is unknown or if it is a cache and `with_set_values` is false.
     """
     if is_origin(name.strip()) and name != OTHER_ORIGINS:
+        from ..http._paths import generations
+
         target = generations.dropped_by(name)
         return "path" if target.path else "origin", generations.drop(node, target)
     found = known.ask(node, name, "")
@@ -76,7 +78,7 @@ def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]
         raise Unknown(
             f"{checks.shown(name)} is a cache, so its sessions and other set values would go too. Add --all to clear it"
         )
-    names = sorted(meant.names - {LISTS, directory.CACHE})
+    names = sorted(meant.names - {LISTS, internal.PATHS})
     listed = ", ".join(names[:NAMES_MAX]) + (f" and {len(names) - NAMES_MAX} more" if len(names) > NAMES_MAX else "")
     raise Unknown(f"no function or cache {checks.shown(name)}; known: {listed or 'none'}")
 

@@ -46,9 +46,10 @@ from .._monitoring import explain as explaining
 from .._monitoring import replica_health
 from . import redis_values
 from .._config import env_file, environment
-from . import clearing, explaining as explain_command, patterns, tables as tables_command, throttling, upstreams as upstreams_command
+from . import clearing, explaining as explain_command, patterns, throttling
 from .output import escape_what_the_locale_lacks, print_json, print_table, say
 from .._base.log_lines import printable
+from .._base.seam import is_absent_feature
 from .._native import Error, SettingError
 from .._cache.asking import Report
 from .._node.processes._probes import OTHER_RELEASE, PROVEN, Seen, join_address, probe, split_address
@@ -365,6 +366,8 @@ def by_pattern(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 
 def invalidate_tables(options: argparse.Namespace, env: Mapping[str, str]) -> int:
+    from . import tables as tables_command
+
     peers = join_or_stand_in(env)
     try:
         if not others(peers) and not peers._node.works_on_snapshots:
@@ -393,6 +396,8 @@ def throttle(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 
 def upstreams(options: argparse.Namespace, env: Mapping[str, str]) -> int:
+    from . import upstreams as upstreams_command
+
     peers = join_or_stand_in(env)
     try:
         if not others(peers) and not peers._node.works_on_snapshots:
@@ -516,11 +521,11 @@ def parser() -> argparse.ArgumentParser:
         if name == "clear":
             clearing.add_arguments(command)
         if run is invalidate_tables:
-            tables_command.add_arguments(command)
+            command.add_argument("tables", metavar="TABLE", nargs="*", help="a changed table or view; without any, all tables")
         if run is throttle:
             throttling.add_arguments(command)
         if run is upstreams:
-            upstreams_command.add_arguments(command)
+            command.add_argument("--draft", action="store_true", help="print a file for PEER_UPSTREAMS, with all in comments")
         if name == "migrate":
             command.add_argument("--trust-unsealed", action="store_true",
                                  help="also values stored without PEER_ENCRYPTION, whose writer can't be verified")
@@ -579,6 +584,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except (Error, OSError) as error:
         say(f"peerage: {error}", sys.stderr)
         return NOT_WELL
+    except ModuleNotFoundError as error:
+        if not is_absent_feature(error):
+            raise
+        say(f"peerage: this command needs {error.name}, which this installation of peerage lacks", sys.stderr)
+        return WRONG
     except KeyboardInterrupt:
         return 130
 

@@ -445,8 +445,9 @@ class Doctor:
                       "Set PEER_ENCRYPTION to prefer on all nodes, and then to the value that you want. If it is another "
                       f"application, {OWN_PORTS}")
         elif found.stage == OTHER_RELEASE:
-            self.find("fault", address, "release", f"it runs a release before 0.13.0, which {_native.VERSION} refuses",
-                      "Upgrade through 0.13.0, or stop the whole fleet first (docs/operate/upgrade.md)")
+            said, _, fix = _native.TOO_OLD_TEXT.partition(". ")
+            self.find("fault", address, "release", f"{said}, which {_native.VERSION} refuses",
+                      f"{fix} (docs/operate/upgrade.md)")
         else:
             self._proven(address, found)
 

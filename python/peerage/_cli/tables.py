@@ -12,11 +12,6 @@ from .._node.node import Node
 from .output import print_json, say
 
 
-def add_arguments(command: argparse.ArgumentParser) -> None:
-    """Add the arguments of the command to its parser."""
-    command.add_argument("tables", metavar="TABLE", nargs="*", help="a changed table or view; without any, all tables")
-
-
 def invalidate(node: Node, options: argparse.Namespace) -> bool:
     """Invalidate the tables, and print the outcome. Return whether all workers have confirmed it.
 

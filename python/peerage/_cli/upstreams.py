@@ -26,10 +26,6 @@ PREAMBLE = """\
 Route = dict[str, Any]
 
 
-def add_arguments(command: argparse.ArgumentParser) -> None:
-    command.add_argument("--draft", action="store_true", help="print a file for PEER_UPSTREAMS, with all in comments")
-
-
 def show(node: Node, options: argparse.Namespace) -> None:
     table = fleet_table.read(node)
     routes = [

@@ -1,5 +1,7 @@
 """Layer 7: describes the fleet, for the commands, the health check and the dashboard.
 
+`plugin.py` fills the node's seam with `figures.py`, which records one worker, and with `diagnosis/`.
+
 `fleet.py` asks all workers for their figures, and `saved_reports.py` reads what earlier ones have saved. The rest does
 no I/O: `snapshot.py` adds the figures up, and `judgement.py` says what is wrong. `failing.py` decides whether a
 function fails now, `events.py` merges the workers' logs, and `ends.py` finds the workers that have ended. The other

@@ -21,6 +21,7 @@ from .._cache.functions.version_lists import Versions
 from .._cache.asking import Report, change
 from .._keys.keys import Key, place
 from .._node.node import Node
+from .figures import figures_of
 from .typed_keys import Kinds, Unknown, key_of_answer, kinds_of, make_key, not_typable, with_further
 
 QUESTION_BYTES_MAX = 1000
@@ -143,7 +144,7 @@ def of_view(node: Node, name: str) -> Place:
 def _add_findings(node: Node, made: Place, is_meant: Callable[[dict[str, Any]], bool]) -> None:
     """Give a place the lines that the workers have logged about its function or view."""
     answers = greenlets.run_blocking(node.native.inquire, "uncached", b"", True)[1:]
-    rows = node.figures.findings() + [row for _, said in answers if said for row in json.loads(said)]
+    rows = figures_of(node).findings() + [row for _, said in answers if said for row in json.loads(said)]
     # Each worker writes its own line, with the counts of that moment. Lines that differ only in numbers count once.
     meant = {re.sub(r"\b\d[\d,]*", "", row["why"]): row for row in rows if is_meant(row)}.values()
     made.uncached = tuple(row["why"] for row in meant if not row.get("is_cached"))

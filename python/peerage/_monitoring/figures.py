@@ -22,6 +22,7 @@ from itertools import zip_longest
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from .. import _native
+from .diagnosis.ledger import UsageLedger
 from .diagnosis.rows import WorkerRow, for_sending, latest_of, table_of
 from .._keys.keys import Names
 from .._node import tracing
@@ -31,7 +32,8 @@ if TYPE_CHECKING:
     from .._node.node import Node
     from .._node.processes._unknown_server import UnknownServer
     from .diagnosis.latest_runs import LatestRuns
-    from .diagnosis.series import Point
+    from .diagnosis.series import MetricSeries, Point
+    from .diagnosis.throttle_series import ThrottleSeries
     from .diagnosis.traffic import Traffic
     from .diagnosis.unhit import Detector
 
@@ -128,11 +130,6 @@ class Figures:
 
     def reset(self) -> None:
         """As before the first start: after a fork, and when the node is opened again."""
-        # A process without a node need not load these.
-        from .diagnosis.ledger import UsageLedger
-        from .diagnosis.series import MetricSeries
-        from .diagnosis.throttle_series import ThrottleSeries
-
         self._step = 0
         self._unknown_server: UnknownServer | None = None
         self.uncached.reset()
@@ -145,8 +142,9 @@ class Figures:
             origin.reset()
         self._before = weakref.WeakKeyDictionary({usage: usage.totals() for usage in self._live()})
         self._ledger = UsageLedger(self._native, self._live())
-        self._series = MetricSeries(lambda: self._ledger.rows(self._live(), is_bounded=False))
-        self._throttle_series = ThrottleSeries(self._native.stats, self.throttles)
+        # Each is made at its first reading, so a process without metrics need not load them.
+        self._series: dict[str, MetricSeries] = {}
+        self._throttle_series: dict[str, ThrottleSeries] = {}
         self._evicted = 0.0
         self._losses = deque([dict.fromkeys(LOSSES, 0.0)], maxlen=STEPS)      # their counts at each step
         self._now = b""             # the answer to "figures", the same for a whole step
@@ -258,7 +256,7 @@ class Figures:
         if what == "throttles":
             return _encoded(self.throttles())
         if what == "throttle_series":
-            return _encoded(self._throttle_series.read())
+            return _encoded(self._read_throttle_series())
         if what == "schedules":
             return _encoded(self.schedules())
         return _encoded(self.history(*json.loads(rest))) if what == "history" else None
@@ -269,18 +267,23 @@ class Figures:
 
     def usage_rows(self, name: str = "") -> list[WorkerRow]:
         """Return the hits, misses and memory of each function, view and cache in this worker, or of those with a name."""
-        rows, databases = self._ledger.rows(self._live(), name), list(self.polled.values())
-        for row in rows if databases else ():
+        rows = self._ledger.rows(self._live(), name)
+        for row in rows if self.polled else ():
             tables = filter(None, map(table_of, row["outdated_by"]))
-            row["polled"] = [table for table in tables if any(each.covers(table) for each in databases)]
+            row["polled"] = list(filter(self.is_polled, tables))
         for row in rows if self._wide_writes else ():
             read = {*row["tables"], *filter(None, map(table_of, row["outdated_by"]))}
             row["wide_writes"] = {table: count for table in read if (count := self._wide_writes.get(table))}
         return list(map(for_sending, rows))
 
     def count_wide_write(self, table: str) -> None:
+        """Count a commit that invalidates all rows of a table, although rows are followed."""
         if table in self._wide_writes or len(self._wide_writes) < NAMES_MAX:
             self._wide_writes[table] = self._wide_writes.get(table, 0) + 1
+
+    def is_polled(self, table: str) -> bool:
+        """Return whether the writes of other programs to a table are noticed."""
+        return any(database.covers(table) for database in list(self.polled.values()))
 
     def polls(self) -> list[Any]:
         """Return who polls each database for the writes of other programs, and when that last succeeded."""
@@ -292,7 +295,15 @@ class Figures:
 
     def read_series(self) -> list[Point]:
         """Return the present values of the metrics `peerage_function_*` in this worker."""
-        return self._series.read()
+        from .diagnosis.series import MetricSeries
+
+        new = MetricSeries(lambda: self._ledger.rows(self._live(), is_bounded=False))
+        return self._series.setdefault("made", new).read()
+
+    def _read_throttle_series(self) -> list[dict[str, Any]]:
+        from .diagnosis.throttle_series import ThrottleSeries
+
+        return self._throttle_series.setdefault("made", ThrottleSeries(self._native.stats, self.throttles)).read()
 
     def now(self) -> dict[str, Any]:
         from .diagnosis import upstreams

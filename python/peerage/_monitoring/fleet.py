@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._base import greenlets
 from . import saved_reports, snapshot, throttle_rows
-from .figures import STEP_S, STEPS
+from .figures import STEP_S, STEPS, figures_of
 
 if TYPE_CHECKING:
     from .._node.node import Node
@@ -48,7 +48,7 @@ class Fleet:
             is_due = time.monotonic() >= self._ask_at or not self._list_node_ids() <= self._node_ids
             if is_due:
                 self._ask_for_figures()
-            noticed = node.native.members(), node.figures.events()
+            noticed = node.native.members(), figures_of(node).events()
             if is_due or noticed != self._noticed:
                 self._noticed = noticed
                 self._seen = {"version": f"{os.getpid()}-{time.monotonic_ns()}", **snapshot.take(self._survey())}
@@ -63,7 +63,7 @@ class Fleet:
     def _survey(self) -> Survey:
         node = self.node
         return snapshot.Survey(time.time(), node.native.members() if node.enabled else None, self._said, self._silent,
-                               {node.native.address(): node.figures.events()}, self._throttles)
+                               {node.native.address(): figures_of(node).events()}, self._throttles)
 
     def _list_node_ids(self) -> set[int]:
         return {member.node_id for member in self.node.native.members() if not member.observer}

@@ -12,6 +12,7 @@ from .._base import checks
 from .._keys.keys import Names
 from .._node.node import Node
 from .explain import QUESTION_BYTES_MAX
+from .figures import figures_of
 
 NEAR = 3  # this many names are suggested for a misspelt one
 TRIES = 8  # each try waits for PEER_TIMEOUT, and a worker's Python may be busy
@@ -80,7 +81,7 @@ def answer(node: Node, question: str) -> bytes:
     backends = {alias: backend for alias, backend in _django_caches.backends().items() if backend._cache._node is node}
     named = [backend for backend in backends.values() if backend._cache.name == name]
     spelling = named if text else []
-    caches = [(*_name_and_version(names), names.vary is not None) for names in node.figures.all_names()]
+    caches = [(*_name_and_version(names), names.vary is not None) for names in figures_of(node).all_names()]
     found: dict[str, Any] = {
         "versions": {version: varies for cache, version, varies in caches if cache == name},
         "near": difflib.get_close_matches(name, {cache for cache, _, _ in caches}, NEAR, 0.5),

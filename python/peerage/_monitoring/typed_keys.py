@@ -33,6 +33,7 @@ from .._keys.call_keys import Arguments
 from .._cache.functions.functions import Definition
 from .._keys.keys import Key
 from .._node.node import Node
+from .figures import figures_of
 
 NEAR = 3        # names that are offered for a misspelt one
 
@@ -96,10 +97,10 @@ def make_key(node: Node, words: Sequence[str], others: Sequence[bytes] = ()) -> 
             found: Key = function.key(*args, **kwargs)
             return found
     cache, sign, raw = " ".join(words).partition("=")
-    names = node.figures.names_of(cache)
+    names = figures_of(node).names_of(cache)
     if sign and raw and names is not None:
         return names.key(raw)
-    known = [*node.registry.names(), *(f"{one}=KEY" for one in node.figures.caches())]
+    known = [*node.registry.names(), *(f"{one}=KEY" for one in figures_of(node).caches())]
     near = difflib.get_close_matches(f"{cache}=KEY" if sign else name, known, NEAR, 0.5)
     raise Unknown(f"no function or cache {(cache if sign else name)!r}" + (f"; there is {', '.join(near)}" if near else ""))
 

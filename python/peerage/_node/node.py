@@ -296,14 +296,6 @@ class Node:
         if self.private_cache:
             self.private_cache.note_table_write()
 
-    def count_wide_write(self, table: str) -> None:
-        """Count a commit that invalidates all rows of a table, although rows are followed."""
-        self.figures.count_wide_write(table)
-
-    def polls(self, table: str) -> bool:
-        """Return whether the writes of other programs to a table are noticed."""
-        return any(database.covers(table) for database in list(self.figures.polled.values()))
-
     def await_worker(self) -> None:
         """In a guest that has just started and found no worker, wait for its network."""
         if self._restart.stranded:

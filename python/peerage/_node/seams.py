@@ -95,6 +95,10 @@ class Recorder(Protocol):
         """Return the report on each throttle that this worker has used lately."""
         return []
 
+    def polls(self) -> list[Any]:
+        """Return the report on each database that is polled for external writes."""
+        return []
+
 
 class Observer(Protocol):
     """Samples the runs of one function."""

@@ -236,10 +236,11 @@ class Peers:
         - `rest`: an open breaker lets one caller in for each such period, until one succeeds.
         - `expected`: the exceptions that are answers, and count as a success. The default is that of a cache's
           `expected`, such as a 404. Classes add to it, and a predicate replaces it."""
+        from .._monitoring.figures import figures_of
         from .._throttles import _reports
         from .._throttles._throttle import Throttle
 
-        self._node.figures.describe_throttles = _reports.rows
+        figures_of(self._node).describe_throttles = _reports.rows
         return Throttle(self._node, name, concurrency=concurrency, rate=rate, burst=burst, wait=wait, failures=failures,
                         quota=quota, rest=rest, expected=expected)
 
@@ -382,10 +383,10 @@ class Peers:
     def stats(self) -> dict[str, Any]:
         """Statistics of this node by name, and its `state` in words. docs/reference/metrics-and-logs.md explains each."""
         stats = self._node.native.stats()
-        if self._node.figures.polled:
+        if polls := self._node.figures.polls():
             from .._databases.polling.status import statistics
 
-            stats |= statistics(self._node.figures.polls())
+            stats |= statistics(polls)
         return {**stats, "state": self.state}
 
     def explain(self, key: Any, *args: Any, channel: str | bytes | None = None, **kwargs: Any) -> Place:

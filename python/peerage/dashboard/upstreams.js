@@ -5,12 +5,8 @@ import { Table, make, write, writeLines } from "./table.js";
 
 const section = document.querySelector("#upstreams");
 
-/* Each line of the table has its `upstream`, and the figures of either that or one of its parts. A worker of 0.13.0 sends fewer fields. */
-function linesOf(row) {
-  const upstream = { name: row.origin, level: row.is_refusing ? "care" : "well", outcomes: {}, parts: [], ...row };
-  return [upstream, ...upstream.parts].map((line) => ({ ...line, upstream }));
-}
-
+/* Each line of the table has its `upstream`, and the figures of either that or one of its parts. */
+const linesOf = (upstream) => [upstream, ...upstream.parts].map((line) => ({ name: upstream.origin, ...line, upstream }));
 const isPart = (line) => "throttle" in line;
 const needsCare = (line) => line.level !== "well" || line.is_called === false;
 

@@ -21,6 +21,7 @@ from ..._base.durations import Seconds
 from ..._base.greenlets import Wakeup, call_in_main, start_apart
 from ..._base.patches import install
 from ..._base.warn_once import warn_once
+from ..._monitoring.figures import figures_of
 from ..._native import Error
 from ..._node.loops import in_loop
 from ..._node.node import DRAIN_S
@@ -82,7 +83,7 @@ class Schedules:
             self._node.at_close(self.close)
             _of_process.add(self)
             _close_with_main_thread()
-            self._node.figures.schedules = self.describe
+            figures_of(self._node).schedules = self.describe
             self._node.warn_of_due_runs = self._warn_of_due_runs
         self._plans[plan.name] = plan
         self._first_due[plan.name] = plan.after(time.time())

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from ..._base import greenlets
+from ..._monitoring.figures import figures_of
 from ._runs import ScheduleRun
 
 if TYPE_CHECKING:
@@ -28,7 +29,7 @@ METRICS: dict[str, tuple[str, Callable[[Mapping[str, Any]], Any]]] = {
 def ask(node: Node, all_hosts: bool = True) -> list[Row]:
     """Return the `Schedule.describe` of each schedule, from each process that answers."""
     _, *others = greenlets.run_blocking(node.native.inquire, "schedules", b"", all_hosts)
-    return [*node.figures.schedules(), *(row for _, said in others if said for row in json.loads(said))]
+    return [*figures_of(node).schedules(), *(row for _, said in others if said for row in json.loads(said))]
 
 
 def merge(rows: Iterable[Row]) -> list[Row]:

@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 
 from ..._base import checks
 from ..._base.moved import exported
+from ..._monitoring.figures import figures_of
 from ..._native import UnreachableError
 from ..._node.lifespan import Application, Message, NodeLifespan, Receive, Scope, Send
 from ..._keys.keys import named
@@ -74,7 +75,7 @@ class Owned:
         self._app: Application | None = None
         self._state: dict[str, Any] | None = None       # of the application's lifespan
         self._placement: Placement | None = None
-        node.figures.owned.add(self)
+        figures_of(node).owned.add(self)
         node.at_close(self._close)
         node.each_second(self._watch_loop)
         node.each_second(self._watch_stop)

@@ -10,6 +10,7 @@ import weakref
 from typing import Any
 
 from ..._cache.cache import Cache
+from ..._monitoring.figures import figures_of
 from ..._native import ClosedError, Error
 from ..._node.node import Node
 from ..catalog.refresh import catalogs_of
@@ -48,7 +49,7 @@ class Polls:
     def __init__(self, node: Node) -> None:
         self.node = node
         self._cache = Cache(node, "peerage.polls", FORMAT, (), False, {})
-        self._databases: dict[str, Any] = node.figures.polled
+        self._databases: dict[str, Any] = figures_of(node).polled
         self._local: weakref.WeakValueDictionary[tuple[int, str], LocalStore] = weakref.WeakValueDictionary()
         # The values of `node.life` at the last tick, and when the pollers were last stopped.
         self._life = -1

@@ -84,7 +84,7 @@ class OtherEngine:
         if self._has_reported or sql in self._harmless or connection.get_execution_options().get(OPTION):
             return
         followed = without(self.database.options.skipped, self._written_by(sql))
-        if tables := frozenset(itertools.filterfalse(self.database.site.node.polls, followed)):
+        if tables := frozenset(itertools.filterfalse(self.database.site.node.figures.is_polled, followed)):
             self._has_reported = True
             unfollowed.note_unwatched_write(tables, unfollowed.calling_code(("peerage.", "sqlalchemy.", "sqlmodel.")))
         else:

@@ -7,7 +7,6 @@ and whoever wants a verdict adds these descriptions up:
     rows.py         the records that travel, and the names in them
     internal.py     the caches that peerage keeps for itself
     samples.py      hashes of the arguments of recent runs, which never leave the process
-    timings.py      how long the keys and copies of a few calls took
     observer.py     samples a function's arguments, its cached callers, and the cost of its calls
     ledger.py       one worker's rows, from its callers' counts and its store's
     verdicts.py     the sum over the fleet, and the verdict
@@ -26,5 +25,5 @@ and whoever wants a verdict adds these descriptions up:
     unhit.py        decides that a function or view never hits, so that the log says so
 
 series.py turns one worker's rows into metrics, and telemetry.py gives these to OpenTelemetry.
-throttle_series.py does the former for its throttles, and throttle_names.py names those of shielded clients.
+throttle_series.py does the former for its throttles.
 """

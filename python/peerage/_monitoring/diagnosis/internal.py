@@ -1,9 +1,11 @@
 """Recognizes the caches that peerage keeps for itself, which the monitors mostly leave out."""
 
+PATHS = "peerage.paths"  # the directory of shielded HTTP clients
+
 # The last two names have keys that are written by hand. A store counts them with their closing parenthesis.
 CACHES = frozenset(
     {
-        "peerage.paths",
+        PATHS,
         "peerage.polls",
         "peerage.routes",
         "peerage.versions",

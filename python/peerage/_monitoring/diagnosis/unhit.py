@@ -13,15 +13,20 @@ import contextlib
 import functools
 import weakref
 from collections.abc import Hashable
+from typing import TYPE_CHECKING
 
 from ..._base import greenlets
 from ..._base.bounded import BoundedDict
 from ..._base.interruptions import ignoring
 from ..._keys.variants import plain
 from ..._native import Error
+from ..._node.processes._fork_delay import delaying_forks
 from ..._node.usage import Usage
-from . import inquiry, lock_misses
+from . import lock_misses
 from .rows import Subject, subject_of
+
+if TYPE_CHECKING:
+    from .inquiry import AnsweringNode
 
 STREAK = 16
 VARIANTS_MAX = 20  # of one record or row. A few are normal, because each edit makes one
@@ -36,7 +41,7 @@ WITHOUT_VERDICT = (
 class Detector:
     """Counts the streaks of one node. It takes no lock, so a count may be lost when two threads meet."""
 
-    def __init__(self, node: inquiry.AnsweringNode) -> None:
+    def __init__(self, node: AnsweringNode) -> None:
         self._node = node
         self.reset()
 
@@ -96,7 +101,10 @@ class Detector:
     def _report_verdict(self, usage: Usage, runs: int) -> None:
         """Log the fleet's verdict if no worker has had a hit."""
         subject = Subject.of(usage.tally)
-        with contextlib.suppress(Error):
+        with contextlib.suppress(Error, OSError):  # without a free descriptor for the import, a later run asks again
+            with delaying_forks():
+                from . import inquiry  # few processes need the verdicts
+
             for row in inquiry.ask_fleet(self._node, subject.name, has_greenlets=False):
                 if subject_of(row) != subject:
                     continue

@@ -32,7 +32,7 @@ LOOK_S = 0.5
 LOOK_MAX_S = 5.0
 WARN_S = 10.0  # a script has this time to start its server or its node
 # A script that has imported one of these modules may start a server later.
-WEB_MODULES = "starlette", *(server.script_module for server in SERVERS if server.script_module)
+WEB_MODULES = [name for server in SERVERS for name in (server.framework_module, server.script_module) if name]
 
 
 class Startable(Protocol):

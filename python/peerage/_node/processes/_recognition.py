@@ -29,8 +29,8 @@ RELOADER_VARIABLES = [server.reloader_variable for server in SERVERS if server.r
 
 # These are the beginnings of module names, for `_runs`.
 DEVELOPMENT = tuple(f"{server.development_module}." for server in SERVERS if server.development_module)
-TEST_RUNNERS = "_pytest.", "unittest.", "django.test.runner.", "doctest."
-MAY_SERVE = "django.core.management.", "flask.cli."
+TEST_RUNNERS = "_pytest.", "unittest.", "doctest.", *(f"{each.test_module}." for each in SERVERS if each.test_module)
+MAY_SERVE = tuple(f"{server.command_module}." for server in SERVERS if server.command_module)
 TOOLS = "_pytest.", "unittest.main.", "celery.bin.", "celery.worker.", "rq.cli.", "rq.worker.", "IPython.", "alembic."
 
 _worker_pid = 0  # the last server's worker that has forked. Its children inherit its stack, but are no workers

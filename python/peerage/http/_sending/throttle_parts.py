@@ -14,6 +14,7 @@ from __future__ import annotations
 from typing import Any
 
 from ..._adapters.http.urls import target_of
+from ..._monitoring.figures import figures_of
 from ..._node import throttle_names
 from ..._node.node import Node
 from ..._throttles import _reports, _slots
@@ -80,5 +81,5 @@ def part_of(declared: Throttle, pattern: ThrottlePattern | None, model: str | No
 
 def new_throttle(node: Node, name: str, **limits: Any) -> Throttle:
     """Return what `peerage.throttle` returns, for this node."""
-    node.figures.describe_throttles = _reports.rows
+    figures_of(node).describe_throttles = _reports.rows
     return Throttle(node, name, **LIMIT_DEFAULTS | limits)

@@ -80,6 +80,9 @@ class ServerAdapter:
     lifespan: Collection[str] = ()  # the functions on the event loop that load the application or await its lifespan
     loop_package = ""  # the package whose frames hold the event loop, if the server has one
     script_module = ""  # a script that has imported this module may start the server later
+    framework_module = ""  # so may one that has imported this framework, which has no server of its own
+    command_module = ""  # this module runs the framework's commands, of which one starts the server
+    test_module = ""  # this module runs the framework's tests
     development_module = ""  # this module runs only in a development server
     reloader_variable = ""  # the reloader sets this environment variable to "true" for its child
 

@@ -12,5 +12,7 @@ class Runserver(ServerAdapter):
     }
     accepting = (("socketserver", "serve_forever"),)
     script_module = "django"
+    command_module = "django.core.management"
+    test_module = "django.test.runner"
     development_module = "django.core.servers.basehttp"
     reloader_variable = "RUN_MAIN"

@@ -51,6 +51,7 @@ class Uvicorn(ServerAdapter):
     lifespan = "load", "startup", "shutdown"
     loop_package = "uvicorn"
     script_module = "uvicorn"
+    framework_module = "starlette"
 
     def grace(self, frames: Frames) -> Grace | None:
         frame = frames.get(RUN) or frames.get(SERVE)

@@ -12,5 +12,6 @@ class Werkzeug(ServerAdapter):
     }
     accepting = (("socketserver", "serve_forever"),)
     script_module = "werkzeug"
+    command_module = "flask.cli"
     development_module = "werkzeug.serving"
     reloader_variable = "WERKZEUG_RUN_MAIN"
