@@ -219,14 +219,6 @@ def test_one_of_anything_is_singular(board):
     assert not re.search(r"\b1 (requests|hits|runs|entries)", board.text("main"))
 
 
-def test_the_page_shows_an_upstream_as_the_last_release_describes_it(board):
-    fields = "origin is_called requests hits paused_seconds quota_says advice".split()
-    row = {field: UPSTREAM[field] for field in fields} | {"open": 2, "is_refusing": True, "says": "quota spent"}
-    board.show(upstreams=[row])
-    board.page.locator("#upstreams tr.row").click()
-    assert (board.text("#upstreams td.care"), board.page.errors) == ("quota spent", [])
-
-
 def test_a_function_has_one_name_in_all_tables(open_page, peers, ports):
     @peers.cache("c", ttl="1h").cached(name="prices")
     def price(number):

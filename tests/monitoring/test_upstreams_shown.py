@@ -42,7 +42,7 @@ def test_an_upstream_whose_requests_hang_in_all_slots_is_not_active():
     hanging = {"refusal": "concurrency", "refusal_ago_seconds": 1, "oldest_place": SHIELDED, "oldest_seconds": 27}
     throttles = throttle_rows.merge([throttle_rows.idle_report(origin) | hanging])
     (row,) = upstream_rows.merge([{"origin": origin, "cache": "c", "is_called": True}], {}, throttles)
-    assert (row["says"], row["is_refusing"]) == ("no free slot", True)
+    assert row["says"] == "no free slot"
     assert throttle_text.trouble(throttles[0]).fix.startswith("Check whether the upstream answers")
 
 

@@ -5,6 +5,8 @@ flask/        notices what a cached function reads of Flask's request
 http/         the exceptions of HTTP clients, and the rules of HTTP that several features share
 safety_net/   finds state that a key misses
 answers.py    recognizes the exceptions by which a framework answers a request
+frameworks.py fills the seams by which a node runs jobs, and finds an application's sources
+lifespan.py   starts and closes the nodes within ASGI's lifespan
 """
 
 from . import patches  # noqa: F401

@@ -12,7 +12,7 @@ from .django import connections as django_connections
 WRAPPERS_MAX = 100
 
 
-class DjangoJobs:
+class FrameworkJobs:
     """Renews Django's database connections around jobs and callbacks."""
 
     may_have_connections = staticmethod(django_connections.may_have_connections)
@@ -52,11 +52,6 @@ class WebFrameworks:
         module = sys.modules.get(getattr(app, "__module__", ""))
         if module and module.__name__.partition(".")[0] not in ("starlette", "fastapi"):
             yield module
-
-    def open_caches(self) -> None:
-        from .django import caches
-
-        caches.backends()
 
     def is_bridge_loop(self, loop: object) -> bool:
         bridge = getattr(sys.modules.get("asgiref.sync"), "AsyncToSync", None)

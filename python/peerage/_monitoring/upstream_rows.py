@@ -48,7 +48,6 @@ class Row(TypedDict):
     open: int | None  # the requests and streams that hold a slot. None: without limits, a stream holds none
     paused_seconds: float
     quota_says: str  # what is left of its quota, or ""
-    is_refusing: bool  # a throttle of it is paused, has an open breaker, a spent quota or no free slot
     level: str  # one of LEVELS
     says: str  # the state in words
     advice: str
@@ -126,7 +125,6 @@ def _sum_up(
         open=_count_open(declared),
         paused_seconds=max((row["paused_seconds"] for row in declared), default=0.0),
         quota_says=throttle_text.quota_line(least) if least else "",
-        is_refusing=bool(states),
         level=level,
         says="; ".join(states) or (ACTIVE if is_called else NEVER_CALLED),
         advice="" if is_called else f"The running workers have not called it. {ADVICE}.",

@@ -50,7 +50,9 @@ class Jobs(Protocol):
 class Frameworks(Protocol):
     """Knows where web frameworks keep an application's parts."""
 
-    template_suffixes: tuple[str, ...] = ()  # of the files that count in the digest of the sources, beside the usual ones
+    template_suffixes: tuple[
+        str, ...
+    ] = ()  # of the files that count in the digest of the sources, beside the usual ones
     template_folders: tuple[str, ...] = ()  # any file in them counts
 
     def project_modules(self) -> Iterable[str]:
@@ -60,9 +62,6 @@ class Frameworks(Protocol):
     def endpoint_modules(self, app: object) -> Iterable[ModuleType]:
         """Return the modules of an ASGI application's endpoints, or its own module if it has no routes."""
         return ()
-
-    def open_caches(self) -> None:
-        """Open the caches that the framework's settings declare, which makes their node."""
 
     def is_bridge_loop(self, loop: object) -> bool:
         """Return whether this event loop was made so that synchronous code can await one call."""

@@ -39,7 +39,7 @@ _innermost: ContextVar[Run | None] = ContextVar("peerage.run", default=None)
 class Totals(NamedTuple):
     """They only grow, except for `waited`."""
 
-    requests: int = 0
+    lookups: int = 0
     hits: int = 0           # answered from a store
     runs: int = 0           # of the function, in this process
     failed: int = 0

@@ -5,9 +5,9 @@ from .._node import seams
 
 @seams.jobs.filled_by
 def _jobs() -> seams.Jobs:
-    from .._adapters.frameworks import DjangoJobs
+    from .._adapters.frameworks import FrameworkJobs
 
-    return DjangoJobs()
+    return FrameworkJobs()
 
 
 @seams.frameworks.filled_by

@@ -31,7 +31,7 @@ from typing import TYPE_CHECKING, Any
 from .answers import FORBIDDEN, Answers, Response, check_allow, is_allowed, moved
 
 if TYPE_CHECKING:
-    from .._node.lifespan import Receive, Scope, Send
+    from .._adapters.lifespan import Receive, Scope, Send
     from .._peers.peers import Peers
 
 __all__ = ["Dashboard"]

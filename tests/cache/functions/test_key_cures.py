@@ -209,7 +209,7 @@ def test_each_cure_of_a_costly_hit_spares_the_costly_step(cache, tried):
     check(cures.SMALLER_ARGUMENTS, advice("key_seconds"), tried(lambda f, n: f(1)))
     step = cache.cached(search)
     check(cures.LARGER_STEP, advice("fetch_seconds"), tried(function=lambda: [step(pk) for pk in range(3)]))
-    assert step.definition.usage.totals().requests == 3
+    assert step.definition.usage.totals().lookups == 3
 
 
 def test_workers_with_other_code():

@@ -13,7 +13,7 @@ import contextlib
 from collections.abc import Callable
 from typing import Any, Protocol
 
-from ..._node.lifespan import Message, Send
+from ..._adapters.lifespan import Message, Send
 from .work import LEAVE_S
 
 

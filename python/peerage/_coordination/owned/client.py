@@ -7,7 +7,7 @@ import contextlib
 from collections.abc import Callable
 from typing import Any
 
-from ..._node.lifespan import Application, Message, Receive, Scope, Send
+from ..._adapters.lifespan import Application, Message, Receive, Scope, Send
 from ..._node.processes._shutdown import shutdown
 from ._event_streams import EventStream
 from .work import MovedError, Work

@@ -14,7 +14,7 @@ from ..._base import checks
 from ..._base.moved import exported
 from ..._monitoring.figures import figures_of
 from ..._native import UnreachableError
-from ..._node.lifespan import Application, Message, NodeLifespan, Receive, Scope, Send
+from ..._adapters.lifespan import Application, Message, NodeLifespan, Receive, Scope, Send
 from ..._keys.keys import named
 from ..leases.lease import LeaseLost
 from ..leases.leases import FOR_OWNED, Leases

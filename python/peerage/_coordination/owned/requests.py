@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ..._native import Error, UnreachableError
-from ..._node.lifespan import Message, Scope
+from ..._adapters.lifespan import Message, Scope
 from ..._node.processes._shutdown import shutdown
 from ._event_streams import EventStream
 from .client import Client

@@ -116,7 +116,7 @@ class UsageLedger:
 def _counts_of(usage: Usage) -> Counter[str]:
     """Return the counts of a Usage that are not zero, by the fields of a row, by cause and by reason."""
     totals = usage.totals()
-    if not (totals.requests or totals.runs):
+    if not (totals.lookups or totals.runs):
         return Counter()
     counts: Counter[str] = Counter(dict(usage.notes))
     passed_on = counts.pop("passed_on", 0)  # the page under a URL only told the request which variant to ask for
@@ -124,9 +124,9 @@ def _counts_of(usage: Usage) -> Counter[str]:
     runs = totals.runs - exempt_runs
     # Only a function counts a request that ends with an exception.
     if usage.function:
-        requests = totals.requests
+        requests = totals.lookups
     else:
-        requests = max(totals.requests, totals.hits + totals.waited + totals.runs)
+        requests = max(totals.lookups, totals.hits + totals.waited + totals.runs)
     counts.update(
         {
             "requests": requests - passed_on - exempt_runs,

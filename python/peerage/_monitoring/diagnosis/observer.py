@@ -1,8 +1,8 @@
 """Observes one function in one worker: the arguments of its runs, its cached callers, and what a call costs.
 
 All of that is sampled, so that a miss pays little. Costs come from a few real calls (_node/timings.py). Nothing is
-made a second time to be measured: the application would notice a further call of `vary` or `__cache_key__`, and the store a
-further hit.
+made a second time to be measured: the application would notice a further call of `vary` or `__cache_key__`, and the
+store a further hit.
 """
 
 from __future__ import annotations

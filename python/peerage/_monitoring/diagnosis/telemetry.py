@@ -1,4 +1,4 @@
-"""Gives OpenTelemetry a node's statistics as `peerage.*`, and its functions, views and caches as `peerage.function.*`."""
+"""Gives OpenTelemetry a node's statistics as `peerage.*`, and the series of its functions as `peerage.function.*`."""
 
 from __future__ import annotations
 

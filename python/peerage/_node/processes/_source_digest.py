@@ -156,7 +156,9 @@ def origin_of_pages(app: object) -> Origin | None:
     """Return a module of the ASGI application `app`, or without one of the framework's project."""
     if app is None:
         return _origin_of_project() or next(iter(origins_being_imported()), None)
-    routed = [origin for module in seams.frameworks.current.endpoint_modules(app) if (origin := _origin_in(vars(module)))]
+    routed = [
+        origin for module in seams.frameworks.current.endpoint_modules(app) if (origin := _origin_in(vars(module)))
+    ]
     return next((origin for origin in (*routed, *origins_being_imported()) if not origin.is_installed), None) or next(
         iter(routed), None
     )

@@ -6,7 +6,7 @@ from __future__ import annotations
 import contextlib
 import functools
 
-from ._masters import has_ended, identity, private_folder
+from .._node.processes._masters import has_ended, identity, private_folder
 
 
 @functools.cache

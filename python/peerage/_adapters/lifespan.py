@@ -6,8 +6,8 @@ import traceback
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 
-from . import seams
-from .node import aclose_all, astart_all
+from .._node.node import aclose_all, astart_all
+from .django import caches as django_caches
 
 log = logging.getLogger("peerage")
 
@@ -27,7 +27,7 @@ class NodeLifespan:
         self.app = app
 
     def _expect_caches(self) -> None:
-        seams.frameworks.current.open_caches()
+        django_caches.backends()  # opening them makes their node
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "lifespan":
