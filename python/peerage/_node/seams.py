@@ -37,6 +37,7 @@ class Jobs(Protocol):
 
     def check_connections(self) -> None:
         """Close this thread's broken connections before a callback."""
+        return
 
     def is_in_test_case(self) -> bool:
         """Return whether a test has put a transaction around this thread, whose rows no other thread sees."""
@@ -83,12 +84,15 @@ class Recorder(Protocol):
 
     def begin(self, node: Node) -> None:
         """Hear that the node has started."""
+        return
 
     def tick(self) -> None:
         """Take a sample. The callback thread calls this once a second."""
+        return
 
     def hear(self, level: int, line: str) -> None:
         """Record a line of the engine's log."""
+        return
 
     def throttles(self) -> list[dict[str, Any]]:
         """Return the report on each throttle that this worker has used lately."""
@@ -104,6 +108,7 @@ class Observer(Protocol):
 
     def note_miss(self, call: Call) -> None:
         """Note a call whose function has run because no result was there."""
+        return
 
     def count_run(self) -> bool:
         """Count a run, and return whether it should be sampled."""
@@ -111,6 +116,7 @@ class Observer(Protocol):
 
     def sample(self, key_text: bytes) -> None:
         """Remember the arguments and callers of the latest run."""
+        return
 
 
 class Monitor(Protocol):
@@ -126,9 +132,11 @@ class Monitor(Protocol):
 
     def note_copy(self, node: Node, usage: Usage) -> None:
         """Note a newly decorated function that has keys of its own. It may be one of many, made for a request each."""
+        return
 
     def note_if_stale(self, native: _native.Node, usage: Usage, key: bytes, negative_ms: int) -> None:
         """Note the age of the key's result after a failed run at its owner, if that result is stale."""
+        return
 
     def answer(self, node: Node, question: str) -> bytes | None:
         """Answer another worker (STATS in docs/dev/PROTOCOL.md), or return None if the question is unknown."""
