@@ -7,6 +7,7 @@ safety_net/   finds state that a key misses
 answers.py    recognizes the exceptions by which a framework answers a request
 frameworks.py fills the seams by which a node runs jobs, and finds an application's sources
 lifespan.py   starts and closes the nodes within ASGI's lifespan
+keys.py       recognizes the lazy objects, markers and responses of frameworks among arguments
 """
 
 from . import patches  # noqa: F401

@@ -12,7 +12,7 @@ import types
 from typing import Any
 
 from .._cache.dependent.inputs import handed_over
-from .._keys.attributes import attributes_of, may_hold
+from .keys.attributes import attributes_of, may_hold
 
 DEPTH = 3  # how many attributes deep the search goes, as in `self.service.repository.connection`
 OBJECTS_MAX = 64  # the most objects that are searched at each depth

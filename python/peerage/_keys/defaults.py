@@ -16,9 +16,8 @@ from typing import Any, NamedTuple
 
 from .._base.interruptions import ignoring
 from .._base.warn_once import warn_once
-from .rows.arguments import has_members, members_of
-from .rows.models import is_lazy
-from .rows.proxies import may_be_proxy, unwrapped
+from .proxies import has_members, may_be_proxy, members_of, unwrapped
+from .seams import frameworks
 from .variants import UncachedError
 
 
@@ -95,13 +94,13 @@ def _are_same(these: list[Any], those: list[Any]) -> bool:
 
 
 def _proxies_in(default: Any) -> list[Any]:
-    """Return the proxies in a value, without evaluating them. A lazy object of Django never changes, so it is none."""
+    """Return the proxies in a value, without evaluating them. A lazy object never changes, so it is none."""
     found = []
     waiting = [default]
     seen = set()
     while waiting:
         cls: Any = type(value := waiting.pop())
-        if id(value) in seen or is_lazy(cls):
+        if id(value) in seen or frameworks.current.is_lazy(cls):
             continue
         seen.add(id(value))
         if has_members(cls):

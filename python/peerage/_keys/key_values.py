@@ -12,24 +12,26 @@ import sys
 import uuid
 import zoneinfo
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._base import checks
 from .._base.interruptions import expected
 from .._native import long_key_text
 from . import variants
+from .._values import unwrapping
 from .._values.modules import is_made, module_name
 from .._values.unwrapping import FROZENDICT, zone_name
+from .seams import SafetyNet, safety_net
 from .variants import VARIANT, UncachedError
-
-if TYPE_CHECKING:
-    from .._adapters.safety_net.held import HeldReader
 
 VALUES_MAX = 1 << 20        # in one argument
 SORTED_BYTES_MAX = 1 << 20  # of an argument whose sets and dicts are put in order for a tag or channel
 NO_KEY, TOO_BIG = b"x", b"X"        # with an unknown digest, in place of such an argument
 VARIED = b"/v="             # begins the end that `vary` gives a key. Alone, it stands for any such end
+ROW = b"R="                 # begins the text of a database row
+ATOMS = frozenset({*unwrapping.SCALARS, *unwrapping.WRITTEN})       # their values hold no other object
 
+_ROW = re.compile(rb"[:/(,=]R=\(")
 _SPECIALS = b"%" + bytes(range(0x21)) + b"\x7f/:=(),"        # "%" first, because the others bring it in
 _SPECIAL = re.compile(b"[%s]" % re.escape(_SPECIALS))
 _ESCAPE = re.compile(rb"%(..)")
@@ -124,6 +126,11 @@ def has_oversized(texts: bytes) -> bool:
     return any(letter + VARIANT + variants.UNKNOWN in texts for letter in (NO_KEY, TOO_BIG))
 
 
+def has_row(texts: bytes) -> bool:
+    """Does a row stand among these arguments by its table and primary key?"""
+    return bool(_ROW.search(texts))
+
+
 def for_templates(written: bytes) -> bytes:
     """The text of an argument that a tag or channel names, unless `spoken` would take too long for it."""
     if len(written) <= SORTED_BYTES_MAX or written.startswith((b"s", b"b")) or not any(
@@ -149,13 +156,13 @@ def spoken(value: Any) -> str:
 class Writer:
     """Writes one value, and stops at the limits. A child that is shared counts each time, but is written once."""
 
-    __slots__ = ("_bytes", "_values", "_seen", "_open", "_reader", "_infers", "_large", "_names")
+    __slots__ = ("_bytes", "_values", "_seen", "_open", "_digester", "_infers", "_large", "_names")
 
     def __init__(self, infers: bool) -> None:
         self._bytes = self._values = 0
         self._infers = infers
         self._open: set[int] = set()        # the ids of the values around the present one
-        self._reader: HeldReader | None = None
+        self._digester: Callable[[Any, dict[str, Any]], bytes] | None = None
         self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
         self._large = 0                     # the id of the only long text among these
         self._names: dict[type, bytes] = {}
@@ -220,7 +227,7 @@ class Writer:
             return MAPPINGS[kind] + b",".join(sorted(key + b"," + next(texts) for key in texts)) + b")"
         if issubclass(kind, type):      # `isinstance` would evaluate a lazy object
             _check_name(value, None)
-            return b"C=" + _class_name(value) + (VARIANT + self._class_digest(value) if is_made(value) else b"")
+            return b"C=" + _class_name(value) + (VARIANT + self._safety_net().class_digest(value) if is_made(value) else b"")
         if issubclass(kind, (str, bytes)) and len(value) > checks.KEY_TEXT_MAX:     # before it is copied
             raise _TooBigError
         return self.write_object(value)
@@ -235,7 +242,7 @@ class Writer:
             _check_name(kind, kind)
             state = arguments.state_of(value, kind)
             if type(state) is arguments.Record or is_made(kind):
-                state = self._inferred(value, state)
+                state = self._safety_net().with_held(value, state)
         variant = b""
         if type(state) is arguments.Record:
             state, variant = state.fields, self.digest(value, state.beside)
@@ -243,25 +250,12 @@ class Writer:
             self._names[kind] = _class_name(kind)
         return b"o" + self._names[kind] + b"=" + self.write(state) + (variant and VARIANT + variant)
 
-    def _inferred(self, value: Any, state: Any) -> Any:
-        if not self._infers:
-            raise UncachedError(f"{type(value).__name__} needs a method __cache_key__()")
-        from .._adapters.safety_net.held import with_held
-
-        return with_held(value, state)
-
-    def _class_digest(self, cls: Any) -> bytes:
-        if not self._infers:
-            raise UncachedError(f"a function has made the class {cls.__name__}")
-        from .._adapters.safety_net.held import class_digest
-
-        return class_digest(cls)
+    def _safety_net(self) -> SafetyNet:
+        return safety_net.current if self._infers else safety_net.default
 
     def digest(self, record: Any, beside: dict[str, Any]) -> bytes:
-        from .._adapters.safety_net.held import HeldReader
-
-        self._reader = self._reader or HeldReader(VALUES_MAX)
-        return self._reader.digest(record, beside)
+        self._digester = self._digester or safety_net.current.digester(VALUES_MAX)
+        return self._digester(record, beside)
 
     def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:
         self._count(count)

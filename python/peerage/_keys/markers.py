@@ -1,23 +1,21 @@
-"""Recognizes FastAPI's *markers*: defaults such as `Depends(...)` and `Header()`, which say what FastAPI will pass."""
+"""Finds the *markers* that a function needs: defaults such as `Depends(...)`, which say what a framework will pass."""
 
 from __future__ import annotations
 
 import contextlib
 import inspect
-import sys
 from collections.abc import Callable, Iterable
 from inspect import Parameter
 from types import FunctionType
 from typing import Any
 
 from .._values.variable_uses import ATTRIBUTE_READS, uses_of
-
-KINDS = ("fastapi.params", "Depends"), ("pydantic.fields", "FieldInfo")
+from .seams import frameworks
 
 
 def is_marker(default: object) -> bool:
     """Return whether a default is a marker, and so no value that the function could use."""
-    return any(issubclass(type(default), getattr(sys.modules.get(module), name, ())) for module, name in KINDS)
+    return frameworks.current.is_marker(default)
 
 
 def first_needed(function: Callable[..., Any], parameters: Iterable[Parameter]) -> str:

@@ -20,6 +20,7 @@ UNKNOWN = b"0" * 16  # begins the digest of an argument that can't be read
 SOURCE = VARIANT + b"c" * 8  # begins the digest of a source
 SPELT_MAX = 8  # the most defaults in a call whose variants are still listed one by one
 TAGS = 4096  # a cache's groups share this many tags, because nodes and Redis remember only so many invalidations
+ROW_TAGS = 1 << 15  # a cache's hidden tags for rows that are records: half of what a node remembers
 GROUP_TAG = "=~"  # begins the tag of each group
 
 _DIGEST = re.compile(rb"=~[0-9a-f]{32}")
@@ -73,6 +74,11 @@ def read(text: bytes, end: bytes) -> tuple[Variant, str]:
 
 def tag_of(text: bytes) -> str:
     return f"{GROUP_TAG}{zlib.crc32(plain(text)) % TAGS}"
+
+
+def tag_of_rows(text: bytes) -> str:
+    """Return the hidden tag of all versions of a call, given its text with each row by its primary key alone."""
+    return f"{GROUP_TAG}r{zlib.crc32(plain(text)) % ROW_TAGS}"
 
 
 def spellings(arguments: Iterable[tuple[bytes, bool]]) -> Iterator[bytes]:

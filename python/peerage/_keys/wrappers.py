@@ -19,30 +19,10 @@ from typing import Any
 from .._base.interruptions import expected
 from .._base.signatures import POSITIONAL, Outer, signature_of
 from .added_keywords import ANY, Added, added_by
+from .seams import frameworks
 
 # Functions of these names call their argument with the arguments that follow it.
 CALLERS = {"partial", "to_thread", "run_in_executor", "run_in_threadpool", "run_sync", "submit"}
-# The decorators of these libraries add no argument.
-PASSING_ON = {
-    "asgiref",
-    "backoff",
-    "beartype",
-    "circuitbreaker",
-    "contextlib",
-    "ddtrace",
-    "decorator",
-    "deprecated",
-    "newrelic",
-    "opentelemetry",
-    "prometheus_client",
-    "pybreaker",
-    "pydantic",
-    "retry",
-    "retrying",
-    "sentry_sdk",
-    "stamina",
-    "tenacity",
-}
 INJECTOR = "dependency_injector.wiring"  # its decorator supplies each parameter whose default is one of its markers
 LRU_CACHE = type(functools.cache(len))
 VARIABLE = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
@@ -57,7 +37,8 @@ def outer_signature(function: Any, around: tuple[Any, ...] = ()) -> Outer:
     around = *around, function
     if not hasattr(function, "__wrapped__"):
         return _without_wraps(function, around)
-    is_known = _maker(function).partition(".")[0] in PASSING_ON or type(function) is LRU_CACHE
+    package = _maker(function).partition(".")[0]
+    is_known = package == "contextlib" or type(function) is LRU_CACHE or frameworks.current.adds_no_argument(package)
     if hasattr(function, "__signature__") or type(function) is not FunctionType:
         inner = outer_signature(function.__wrapped__, around)
         signature = signature_of(function)

@@ -28,7 +28,7 @@ from .._cache.functions.descriptions import UNIONS
 from .._base.interruptions import expected, ignoring
 from .._base.hints import evaluate
 from .._keys.layouts import OTHER, layout_of
-from .._keys.rows.models import model_of
+from .._keys.seams import rows
 from .._keys.call_keys import Arguments
 from .._cache.functions.functions import Definition
 from .._keys.keys import Key
@@ -72,7 +72,7 @@ def kinds_of(node: Node, words: Sequence[str]) -> Kinds:
 
 def _names_objects(hint: Any) -> TypeGuard[type]:
     """Return whether a hint is a class whose objects have keys. Another class may only describe texts or numbers."""
-    return isinstance(hint, type) and (model_of(hint) is not None or layout_of(hint).form != OTHER)
+    return isinstance(hint, type) and (rows.current.is_row(hint) or layout_of(hint).form != OTHER)
 
 
 def not_typable(name: str, parameter: str) -> Unknown:

@@ -11,7 +11,7 @@ import sqlmodel
 from sqlalchemy import orm
 from sqlalchemy.orm import Mapped, Session, mapped_column, relationship
 
-from peerage._keys.rows import arguments
+from peerage._databases.keys import arguments
 
 TENANTS = "north", "south"
 

@@ -194,6 +194,16 @@ class KeySource:
             )
         return found.value_or(make)
 
+    async def make_unless_busy(self, make: Callable[[], T]) -> T | None:
+        found = await self.find(make, make)
+        return None if found.place.is_busy else found.value_or(make)
+
+    async def ask(self, make: Callable[[], bytes]) -> bytes | None:
+        """Return what `make` gives on the thread, b"" if it gives nothing there, or None if the thread is busy."""
+        if (found := await ask(make)) is Failure.BUSY:
+            return None
+        return found if type(found) is bytes else b""
+
     async def find(self, make: Callable[[], Any], probe: Callable[[], Any]) -> Found:
         """Return the place that counts, and what `make` gives there."""
 

@@ -346,6 +346,10 @@ class HeldReader:
         return b"$" + hashlib.sha256(packed).digest()
 
 
+def digester(values_max: int) -> Callable[[Any, dict[str, Any]], bytes]:
+    return HeldReader(values_max).digest
+
+
 def with_held(value: Any, state: Any) -> Any:
     """Return the state of an object, wrapped in a Record if the object or its class holds more than the fields show."""
     cls: Any = type(value)

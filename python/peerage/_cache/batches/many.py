@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any
 from ..._base import checks, reload_check  # noqa: F401
 from ..._base.greenlets import run_to_end
 from ..._base.signatures import POSITIONAL
-from ..._databases.keys.versions import ATOMS
 from ..._keys.call_keys import VARIABLE, Arguments, Call
+from ..._keys.key_values import ATOMS
 from ..._keys.keys import MANY_END, Key, Names, is_readable, named
 from ..._keys.vary.variation import Variation
 from ..._native import MISS, Hit, batch_keys, bypassing

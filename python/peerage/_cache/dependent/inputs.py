@@ -15,7 +15,8 @@ from ..._adapters.flask import reads as flask_reads
 from ..._adapters.flask import vary as flask_vary
 from ..._adapters.flask.reads import Read
 from ..._databases.keys.chosen_databases import Chooser, Database, may_be_mirror, note_database
-from ..._keys import responses
+from ..._keys.call_keys import RESPONSE_LOSS
+from ..._keys.seams import frameworks
 from ..._keys.vary.variation import Supplied, Variation
 from ..terms import Terms
 from .runs import Run
@@ -28,7 +29,7 @@ class Input(enum.Enum):
     """
 
     LOCK = "it takes a database lock, which a hit would skip. Take the lock outside of the function"
-    RESPONSE = f"it changes a response that its key ignores, and {responses.LOSS}"
+    RESPONSE = f"it changes a response that its key ignores, and {RESPONSE_LOSS}"
     SUPPLIED = (
         "it calls a cached function to which a decorator supplies an argument. Follow the log line of that function"
     )
@@ -112,9 +113,10 @@ def responses_in(given: Any) -> list[tuple[Any, object]]:
     """Return the responses of a framework that a call hands to its function, each with its present state.
 
     `given` has the function and its arguments. A loader has no arguments, so what it closes over counts."""
-    if not (classes := responses.classes()):
+    if not (classes := frameworks.current.response_classes()):
         return []
-    return [(value, responses.state_of(value)) for value in handed_over(given) if issubclass(type(value), classes)]
+    state_of = frameworks.current.state_of_response
+    return [(value, state_of(value)) for value in handed_over(given) if issubclass(type(value), classes)]
 
 
 def handed_over(given: Any) -> list[Any]:
@@ -137,4 +139,4 @@ def _held_by(loader: object) -> list[object]:
 
 def have_changed(found: list[tuple[Any, object]]) -> bool:
     """Return whether a response from `responses_in` has another state now."""
-    return any(responses.state_of(response) != state for response, state in found)
+    return any(frameworks.current.state_of_response(response) != state for response, state in found)

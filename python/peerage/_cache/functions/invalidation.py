@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import sys
 import time
 from collections.abc import Iterable
 from typing import Any
 
+from ..._keys import seams
 from ..._keys.call_keys import Arguments, Call, Signature
 from ..._keys.keys import Key, Names
-from ..._keys.rows.arguments import record_rows
-from ..._keys.rows.encoding import lacks_fields
-from ..._keys.rows.models import Model
 from ..._native import Error
 from ..._node.node import Node
 from ..._node.writes import Change, Report, Verb
@@ -74,10 +71,9 @@ class Invalidator:
         earlier = [(self._signature.under(prefix), self._names.under(prefix.partition(b":")[0])) for prefix in others]
         return [(self._signature, self._names), *earlier]
 
-    def _record_rows(self, calls: list[Arguments]) -> list[tuple[Any, Model]]:
+    def _record_rows(self, calls: list[Arguments]) -> list[tuple[Any, seams.RecordModel]]:
         """Return the arguments that are both rows and records, each with its Model."""
-        if "sqlalchemy.orm" not in sys.modules:
-            return []
+        record_rows = seams.rows.current.record_rows
         return [found for call in calls for found in record_rows(self._signature.split(*call)[0])]
 
     def changes(self, calls: list[Arguments], others: list[bytes]) -> list[Change]:
@@ -106,7 +102,7 @@ class Invalidator:
                 for tag in signature.row_tags(*meant)
             ),
         )
-        lacking = [(row, model) for row, model in rows if lacks_fields(row)]
+        lacking = [(row, model) for row, model in rows if seams.rows.current.lacks_fields(row)]
         # Redis may hold results of 0.6.0, which lack the tag.
         is_relied_on = self._node.has_redis and not all(model.would_flush(row) for row, model in lacking)
         if is_relied_on or not self._signature.has_room_for_row_tag:

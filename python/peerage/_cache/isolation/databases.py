@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from ..._databases.entry import Databases
     from ..._databases.entry import Inputs as Inputs
     from ..._databases.entry import Visit as Visit
-    from ..._keys.rows.arguments import Objects
+    from ..._keys.seams import Objects
     from ..._node.node import Node as PythonNode
 
 # No argument has an age until one of these modules is imported. The last one stands for our own ASGI middleware.

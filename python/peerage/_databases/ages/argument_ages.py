@@ -10,18 +10,22 @@ import sys
 import time
 import weakref
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, cast
 
+from ..._adapters.keys import behind
 from ..._base.patches import failures
 from ..._cache.isolation import own_invalidations
 from ..._cache.isolation.moments import Moments, first_moments, note_first
 from ..._cache.terms import Terms
-from ..._keys.rows.arguments import Objects
-from ..._keys.rows.models import ADAPTERS, Model, behind, model_of
+from ..._keys import seams
+from ..._keys.key_values import ATOMS
 from ..._native import Hit, Node
 from ..._node.writes import Item, Place
 from .. import libraries
-from ..keys.versions import ATOMS, RELATED_MAX
+from ..keys.arguments import Objects
+from ..keys.classes import ADAPTERS, model_of
+from ..keys.models import Model
+from ..keys.versions import RELATED_MAX
 from ..transactions.invalidations import places_of
 from . import requests, rows
 from .ignored_arguments import search
@@ -43,7 +47,9 @@ def watch(node: Node) -> None:
             start()
 
 
-def inputs_of(node: Node, objects: Objects | None, ignored: list[object], session: object = None) -> Inputs | None:
+def inputs_of(
+    node: Node, objects: seams.Objects | None, ignored: list[object], session: object = None
+) -> Inputs | None:
     """Return the ages of a call's arguments, or None if no argument is known to be older than the call.
 
     Call it in the caller's context, before the run. `objects` come from the arguments that are part of the key.
@@ -52,7 +58,7 @@ def inputs_of(node: Node, objects: Objects | None, ignored: list[object], sessio
     if _modules_seen != len(sys.modules) or weakref.ref(node) not in first_moments:
         _modules_seen = len(sys.modules)
         watch(node)  # the program may have imported a database library or framework since the last call
-    found = Inputs(objects, ignored, session)
+    found = Inputs(cast("Objects | None", objects), ignored, session)
     return found if found.need_check else None
 
 

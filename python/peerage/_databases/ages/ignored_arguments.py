@@ -13,8 +13,8 @@ from itertools import chain, islice
 from typing import Any, cast
 
 from ..._base.interruptions import ignoring
-from ..._keys.rows.arguments import has_members, members_of
-from ..._keys.rows.models import model_of
+from ..._keys.proxies import has_members, members_of
+from ..keys.classes import model_of
 
 
 def search(argument: object, values_max: int) -> tuple[list[Any], bool]:

@@ -13,8 +13,8 @@ from typing import Any
 
 from ..._base.patches import install
 from ..._cache.isolation.moments import Moments
-from ..._keys.rows.models import _adapters, model_of
 from .. import libraries
+from ..keys.classes import _adapters, model_of
 from ..weak_keys import WeakKeys
 from .withheld_results import Age
 

@@ -11,7 +11,8 @@ import sys
 from collections.abc import Callable, Set
 from typing import Any, NamedTuple, Protocol
 
-from .databases import BETWEEN, REPLICAS_MAX, of_alias, replicas_of
+from ..._keys.sources import BETWEEN
+from .databases import REPLICAS_MAX, of_alias, replicas_of
 
 DUMMY = "django.db.backends.dummy"  # Django's engine for an empty entry of DATABASES
 

@@ -10,12 +10,13 @@ import inspect
 import os
 import re
 import secrets
-from collections.abc import Callable, Container, Mapping, Set
+from collections.abc import Container, Mapping, Set
 from typing import Any
+
+from ..._keys.sources import BETWEEN, Addresser
 
 SCHEMAS = "schema_translate_map"
 ADDRESS = "_peerage_address"  # an attribute of an engine
-BETWEEN = "\n"  # separates the addresses of an object that uses several databases
 REPLICAS_MAX = 32
 PASSWORD = re.compile(r"(?<=:)[^:@/\s]*(?=@)|(?<=password=)[^\s&]*")  # in a connection string
 # The drivers' arguments that choose a server, a database, a schema or a user
@@ -24,8 +25,6 @@ CHOOSING = (
     *("read_default_file", "read_default_group", "dbname", "database", "db", "catalog", "schema"),
     *("options", "search_path", "init_command", "user", "role"),
 )
-
-Addresser = Callable[[Any], str]
 
 _replicas: dict[str, Set[str]] = {}  # the addresses of each group of replicas, by the address of each member
 

@@ -11,9 +11,10 @@ from django.db.models.fields.files import FieldFile
 from django.utils.functional import SimpleLazyObject, empty
 
 from ..._base.interruptions import expected
-from ..._keys.rows.models import DATABASE, IS_NEW, RELATED, Model
 from ..._keys.variants import UncachedError
+from .models import Model
 from .prefetches import PREFETCHED
+from .versions import DATABASE, IS_NEW, RELATED
 
 
 def model_of(cls: type) -> Model | None:

@@ -9,8 +9,9 @@ import operator
 from collections.abc import Iterable
 
 from ..._base.interruptions import expected
-from ..._keys.attributes import attributes_of, may_hold
-from .databases import BETWEEN, Addresser, address_of, addresser_of
+from ..._keys.sources import BETWEEN, Addresser
+from .attributes import attributes_of, may_hold
+from .databases import address_of, addresser_of
 
 DEPTH = 3  # as in `self.service.repository.session`
 OBJECTS_MAX = 200

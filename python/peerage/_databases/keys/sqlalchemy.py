@@ -15,9 +15,10 @@ from sqlalchemy.orm.exc import DetachedInstanceError
 
 from ..._base.interruptions import expected
 from ..._keys.arguments import field_names
-from ..._keys.rows.models import DATABASE, IS_NEW, Model
 from ..._keys.variants import UncachedError
 from . import criteria
+from .models import Model
+from .versions import DATABASE, IS_NEW
 
 STATE = "_sa_instance_state"
 # SQLAlchemy and Pydantic keep their own data in these attributes. An association proxy only mirrors a relationship.

@@ -11,23 +11,29 @@ import copyreg
 import hashlib
 from collections.abc import Container
 from types import FunctionType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..._base.checks import KEY_TEXT_MAX
 from ..._base.interruptions import expected, ignoring
 from ..._keys import variants
-from ..._keys.rows.models import DATABASE, IS_NEW, RELATED, Model, model_of
+from ..._keys.key_values import ATOMS
 from ..._keys.variants import UncachedError
 from ..._native import TooBigError, encode
 from ..._values.modules import module_name
-from ..._values.unwrapping import SCALARS, WRITTEN
+from .classes import CURE, model_of
 from .prefetches import PREFETCHED, choose
+
+if TYPE_CHECKING:
+    from .models import Model
+
+# Entries of `Model.loaded`. No attribute has these names.
+DATABASE = "(database)"
+IS_NEW = "(is new)"
+RELATED = "."  # begins the entry of a row that a foreign key of Django leads to
 
 RELATED_MAX = 1000  # the most related rows that one row may hold, directly or not
 VALUES_MAX = 1 << 18  # the most values in a row's collections and other objects
 OBJECT_VALUES = 16  # reading one object takes as long as reading this many values
-ATOMS = frozenset({*SCALARS, *WRITTEN})  # `encode` writes values of these types as they are
-CURE = "Pass its id instead, or give its class a __cache_key__()"
 NO_CLASSES: dict[type, Any] = {}
 
 
@@ -85,11 +91,11 @@ class Version:
                 for row in self.rows:
                     self._read_row(row, False)
 
-    def left_out(self) -> list[tuple[Any, str, str]]:
-        """Return the row, the table and the name of each prefetched collection that `digest` has left out."""
+    def left_out(self) -> list[tuple[Any, str]]:
+        """Return the row and the name of each prefetched collection that `digest` has left out."""
         parents: list[Any] = [(row, model_of(type(row))) for row in self.rows if id(row) in self._behind]
         return [
-            (row, model.table, name)
+            (row, name)
             for row, model in parents
             for name in list(vars(row).get(PREFETCHED, ()))
             if f"{model.table}.{name}" not in self._opened
@@ -186,7 +192,7 @@ class Version:
         return number
 
 
-def usual_context_digest(row: Any, model: Model) -> bytes:
+def usual_context_digest(model: Model, row: Any) -> bytes:
     """Return a digest of a row's context if that is only its database, and else b"". It spares a fifth of a hit.
 
     Without a database, a row that has only columns is the same whether it was loaded or constructed."""

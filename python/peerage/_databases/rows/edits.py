@@ -28,8 +28,8 @@ from sqlalchemy.orm.session import _new_sessionid
 
 from ..._base import reload_check  # noqa: F401
 from ..._base.interruptions import ignoring
-from ..._keys.sources import Given, last_given
 from ..keys.holders import users_in
+from ..keys.sources import Given, last_given
 from . import made_sessions, row_port
 from .notes import FUNCTION, info_of
 

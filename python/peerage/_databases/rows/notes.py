@@ -15,8 +15,8 @@ from sqlalchemy import JSON
 from sqlalchemy.orm.base import NO_VALUE
 
 from ..._base.patches import install
+from ..._keys.key_values import ATOMS
 from ..._native import collecting
-from ..keys.versions import ATOMS
 from ..sqlalchemy.events import add_listener
 from . import holders
 from .checksums import CONTAINERS, checksum, fingerprint, is_computed, matches

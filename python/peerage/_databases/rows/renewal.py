@@ -19,7 +19,7 @@ from typing import Any
 
 from ..._base.interruptions import ignoring
 from ..._base.patches import install
-from ..keys.versions import ATOMS
+from ..._keys.key_values import ATOMS
 from ..sqlalchemy.events import add_listener
 
 KEY = "_peerage_renewal"  # in the state's `__dict__`, of which pickle takes only SQLAlchemy's own entries

@@ -12,7 +12,7 @@ from typing import Any
 from ..._base import reload_check  # noqa: F401
 from ..._base.interruptions import ignoring
 from ..._errors.errors import UnstorableError
-from ..._keys.rows.models import model_of
+from ..keys.classes import model_of
 from .lost_columns import has_lost_column, lacking_columns
 from .search import rows_in
 

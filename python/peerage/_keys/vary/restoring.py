@@ -61,18 +61,15 @@ def _managers(variation: Variation, around: Around | None, end: bytes) -> Iterat
 
 async def _end_of_queries(variation: Variation) -> Any:
     """Return what `vary` gives on the thread of this task's queries, or on the loop if it gives nothing there."""
-    if variation.source() is not None:
-        from ..._adapters.django.request_thread import Failure, ask
-
-        if (found := await ask(variation.end)) not in (Failure.RAISED, Failure.NO_THREAD):
-            return found
+    if (source := variation.source()) is not None and (found := await source.ask(variation.end)) != b"":
+        return found
     return variation.end_if_any()
 
 
 def _check(found: object, end: bytes) -> None:
     if found != end:
         raise ValueError(
-            "the function has not run at the owner, because vary or Django's keys name another tenant "
+            "the function has not run at the owner, because vary or the framework's keys name another tenant "
             "there than at the caller. Let around= set the tenant, for an async function also on the "
             "thread of its queries"
         )

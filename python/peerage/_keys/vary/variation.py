@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from ..._base.interruptions import expected
 from ..._native import collecting
 from .. import variants
 from ..key_values import NO_KEY, VARIED, text
+from ..seams import RequestThread, frameworks, rows
 from ..variants import VARIANT
 from .equivalence import are_equivalent
 from .thread_free import is_thread_free
-
-if TYPE_CHECKING:
-    from ..._adapters.django.request_thread import KeySource
 
 THREAD_WAS_BUSY = (
     "its tenant is unknown, because the request's thread was busy for a second. If that thread waits "
@@ -54,7 +51,7 @@ class Variation:
         self._has_locale = any(type(one) is Supplied and one.restore for one in functions)
         self._fixed_end = b""  # the end of all keys while there is neither a locale nor a tenant
         self._may_read_thread = not all(map(is_thread_free, own))
-        self._source: KeySource | None = None
+        self._source: RequestThread | None = None
 
     def end(self) -> bytes:
         """Return the end of a key, as the functions give it here. The run that asks has then used this `vary`."""
@@ -64,9 +61,7 @@ class Variation:
         try:
             return VARIED + text(found)
         except TypeError:
-            from ..rows.models import behind, model_of
-
-            if any(model_of(type(behind(value, evaluates=False))) for value in found):
+            if any(rows.current.is_row(type(frameworks.current.behind(value, evaluates=False))) for value in found):
                 raise TypeError("vary returns a database row, which has no key there. Return its primary key") from None
             raise
 
@@ -90,19 +85,17 @@ class Variation:
             and not any(are_equivalent(one, their) for their in theirs)
         ]
 
-    def source(self) -> KeySource | None:
-        """Return the `KeySource` that asks the request's thread, or None if that thread can't have a tenant here.
+    def source(self) -> RequestThread | None:
+        """Return the request's thread, or None if that thread can't have a tenant here.
 
-        This also makes the task's `Local` values visible. So async code calls it before the functions of `vary`, which
+        This also makes the task's own values visible. So async code calls it before the functions of `vary`, which
         then see a tenant that the task has inherited.
         """
-        if "django.db" not in sys.modules or not (self._may_read_thread or self._scope_needs_thread()):
+        if not (self._may_read_thread or self._scope_needs_thread()):
             return None
-        from ..._adapters.django import request_thread
-
-        request_thread.adopt_locals()
-        self._source = self._source or request_thread.KeySource()
-        return self._source if request_thread.is_wanted() else None
+        source = frameworks.current.request_thread(self._source)
+        self._source = source or self._source
+        return source
 
     async def end_of_verb(self) -> bytes:
         """Return the end of a key for an async method such as `aget`. It is the end that the sync method would use."""
@@ -115,10 +108,7 @@ class Variation:
         """Return the end for an async run at the owner. It has one tenant, since `around` can set only one."""
         if (source := self.source()) is None:
             return self.end()
-        found = await source.find(self.end, self.end)
-        if found.place.is_busy:
-            return _unknown_end()
-        return found.value_or(self.end)
+        return await source.make_unless_busy(self.end) or _unknown_end()
 
     def end_if_fixed(self) -> bytes:
         """Return the end of a key if it is the same everywhere, and else VARIED."""
@@ -149,11 +139,9 @@ class Variation:
         source = self.source()
         ends = [when_called, self.end_if_any()]
         if source is not None:
-            from ..._adapters.django.request_thread import Failure, ask
-
-            if (on_thread := await ask(self.end)) is Failure.BUSY:
+            if (on_thread := await source.ask(self.end)) is None:
                 return _unknown_end()
-            ends.append(on_thread if type(on_thread) is bytes else b"")
+            ends.append(on_thread)
         known = set(ends) - {b""}
         if len(known) > 1:
             return VARIED + b"+".join(end.removeprefix(VARIED) for end in ends)

@@ -12,7 +12,7 @@ from collections import Counter, deque
 from collections.abc import Sequence
 
 from ..._keys.call_keys import Call
-from ..._keys.rows.encoding import has_row
+from ..._keys.key_values import has_row
 from ..._node.timings import Timings
 from ..._node.usage import Usage, usages_running
 from . import cures

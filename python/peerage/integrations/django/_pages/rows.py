@@ -19,12 +19,14 @@ from django.utils.functional import LazyObject
 from django.views import View
 
 from ...._adapters.django.settings import SKIP_TABLES
+from ...._adapters.keys import behind
 from ...._base.checks import table_names
 from ...._base.interruptions import ignoring
 from ...._databases.catalog.typed_names import matcher_of
-from ...._databases.keys.versions import ATOMS, Version
+from ...._databases.keys.classes import model_of
+from ...._databases.keys.versions import Version
 from ...._databases.tables import earlier_rows
-from ...._keys.rows.models import behind, model_of
+from ...._keys.key_values import ATOMS
 from ...._keys.variants import UNKNOWN
 from ...._values.unwrapping import DICTS, attributes_of
 from .digests import OPAQUE, UNREAD, is_lazy

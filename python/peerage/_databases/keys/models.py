@@ -1,24 +1,15 @@
-"""Defines what the rules for rows need from a database library, and finds the adapter for a class."""
+"""Defines what the rules for rows need from a database library."""
 
 from __future__ import annotations
 
-import functools
-import importlib
-import sys
-from collections.abc import Callable
+from collections.abc import Container
 from typing import Any
 
-from ..._base.interruptions import ignoring
+from ..._keys.arguments import field_names
 from ..._values.modules import module_name
 from ..._values.unwrapping import CONTENTS, attributes_of, base_of, slots_of
-from ..arguments import field_names
-
-# Names the adapter of each library, by a module that is imported once the library can have rows.
-ADAPTERS = {"django.db.models.base": "django", "sqlalchemy.orm": "sqlalchemy"}
-# Entries of `Model.loaded`. No attribute has these names.
-DATABASE = "(database)"
-IS_NEW = "(is new)"
-RELATED = "."  # begins the entry of a row that a foreign key of Django leads to
+from . import versions
+from .prefetches import Watch
 
 
 class Model:
@@ -112,6 +103,14 @@ class Model:
         """
         return self.table, *[part if type(part) is int else _plain(part) for part in self.primary_key(row)]
 
+    def version(self, row: Any, opened: Container[str]) -> versions.Version:
+        return versions.Version(row, self, opened)
+
+    usual_context_digest = versions.usual_context_digest
+
+    def watch(self, row: Any, collection: str) -> Watch:
+        return Watch(row, self.table, collection)
+
     def is_unsaved(self, row: Any) -> bool:
         return any(part is None for part in self.primary_key(row))
 
@@ -120,39 +119,4 @@ def _plain(value: Any) -> Any:
     base = base_of(type(value))
     if base in (str, int):
         return CONTENTS[base](value)
-    return value
-
-
-def _adapters() -> list[Any]:
-    return [
-        importlib.import_module(f"peerage._databases.keys.{name}") for module, name in ADAPTERS.items() if module in sys.modules
-    ]
-
-
-def _model_of(cls: type) -> Model | None:
-    """Return the Model of a class of rows, or None for any other class or for an unsupported version of its library."""
-    with ignoring(Exception):
-        return next(filter(None, (adapter.model_of(cls) for adapter in _adapters())), None)
-    return None
-
-
-def _is_lazy(cls: type) -> bool:
-    """Return whether the class is Django's SimpleLazyObject, as that of `request.user` is, and declares no key."""
-    lazy = getattr(sys.modules.get("django.utils.functional"), "SimpleLazyObject", None)
-    return lazy is not None and issubclass(cls, lazy) and not hasattr(cls, "__cache_key__")
-
-
-model_of: Callable[[Any], Model | None] = functools.lru_cache(maxsize=4096)(_model_of)
-is_lazy: Callable[[Any], bool] = functools.lru_cache(maxsize=1024)(_is_lazy)
-
-
-def behind(value: Any, *, evaluates: bool = True) -> Any:
-    """Return the object behind a lazy object, or else the value itself.
-
-    Evaluating a lazy object may run a query. Without `evaluates`, one that was never used gives a bare `object()`.
-    """
-    while is_lazy(type(value)):
-        if evaluates:
-            value.__class__  # noqa: B018  (evaluates it)
-        value = vars(value)["_wrapped"]
     return value

@@ -1,4 +1,4 @@
-"""Writes the key text of arguments that may hold database rows (_keys/rows). key_values.py writes the rest.
+"""Writes the key text of arguments that may hold database rows. `_keys` writes the rest.
 
 Rows stand only in the arguments that a caller has passed. So a default that is a row, a row in the place of an ignored
 argument, and the inputs of pages keep the keys that they have in earlier releases.
@@ -6,25 +6,26 @@ argument, and the inputs of pages keep the keys that they have in earlier releas
 
 from __future__ import annotations
 
-import re
-import zlib
-from collections.abc import Container, Iterable
-from typing import Any
+import functools
+from collections.abc import Callable, Container
+from typing import TYPE_CHECKING, Any
 
-from ..._databases.keys.versions import Version, usual_context_digest
+from ..._keys import key_values, variants
+from ..._keys.key_values import ROW, Writer
+from ..._keys.proxies import ArgumentWriter
+from ..._keys.variants import VARIANT, UncachedError
 from ..._native import key_text
-from .. import key_values, variants
-from ..variants import VARIANT, UncachedError
-from .arguments import Objects, record_rows
-from .models import Model, behind, is_lazy, model_of
-from .proxies import is_blank, may_be_proxy, unwrapped
+from .classes import model_of
 
-ROW = b"R="  # begins the text of a row
+if TYPE_CHECKING:
+    from .models import Model
+
 RELATED_IN_ALL_MAX = 10_000  # the most related rows that all rows of one argument may have loaded together
-ROW_TAGS = 1 << 15  # a cache's hidden tags for rows that are records: half of what a node remembers
 ANY_VERSION = b"f" * 32  # takes the place of a version in a text that only names all versions
 
-_ROW = re.compile(rb"[:/(,=]R=\(")
+
+def writer(opened: Container[str] | None) -> Callable[[Any], bytes]:
+    return identity_text if opened is None else functools.partial(argument_text, opened)
 
 
 def argument_text(opened: Container[str], value: Any) -> bytes:
@@ -35,38 +36,18 @@ def argument_text(opened: Container[str], value: Any) -> bytes:
     kind: Any = type(value)
     model = model_of(kind)
     if model is None or model.is_record or hasattr(kind, "__cache_key__"):
-        return _ArgumentWriter(opened).text(value)
-    return ROW + _identity(value, model) + VARIANT + Version(value, model, opened).digest()
+        return _RowWriter(opened).text(value)
+    return ROW + _identity(value, model) + VARIANT + model.version(value, opened).digest()
 
 
 def identity_text(value: Any) -> bytes:
     """Return the text of an argument with each row by its table and primary key alone, even if it is a record."""
-    return _ArgumentWriter((), only_identities=True).text(value)
-
-
-def tag_of_rows(text: bytes) -> str:
-    """Return the hidden tag of all versions of a call, given its text with the arguments from `identity_text`."""
-    return f"{variants.GROUP_TAG}r{zlib.crc32(variants.plain(text)) % ROW_TAGS}"
-
-
-def has_row(text: bytes) -> bool:
-    """Return whether the key text of a call has a row that is represented by its table and primary key."""
-    return bool(_ROW.search(text))
-
-
-def objects_among(values: Iterable[object], text: bytes, opened: set[str], covered: Container[str]) -> Objects | None:
-    """Return the objects among the arguments of a call that hold more than its key text shows."""
-    return Objects.among(values, opened, covered, opens_keys=has_row(text))
-
-
-def has_saved_record(values: Iterable[object]) -> bool:
-    """Return whether these values include a saved row that is a record: a SQLModel row or a mapped dataclass."""
-    return any(not model.is_unsaved(row) for row, model in record_rows(values))
+    return _RowWriter((), only_identities=True).text(value)
 
 
 def lacks_fields(row: Any) -> bool:
     """Return whether a row that is a record can't load one of its fields, so that its usual key is unknown."""
-    writer = _ArgumentWriter(())
+    writer = _RowWriter(())
     writer.text(row)
     return writer.lacks_fields
 
@@ -87,7 +68,7 @@ class _NoFieldsError(Exception):
     """Signals that the fields of a row can't be written into a key."""
 
 
-class _ArgumentWriter(key_values.Writer):
+class _RowWriter(ArgumentWriter):
     """Writes the key text of an argument with rows.
 
     A row that is a record is represented by its fields and its context, if the fields have a key.
@@ -112,32 +93,15 @@ class _ArgumentWriter(key_values.Writer):
 
     def write_object(self, value: Any) -> bytes:
         kind: Any = type(value)
-        if is_lazy(kind):
-            return self.write(behind(value))
         model = model_of(kind)
-        if model is None and may_be_proxy(kind) and (real := unwrapped(value)) is not value:
-            return self._write_proxied(real)
         if model is None or hasattr(kind, "__cache_key__"):
             return super().write_object(value)
         if self._only_identities:
             return ROW + _identity(value, model) + VARIANT + ANY_VERSION
         if model.is_record and (found := self._write_fields(value, model)):
-            context = usual_context_digest(value, model) or self._version(value, model, of_context=True)
+            context = model.usual_context_digest(value) or self._version(value, model, of_context=True)
             return found + VARIANT + context
         return ROW + _identity(value, model) + VARIANT + self._version(value, model)
-
-    def _write_proxied(self, real: Any) -> bytes:
-        """Return the key text of the object behind a proxy.
-
-        If it has no key and holds nothing, its class represents it. So a function that takes the current user works for
-        an anonymous visitor too.
-        """
-        try:
-            return self.write(real)
-        except TypeError:
-            if not is_blank(real):
-                raise
-            return b"o=" + self.write(type(real))
 
     def _write_fields(self, row: Any, model: Model) -> bytes:
         """Return the key text of a row's fields, or b"" if they have no key, as in a cycle of rows.
@@ -151,7 +115,7 @@ class _ArgumentWriter(key_values.Writer):
         self._records.add(id(row))
         try:
             self._load_fields(row, model)
-            return super().write_object(row)
+            return Writer.write_object(self, row)
         except (_NoFieldsError, TypeError) as error:
             if not is_outermost or (self.lacks_fields and type(error) is UncachedError):
                 raise
@@ -178,7 +142,7 @@ class _ArgumentWriter(key_values.Writer):
         model = model_of(type(record))
         if model is None:
             return super().digest(record, beside)
-        found = key_values.Writer(infers=True).digest(record, beside)
+        found = Writer(infers=True).digest(record, beside)
         if found.startswith(variants.UNKNOWN):
             return self._version(record, model)
         return found
@@ -188,7 +152,7 @@ class _ArgumentWriter(key_values.Writer):
             return variants.unknown(
                 f"the rows in an argument have loaded more than {RELATED_IN_ALL_MAX:,} related rows. Pass their ids"
             )
-        version = Version(row, model, self._opened)
+        version = model.version(row, self._opened)
         digest = version.digest(of_context=of_context)
         self._related += len(version.rows) - 1
         return digest

@@ -2,26 +2,25 @@
 
 from __future__ import annotations
 
-import enum
 import functools
 import itertools
 import logging
 import sys
-from collections import deque
 from collections.abc import Container, Iterable, Iterator
-from typing import Any, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
+from ..._adapters.keys import is_lazy
 from ..._base.interruptions import ignoring
-from ..._databases.keys.prefetches import Watch
-from ..._databases.keys.versions import ATOMS, CURE, Version
-from ..._values.unwrapping import DICTS, attributes_of
-from ..arguments import field_names
-from .models import Model, behind, is_lazy, model_of
-from .proxies import may_be_proxy, unwrapped
+from ..._keys.key_values import ATOMS, has_row
+from ..._keys.proxies import has_members, may_be_proxy, members_of, unwrapped
+from .classes import CURE, model_of
+
+if TYPE_CHECKING:
+    from .models import Model
+    from .prefetches import Watch
 
 log = logging.getLogger("peerage")
 
-COLLECTIONS: tuple[Any, ...] = list, tuple, set, frozenset, deque
 SIBLINGS_MANY = 50  # a key that covers a row's siblings is reported if it has this many rows
 
 
@@ -35,35 +34,33 @@ class Objects(NamedTuple):
     siblings: str  # says that the key covers many siblings of a row, or is empty
 
     @classmethod
-    def among(
-        cls, values: Iterable[Any], opened: set[str], covered: Container[str], *, opens_keys: bool
-    ) -> Objects | None:
+    def among(cls, values: Iterable[Any], text: bytes, opened: set[str], covered: Container[str]) -> Objects | None:
         """Collect such objects from the values, or return None if there are none.
 
-        `covered` is what `opened` was when the key was written. With `opens_keys`, also search what `__cache_key__`
-        returns, which may be a row.
+        `covered` is what `opened` was when the key was written. If the key's `text` has a row, also search what
+        `__cache_key__` returns, which may be that row.
         """
         declared: list[Any] = []
         versioned: dict[int, Any] = {}
-        left_out: dict[tuple[int, str], tuple[Any, str, str]] = {}
+        left_out: dict[tuple[int, str], tuple[Any, str]] = {}
         siblings = ""
-        for found in search(values, opens_keys=opens_keys, opens_proxies=True):
+        for found in search(values, opens_keys=has_row(text), opens_proxies=True):
             if hasattr(type(found), "__cache_key__"):
                 declared.append(found)
             elif id(found) not in versioned:
                 if _model(found).is_record:
                     _announce_context(type(found).__name__)
-                version = Version(found, _model(found), covered)
+                version = _model(found).version(found, covered)
                 version.find_rows()
                 versioned.update((id(row), row) for row in version.rows)
-                left_out.update({(id(row), name): (row, table, name) for row, table, name in version.left_out()})
+                left_out.update({(id(row), name): (row, name) for row, name in version.left_out()})
                 if version.siblings and len(version.rows) >= SIBLINGS_MANY:
                     siblings = (
                         f"the key of a {type(found).__name__} covers all its siblings in {version.siblings}, so a loop "
                         f"over them reads each row at each call. {CURE}"
                     )
         deferred = [(row, lacking) for row in versioned.values() if (lacking := _model(row).unloaded(row))]
-        watches = list(itertools.starmap(Watch, left_out.values()))
+        watches = [_model(row).watch(row, name) for row, name in left_out.values()]
         holds_more = declared or deferred or watches or siblings
         if not holds_more:
             return None
@@ -162,25 +159,3 @@ def search(
         values_max -= len(members) + 1
         if not ATOMS.issuperset(map(type, members)):
             waiting += [member for member in members if type(member) not in ATOMS]
-
-
-@functools.lru_cache(maxsize=1024)
-def has_members(cls: Any) -> bool:
-    is_record = hasattr(cls, "model_fields") or field_names(cls) is not None
-    return not issubclass(cls, (type, enum.Enum)) and (
-        is_record or is_lazy(cls) or issubclass(cls, (*COLLECTIONS, *DICTS))
-    )
-
-
-def members_of(value: Any) -> Iterable[Any]:
-    """Return the members of a collection or record as its base type holds them, so that no application code runs."""
-    cls: Any = type(value)
-    if is_lazy(cls):
-        return [behind(value, evaluates=False)]
-    for base in COLLECTIONS:
-        if issubclass(cls, base):
-            return cast("Iterable[Any]", base.__iter__(value))
-    for base in DICTS:
-        if issubclass(cls, base):
-            return itertools.chain(base.keys(value), base.values(value))
-    return attributes_of(value).values()
