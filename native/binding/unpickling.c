@@ -111,10 +111,10 @@ static bool may_show_unselected_columns(struct span packed)
            memmem(packed.at, packed.bytes, flag, sizeof flag - 1) != NULL;
 }
 
-/* Unpickle with the function `load` of one of our modules. */
-static PyObject *load_by(const char *module, struct span packed)
+/* Unpickle with one of our functions for the pickles of earlier releases. */
+static PyObject *load_by(const char *function, struct span packed)
 {
-    PyObject *load = module_attribute(module, "load");
+    PyObject *load = module_attribute("peerage._values.old_pickles", function);
     PyObject *raw = load ? bytes_of_part(packed) : NULL;
     PyObject *value = raw ? PyObject_CallOneArg(load, raw) : NULL;
 
@@ -143,10 +143,10 @@ static bool may_name_moved_module(struct span packed)
 PyObject *unpickling_load(struct span packed)
 {
     if (may_show_unselected_columns(packed))
-        return load_by("peerage._databases.rows.first_format", packed);
+        return load_by("load_rows", packed);
     PyObject *value = load_as_usual(packed);
     if (value || !may_name_moved_module(packed))
         return value;
     PyErr_Clear();
-    return load_by("peerage._values.old_pickles", packed);
+    return load_by("load", packed);
 }

@@ -14,8 +14,8 @@ from collections import OrderedDict
 from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple
 
+from ._adapters.django import annotated
 from ._base.interruptions import expected, ignoring
-from ._values import annotated
 from ._values.unwrapping import DATA
 
 

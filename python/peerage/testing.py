@@ -13,11 +13,10 @@ from ._base import reload_check  # noqa: F401
 from . import _native
 from ._base import between_tests, checks, durations
 from ._node import node
-from ._databases.locks import holders
-from ._databases.transactions import callers
+from ._base.seam import is_absent_feature
 from ._base.log_lines import printable
 from ._native import Hit
-from ._values import annotated
+from ._adapters.django import annotated
 from ._differences import find_difference
 from ._values.sameness import are_same
 from ._cache.loading.work import Work, loaded
@@ -26,6 +25,17 @@ from ._peers.default import _made
 from ._cache.functions.functions import Definition
 from ._peers.peers import Peers
 from ._base.durations import to_ttl_ms
+
+try:
+    from ._databases.locks.holders import forget_results
+    from ._databases.transactions.callers import share_among_callers
+except ModuleNotFoundError as error:
+    if not is_absent_feature(error):
+        raise
+
+    def forget_results() -> None: ...
+
+    def share_among_callers() -> None: ...
 
 FIRST_PORT, PORTS_END = 24576, 32768    # Linux uses the higher ones for outgoing connections
 PORTS_OF_ONE = 32                       # and so many of a fleet's may be taken
@@ -47,8 +57,8 @@ def clean() -> None:
     for reset in between_tests.resets:
         reset()
     node.isolate_all()
-    callers.share_among_callers()
-    holders.forget_results()
+    share_among_callers()
+    forget_results()
 
 
 def advance(by: Seconds) -> None:
@@ -58,7 +68,7 @@ def advance(by: Seconds) -> None:
         time.sleep(ARRIVAL_S)
     # A hit reads a clock that may be some ms behind the one that its ttl was counted from.
     _native.advance_clock(to_ttl_ms(durations.duration("by", by)) + 10)
-    holders.forget_results()
+    forget_results()
 
 
 @contextmanager

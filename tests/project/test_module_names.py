@@ -12,8 +12,7 @@ import pytest
 import peerage
 import peerage.shapes
 from peerage._base import log_lines
-from peerage._databases.rows import columns, storing
-from peerage._values import shapes
+from peerage._databases.rows import columns, stored_forms, storing
 
 pytestmark = pytest.mark.quick
 ROOT = Path(__file__).resolve().parents[2]
@@ -74,7 +73,7 @@ def test_a_stored_row_reaches_the_check_of_its_columns(monkeypatch):
 
 
 def test_the_packer_knows_the_module_of_our_rows_of_columns():
-    assert columns.__name__ in shapes.COLUMN_MODULES
+    assert columns.__name__ in stored_forms.COLUMN_MODULES
 
 
 def test_the_log_knows_the_folder_of_the_whole_package():

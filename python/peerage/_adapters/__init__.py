@@ -8,6 +8,8 @@ answers.py    recognizes the exceptions by which a framework answers a request
 frameworks.py fills the seams by which a node runs jobs, and finds an application's sources
 lifespan.py   starts and closes the nodes within ASGI's lifespan
 keys.py       recognizes the lazy objects, markers and responses of frameworks among arguments
+application.py tells the application's modules from those of libraries
+values.py     the parts of an object that belong to its library
 """
 
 from . import patches  # noqa: F401

@@ -7,8 +7,7 @@ import logging
 from collections.abc import Callable, Hashable, Iterable
 from typing import Any, NamedTuple
 
-from .._adapters.answers import states_a_denial, states_an_answer
-from . import checks
+from . import checks, seams
 from . import interruptions as _interruptions
 
 log = logging.getLogger("peerage")
@@ -24,7 +23,7 @@ class Expected(NamedTuple):
     """The checked option. Classes add to the default predicate, and the application's predicate replaces it."""
 
     classes: tuple[type[Exception], ...] = ()
-    predicate: Predicate = states_an_answer
+    predicate: Predicate | None = None
 
     @classmethod
     def of(cls, given: Any) -> Expected:
@@ -47,16 +46,17 @@ class Expected(NamedTuple):
             return True
         if not isinstance(error, Exception):
             return False
+        predicate = seams.errors.current.is_answer if self.predicate is None else self.predicate
         try:
-            return _ask(self.predicate, error)
+            return _ask(predicate, error)
         except _interruptions.expected(Exception) as own:
-            _report(self.predicate, own, error)
+            _report(predicate, own, error)
             return False
 
     def holds_for_waiters(self, answer: BaseException) -> bool:
         """Return whether all who wait get this answer. After a denial that the application has not named, one tries."""
-        is_named = isinstance(answer, self.classes) or self.predicate is not states_an_answer
-        return is_named or not states_a_denial(answer)
+        is_named = isinstance(answer, self.classes) or self.predicate is not None
+        return is_named or not seams.errors.current.is_denial(answer)
 
 
 def _checked_class(given: Any) -> type[Exception]:

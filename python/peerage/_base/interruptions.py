@@ -26,8 +26,8 @@ E = TypeVar("E", bound=BaseException)
 # An interruption has one of these classes. Code that raises no error of its own can catch them to complete its work.
 INTERRUPTIONS = Exception, KeyboardInterrupt, SystemExit
 
-# A hook calls these packages and a DB-API driver. These two drivers of SQLAlchemy are none.
-_CALLED_BY_HOOKS = sys.stdlib_module_names | {"peerage", "django", "sqlalchemy", "asyncpg", "asyncmy"}
+# A hook calls these packages and a DB-API driver. The database layer, which has the hooks, adds its libraries.
+called_by_hooks = {*sys.stdlib_module_names, "peerage"}
 
 
 @overload
@@ -97,7 +97,7 @@ def _is_of_hook(cls: type) -> bool:
         if base not in Exception.__mro__
         for name in itertools.accumulate(base.__module__.split("."), "{}.{}".format)
     ]
-    return any(name in _CALLED_BY_HOOKS or hasattr(sys.modules.get(name), "paramstyle") for name in modules)
+    return any(name in called_by_hooks or hasattr(sys.modules.get(name), "paramstyle") for name in modules)
 
 
 def _is_handler(frame: FrameType) -> bool:

@@ -1,7 +1,7 @@
 """Keeps each record of the log on one line, and free of credentials. Also thins out repeats.
 
 Topics, keys and names may come from a URL, and an exception may quote a request. Spans and the copies of exceptions
-are redacted in the same way.
+are redacted in the same way. All patterns are here, and behind no seam, so that no absent feature can weaken them.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ _QUERY = re.compile(
 _QUERY_VALUE = re.compile(r"(?<==)[^&]+|(?:^|(?<=&))[^&=]+(?=&|$)")
 # A dict of headers, as its `repr` or JSON shows it.
 _COOKIE_ITEM = re.compile(r"""(?i)((['"])(?:set-cookie2?|cookie)\2[:,] b?(['"]))(?:\\.|(?!\3).)*""")
-# The `repr` of aiohttp's exceptions shows all headers, and the login for a proxy.
-_AIOHTTP_REPR = re.compile(r"(<CIMultiDictProxy\(|proxy_auth=BasicAuth\().*")
+# The `repr` of a multi-dict with all headers, and of the login for a proxy, as in the exceptions of aiohttp.
+_HEADERS_OR_LOGIN = re.compile(r"(<CIMultiDictProxy\(|proxy_auth=BasicAuth\().*")
 # A client that refuses a header quotes its value. These are the words of h11, http.client, h2 and requests.
 _HEADER_VALUE = re.compile(
     r"((?:Illegal header value|Invalid header value|header value surrounded by whitespace) (?=b\\*['\"])"
@@ -127,7 +127,7 @@ def redact(text: str) -> str:
     if quotes_header(text):
         text = _HEADER_VALUE.sub(r"\1...", text)
     if "<CIMultiDictProxy(" in text or "BasicAuth(" in text:
-        text = _AIOHTTP_REPR.sub(r"\1...", text)
+        text = _HEADERS_OR_LOGIN.sub(r"\1...", text)
     return text
 
 

@@ -5,18 +5,21 @@ Pickles, encoded exceptions, packed objects and keys name a class by its module,
 hits, and an invalidation reaches what any release has stored.
 
 A pickle needs a path that can be imported. So an exported class has the module `peerage`, and a private one has its
-present module. If that moves, it needs a row here, and the previous release can't read the new pickles.
+present module. If that moves, it needs a row here, and `portable` lets the previous release read the new pickles.
 """
 
 from __future__ import annotations
 
+import copyreg
+import functools
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 Named = TypeVar("Named", bound=Callable[..., Any])
 
 PACKAGE = "peerage"
-# Each row has the module that stored data names, the module that has its names now, and those names.
+# Each row has the module that stored data names, the module that has its names now, and those names. A `*` stands
+# for a file that has kept its name. If a name has several rows, we write the path of the last one.
 MOVES = (
     ("peerage.asking", PACKAGE, "Report"),
     ("peerage.bus", PACKAGE, "Bus LostError Subscription"),
@@ -40,12 +43,13 @@ MOVES = (
     ("peerage.throttles._throttle", PACKAGE, "Throttle"),
     ("peerage.throttles._turn", PACKAGE, "Turn"),
     ("peerage._functions.bypass", PACKAGE, "bypass"),
-    ("peerage._exceptions.of_httpx", "peerage._errors.of_httpx", "_parts_of"),
-    ("peerage._exceptions.of_requests", "peerage._errors.of_requests", "_parts_of"),
-    ("peerage._exceptions.of_urllib", "peerage._errors.of_urllib", "_parts_of"),
-    ("peerage._exceptions.unsendable", "peerage._errors.unsendable", "_blank"),
-    ("peerage._returned.columns", "peerage._values.columns", "CachedMapping CachedRow"),
-    ("peerage.explain", "peerage._cache.explain", "Worker"),
+    ("peerage._errors.*", "peerage._adapters.http.*", "_blank _parts_of"),
+    ("peerage._exceptions.*", "peerage._adapters.http.*", "_blank _parts_of"),
+    ("peerage._values.columns", "peerage._databases.rows.columns", "CachedMapping CachedRow"),
+    ("peerage._returned.columns", "peerage._databases.rows.columns", "CachedMapping CachedRow"),
+    ("peerage._cache.explain", "peerage._monitoring.explain", "Worker"),
+    ("peerage.explain", "peerage._monitoring.explain", "Worker"),
+    ("peerage._node.diagnosis.upstreams", "peerage._monitoring.diagnosis.upstreams", "NamedUpstream"),
     ("peerage.http._failures", "peerage.http._caching.shared_failures", "FetchError"),
     ("peerage.keys", "peerage._keys.keys", "Names"),
     ("peerage.leases.arbiter", "peerage._coordination.leases.arbiter", "RefusedError"),
@@ -54,6 +58,7 @@ MOVES = (
 )
 _PRESENT = {(old, name): new for old, new, names in MOVES for name in names.split()}
 _STORED = {(new, name): old for (old, name), new in _PRESENT.items()}
+_NAMES = {name for _, name in _PRESENT}
 
 
 def exported(named: Named) -> Named:
@@ -64,11 +69,56 @@ def exported(named: Named) -> Named:
 
 def present_module(module: str, name: str) -> str:
     """Return the module that has a name now, given the module that stored data names."""
-    return _PRESENT.get((module, name), module)
+    return _look_up(_PRESENT, module, name) if name in _NAMES else module
 
 
 def stored_module(named: Any) -> str:
     """Return the module by which keys and our own formats name a class or function."""
     module: str = named.__module__
     outermost = getattr(named, "__qualname__", "").partition(".")[0]
-    return _STORED.get((module, outermost), module)
+    return _look_up(_STORED, module, outermost) if outermost in _NAMES else module
+
+
+def _look_up(table: dict[tuple[str, str], str], module: str, name: str) -> str:
+    folder, _, file = str(module).rpartition(".")
+    found = table.get((module, name)) or table.get((f"{folder}.*", name))
+    return found.replace("*", file) if found else module
+
+
+def present_path(path: str) -> str:
+    """Return where a class or function is now, given its old path as `module:name`."""
+    module, _, name = path.partition(":")
+    return f"{present_module(module, name)}:{name}"
+
+
+present_path.__module__ = "peerage.shapes"  # each release since 0.13.0 has it there
+
+
+def portable(named: Named) -> Named:
+    """Let the pickles of a moved function or named tuple ask the table of the release that reads them."""
+    stand_in: Any = _Portable(named)
+    if not isinstance(named, type):
+        return cast("Named", stand_in)
+    copyreg.pickle(named, lambda record: (stand_in, tuple(record)))
+    return cast("Named", named)
+
+
+class _Portable:
+    """Calls a class or function, and is pickled as `pkgutil.resolve_name(present_path(its stored path))`."""
+
+    def __init__(self, named: Callable[..., Any]) -> None:
+        functools.update_wrapper(self, named, updated=())
+        self._named = named
+
+    def __call__(self, *args: object) -> Any:
+        return self._named(*args)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        import pkgutil
+
+        return pkgutil.resolve_name, (_StoredPath(f"{stored_module(self._named)}:{self._named.__name__}"),)
+
+
+class _StoredPath(str):
+    def __reduce__(self) -> tuple[Any, ...]:
+        return present_path, (str(self),)

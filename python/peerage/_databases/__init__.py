@@ -15,4 +15,7 @@ A *run* is one execution of a cached function. A *node* is this process's member
 a reading of a node's logical clock (_cache/isolation/moments.py).
 """
 
+from .._base.interruptions import called_by_hooks
 from . import patches  # noqa: F401
+
+called_by_hooks.update(("django", "sqlalchemy", "asyncpg", "asyncmy"))  # the last two are drivers without DB-API

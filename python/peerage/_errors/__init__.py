@@ -1,8 +1,7 @@
 """Layer 2: carries a function's exception to other workers. `errors.py` encodes and rebuilds it.
 
 An exception crosses workers if it holds only plain values, other exceptions, and the requests and responses of an HTTP
-client. `trees.py` walks over what it holds. Each client has one adapter, `of_*.py`, behind the interface in
-`adapters.py`, so the exceptions of an SDK that builds on such a client need no code here.
+client. `trees.py` walks over what it holds. It leaves requests and responses to the seam in `_base/seams.py`.
 docs/dev/PROTOCOL.md has the format.
 
 `throttled.py` stands apart: it has the exception of a throttle, which the loading of results must know too.

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
+from .._base import seams
 from .._base.log_lines import quotes_header, redact, without_query_values
 
 COOKIE_HEADERS = "set-cookie", "set-cookie2"
 SECRET_HEADERS = *COOKIE_HEADERS, "cookie", "authorization", "proxy-authorization"
-CLIENTS = "aiohttp", "httpcore", "httpcore2", "httpx", "httpx2", "requests", "urllib", "urllib3"
 
 
 def quotes_credentials(error: BaseException) -> bool:
@@ -18,8 +18,7 @@ def quotes_credentials(error: BaseException) -> bool:
     A refused header counts in any class, because http.client raises a plain ValueError for it. So does a message that
     quotes a query. A URL by itself stays whole, since the application may redirect to it."""
     texts = [argument for argument in error.args if isinstance(argument, str)]
-    module = type(error).__module__
-    if module == "http.client" or module.partition(".")[0] in CLIENTS:
+    if seams.errors.current.may_be_of_client(type(error)):
         return any(redact(text) != text for text in texts)
     return any(quotes_header(text) or (" " in text and without_query_values(text) != text) for text in texts)
 

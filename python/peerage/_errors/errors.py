@@ -22,6 +22,7 @@ from .._base import checks
 from .._base.interruptions import expected
 from .._base.log_lines import Repeats, escape_record, redact
 from .._base.moved import exported, stored_module
+from .._base.seams import MustWait
 from .._native import Error, TooBigError
 
 log = logging.getLogger("peerage")
@@ -94,8 +95,6 @@ def encode(error: BaseException, *, may_wait: bool = True) -> bytes:
 
 async def aencode(error: BaseException) -> bytes:
     """`encode`, from an event loop. A thread of its own waits for a body, since fetches may fill the loop's pool."""
-    from .._adapters.http.bodies import MustWait
-
     try:
         return encode(error, may_wait=False)
     except MustWait:

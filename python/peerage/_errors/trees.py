@@ -1,7 +1,7 @@
 """Turns an exception and all that it holds into a tree of lists, and back.
 
-A node is a list that begins with its kind. Exceptions and the objects of adapters are numbered, so that one that is
-held twice travels once, and is one object again for the reader.
+A node is a list that begins with its kind. Exceptions and the objects of HTTP clients are numbered, so that one that
+is held twice travels once, and is one object again for the reader.
 """
 
 from __future__ import annotations
@@ -11,22 +11,17 @@ import re
 from typing import Any
 
 from .. import _native
-from .._adapters.http import of_aiohttp, of_httpx, of_requests, of_urllib
-from .._adapters.http.bodies import Bodies, MustWait
+from .._base import seams
 from .._base.interruptions import expected
 from .._base.log_lines import redact
 from .._base.moved import stored_module
 from . import classes
-from .adapters import imported
 from .credentials import quotes_credentials, without_secret_headers
 
 VERSION = 1
 DEPTH_MAX = 24
 NODES_MAX = 10_000
 HTTP_BYTES_MAX = 2 << 20  # an SDK repeats the body in its message and its attributes
-ADAPTERS = {
-    adapter.path: adapter for client in (of_aiohttp, of_httpx, of_requests, of_urllib) for adapter in client.ADAPTERS
-}
 SEQUENCES = {"list": list, "tuple": tuple}
 SCALARS = str, bytes, int, float, bool, type(None)
 SURROGATE = re.compile("[\ud800-\udfff]")
@@ -45,11 +40,11 @@ def pack(error: BaseException, bytes_max: int, *, may_wait: bool) -> Parcel:
     """Return an exception's tree with its flags, or else the reason why it has none.
 
     `bytes_max` limits an exception that holds nothing of an HTTP client. Without `may_wait`, it can raise MustWait."""
-    bodies = Bodies(may_wait=may_wait)
-    writer = _Writer(bodies)
+    packer = seams.errors.current.packer(may_wait)
+    writer = _Writer(packer)
     try:
         tree = _checked_tree(error, writer, bytes_max)
-    except MustWait:
+    except seams.MustWait:
         raise
     except Obstacle as obstacle:
         return refusal(str(obstacle))
@@ -57,7 +52,7 @@ def pack(error: BaseException, bytes_max: int, *, may_wait: bool) -> Parcel:
         return refusal(TOO_LARGE)
     except expected(Exception):
         return refusal("it can't be made from its class's name and its attributes")
-    flags = {"is_truncated": bodies.is_truncated, "has_stream": bodies.has_stream}
+    flags = {"is_truncated": packer.is_truncated, "has_stream": packer.has_stream}
     return {"version": VERSION, "tree": tree, "causes": writer.held_causes(), **flags}
 
 
@@ -106,8 +101,8 @@ def _redacted(part: Any) -> Any:
 class _Writer:
     """Makes the tree of one exception."""
 
-    def __init__(self, bodies: Bodies) -> None:
-        self._bodies = bodies
+    def __init__(self, packer: seams.Packer) -> None:
+        self._packer = packer
         self._numbered: dict[int, tuple[int, object]] = {}  # by id, which stays unique while the object is held here
         self._nodes = 0
         self.has_http = False
@@ -133,12 +128,10 @@ class _Writer:
             return ["dict", *(self.write(each, holder, depth + 1) for pair in kept.items() for each in pair)]
         if id(value) in self._numbered:
             return ["same", self._numbered[id(value)][0]]
-        for adapter in ADAPTERS.values():
-            if adapter.takes(value, holder):
-                self.has_http = True
-                number = self._number(value)
-                fields = adapter.to_fields(value, self._bodies)
-                return ["object", number, adapter.path, self.write(fields, holder, depth + 1)]
+        if packed := self._packer.pack(value, holder):
+            self.has_http = True
+            path, fields = packed
+            return ["object", self._number(value), path, self.write(fields, holder, depth + 1)]
         if issubclass(cls, Exception):
             return self._write_exception(value, depth)
         if issubclass(cls, enum.Enum):
@@ -203,7 +196,7 @@ class _Reader:
             case ["same", number]:
                 return self._numbered[number]
             case ["object", number, path, fields]:
-                self._numbered[number] = ADAPTERS[path].from_fields(imported(path), self.read(fields))
+                self._numbered[number] = seams.errors.current.build(path, self.read(fields))
                 return self._numbered[number]
             case ["exception", number, module, name, args, attributes, members]:
                 arguments = self.read(args)

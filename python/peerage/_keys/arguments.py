@@ -15,7 +15,8 @@ from typing import Any, NamedTuple
 
 from .._values.library_types import form_of
 from .._values.modules import is_made
-from .._values.unwrapping import BOOKKEEPING, CONTENTS, DATA, DICTS, attributes_of, base_of
+from .._values.seams import libraries
+from .._values.unwrapping import CONTENTS, DATA, DICTS, attributes_of, base_of
 from .variants import UncachedError
 
 # These standard modules have classes whose str() describes an object completely.
@@ -96,7 +97,7 @@ def _record(value: Any, state: Any, fields: dict[str, Any], has_private: bool) -
     beside = {
         name: held
         for name, held in attributes_of(value).items()
-        if name not in fields and not name.startswith(BOOKKEEPING)
+        if name not in fields and not name.startswith(libraries.current.bookkeeping)
     }
     if beside or has_private:
         return Record(state, beside)

@@ -12,7 +12,8 @@ from typing import Any, NamedTuple
 
 from .._values.library_types import form_of
 from .._values.modules import package_of
-from .._values.unwrapping import BOOKKEEPING, base_of, slots_of
+from .._values.seams import libraries
+from .._values.unwrapping import base_of, slots_of
 from .arguments import DESCRIBED_BY_STR, field_names
 
 OTHER, DECLARED, ENUM, FLAG, RECORD = range(5)  # as in native/binding/key_value.h
@@ -58,7 +59,7 @@ def _of_record(cls: Any, names: Iterable[str], empty: tuple[str, ...]) -> Layout
         return Layout()
     if any(type(name) is not str for name in kinds) or any(hasattr(kinds[name], "__get__") for name in in_dict):
         return Layout()
-    if any(name not in kinds and not name.startswith(BOOKKEEPING) for name in slots_of(cls)):
+    if any(name not in kinds and not name.startswith(libraries.current.bookkeeping) for name in slots_of(cls)):
         return Layout()
     fields = tuple((name, name in in_dict) for name in kinds)
     return Layout(RECORD, fields=fields, empty=empty, dict_size=len(in_dict) if has_dict else -1)

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from .._cache import deletions as deletions
 from .._base import greenlets
-from .._base.moved import exported
+from .._base.moved import exported, portable
 from .._node import told_stats
 from .diagnosis.rows import is_named, name_of_source, table_of
 from .._cache.batches.many import ManyDefinition
@@ -27,7 +27,7 @@ from .typed_keys import Kinds, Unknown, key_of_answer, kinds_of, make_key, not_t
 QUESTION_BYTES_MAX = 1000
 USES = "uses "      # in the answer about an entry, in front of a label
 
-
+@portable
 class Worker(NamedTuple):
     """A worker that has the value, or would own it."""
 

@@ -2,6 +2,7 @@
 
 native/binding/value.c encodes the plain values themselves.
 
-`shapes.py` handles the classes that a return annotation names. `subclasses.py`, `library_types.py` and `columns.py`
-handle those that need no annotation. `differences.py` and `sameness.py` compare two values.
+`shapes.py` handles the classes that a return annotation names. `subclasses.py` and `library_types.py` handle those
+that need no annotation. `sameness.py` compares two values. `seams.py` asks the features about rows and other objects
+of libraries.
 """

@@ -1,4 +1,4 @@
-"""Finds out which module a class or function comes from, and whether it is a library's or the application's."""
+"""Finds out which module a class or function comes from, and whether that belongs to a library."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import functools
 import os
 import pathlib
 import sys
-from types import ModuleType
 from typing import Any
 
 from .._base.moved import stored_module
@@ -61,16 +60,3 @@ def is_of_library(cls: type) -> bool:
     file = str(getattr(sys.modules.get(package), "__file__", None) or "")
     is_of_python = package in sys.stdlib_module_names and (not file or file.startswith(os.path.dirname(os.__file__)))
     return is_of_python or "-packages" in file
-
-
-def is_of_application(name: str, package: str = "") -> bool:
-    module = sys.modules.get(name)
-    if type(module) is not ModuleType:
-        return False
-    top = name.partition(".")[0]
-    file = vars(module).get("__file__") or ""
-    if top in ("django", "peerage") or file.startswith(os.path.dirname(os.__file__)) and "-packages" not in file:
-        return False
-    settings_package = os.environ.get("DJANGO_SETTINGS_MODULE", "").partition(".")[0]
-    is_of_tenants = "tenant" in top or top.startswith("django_scopes")
-    return top in (package, settings_package) or bool(file and "-packages" not in file) or is_of_tenants

@@ -1,4 +1,5 @@
-"""Reads pickles that name a module which has moved. native/binding/unpickling.c comes here after a failed import."""
+"""Reads the pickles of earlier releases. native/binding/unpickling.c comes here after a failed import of a module that
+has moved, and for the first format of rows."""
 
 from __future__ import annotations
 
@@ -7,6 +8,7 @@ import pickle
 from typing import Any
 
 from .._base.moved import present_module
+from .seams import rows
 
 
 class Unpickler(pickle.Unpickler):
@@ -18,6 +20,10 @@ class Unpickler(pickle.Unpickler):
 
 def load(pickled: bytes) -> object:
     return Unpickler(io.BytesIO(pickled)).load()
+
+
+def load_rows(pickled: bytes) -> object:
+    return rows.current.load_first_format(pickled)
 
 
 def load_any(pickled: bytes) -> object:

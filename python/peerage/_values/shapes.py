@@ -22,16 +22,13 @@ from typing import Any, NamedTuple
 
 from .._base.interruptions import expected, ignoring
 from .._base.moved import stored_module
-from .modules import is_made, is_named
+from .._base.seams import errors
 from .._base.signatures import annotations_of
+from .modules import is_made, is_named
+from .seams import Packed, libraries, rows
 
-Packed = tuple[str, Any]            # the fingerprint of a class, and a plain value: the object's state
 # After `__dict__`, in the order in which a Pydantic model's state has them.
 MODEL_SLOTS = ("__pydantic_extra__", "__pydantic_fields_set__", "__pydantic_private__")
-ROW_CURE = "it is a database row. Return plain values, such as a dict of its fields, or pass pickle=True"
-MAPPED_ROW_CURE = (f"{ROW_CURE} and name its session with session=. Without session=, a row comes back detached, so "
-                   "changes to it are not saved")
-COLUMN_MODULES = "sqlalchemy.engine.row", "peerage._databases.rows.columns"        # they define rows of columns
 
 _unread: weakref.WeakSet[Returned] = weakref.WeakSet()
 
@@ -68,6 +65,7 @@ class ResultClasses:
     def __init__(self, is_row: Callable[[type], bool], annotated: Returned | None = None) -> None:
         self._is_row = is_row
         self._annotated: Returned | dict[type, Any] = annotated or {}
+        _ = libraries.current, errors.current       # imports them now, since a miss may find no free descriptor
 
     def __getitem__(self, cls: type) -> Callable[[Any], Packed]:
         try:
@@ -77,19 +75,15 @@ class ResultClasses:
 
             if form := library_types.form_of(cls):
                 return functools.partial(library_types.pack, form)
-            if cls.__module__ in COLUMN_MODULES:
-                from .._databases.rows import columns
-
-                if columns.can_pack(cls):
-                    return columns.pack
             if subclasses.can_pack(cls):
                 return subclasses.pack
+            if pack_row := rows.current.packer(cls):
+                return pack_row
         raise TypeError(f"a value of type {cls.__name__} can't be shared as it is: {self._cure(cls)}")
 
     def _cure(self, cls: type) -> str:
         if self._is_row(cls):
-            return MAPPED_ROW_CURE if hasattr(cls, "_sa_class_manager") else (
-                f"{ROW_CURE}. A cached row may be outdated, so save it only with update_fields=")
+            return libraries.current.advice_on_row(cls)
         has_own_way = any(getattr(cls, name) is not getattr(object, name) for name in ("__reduce_ex__", "__reduce__"))
         if not (is_named(cls) or has_own_way):      # pickle finds a class by its name
             return "return plain values, such as a list or a dict" + is_made(cls) * (
@@ -179,8 +173,9 @@ def pack(name: str, value: Any) -> Packed:
         raise TypeError(
             f"a value of type {type(value).__name__} can't be shared as it is: its class has a way of its own "
             "to be pickled; return plain values, or pass pickle=True")
-    if type(state) is dict and "_sa_instance_state" in state.get("__dict__", state):
-        raise TypeError(f"a value of type {type(value).__name__} can't be shared as it is: {MAPPED_ROW_CURE}")
+    if type(state) is dict and libraries.current.row_attribute in state.get("__dict__", state):
+        advice = libraries.current.advice_on_row(type(value))
+        raise TypeError(f"a value of type {type(value).__name__} can't be shared as it is: {advice}")
     if type(state) is dict and "__orig_class__" in state:       # `Box[int](1)` notes how it was made
         state = {field: held for field, held in state.items() if field != "__orig_class__"}
     return name, tuple(arguments) if is_plain else state
@@ -255,12 +250,10 @@ class Builders(dict[str, Builder]):
         from . import library_types, subclasses
 
         self.update({subclasses.NAME: subclasses.build, library_types.NAME: library_types.build})
-        if name.startswith("columns.") and COLUMN_MODULES[0] in sys.modules:
-            from .._databases.rows import columns
-
-            self[columns.NAME] = columns.build
         for returned in list(_unread):
             returned.read()
+        if name not in self and (build_row := rows.current.builder(name)):
+            self[name] = build_row
         if name not in self:
             raise LookupError(f"no cached function here returns such a class: {name}; name it in a return annotation")
         return self[name]

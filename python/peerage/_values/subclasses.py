@@ -13,14 +13,12 @@ from enum import Enum
 from typing import Any
 
 from .._base.moved import PACKAGE, present_module, stored_module
+from .seams import libraries
 from .unwrapping import CONTENTS, attributes_of, base_of
 
 NAME = "subclass.1"  # is sent in place of a class's fingerprint; the number is the version of the format
 FACTORIES = {cls.__name__: cls for cls in (bool, *CONTENTS)}  # the factories that a defaultdict may have
 FILL: dict[type, Any] = {list: list.extend, set: set.update, dict: dict.update}
-# Classes of these modules are sent as their plain base, because `serializer.data` and its hyperlinks refer to the
-# serializer and to model instances.
-SENT_AS_PLAIN = {"rest_framework.utils.serializer_helpers", "rest_framework.relations"}
 
 State = tuple[str, str, tuple[str, ...], Any, dict[str, Any]]  # module, class, its fields, contents, attributes
 
@@ -39,7 +37,7 @@ def pack(value: Any) -> tuple[str, State]:
             contents = value._name_
         else:
             contents = (value._value_,)
-    elif cls.__module__ in SENT_AS_PLAIN:
+    elif cls.__module__ in libraries.current.sent_as_plain:
         cls = base
         contents = base(value)
     else:

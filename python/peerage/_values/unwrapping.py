@@ -43,8 +43,6 @@ CONTENTS: dict[type, Callable[[Any], Any]] = {
     dict: lambda value: dict(dict.items(value)),
     OrderedDict: lambda value: dict(OrderedDict.items(value)),
 }
-# attrs, SQLAlchemy and Pydantic keep their own data in attributes that begin with these names.
-BOOKKEEPING = ("_attrs_cached_hash", "_sa_instance_state", "__pydantic")
 AS_JSON = ContextVar("as_json", default=False)  # if set, a multi-dict gives one value for each name, not a list
 _STAND_INS: dict[type, Callable[[Any], Any]] = {
     **CONTENTS,

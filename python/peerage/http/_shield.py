@@ -7,11 +7,11 @@ import sys
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
+from .._adapters.http.adapters import imported
 from .._base import checks
 from .._base.durations import Seconds
 from .._base.suggestions import suggests_keywords
 from .._cache.cache import Cache
-from .._errors.adapters import imported
 from .._throttles._throttle import Throttle
 from ._model.views import RequestView, ResponseView
 from ._options.options import MAX_BODY, Options, check_cache, check_quota, check_throttle

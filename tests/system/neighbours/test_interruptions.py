@@ -11,7 +11,7 @@ import pytest
 from rig import output_of, until
 from rig.seeds import seeds
 
-import peerage
+import peerage._databases  # it adds its libraries to those that a hook calls
 from peerage._base.interruptions import expected, ignoring
 
 

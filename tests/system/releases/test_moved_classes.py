@@ -19,6 +19,8 @@ pytestmark = pytest.mark.timeout(600)
 
 BOTH_WAYS = [*((release, PRESENT) for release in since(V0_12)), (PRESENT, LAST)]
 EXPORTED = [name for name in (*peerage.__all__, "Turn") if name[0].isupper()]
+LIVE = [(LAST, PRESENT), (PRESENT, LAST)]
+FILES_OF = {"_blank": ["unsendable"], "_parts_of": ["of_httpx", "of_requests", "of_urllib"]}
 
 
 @pytest.fixture
@@ -133,6 +135,80 @@ def test_a_set_value_with_the_copy_of_a_request_opens_and_stays_unsendable(write
     assert run(reader, REQUESTS + READS_REQUESTS, env) == "PUT is refused\n" * 2
 
 
+MOVED = f"""{ROWS}
+import pickle, urllib.request, httpx, requests
+from peerage._errors import errors
+url = "http://127.0.0.1:1/"
+"""
+MAKES_MOVED = """
+originals = [httpx.Request("PUT", url, content=b"x"), requests.Request("PUT", url, data=b"x")]
+originals.append(urllib.request.Request(url, b"x"))
+row()
+values = [row(), peerage.get_peers().explain(row), *errors.rebuild(errors.encode(Exception(*originals))).args]
+"""
+SHOWS_MOVED = """
+found, place, *copies = values
+print(found.price, [type(each).__name__ for each in place.workers])
+for request, guarded in zip(copies, ["stream", "hooks", "type"], strict=True):
+    try:
+        getattr(request, guarded)
+    except peerage.UnsupportedError:
+        print("refused")
+"""
+SHOWN = "5 ['Worker']\n" + "refused\n" * 3
+
+
+@pytest.mark.parametrize(("writer", "reader"), LIVE)
+def test_a_set_value_with_each_moved_class_opens_in_the_other_release(writer, reader, run, env):
+    run(writer, MOVED + MAKES_MOVED + "pickled.set('values', values)", env)
+    assert run(reader, MOVED + "values = pickled.get('values')" + SHOWS_MOVED, env) == SHOWN
+
+
+@pytest.mark.parametrize("reader", [LAST, PRESENT])
+def test_a_pickle_that_the_application_has_made_needs_no_reader_of_ours(reader, run, env):
+    made = run(PRESENT, MOVED + MAKES_MOVED + "print([pickle.dumps(values, protocol) for protocol in (2, 5)])", env)
+    code = f"import pickle, peerage\nfor values in map(pickle.loads, {made}): exec({SHOWS_MOVED!r})"
+    assert run(reader, code, env) == SHOWN * 2
+
+
+SERVICE = """
+import dataclasses, peerage.http
+
+@dataclasses.dataclass
+class Service:
+    def __init__(self, held):
+        self.held = held
+"""
+HOLDS = """
+row()
+worker = peerage.get_peers().explain(row).workers[0]._replace(age_s=0.0, ttl_s=None)
+upstream = peerage.http.upstream(url, cache, ttl=5)
+keyed = cache.cached(name="keyed")(lambda argument: None)
+for argument in worker, *map(Service, (worker, row(), row()._mapping, upstream)):
+    print(keyed.key(argument))
+"""
+
+
+def test_a_key_that_names_a_moved_class_is_that_of_the_last_release(run, env):
+    former, present = (run(release, MOVED + SERVICE + HOLDS, env).splitlines() for release in (LAST, PRESENT))
+    assert len(set(present)) == 5
+    assert present == former
+
+
+SHIELDED = """
+service = Service(peerage.http.shield(requests.Session(), cache))
+said = cache.cached(name="said")(lambda service: text)
+"""
+
+
+@pytest.mark.parametrize(("first", "second"), LIVE)
+def test_an_invalidation_reaches_a_key_whose_digest_covers_our_own_objects(first, second, run, env):
+    code = MOVED + SERVICE + SHIELDED
+    assert run(first, code + "text = 'old'; print(said(service))", env) == "old\n"
+    run(second, code + "said.invalidate(service)", env)
+    assert run(first, code + "text = 'new'; print(said(service))", env) == "new\n"
+
+
 @pytest.mark.quick
 @pytest.mark.parametrize("duplicate", [copy.copy, copy.deepcopy, lambda value: pickle.loads(pickle.dumps(value))])
 def test_the_copy_of_a_request_can_be_copied_again(duplicate):
@@ -200,7 +276,7 @@ def test_results_and_keys_with_our_classes_stay_hits(writer, reader, recorded, r
     assert run(reader, "import shop; shop.call_all()", env).split() == []
 
 
-@pytest.mark.parametrize(("first", "second"), [(LAST, PRESENT), (PRESENT, LAST)])
+@pytest.mark.parametrize(("first", "second"), LIVE)
 def test_our_kept_exceptions_reach_the_other_release(first, second, worker, tmp_path):
     (tmp_path / "shop.py").write_text(
         SHOP.replace("peerage.get_peers()", "peers").replace("peerage.cache", "peers.cache")
@@ -224,7 +300,10 @@ def test_the_table_has_each_class_that_0_12_exports(writer, recorded, run, env):
 def test_each_name_of_the_table_is_where_the_table_says():
     for _, module, names in moved.MOVES:
         for name in names.split():
-            assert getattr(importlib.import_module(module), name).__module__ == module
+            homes = [module]
+            if module.endswith("*"):
+                homes = [module.replace("*", file) for file in FILES_OF[name]]
+            assert [getattr(importlib.import_module(home), name).__module__ for home in homes] == homes
 
 
 @pytest.mark.quick

@@ -12,14 +12,11 @@ import time
 from typing import Any, NamedTuple
 
 from ..._base.interruptions import expected, ignoring
+from ..._base.seams import MustWait, Packer
 
 BODY_BYTES_MAX = 256 << 10  # for all responses of one exception together
 WIRE_BYTES_MAX = 4 * BODY_BYTES_MAX  # with the framing of chunks
 WAIT_S = 0.25
-
-
-class MustWait(Exception):
-    """A body is still in its socket, and this thread must not wait for it."""
 
 
 class Body(NamedTuple):
@@ -30,15 +27,13 @@ class Body(NamedTuple):
 UNAVAILABLE = Body(b"", is_whole=False)
 
 
-class Bodies:
+class Bodies(Packer):
     """Keeps the limits for the bodies of one exception."""
 
     def __init__(self, *, may_wait: bool) -> None:
         self._may_wait = may_wait
         self._deadline: float | None = None  # set by the first read from a socket
         self._room = BODY_BYTES_MAX
-        self.is_truncated = False
-        self.has_stream = False  # callers that shared the exception would take a body from each other
 
     def take(self, content: bytes, is_whole: bool = True) -> bytes:
         """Return as much of a body as may travel."""

@@ -5,8 +5,9 @@ from __future__ import annotations
 import inspect
 from typing import Any
 
-from ..._errors.adapters import Adapter, Fields, attributes, history_of, imported
+from ..._base.seams import Fields
 from ..._errors.credentials import without_cookies
+from .adapters import Adapter, attributes, history_of, imported
 from .bodies import Bodies
 
 

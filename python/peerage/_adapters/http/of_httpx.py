@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..._errors.adapters import Adapter, Fields, attributes, history_of
+from ..._base.moved import portable
+from ..._base.seams import Fields
 from ..._errors.credentials import without_cookies
 from . import unsendable
+from .adapters import Adapter, attributes, history_of
 from .bodies import UNAVAILABLE, Bodies
 
 EXTENSIONS = "http_version", "reason_phrase"
 
 
+@portable
 def _parts_of(request: Any) -> set[str]:
     return unsendable.parts(request.url, request.headers.multi_items(), has_body=_has_body(request))
 

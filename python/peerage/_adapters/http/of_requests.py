@@ -5,9 +5,11 @@ from __future__ import annotations
 import io
 from typing import Any
 
-from ..._errors.adapters import Adapter, Fields, attributes, dropped, history_of, imported
+from ..._base.moved import portable
+from ..._base.seams import Fields
 from ..._errors.credentials import without_cookies
 from . import unsendable
+from .adapters import Adapter, attributes, dropped, history_of, imported
 from .bodies import UNAVAILABLE, Bodies, has_unread_body
 
 OF_RESPONSE = "status_code", "reason", "url", "encoding", "elapsed", "history", "request"
@@ -16,6 +18,7 @@ OF_UNPREPARED_BODY = "data", "files"
 OF_UNPREPARED = {"params": unsendable.QUERY, "auth": "authorization", "cookies": "cookie"}
 
 
+@portable
 def _parts_of(request: Any) -> set[str]:
     given = vars(request)
     has_body = bool(given.get("body")) or given.get("json") is not None or any(map(given.get, OF_UNPREPARED_BODY))

@@ -6,16 +6,19 @@ import io
 from types import SimpleNamespace
 from typing import Any
 
+from ..._base.moved import portable
+from ..._base.seams import Fields
 from ..._errors import classes
-from ..._errors.adapters import Adapter, Fields, attributes, imported
 from ..._errors.credentials import without_cookies
 from . import unsendable
+from .adapters import Adapter, attributes, imported
 from .bodies import Bodies, has_unread_body
 
 SET_BY_CONSTRUCTOR = {"code", "msg", "hdrs", "fp", "file", "name", "delete", "_closer"}
 ADDED_FOR_BODY = {("Content-type", "application/x-www-form-urlencoded"), ("Transfer-encoding", "chunked")}
 
 
+@portable
 def _parts_of(request: Any) -> set[str]:
     headers = [each for each in request.header_items() if not (request.data and _is_added_for_body(*each))]
     return unsendable.parts(request.full_url, headers, has_body=bool(request.data))

@@ -13,6 +13,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from ..._base.log_lines import redact, without_query_values
+from ..._base.moved import portable
 from ..._native import UnsupportedError
 
 REFUSAL = (
@@ -93,6 +94,7 @@ def _in_words(part: str) -> str:
     return part.removeprefix(":") if part in (BODY, QUERY) else f"header {part!r}"
 
 
+@portable
 def _blank(base: type, attribute: str, parts_of: PartsOf) -> Any:
     return object.__new__(_subclass(base, attribute, parts_of))
 

@@ -27,8 +27,9 @@ from ..._base.warn_once import warn_once
 from ..._keys import variants
 from ..._keys.arguments import Record
 from ..._native import TooBigError, encode
-from ..._values.modules import is_made, is_named, is_of_application, module_name, package_of
+from ..._values.modules import is_made, is_named, module_name, package_of
 from ..._values.unwrapping import CONTENTS, DICTS, SCALARS, WRITTEN, attributes_of, base_of
+from ..application import is_of_application
 from . import constructors, tools
 from .held_parts import (
     KNOWN_LIBRARIES,

@@ -34,11 +34,13 @@ from typing import Any
 from ..._native import CachedFunction, CacheMethod
 from ..._values.library_types import form_of
 from ..._values.modules import HEAP_TYPE, IMMUTABLE_TYPE, module_name, package_of
-from ..._values.unwrapping import BOOKKEEPING, CONTENTS, attributes_of, zone_name
+from ..._values.unwrapping import CONTENTS, attributes_of, zone_name
+from ..values import LibraryValues
 from .constructors import assigned
 from .memos import getters, names_in
 
-NOTES = (*BOOKKEEPING, "_peerage_")  # peerage's own notes on an engine or a session differ between processes
+# peerage's own notes on an engine or a session differ between processes.
+NOTES = (*LibraryValues.bookkeeping, "_peerage_")
 # This module and tools.py describe the objects of these libraries. An application may be an installed package too.
 KNOWN_LIBRARIES = {
     "botocore",

@@ -26,8 +26,9 @@ from django.db.models import Model
 from django.utils.functional import SimpleLazyObject
 
 from ..._base.interruptions import expected
-from ..._values.modules import is_made, is_of_application, module_name, package_of
+from ..._values.modules import is_made, module_name, package_of
 from ..._values.unwrapping import base_of
+from ..application import is_of_application
 from . import tools
 from .held import class_digest, readable_digest
 from .held_parts import own_attributes, shows_state, stand_in_for

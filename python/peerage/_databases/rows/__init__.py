@@ -6,6 +6,7 @@ A result with rows is an ordinary pickle, and a reader without `session=` gets d
     lost_columns.py whether a row has lost a column, or its query has not selected it
     completion.py   loads the columns that a query has not selected
     first_format.py which rows of earlier releases may show such columns
+    columns.py      packs the rows of a query for columns; stored_forms.py gives both forms to the core
     notes.py        what a row has from the cache, by the numbers of checksums.py
     holders.py      lets a row name the results that hold it, and invalidates those
     flushes.py      keeps a row's outdated values from losing an edit; merges.py does so for `merge`

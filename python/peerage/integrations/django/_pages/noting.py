@@ -11,7 +11,7 @@ from typing import Any
 from django.http.request import HttpHeaders
 from django.utils.functional import LazyObject, SimpleLazyObject, empty
 
-from ...._values.modules import is_of_application
+from ...._adapters.application import is_of_application
 from .meta_keys import CSRF_SECRET
 from .templates import rendering_template
 

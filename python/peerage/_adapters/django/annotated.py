@@ -13,8 +13,8 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-from .._base.interruptions import ignoring
-from .._base.patches import install
+from ..._base.interruptions import ignoring
+from ..._base.patches import install
 
 by_model: dict[type, set[str]] = {}
 

@@ -1,4 +1,4 @@
-"""The interface between `trees.py` and the adapters of HTTP clients.
+"""The interface between `plugin.py` and the adapters of HTTP clients.
 
 An adapter finds its library in `sys.modules`, so it imports nothing that the application has not imported.
 """
@@ -9,10 +9,9 @@ import sys
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from .._adapters.http.bodies import Bodies
-from .._adapters.http.unsendable import client_class
-
-Fields = dict[str, Any]
+from ..._base.seams import Fields
+from .bodies import Bodies
+from .unsendable import client_class
 
 
 class Adapter(NamedTuple):
@@ -31,6 +30,9 @@ class Adapter(NamedTuple):
         if self.takes_subclasses:
             return is_instance(value, self.path)
         return client_class(value) is imported(self.path)
+
+    def build(self, fields: Fields) -> Any:
+        return self.from_fields(imported(self.path), fields)
 
 
 def imported(path: str) -> Any:
