@@ -1,4 +1,4 @@
-"""A program without a database loads no module of `_databases`, and one that imports its ORM late loses nothing."""
+"""A program without a database loads none of the rules in `_databases`, and one that imports its ORM late loses nothing."""
 
 import subprocess
 import sys
@@ -12,7 +12,8 @@ import asyncio, sys, peerage
 cache = peerage.cache(ttl=60)
 
 def loaded():
-    return [name for name in sys.modules if name.startswith("peerage._databases")]
+    light = "keys", "moments", "patches", "plain_connections", "plugin"
+    return [name for name in sys.modules if name.startswith("peerage._databases.") and name.split(".")[2] not in light]
 """
 PLAIN = """
 @cache.cached

@@ -10,6 +10,7 @@ lifespan.py   starts and closes the nodes within ASGI's lifespan
 keys.py       recognizes the lazy objects, markers and responses of frameworks among arguments
 application.py tells the application's modules from those of libraries
 values.py     the parts of an object that belong to its library
+run_inputs.py tells a cache what a run has read of a request, and loads flask/ for that
 """
 
 from . import patches  # noqa: F401

@@ -14,7 +14,8 @@ from .._node import tracing
 from .._node.writes import ADD, TOUCH, Change, Item, Outcome, Place
 from .._node.writes import Report as Report
 from .._node.writes import Verb as Verb
-from .isolation import databases, own_invalidations
+from . import seams
+from .isolation import own_invalidations
 from .dependent.runs import note_own_values, note_writes
 from .._native import (
     MISS, NO_WAIT, PASS, WHOLE_BYTES_MAX, ClosedError, Hit, Load, LoadTimeout, Manifest, TooBigError, collecting,
@@ -255,7 +256,7 @@ def invalidate(node: Node, terms: Terms, deletes: list[Change], *, is_wide: bool
     """`change`. If the cache follows transactions, those of the caller repeat it after their commit."""
     begun = own_invalidations.is_needed and own_invalidations.begin(node.native, deletes)
     if terms.transactions:
-        with databases.load().repeated(node.native, terms, deletes, is_wide=is_wide, is_async=False):
+        with seams.transactions.current.repeated(node.native, terms, deletes, is_wide=is_wide, is_async=False):
             done = change(node, *deletes)
     else:
         done = change(node, *deletes)
@@ -268,7 +269,7 @@ async def ainvalidate(node: Node, terms: Terms, deletes: list[Change], *, is_wid
     """`invalidate`, from an event loop. With Django's decorators, it leaves other functions their hits, as it always has."""
     begun = own_invalidations.is_needed and own_invalidations.begin(node.native, deletes)
     if terms.transactions:
-        with databases.load().repeated(node.native, terms, deletes, is_wide=is_wide, is_async=True):
+        with seams.transactions.current.repeated(node.native, terms, deletes, is_wide=is_wide, is_async=True):
             done = await achange(node, *deletes)
     else:
         done = await achange(node, *deletes)

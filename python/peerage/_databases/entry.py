@@ -1,29 +1,28 @@
-"""Offers this package to caches and functions, which reach it only through `_cache/isolation/databases.py`."""
+"""Offers the rules of this package to `plugin.py`, and fills the seam for transactions (_cache/seams.py)."""
 
 from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from .._cache.terms import Terms
 from .._native import Node
 from .._node.writes import Change
 from . import libraries
 from .ages import argument_ages
-from .ages.argument_ages import Inputs as Inputs
 from .isolation import DatabaseIsolation
 from .transactions import callers, unseen_effects
 
 if TYPE_CHECKING:
-    from .sqlalchemy.visits import Visit as Visit
+    from .sqlalchemy.visits import Visit
 
 
-class Databases:
-    # -- definitions ---------------------------------------------------------------------------------
-
+class Layer:
     watch_libraries = staticmethod(libraries.watch)
     watch_ages = staticmethod(argument_ages.watch)
+    inputs_of = staticmethod(argument_ages.inputs_of)
+    has_effects = staticmethod(unseen_effects.has_effects)
 
     def follow_all(self, node: Node, terms: Terms) -> None:
         """Make a cache follow the transactions of all libraries. Raise ImportError if none is supported."""
@@ -44,20 +43,16 @@ class Databases:
         ages.watch_sessions()
         return visits.Visit
 
-    # -- calls ---------------------------------------------------------------------------------------
 
+class Transactions:
     isolation = DatabaseIsolation
-    inputs_of = staticmethod(argument_ages.inputs_of)
-    inputs_as_old_as = staticmethod(Inputs.as_old_as)
-    open_transactions = staticmethod(callers.all_open)
-    invalidators = staticmethod(callers.invalidators)
-    has_effects = staticmethod(unseen_effects.has_effects)
 
-    def autocommits(self, connection: Any) -> bool:
-        """Return whether each statement on a connection of SQLAlchemy commits at once."""
-        from .sqlalchemy import connections
+    def has_invalidated(self, terms: Terms, *, everything: bool = False) -> bool:
+        found = callers.invalidators(terms)
+        return any(each.runs_everything for each in found) if everything else bool(found)
 
-        return connections.has_autocommit_on(connection) and not connections.has_begun(connection)
+    def are_open(self, terms: Terms) -> bool:
+        return bool(callers.all_open(terms.transactions))
 
     def sees_uncommitted(self, terms: Terms) -> bool:
         return any(transaction.has_changes() for transaction in callers.current(terms.transactions))
@@ -67,12 +62,9 @@ class Databases:
 
         return around.noticing_rollback(terms, holders.of_caller(None))
 
-    # -- invalidations -------------------------------------------------------------------------------
-
     def repeated(
         self, node: Node, terms: Terms, changes: list[Change], *, is_wide: bool, is_async: bool
     ) -> contextlib.AbstractContextManager[None]:
-        """Make the caller's transactions repeat the block's invalidation at their commit."""
         if is_async and terms.transactions == {libraries.DJANGO}:
             is_wide = False
         if terms.set_values is not None and terms.set_values.are_only_keys(changes):
@@ -80,12 +72,10 @@ class Databases:
         return callers.repeated(node, terms, changes, is_wide=is_wide)
 
     def own_deletes(self, node: Node, terms: Terms, key: bytes) -> contextlib.AbstractContextManager[None]:
-        """Keep the block's deletes from outdating the snapshots of the caller's own transactions."""
         return callers.own_deletes(node, callers.current(terms.transactions), [key])
 
     @contextlib.contextmanager
     def replacing(self, node: Node, terms: Terms, changes: list[Change], key: bytes) -> Iterator[None]:
-        """Let the block delete a key's shared result, while the caller's transactions keep their refreshed one."""
         with callers.repeated(node, terms, changes, is_wide=False):
             yield
         callers.renew(terms, key)

@@ -22,7 +22,6 @@ from typing import TYPE_CHECKING, Any
 
 from .._cache.dependent.runs import Run
 from .._cache.isolation.calls import Calls, LookUp, Made, Origins, Restriction, Sharer, Withheld
-from .._cache.isolation.databases import watches_queries
 from .._cache.isolation.interface import Isolation
 from .._monitoring.diagnosis import lock_misses
 from .._native import HELD, OUTDATED, Hit, Node, has_detour
@@ -32,6 +31,7 @@ from .ages.overtaken import Overtaken, may_keep
 from .dependent_screen import DependentScreen
 from .locks.calls import CallerLocks, locks_of
 from .locks.witnesses import Ask
+from .plugin import Databases
 from .transactions import queryless
 from .transactions.callers import invalidators, tables_of_next_flush, written_tables
 
@@ -87,7 +87,7 @@ class DatabaseIsolation(Isolation):
         return queryless.is_queryless(self._node, self._terms)
 
     def _renew_watcher(self) -> None:
-        if watches_queries(self._terms):
+        if Databases.watches_queries(self._terms):
             self._watcher = _part("transactions.run_watcher").Watcher(self._node, self._calls)
 
     # -- before the run ------------------------------------------------------------------------------

@@ -18,12 +18,12 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from .._base.patches import failures, install
 from .._base.warn_once import warn_once
-from .._cache.terms import DATABASE_LIBRARIES
+from .plugin import DATABASE_LIBRARIES
 
 if TYPE_CHECKING:
-    from .._cache.isolation.moments import Moments
     from .ages.withheld_results import Age
     from .catalog.refresh import Options
+    from .moments import Moments
     from .sql.facts import SqlFacts
     from .transactions.transaction import Transaction
 

@@ -7,15 +7,18 @@ loader as without a cache.
 
 from __future__ import annotations
 
+import functools
+
 from .._base.interruptions import ignoring
 from .._cache.dependent.runs import current
 from .._cache.loading.screen import Receiver
 from .._cache.loading.work import Work
+from .._cache.terms import Terms
 from .._keys.sources import digest_of
 from .._keys.variants import GROUP_TAG
 from .._native import Node, has_tag
 from .keys.chosen_databases import Chooser, note_database
-from .keys.databases import address_of
+from .keys.databases import BETWEEN, address_of
 
 OF_A_DATABASE = f"{GROUP_TAG}database"
 
@@ -24,7 +27,8 @@ def tag_result(work: Work, session: object) -> None:
     """Give a call the tags of its session's database."""
     with ignoring(Exception):  # the session picks its database for each query
         if address := address_of(session):
-            work.database = address
+            work.databases = set(address.split(BETWEEN))
+            work.screen = functools.partial(DatabaseScreen, work.terms, address)
             work.tags = (*work.tags, OF_A_DATABASE, digest_of(address).decode())
             if (outer := current()) is not None:
                 note_database(outer, address, Chooser.INNER_KEY)
@@ -33,9 +37,9 @@ def tag_result(work: Work, session: object) -> None:
 class DatabaseScreen:
     """Refuses the answers of other databases, and passes all others on to the next receiver."""
 
-    def __init__(self, work: Work, following: Receiver | None) -> None:
-        self._terms = work.terms
-        self._tag = digest_of(work.database).decode()
+    def __init__(self, terms: Terms, address: str, following: Receiver | None) -> None:
+        self._terms = terms
+        self._tag = digest_of(address).decode()
         self._following = following
 
     def add_answer(self, node: Node, key: bytes, channel: bytes, origin: bytes, /) -> bool | None:

@@ -144,7 +144,7 @@ def test_a_run_that_takes_a_lock_is_not_stored(shop, peers, kind, transactions, 
 LATE_IMPORT = """
 import sys, peerage
 cache = peerage.cache()
-assert "sqlalchemy" not in sys.modules and "peerage._databases" not in sys.modules
+assert "sqlalchemy" not in sys.modules and "peerage._databases.entry" not in sys.modules
 import sqlalchemy as sa
 assert type(sa.__loader__).__name__ == "SourceFileLoader"
 with sa.create_engine("sqlite://").connect() as db:

@@ -2,8 +2,9 @@
 
 import asyncio
 import contextlib
+import threading
 import time
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
 
 import pytest
 
@@ -59,6 +60,26 @@ def test_an_async_refresh_runs_once_and_outdates_all_variants(shop, as_north):
     assert as_each(lambda: asyncio.run(price())) == [1, 2]
     assert asyncio.run(price.refresh()) == 3
     assert as_each(lambda: asyncio.run(price())) == [3, 4]
+
+
+@pytest.mark.parametrize("transactions", [None, False, True])
+@pytest.mark.parametrize("invalidator", ["nobody", "the run", "another thread"])
+def test_a_refresh_stores_no_result_that_was_invalidated_during_its_run(peers, as_north, transactions, invalidator):
+    shop = peers.cache("shop", ttl=60, vary=tenant.get, transactions=transactions)
+
+    @shop.cached(tags=["prices"])
+    def price():
+        if invalidator == "the run":
+            shop.invalidate_tag("prices")
+        elif invalidator == "another thread":
+            editor = threading.Thread(target=copy_context().run, args=(shop.invalidate_tag, "prices"))
+            editor.start()
+            editor.join()
+        return 10
+
+    shop.invalidate_tag("prices")
+    assert price.refresh() == 10
+    assert shop.get(price.key()) == (10 if invalidator == "nobody" else None)
 
 
 upstream = {}

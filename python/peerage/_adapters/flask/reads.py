@@ -53,6 +53,10 @@ class Read(NamedTuple):
     part: str = ""  # "['page']"
     view: str = ""  # what the read gets in place of the value: PRESENCE, CONTAINER or the name of a conversion
 
+    @property
+    def acknowledged_as(self) -> str:
+        return "request"
+
 
 CALLBACK = object()  # an input of a run that calls `after_this_request`
 HOST = Read("request", ".host")

@@ -18,7 +18,6 @@ from __future__ import annotations
 import collections
 import contextvars
 import math
-import sys
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
@@ -31,8 +30,8 @@ from ..._native import HAS_RESULT, HERE, LOADS, MISS, SKIP_LOADS, STALE, Hit, Lo
 from ..._node.loops import in_loop
 from ..._node.usage import Outcome
 from ..._node.writes import Place
+from .. import seams
 from ..dependent.runs import enclosing
-from ..isolation import databases
 from ..isolation.calls import Calls, Restriction
 from ..loading import locked_runs
 from ..loading.answers import Answer, Failure, Verdict
@@ -43,7 +42,7 @@ from ..loading.single import warn_of_loop
 from ..loading.spared import find_spared, find_stale
 from ..loading.steps import UNCOUNTED, Step, Steps
 from ..loading.work import NOTHING, Work
-from ..terms import DATABASE_LIBRARIES, Item, Loaded, Request, Terms
+from ..terms import Item, Loaded, Request, Terms
 
 RUN_IDS_MAX = 10_000  # an owner remembers a bounded number of permits
 WAITED_IDS_MAX = 1024  # the most ids to wait for at once, since their owners report on each load four times a second
@@ -68,7 +67,7 @@ class Partial(Protocol):
     def note_run(self, ids: list[Any]) -> None: ...
     def place(self, id_: Any) -> Place: ...
     def tags(self, id_: Any) -> Sequence[str]: ...
-    def inputs(self, ids: Iterable[Any]) -> Mapping[Any, databases.Inputs]: ...
+    def inputs(self, ids: Iterable[Any]) -> Mapping[Any, seams.Inputs]: ...
 
 
 class Batch:
@@ -346,10 +345,8 @@ class Batch:
         if attempt.outer is not None:
             for id_, entry in made.items():
                 attempt.outer.note_result(*self._described(id_), entry)
-        if self._terms.pickle and "sqlalchemy.orm" in sys.modules:
-            from ..._databases.rows.storing import together
-
-            with together([made[id_] for id_ in ids]):
+        if self._terms.pickle:
+            with seams.rows.current.together([made[id_] for id_ in ids]):
                 items = self._pack(ids, made)
         else:
             items = self._pack(ids, made)
@@ -368,7 +365,7 @@ class Batch:
         terms = self._terms
         tags = self._call.tags
         run = self._attempt.record
-        if run is not None and terms.pickle and not sys.modules.keys().isdisjoint(DATABASE_LIBRARIES):
+        if run is not None and terms.pickle and seams.rows.current.are_possible():
             packed = []
             for id_ in ids:
                 run.note_packing(self._call.place(id_))

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from inspect import Parameter
 from types import FunctionType
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..._base import checks, reload_check  # noqa: F401
 from ..._base.greenlets import run_to_end
@@ -28,11 +28,8 @@ from ..functions.members import BoundFunction
 from ..isolation import databases
 from ..loading.outcomes import Judge
 from ..loading.work import Work, loaded
+from ..seams import Inputs, SessionOption, Visit
 from .batch import RUN_IDS_MAX, Batch, entries_of
-
-if TYPE_CHECKING:
-    from ..._databases.rows.sessions import SessionOption
-    from ..isolation.databases import Inputs, Visit
 
 UNSUPPORTED = "at_owner", "around", "early"
 

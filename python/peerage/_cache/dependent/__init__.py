@@ -2,9 +2,6 @@
 
     runs.py         the record: the cached results that the run has used, and its inputs that a key may lack
     inputs.py       says which of those inputs keep a result from other callers
-    flask_reads.py  notices what a run reads of Flask's request; flask_templates.py is for context processors
-    flask_vary.py   says which of those reads a `vary` covers
-    returned.py     reads from the source of a `vary` what it returns
     sealing.py      applies the record to the result, and passes it on to the run around it
     headers.py      lists the used results in front of a *dependent* result
     threads.py      lets threads and greenlets work for the run that starts them; unseen.py finds those that don't

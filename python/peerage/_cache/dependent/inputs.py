@@ -1,7 +1,8 @@
 """Says which inputs of a run keep its result from other callers, because the key lacks them or a hit would skip them.
 
-An input is an `Input`, a chosen `Database`, a `Read` of Flask's request, or the `Variation` of a cache whose key the
-run has made. A run passes its inputs on to the run around it, whose own key then decides.
+An input is an `Input`, the `Variation` of a cache whose key the run has made, or a feature's (../seams.py): a chosen
+database, or a read of a framework's request. Those have the attribute `acknowledged_as`, with their name in the option
+`acknowledge`. A run passes its inputs on to the run around it, whose own key then decides.
 """
 
 from __future__ import annotations
@@ -11,13 +12,10 @@ import functools
 from collections.abc import Iterable
 from typing import Any
 
-from ..._adapters.flask import reads as flask_reads
-from ..._adapters.flask import vary as flask_vary
-from ..._adapters.flask.reads import Read
-from ..._databases.keys.chosen_databases import Chooser, Database, may_be_mirror, note_database
 from ..._keys.call_keys import RESPONSE_LOSS
 from ..._keys.seams import frameworks
 from ..._keys.vary.variation import Supplied, Variation
+from .. import seams
 from ..terms import Terms
 from .runs import Run
 
@@ -35,15 +33,11 @@ class Input(enum.Enum):
     )
 
 
-CALLBACK = "it calls Flask's after_this_request, which a hit would skip. Call that outside of the function"
-ACKNOWLEDGED_AS: dict[type, str] = {Database: "database", Read: "request"}
-
-
 def refusal_for(terms: Terms, inputs: Iterable[Any]) -> str:
     """Return why no other caller may get the result of a run with these inputs, or an empty text."""
     used = _unacknowledged(terms, inputs)
-    if flask_reads.CALLBACK in used:
-        return CALLBACK
+    if reason := seams.frameworks.current.refusal(used):
+        return reason
     for each in used:
         if type(each) is Input and not (each is Input.SUPPLIED and terms.is_page):
             return str(each.value)
@@ -59,33 +53,21 @@ def refusal_for(terms: Terms, inputs: Iterable[Any]) -> str:
 def pass_on(run: Run, outer: Run) -> None:
     """Give the inputs of a run to the run around it, except for those that it acknowledges."""
     for used in _unacknowledged(run.terms, run.inputs):
-        if type(used) is Database:
-            note_database(outer, *used)
-        else:
-            outer.note_input(used)
+        seams.chosen_databases.current.pass_on(used, outer)
 
 
 def _unacknowledged(terms: Terms, inputs: Iterable[Any]) -> list[Any]:
-    return [used for used in list(inputs) if ACKNOWLEDGED_AS.get(type(used)) not in terms.acknowledge]
+    return [used for used in list(inputs) if getattr(used, "acknowledged_as", None) not in terms.acknowledge]
 
 
 def _lacking_caller(terms: Terms, used: list[Any]) -> str:
-    """Return a log text that names the database or the part of Flask's request which the key lacks, and the fix."""
+    """Return a log text that names the database or the part of the request which the key lacks, and the fix."""
     own = terms.names.variation
-    causes = {}  # the causes, by their names in `acknowledge`
-    choosers = {each.chooser for each in used if type(each) is Database}
-    if choosers and not (own and own.has_tenant()):
-        chooser = next(each for each in Chooser if each in choosers)
-        causes["database"] = (
-            f"{chooser.value}, and its key does not say which. Return the tenant from its cache's vary="
-        )
-        if all(may_be_mirror(each) for each in used if type(each) is Database):
-            causes["database"] += ", or give Django's replicas the setting TEST: MIRROR"
-    if (reads := [each for each in used if type(each) is Read]) and (lacking := flask_vary.uncovered(reads, own)):
-        causes["request"] = (
-            f"it reads {flask_vary.name_of(lacking)}, which its key lacks. Pass what it needs as an argument, or "
-            "return that from its cache's vary="
-        )
+    found = {  # by their names in `acknowledge`
+        "database": seams.chosen_databases.current.lacking(used, own),
+        "request": seams.frameworks.current.lacking(used, own),
+    }
+    causes = {name: cause for name, cause in found.items() if cause}
     if not causes:
         return ""
     names = ", ".join(f'"{name}"' for name in sorted({*terms.acknowledge, *causes}))
@@ -98,11 +80,8 @@ def _lacking_vary(used: Variation, own: Variation | None) -> str:
     lacking = used.lacking_in(own)
     if not lacking:
         return ""
-    if type(lacking[0]) is Supplied:
-        return (
-            "it uses a result of Django's cached that varies on the language, time zone or tenant, and its own key "
-            "does not. Use that decorator for both, with the same localized="
-        )
+    if type(lacking[0]) is Supplied and (reason := seams.frameworks.current.localized_refusal):
+        return reason
     return (
         f"it uses the cache {used.cache!r}, whose vary= its own key lacks. Pass the same function as vary= to its own "
         "cache"

@@ -7,7 +7,7 @@ Most runs use nothing, so a record costs little until something is added.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Set
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from ..._base.durations import FOREVER_MS, to_ttl_ms
 from ..._native import OVERTAKEN, Collector, Node, collecting
@@ -15,8 +15,7 @@ from ..._node.writes import Place
 from ..terms import Loaded, Terms
 from .headers import NO_HEADER, HeldHeader
 
-if TYPE_CHECKING:
-    from ..._databases.rows.row_port import Holder
+Holder = tuple[bytes, bytes, bytes]  # a result that holds a row: the prefix of its cache, its key and its channel
 
 WRITES_MAX = 10_000  # a run that has written more names than this records no further writes
 
@@ -39,7 +38,7 @@ class Run(Collector):
     has_ignoring_call = False  # an inner function with `ignore` has run uncached, and so as a part of this run
     tables: Any = None  # with `tables=True`, the tables that it has read (`Reads` in _databases/tables/run_reads.py)
     is_private = False  # it has used data that only its caller may see
-    oldest_moment: int | None = None  # when the oldest data that it may have used was read (isolation/moments.py)
+    oldest_moment: int | None = None  # when the oldest data that it may have used was read, by its node's clock
     refusal = ""  # the reason why no run of this call can track what it uses, if there is one
     has_unfollowed_reads = False  # it has read a table on which its result does not depend
     has_begun = False  # a lookup has begun, though it may have added no name yet
@@ -49,8 +48,8 @@ class Run(Collector):
     replaces_hit = False  # it runs only because its caller's database locks forbid a shared result
     is_refused = False  # one of its `inputs` keeps its result from other callers
     is_sealed = False  # its result has been reported to the run around it
-    packed: tuple[Holder, ...] = ()  # the result that is being packed, for its rows (rows/holders.py)
-    sources_of_rows: Set[str] = frozenset()  # with `pickle=True`, the addresses that it has read by SQLAlchemy
+    packed: tuple[Holder, ...] = ()  # the result that is being packed, for its rows (_databases/rows/holders.py)
+    sources_of_rows: Set[str] = frozenset()  # with `pickle=True`, the addresses that it has read through an ORM
     header = NO_HEADER  # the header with which its result is shared
     held: HeldHeader | None = None  # the header of a dependent result, for the commit that may share it
 

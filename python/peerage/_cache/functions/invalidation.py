@@ -7,15 +7,16 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
-from ..._keys import seams
 from ..._keys.call_keys import Arguments, Call, Signature
 from ..._keys.keys import Key, Names
+from ..._keys.seams import RecordModel, rows
 from ..._native import Error
 from ..._node.node import Node
 from ..._node.writes import Change, Report, Verb
 from .. import deletions as deletions
+from .. import seams
 from ..asking import ainvalidate, change, invalidate
-from ..isolation import databases, own_invalidations
+from ..isolation import own_invalidations
 from ..loading.callers import Caller
 from ..terms import Terms
 from .arguments import Readings
@@ -71,9 +72,9 @@ class Invalidator:
         earlier = [(self._signature.under(prefix), self._names.under(prefix.partition(b":")[0])) for prefix in others]
         return [(self._signature, self._names), *earlier]
 
-    def _record_rows(self, calls: list[Arguments]) -> list[tuple[Any, seams.RecordModel]]:
+    def _record_rows(self, calls: list[Arguments]) -> list[tuple[Any, RecordModel]]:
         """Return the arguments that are both rows and records, each with its Model."""
-        record_rows = seams.rows.current.record_rows
+        record_rows = rows.current.record_rows
         return [found for call in calls for found in record_rows(self._signature.split(*call)[0])]
 
     def changes(self, calls: list[Arguments], others: list[bytes]) -> list[Change]:
@@ -89,8 +90,8 @@ class Invalidator:
         changes += self.of_twins(calls)
         if any(self._signature.omits_proxy(*call) or self._readings.is_ambiguous(*call) for call in calls):
             return self._widened(changes, others)
-        rows = self._record_rows(calls)
-        if not rows:
+        records = self._record_rows(calls)
+        if not records:
             return changes
         changes += map(
             Change.mark,
@@ -102,7 +103,7 @@ class Invalidator:
                 for tag in signature.row_tags(*meant)
             ),
         )
-        lacking = [(row, model) for row, model in rows if seams.rows.current.lacks_fields(row)]
+        lacking = [(row, model) for row, model in records if rows.current.lacks_fields(row)]
         # Redis may hold results of 0.6.0, which lack the tag.
         is_relied_on = self._node.has_redis and not all(model.would_flush(row) for row, model in lacking)
         if is_relied_on or not self._signature.has_room_for_row_tag:
@@ -158,7 +159,7 @@ class Invalidator:
         """Finish a refresh whose result only a transaction has, by deleting the old result."""
         changes = deletions.of_keys(await self._outdated_by_refresh(caller, call))
         changes += self.of_twins([(call.args, call.kwargs)])
-        with databases.load().replacing(self._node.native, self._terms, changes, call.key):
+        with seams.transactions.current.replacing(self._node.native, self._terms, changes, call.key):
             await self.change(caller, changes)
 
     async def _outdated_by_refresh(self, caller: Caller, call: Call) -> list[Key]:
@@ -176,7 +177,7 @@ class Invalidator:
         result."""
         if not self._terms.transactions:
             return contextlib.nullcontext()
-        return databases.load().own_deletes(self._node.native, self._terms, call.key)
+        return seams.transactions.current.own_deletes(self._node.native, self._terms, call.key)
 
 
 def _key_of(signature: Signature, call: Arguments, names: Names) -> Key:

@@ -17,8 +17,7 @@ from ..._base.greenlets import restore
 from ..._native import FRESH, LOADS, MISS, Error
 from ..._node.writes import Change
 from ..dependent import runs
-from ..isolation import databases, own_invalidations
-from ..isolation.moments import moments
+from ..isolation import own_invalidations
 from ..loading import single
 from ..loading.callers import Caller
 from ..loading.work import Work
@@ -34,7 +33,9 @@ class Replay:
     def __init__(self, caller: Caller, work: Work, *, may_repeat: bool) -> None:
         self._caller = caller
         self._work = work
-        self._since = moments()
+        self._since = 0  # the moment at which the first load begins
+        with contextlib.suppress(Error):
+            self._since = caller.node.native.moment()
         self._result: Any = MISS
         self._may_repeat = may_repeat
         work.is_awaited = True  # or a slow run would leave the rest of the group outdated
@@ -83,5 +84,6 @@ class Replay:
         function = functools.update_wrapper(lambda: result, first.function, updated=())
         work = Work(first.terms, function, tags=first.tags, place=first.place)
         work.is_refresh = True
-        work.inputs = databases.load().inputs_as_old_as(self._since)
+        node, own = self._caller.node.native, own_invalidations.mine.get()
+        work.is_overtaken = functools.partial(own_invalidations.by_others, node, first.terms, self._since, own)
         return work

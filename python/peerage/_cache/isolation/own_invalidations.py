@@ -20,9 +20,10 @@ import sys
 from collections.abc import Iterable, Iterator, Sequence
 
 from ..._base.interruptions import ignoring
-from ..._keys.keys import Key
+from ..._keys.keys import MARKS, Key
 from ..._native import Error, Node
 from ..._node.writes import DELETE, Change, Place
+from ..terms import Terms
 
 NOTES_MAX = 10_000  # a caller that has more notes than this forgets its oldest ones
 ALL = sys.maxsize
@@ -137,6 +138,23 @@ def _numbers_of(notes: Notes, places: list[Place], versions: tuple[int, ...]) ->
             if len(found) == len(wanted):
                 break
     return found
+
+
+def places_of(terms: Terms, place: Place, tags: bytes) -> list[Place]:
+    """Return all that can invalidate a result: its key, channel, cache, function and tags."""
+    key, channel = place
+    marks = terms.names.prefix, b",".join(key.split(b":")[:2]), *filter(None, tags.split(b","))
+    return [(key, b""), *([(channel, channel)] if channel else []), *((name, MARKS) for name in marks)]
+
+
+def by_others(
+    node: Node, terms: Terms, since: int, own: tuple[Notes, int] | None, place: Place, tags: bytes, load_id: int
+) -> bool:
+    """Return whether anybody but the caller, whose notes are `own`, has invalidated a call after the moment `since`."""
+    if not node.invalidated_since(*place, tags, since, load_id):
+        return False
+    own_until = sole_invalidator_until(node, places_of(terms, place, tags), since, own)
+    return own_until == since or node.invalidated_since(*place, tags, own_until, load_id)
 
 
 def sole_invalidator_until(node: Node, places: list[Place], since: int, own: tuple[Notes, int] | None) -> int:

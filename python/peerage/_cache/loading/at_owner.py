@@ -8,17 +8,11 @@ import contextvars
 from collections.abc import Callable
 
 from ... import _native
-from ..._adapters.django.connections import (
-    async_job_connections,
-    job_connections,
-    may_have_connections,
-    sparing_test_case,
-)
 from ..._base.greenlets import holding_hub, run_in_greenlet, run_to_end
-from ..._monitoring.diagnosis.failures import note_if_stale
 from ..._native import Hit, Load
 from ..._node.loads import fail_before_run, log_if_hidden
 from ..._node.node import Node
+from ..._node.seams import jobs, monitor
 from ..._node.tracing import trace_here, within_trace
 from ..._node.usage import Outcome
 from . import outcomes
@@ -37,7 +31,7 @@ class RunningApart(Running):
     async def fail(self, error: BaseException, outcome: Outcome, *, is_ambiguous: bool = False) -> None:
         if self.loads and outcome in (Outcome.FAILURE, Outcome.ABORT):
             log_if_hidden(self.node, self.loads[KEY], self.terms.function_name, error)
-            note_if_stale(self.node, self.terms.usage, self.work.place[0], self.terms.negative_ms)
+            monitor.current.note_if_stale(self.node, self.terms.usage, self.work.place[0], self.terms.negative_ms)
         elif self.loads and self.work.is_for_others and outcome is Outcome.ANSWER:
             self.terms.usage.awaited_runs += self.node.is_awaited(self.loads[KEY])
         await super().fail(error, outcome, is_ambiguous=is_ambiguous)
@@ -50,7 +44,7 @@ class RunningApart(Running):
 
 def run_apart(node: _native.Node, work: Work, load: Load) -> Hit:
     """Run a plain function on this thread."""
-    with sparing_test_case():
+    with jobs.current.sparing_test_case():
         return contextvars.Context().run(_run_at, _trace_of(load), node, work, load)
 
 
@@ -62,7 +56,7 @@ def job_apart(node: Node, work: Work, load: Load) -> Callable[[], Hit]:
     def run() -> Hit:
         with contextlib.ExitStack() as stack:
             try:
-                stack.enter_context(job_connections(keeps=False))
+                stack.enter_context(jobs.current.connections(keeps=False))
             except Exception as error:
                 fail_before_run(node.native, load, work.terms.function_name, error)
                 raise
@@ -76,7 +70,7 @@ def run_holding_hub(node: _native.Node, work: Work, load: Load) -> Hit:
     trace = _trace_of(load)
 
     def run() -> Hit:
-        with holding_hub(holds=True), job_connections(keeps=False):
+        with holding_hub(holds=True), jobs.current.connections(keeps=False):
             return _run_at(trace, node, work, load)
 
     return run_in_greenlet(run)
@@ -87,7 +81,7 @@ def run_for_others(node: Node, work: Work, load: Load) -> None:
     work.is_own_abort = Aborts(node).is_own
     has_begun = False
     try:
-        with job_connections(keeps=True) if may_have_connections() else NOTHING:
+        with jobs.current.connections(keeps=True) if jobs.current.may_have_connections() else NOTHING:
             has_begun = True
             contextvars.Context().run(_run_at, load.trace, node.native, work, load)
     except BaseException as error:
@@ -131,10 +125,10 @@ def task_for_others(node: Node, work: Work, load: Load) -> asyncio.Task[Hit | No
 async def _arun_at(trace: bytes, running: Running, load: Load, for_others: bool) -> Hit | None:
     try:
         with within_trace(trace):
-            if not may_have_connections():
+            if not jobs.current.may_have_connections():
                 return await running.run(load)
             variation = running.terms.names.variation
-            async with async_job_connections(sets_tenant=bool(variation and variation.has_tenant())):
+            async with jobs.current.async_connections(sets_tenant=bool(variation and variation.has_tenant())):
                 return await running.run(load)
     except BaseException as error:
         outcome = running.work.outcome_of(error)

@@ -144,8 +144,8 @@ class TaskCaller(Caller):
     async def _send_batch(self, places: list[Place], common: Request, claims: list[object]) -> None:
         client = await self.node.loop_client()
         event = asyncio.Event()
-        requests = _Requests(self.node.native, client, event.set, lambda seconds: next_change(event, seconds))
-        claims += await requests.ask(places, common)
+        batch = _Requests(self.node.native, client, event.set, lambda seconds: next_change(event, seconds))
+        claims += await batch.ask(places, common)
 
     async def lookup(self, terms: Terms, place: Place, flags: int) -> Hit | None:
         hit = await asking.alookup(self.node, terms, *place, flags)
@@ -219,22 +219,22 @@ class _Requests:
 class _Slot:
     """Receives the answer to one request of a batch. It has a future's methods, at a fraction of its cost."""
 
-    __slots__ = ("_at", "_requests")
+    __slots__ = ("_at", "_batch")
 
-    def __init__(self, requests: _Requests, at: int) -> None:
-        self._requests = requests
+    def __init__(self, batch: _Requests, at: int) -> None:
+        self._batch = batch
         self._at = at
 
     def done(self) -> bool:
         return False
 
     def set_result(self, answer: object) -> None:
-        requests = self._requests
-        requests.answers[self._at] = answer
-        requests.holds_load |= type(answer) is Load
-        requests.open.discard(self)
-        requests.wake()
+        batch = self._batch
+        batch.answers[self._at] = answer
+        batch.holds_load |= type(answer) is Load
+        batch.open.discard(self)
+        batch.wake()
 
     def set_exception(self, error: BaseException) -> None:
-        self._requests.error = error
+        self._batch.error = error
         self.set_result(LOADING)

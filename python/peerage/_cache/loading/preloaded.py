@@ -7,7 +7,6 @@ import traceback
 from ..._errors import tracebacks as _tracebacks  # noqa: F401
 from ..._keys import layouts, seams  # noqa: F401
 from ..._values import subclasses  # noqa: F401
-from .. import isolation as _isolation  # noqa: F401
 
 seams.frameworks.current  # noqa: B018
 

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import inspect
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence, Set
 from typing import TYPE_CHECKING, Any
 
 from ..._base.interruptions import is_own_cancellation
 from ..._native import Hit, Node
 from ..._node.writes import Place
+from .. import seams
 from ..dependent.runs import Run, enclosing
-from ..isolation import databases
 from ..terms import Loaded, Terms, new_hit
 from .outcomes import Judge
 
 if TYPE_CHECKING:
-    from ..isolation.databases import Inputs
+    from .screen import Receiver
 
 NOTHING = contextlib.nullcontext()
 
@@ -47,7 +47,9 @@ class Work(Judge):
         "has_raised",
         "is_for_others",
         "is_refused",
-        "database",
+        "databases",
+        "screen",
+        "is_overtaken",
     )
 
     def __init__(
@@ -82,8 +84,12 @@ class Work(Judge):
         self.is_result = True  # False: an integration loads it for itself, so no run uses it
         self.outer: Run | None = None  # the run that has made this call
         self.is_private = False  # only the caller's transactions have got the result of its run
-        self.database = ""  # the address of its caller's database, if the key can't contain that (other_databases.py)
-        self.inputs: Inputs | None = None  # the arguments that may be older than its run
+        # If the key can't name its caller's databases: their addresses, and what refuses the results of other ones.
+        self.databases: Set[str] | None = None
+        self.screen: Callable[[Receiver | None], Receiver] | None = None
+        self.inputs: seams.Inputs | None = None  # the arguments that may be older than its run
+        # If its result is older than its load: says by place, tags and load whether that result is outdated.
+        self.is_overtaken: Callable[[Place, bytes, int], bool] | None = None
 
     def count_unshared(self, *, held: bool) -> None:
         """Count a run without a load, of which no owner knows. A `held` run is only for the caller's transactions."""
@@ -105,7 +111,7 @@ class Work(Judge):
     def guarding_caller(self) -> contextlib.AbstractContextManager[None]:
         """Return the context manager for a run without the cache. It raises if `around` drops the caller's writes."""
         if self.around_timeout_s and (self.terms.tables or self.terms.transactions):
-            return databases.load().noticing_rollback(self.terms)
+            return seams.transactions.current.noticing_rollback(self.terms)
         return NOTHING
 
     def call(self) -> Any:

@@ -15,7 +15,6 @@ from typing import Any, cast
 from ..._adapters.keys import behind
 from ..._base.patches import failures
 from ..._cache.isolation import own_invalidations
-from ..._cache.isolation.moments import Moments, first_moments, note_first
 from ..._cache.terms import Terms
 from ..._keys import seams
 from ..._keys.key_values import ATOMS
@@ -26,7 +25,7 @@ from ..keys.arguments import Objects
 from ..keys.classes import ADAPTERS, model_of
 from ..keys.models import Model
 from ..keys.versions import RELATED_MAX
-from ..transactions.invalidations import places_of
+from ..moments import first_moments, note_first
 from . import requests, rows
 from .ignored_arguments import search
 from .withheld_results import Age, Result
@@ -95,13 +94,6 @@ class Inputs:
         self.need_check = bool(
             self._ages or self.loaded_rows or self._others or self._large or (objects and objects.needs_check)
         )
-
-    @classmethod
-    def as_old_as(cls, since: Moments) -> Inputs:
-        """Return inputs that count as loaded at `since`, for storing a result whose computation began at that time."""
-        made = cls(None, [])
-        made._ages[Age(since)] = "result"
-        return made
 
     def _add(self, values: list[object], *, is_late: bool = False) -> None:
         """Record the ages of these arguments.
@@ -202,8 +194,7 @@ class Inputs:
         if any(map(rows.awaits_refresh, self._rows)):
             return True
         own = own_invalidations.mine.get() or self._own
-        own_until = own_invalidations.sole_invalidator_until(node, places_of(terms, place, tags), since, own)
-        return own_until == since or node.invalidated_since(*place, tags, own_until, load_id)
+        return own_invalidations.by_others(node, terms, since, own, place, tags, load_id)
 
     # -- withheld results ----------------------------------------------------------------------------
 

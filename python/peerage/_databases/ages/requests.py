@@ -11,8 +11,8 @@ from typing import Any
 
 from ..._base.patches import install
 from ..._cache.isolation import own_invalidations
-from ..._cache.isolation.moments import moments
 from ..listeners import listener_of
+from ..moments import moments
 from ..weak_keys import WeakKeys
 from . import rows
 from .withheld_results import Age

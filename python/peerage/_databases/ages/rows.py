@@ -12,9 +12,9 @@ import weakref
 from typing import Any
 
 from ..._base.patches import install
-from ..._cache.isolation.moments import Moments
 from .. import libraries
 from ..keys.classes import _adapters, model_of
+from ..moments import Moments
 from ..weak_keys import WeakKeys
 from .withheld_results import Age
 

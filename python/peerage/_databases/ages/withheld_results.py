@@ -7,11 +7,11 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from ..._base.interruptions import expected
-from ..._cache.isolation.moments import Moments
 from ..._cache.terms import Terms, new_hit
 from ..._keys.key_values import ATOMS
 from ..._native import Hit, Node, decode
 from ..._node.writes import Item, Place
+from ..moments import Moments
 
 BYTES_MAX = 64 << 20
 BYTES_OF_ENTRY = 500  # the estimated memory of an entry, beside its key and value

@@ -17,9 +17,9 @@ from django.db import connections
 from django.db.models import FilteredRelation, Model, query, signals
 
 from ..._base.patches import failures, install, note_failure
-from ..._cache.isolation.moments import Moments, earliest, moments
 from ..ages import rows
 from ..listeners import LIBRARY_HAS_CHANGED, listener_of
+from ..moments import Moments, earliest, moments
 from ..weak_keys import WeakKeys
 from . import LIBRARY
 

@@ -24,12 +24,12 @@ from django.db.utils import DatabaseErrorWrapper
 from ..._base.interruptions import INTERRUPTIONS, expected, ignoring, is_interruption
 from ..._base.patches import failures, install
 from ..._cache.isolation import own_invalidations
-from ..._cache.isolation.moments import Moments, moments
 from ..._native import collecting
 from ..._node.usage import begin_overhead, end_overhead
 from ..drivers import Driver, LostConnection, is_snapshot, level_of_psycopg, text_of
 from ..keys.chosen_databases import known
 from ..listeners import guarded
+from ..moments import Moments, moments
 from ..sql.facts import OPAQUE_SCRIPT, OPAQUE_WRITE, SqlFacts, facts_of
 from ..transactions import unseen_effects
 from ..transactions.callers import keep_from_new_threads

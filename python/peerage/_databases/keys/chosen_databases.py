@@ -33,6 +33,10 @@ class Database(NamedTuple):
     address: str
     chooser: Chooser
 
+    @property
+    def acknowledged_as(self) -> str:
+        return "database"
+
 
 class Run(Protocol):
     databases: Set[str]  # the addresses that its key names

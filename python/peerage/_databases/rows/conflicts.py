@@ -11,7 +11,8 @@ from typing import Any
 from sqlalchemy.orm.exc import StaleDataError
 from sqlalchemy.util import await_only
 
-from . import holders, notes, row_port
+from ..._cache.dependent.runs import Holder
+from . import holders, notes, row_invalidation
 
 _REPLACEABLE = "_peerage_replaceable"  # in the `__dict__` of a session: the cached rows that it had at a conflict
 
@@ -25,7 +26,7 @@ def error_for(state: Any, change: str) -> StaleDataError:
 
 def invalidate_holders(states: Iterable[Any]) -> None:
     """Invalidate the results that hold these rows. In an async session, the event loop runs meanwhile."""
-    held_by: list[row_port.Holder] = []
+    held_by: list[Holder] = []
     for state in states:
         held_by += notes.holders_of(state)
         if notes.CHECKSUMS in state.info and notes.HOLDERS not in state.info:
@@ -35,9 +36,9 @@ def invalidate_holders(states: Iterable[Any]) -> None:
     greenlet = sys.modules.get("greenlet")
     # Early releases of SQLAlchemy 2.0 lack `in_greenlet`.
     if greenlet is not None and type(greenlet.getcurrent()).__name__ == "_AsyncIoGreenlet":
-        await_only(row_port.caches.ainvalidate(held_by))
+        await_only(row_invalidation.ainvalidate(held_by))
     else:
-        row_port.caches.invalidate(held_by)
+        row_invalidation.invalidate(held_by)
 
 
 def allow_retry(session: Any) -> None:

@@ -26,7 +26,7 @@ from ..._base.patches import install
 from ..._errors.errors import UnstorableError
 from ..._native import collecting
 from . import django_notes as notes
-from . import holders, row_port
+from . import holders, row_invalidation
 from .checksums import is_computed
 from .storing import UNGUARDED
 
@@ -243,7 +243,7 @@ def _invalidating(rows: list[Any]) -> Iterator[None]:
         for row in filter(notes.lacks_holders, rows):
             _watch_unpickling()
             holders.outdated_classes.add(type(row))
-        row_port.caches.invalidate(holder for row in rows for holder in notes.holders_of(row))
+        row_invalidation.invalidate(holder for row in rows for holder in notes.holders_of(row))
 
 
 @functools.cache

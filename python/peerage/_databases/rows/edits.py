@@ -28,9 +28,11 @@ from sqlalchemy.orm.session import _new_sessionid
 
 from ..._base import reload_check  # noqa: F401
 from ..._base.interruptions import ignoring
+from ..._cache.isolation.own_invalidations import present_request
 from ..keys.holders import users_in
 from ..keys.sources import Given, last_given
-from . import made_sessions, row_port
+from ..sqlalchemy import connections
+from . import made_sessions
 from .notes import FUNCTION, info_of
 
 # In the `__dict__` of a state, this is its open edit. In that of a session or request, it is the list of their edits.
@@ -128,7 +130,7 @@ def _sessions_of(state: Any, given: Given | None) -> list[Any]:
 
 
 def _list_edit(state: Any, ignored: list[Any]) -> None:
-    request = row_port.caches.present_request()
+    request = present_request()
     if not ignored and request is None and type(threading.current_thread()).__module__.startswith("anyio."):
         # This thread has a copy of the request's context, so a dependency's commit would not find the edit.
         raise _error_for(state, "add the row to a session first, or add the middleware Transactions")
@@ -164,7 +166,7 @@ def note_taken(state: Any) -> None:
 
 def _edits_for(session: Any) -> tuple[Edit, ...]:
     """Return the edits that are listed with a session or with its caller."""
-    request = row_port.caches.present_request()
+    request = present_request()
     of_request: tuple[Edit, ...] = () if request is None else vars(request).get(KEY, ())
     of_session: tuple[Edit, ...] = vars(session).get(KEY, ())
     return of_session + _of_context.get() + of_request
@@ -216,7 +218,8 @@ def noting_autoflush(autoflush: Callable[..., None]) -> Callable[..., None]:
 
 def _autocommits(session: Any, edit: Edit) -> bool:
     with ignoring(Exception):  # the session may have no database for this row
-        return row_port.caches.autocommits(session.connection(bind_arguments={"mapper": edit.mapper}))
+        connection = session.connection(bind_arguments={"mapper": edit.mapper})
+        return connections.has_autocommit_on(connection) and not connections.has_begun(connection)
     return False
 
 

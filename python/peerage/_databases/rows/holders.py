@@ -10,8 +10,8 @@ rows of the same class as misses, and so replaces them.
 
 from __future__ import annotations
 
+from ..._cache.dependent.runs import Holder
 from ..._native import collecting
-from .row_port import Holder
 
 # A row names its first and its last holders, this many of each. It may be part of any number of results.
 KEPT_AT_EACH_END = 4

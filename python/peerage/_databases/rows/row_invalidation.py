@@ -1,4 +1,7 @@
-"""Invalidates the results that hold a written row (rows/holders.py)."""
+"""Invalidates the results that hold a written row (holders.py).
+
+A stored row can't name its node, so each node of the process gets the deletion.
+"""
 
 from __future__ import annotations
 
@@ -6,47 +9,35 @@ import copy
 import functools
 import logging
 from collections.abc import Iterable, Iterator
-from typing import Any
 
 from ..._cache import asking, set_values
-from ..._cache.isolation import databases, own_invalidations
+from ..._cache.dependent.runs import Holder
 from ..._cache.terms import Terms
 from ..._keys.keys import Key, Names
 from ..._native import Error
 from ..._node.node import Node, running_nodes
 from ..._node.writes import DELETE, Change, Place
-from . import row_port
-from .row_port import Holder
+from ..plugin import imported
 
 log = logging.getLogger("peerage")
 
 
-class AllCaches:
-    """Implements `row_port.Caches`. A stored row can't name its node, so each node of the process gets the deletion."""
-
-    def invalidate(self, holders: Iterable[Holder]) -> None:
-        for deletion in _deletions(holders):
-            try:
-                asking.invalidate(*deletion, is_wide=False)
-            except Error as error:
-                _report(error)
-
-    async def ainvalidate(self, holders: Iterable[Holder]) -> None:
-        for deletion in _deletions(holders):
-            try:
-                await asking.ainvalidate(*deletion, is_wide=False)
-            except Error as error:
-                _report(error)
-
-    def present_request(self) -> object | None:
-        return own_invalidations.present_request()
-
-    def autocommits(self, connection: Any) -> bool:
-        return databases.load().autocommits(connection)
+def invalidate(holders: Iterable[Holder]) -> None:
+    """Delete these results now, and again when the caller's transactions end. A failure is logged."""
+    for deletion in _deletions(holders):
+        try:
+            asking.invalidate(*deletion, is_wide=False)
+        except Error as error:
+            _report(error)
 
 
-def connect() -> None:
-    row_port.caches = AllCaches()
+async def ainvalidate(holders: Iterable[Holder]) -> None:
+    """Do what `invalidate` does, from an event loop."""
+    for deletion in _deletions(holders):
+        try:
+            await asking.ainvalidate(*deletion, is_wide=False)
+        except Error as error:
+            _report(error)
 
 
 def _deletions(holders: Iterable[Holder]) -> Iterator[tuple[Node, Terms, list[Change]]]:
@@ -64,7 +55,7 @@ def _deletions(holders: Iterable[Holder]) -> Iterator[tuple[Node, Terms, list[Ch
 @functools.cache
 def _transaction_aware_terms() -> Terms:
     terms = Terms(Names("rows"), None, 0, 0, 0, None, None, False)
-    terms.transactions = databases.imported
+    terms.transactions = imported
     return terms
 
 

@@ -9,12 +9,13 @@ from typing import Any
 from ..._base import checks
 from ..._base.signatures import POSITIONAL
 from ..._base.suggestions import advice
-from ..._cache.isolation import databases
+from ..._cache import seams
 from ..._cache.loading.work import Work
 from ..._cache.terms import Terms
 from ..._keys.call_keys import Signature
 from ..._native import READING_READONLY, Node
 from ..other_databases import tag_result
+from ..plugin import load
 
 
 def _check_terms(terms: Terms, called: str) -> None:
@@ -32,7 +33,7 @@ class SessionOption:
         self._named = named
         self._called = terms.function_name
         _check_terms(terms, self._called)
-        self._visit_class = databases.load().watch_sessions()
+        self._visit_class = load().watch_sessions()
         if at_owner:
             raise ValueError(f"{self._called}: the caller's session is not at the owner; leave at_owner= out")
         if not isinstance(named, str):
@@ -56,7 +57,7 @@ class SessionOption:
         if self._parameter.kind in POSITIONAL:
             self._at = signature.parameter_names.index(self._name)
 
-    def visit(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> databases.Visit:
+    def visit(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> seams.Visit:
         """Begin a call with these arguments."""
         if not isinstance(self._named, str):
             return self._visit_class(self._named, self._called)
@@ -73,12 +74,12 @@ class SessionOption:
             raise TypeError(f"{self._called}: session= names {self._named}, but {checks.line(str(error))}") from error
 
 
-def visit_of_loader(node: Node, work: Work, given: object) -> databases.Visit:
+def visit_of_loader(node: Node, work: Work, given: object) -> seams.Visit:
     """Begin a call of `get_or_load` with this session."""
     _check_terms(work.terms, "get_or_load()")
-    visit_class = databases.load().watch_sessions()
-    databases.expect_objects(node)
+    visit_class = load().watch_sessions()
+    seams.databases.current.expect_objects(node)
     visit = visit_class(given, "get_or_load()")
     tag_result(work, visit.session)
-    work.inputs = databases.inputs_of(node, None, [], visit.session)
+    work.inputs = seams.databases.current.inputs_of(node, None, [], visit.session)
     return visit

@@ -16,10 +16,10 @@ from sqlalchemy import orm
 from sqlalchemy.orm import InstanceState, Mapper, QueryContext, Session, SessionTransaction
 
 from ..._base.patches import failures, install, note_failure
-from ..._cache.isolation.moments import Moments, earliest, moments
 from ..ages import rows
 from ..ages.withheld_results import Age
 from ..listeners import LIBRARY_HAS_CHANGED, calling, listener_of
+from ..moments import Moments, earliest, moments
 from . import LIBRARY
 from .events import add_listener
 from .sessions import SessionRecord, record_of_session

@@ -18,8 +18,8 @@ from ..transactions.transaction import numbers
 from ..weak_keys import WeakKeys
 
 if TYPE_CHECKING:
-    from ..._cache.isolation.moments import Moments
     from ..ages.withheld_results import Age
+    from ..moments import Moments
     from .tables import Objects
     from .transactions import Tracked
 

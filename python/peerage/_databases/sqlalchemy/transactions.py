@@ -27,11 +27,11 @@ from sqlalchemy.util import await_only, greenlet_spawn
 
 from ..._base.interruptions import INTERRUPTIONS, ignoring, is_interruption
 from ..._base.patches import failures, install
-from ..._cache.isolation.moments import Moments
 from ..._native import collecting
 from ..._node.usage import begin_overhead, end_overhead
 from ..drivers import Driver, Fate, is_snapshot, text_of
 from ..listeners import calling, guarded
+from ..moments import Moments
 from ..sql.facts import facts_of
 from ..transactions import unseen_effects
 from ..transactions.callers import followed, keep_from_new_threads

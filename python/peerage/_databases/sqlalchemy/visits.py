@@ -10,13 +10,13 @@ from typing import Any
 
 from ..._base import checks
 from ..._base.greenlets import restore
-from ..._cache.isolation.moments import moments
 from ..._cache.loading import single
 from ..._cache.loading.callers import Caller
 from ..._cache.loading.work import Work, loaded
 from ..._cache.terms import with_value
 from ..._native import LOADS, Hit
 from ..ages import rows
+from ..moments import moments
 from ..rows import joining
 from ..rows.storing import Origin, origin
 from . import ages

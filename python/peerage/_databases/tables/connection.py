@@ -27,7 +27,6 @@ from ..._base import greenlets
 from ..._base.interruptions import INTERRUPTIONS, expected
 from ..._base.log_lines import printable
 from ..._base.warn_once import warn_once
-from ..._cache.isolation.moments import Moments, moments
 from ..._native import collecting
 from ..._node.usage import Preparation
 from ..catalog.refresh import RETRY_S, Circumstances, Database, Reading
@@ -35,6 +34,7 @@ from ..catalog.touched_tables import ALL, ANYTHING, CATALOG, NOTHING, REDEFINITI
 from ..drivers import Cursor, Driver, Fate, LostConnection
 from ..listeners import guarded
 from ..locks.connection import ConnectionLocks
+from ..moments import Moments, moments
 from ..sql.facts import NO_STATEMENT, OPAQUE_SCRIPT, OPAQUE_WRITE, SqlFacts, facts_of
 from ..sql.locks import Lock
 from ..sql.statement_kinds import Kind, temporary_ddl_in

@@ -15,13 +15,13 @@ from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ..._base.warn_once import warn_once
-from ..._cache.isolation.moments import add_node
 from ..._keys.keys import KEY_BYTES_MAX, MARKS
 from ..._monitoring.diagnosis.rows import SCHEMA_SOURCE, TABLE_SOURCE
 from ..._native import ClosedError, Error, Node
 from ..._node.writes import DELETE, Change, HastyChange, Outcome, Report, Verb
 from ..catalog.touched_tables import ALL
 from ..locks.announcements import Announcements, by_node
+from ..moments import add_node
 from .splits import SplitWatch
 
 if TYPE_CHECKING:

@@ -11,8 +11,6 @@ from collections.abc import Iterable
 
 from ..._base.patches import failures, install
 from ..._cache.dependent.runs import Run
-from ..._cache.isolation.moments import Moments
-from ..._cache.terms import DATABASE_LIBRARIES
 from ..._native import Node, collecting
 from ..._node.usage import OWN_WRITE, shown
 from .. import libraries
@@ -20,6 +18,8 @@ from ..catalog.refresh import Database, databases_of, without
 from ..catalog.touched_tables import ALL, CATALOG, HIDDEN, Touched
 from ..catalog.typed_names import matcher_of
 from ..listeners import guarded
+from ..moments import Moments
+from ..plugin import DATABASE_LIBRARIES
 from ..sql.facts import SqlFacts
 from ..sql.names import names_for
 from . import middleware, sampling, skipping, unfollowed

@@ -18,11 +18,11 @@ from collections.abc import Callable, Iterator, Set
 
 from ..._base import greenlets
 from ..._base.patches import install
-from ..._cache.isolation.moments import add_node
 from ..._cache.terms import Terms
 from ..._native import Node
 from ..._node.writes import Change
 from .. import libraries
+from ..moments import add_node
 from .invalidations import PastInvalidation
 from .transaction import (
     RequestScope,

@@ -7,7 +7,7 @@ transactions then run uncached, and the option `stale` hides no error.
 
 from __future__ import annotations
 
-from ..._cache.isolation.moments import Moments
+from ..moments import Moments
 from .held_results import HeldResult
 from .invalidations import PastInvalidation
 from .transaction import Transaction, invalidating

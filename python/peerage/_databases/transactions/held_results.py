@@ -14,11 +14,11 @@ from collections.abc import Callable
 from ..._base.durations import FOREVER_MS
 from ..._base.interruptions import expected
 from ..._cache.isolation.calls import ERROR, Share
+from ..._cache.isolation.own_invalidations import places_of
 from ..._cache.terms import Item, Terms, new_hit
 from ..._errors import errors
 from ..._native import Hit, Node, decode
 from ..._node.writes import Place
-from .invalidations import places_of
 from .transaction import Reads, Transaction, watchers
 
 

@@ -7,8 +7,6 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from ..._cache.set_values import SetValues
-from ..._cache.terms import Terms
-from ..._keys.keys import MARKS
 from ..._native import Error, Node
 from ..._node.writes import Change, Place, Verb
 
@@ -24,13 +22,6 @@ class PastInvalidation(NamedTuple):
     is_wide: bool
     number: int  # a serial number, which is greater for later invalidations
     set_values: SetValues | None = None  # the values that its repeat must spare
-
-
-def places_of(terms: Terms, place: Place, tags: bytes) -> list[Place]:
-    """Return all that can invalidate a result: its key, channel, cache, function and tags."""
-    key, channel = place
-    marks = terms.names.prefix, b",".join(key.split(b":")[:2]), *filter(None, tags.split(b","))
-    return [(key, b""), *([(channel, channel)] if channel else []), *((name, MARKS) for name in marks)]
 
 
 def repeat(invalidations: Iterable[PastInvalidation]) -> None:

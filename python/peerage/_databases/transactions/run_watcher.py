@@ -8,17 +8,17 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, S
 from ..._base.greenlets import restore
 from ..._cache.dependent.inputs import handed_over
 from ..._cache.isolation.calls import ERROR, Calls, Made, Share, Sharer
-from ..._cache.isolation.moments import Moments
+from ..._cache.isolation.own_invalidations import places_of
 from ..._cache.terms import Item
 from ..._native import PASS_TYPE, Hit, Node, collecting
 from ..._node.writes import Place
 from .. import libraries
 from ..ages.withheld_results import REPORTED_CALLS
 from ..keys.databases import addresser_of
+from ..moments import Moments
 from . import queryless
 from .callers import all_open
 from .held_results import HeldResult
-from .invalidations import places_of
 from .transaction import Reads, Transaction, entered, invalidating, latest, numbers, watchers
 
 

@@ -16,10 +16,10 @@ from ..._base.interruptions import INTERRUPTIONS
 from ..._cache.dependent import runs
 from ..._cache.dependent.inputs import Input
 from ..._cache.isolation import databases, own_invalidations
-from ..._cache.isolation.moments import Moments, moments
 from ..._native import Error, collecting
 from ..._node.writes import Place
 from ..drivers import Driver, Fate
+from ..moments import Moments, moments
 from ..sql.facts import SqlFacts
 from ..sql.locks import Lock
 from ..sql.transaction_effects import CHANGE_ROWS, READ, WRITE, Effect

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from ...._cache import integration_api as _integration_api
 from ...._cache.dependent.runs import is_private_for_locks
 from ...._monitoring.diagnosis.rows import AT_ROUTE
+from ...._monitoring.figures import figures_of
 from ..results import results
 from .declarations import ADDRESS
 from .input_names import ALL_BUT_ADDRESS, ALL_META, CONTEXT, SCOPE_CLIENT, InputKind, InputName, parse_name
@@ -63,7 +64,7 @@ class Reports:
     def __init__(self, name: str) -> None:
         """Begin the reports for the view `name`. Raise SettingError if the settings of peerage are wrong."""
         self.name = name
-        self._detector = _integration_api.detector(results())
+        self._detector = figures_of(_integration_api.node_of(results())).detector
 
     def _report(self, line: str) -> None:
         about = results().key(self.url).channel if self.url else b""

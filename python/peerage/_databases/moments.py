@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import weakref
 
-from ..._native import Error, Node
+from .._native import Error, Node
 
 # A point in time is the moment of each node of this process. Such a dict is shared, so it must never be changed.
 Moments = dict["weakref.ref[Node]", int]
