@@ -44,9 +44,11 @@ class Databases(Protocol):
 
     def expect_runs(self, terms: Terms) -> None:
         """Prepare for the runs of a function that the program has just defined."""
+        return
 
     def expect_objects(self, node: Node) -> None:
         """Begin to record what tells the age of an argument, because a cached function may be given objects."""
+        return
 
     def inputs_of(self, node: Node, objects: Objects | None, ignored: list[object], session: object) -> Inputs | None:
         """Return the arguments that may be older than a call, or None."""
@@ -129,6 +131,7 @@ class Rows(Protocol):
 
     def watch(self) -> None:
         """Prepare for results with rows, because the program has passed `pickle=True`."""
+        return
 
     def are_possible(self) -> bool:
         """Return whether a result may have rows, which must then learn of its place (`Run.note_packing`)."""
