@@ -205,20 +205,17 @@ class Frameworks(Protocol):
         return False
 
 
-class Absent(Databases, Transactions, Rows):
-    """Stands in for the database layer."""
+class _NoDatabases(Databases, Transactions, Rows): ...
 
 
-class OneDatabase(ChosenDatabases):
-    """Knows of no choice between databases."""
+class _NoChoice(ChosenDatabases): ...
 
 
-class NoFramework(Frameworks):
-    """Knows of no framework."""
+class _NoFrameworks(Frameworks): ...
 
 
-databases: Seam[Databases] = Seam(Absent())
-transactions: Seam[Transactions] = Seam(Absent())
-rows: Seam[Rows] = Seam(Absent())
-chosen_databases: Seam[ChosenDatabases] = Seam(OneDatabase())
-frameworks: Seam[Frameworks] = Seam(NoFramework())
+databases: Seam[Databases] = Seam(_NoDatabases())
+transactions: Seam[Transactions] = Seam(_NoDatabases())
+rows: Seam[Rows] = Seam(_NoDatabases())
+chosen_databases: Seam[ChosenDatabases] = Seam(_NoChoice())
+frameworks: Seam[Frameworks] = Seam(_NoFrameworks())

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import weakref
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..._native import chain, collecting, detour_while
+from ..._node.node import Node
 from .. import seams
 from ..terms import Terms
-
-if TYPE_CHECKING:
-    from ..._node.node import Node
 
 # The open transactions for which a local hit may be wrong. While there are any, C leaves such hits to Python.
 detours: set[Any] = set()
