@@ -41,6 +41,7 @@ from .._config import environment
 from .._native import Error, SettingError
 from .._monitoring import patch_reports as reports
 from .._monitoring.redis_states import REDIS
+from .._peers.plugins import whole_catalog
 from .._peers.peers import Member, Peers
 from .._node.processes import _unknown_server, _unreachable
 from .._node.processes._private_cache import why_undecided
@@ -189,7 +190,7 @@ class Doctor:
 
             level, said, fix = finding(self.given["holder"], self.given.get("holder_user"))
             self.find(level, "holder", "holder", said, fix)
-        for level, kind, said, fix in reports.findings(self.patches.values()):
+        for level, kind, said, fix in reports.findings(self.patches.values(), whole_catalog()):
             self.find(level, "patches", kind, said, fix)
         if any(self.polls.values()):
             from .._databases.polling import status

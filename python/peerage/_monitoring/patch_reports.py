@@ -14,7 +14,7 @@ import sysconfig
 from collections.abc import Iterable, Iterator
 
 from .._base.patches import failures, installed
-from .._peers.catalogs import whole_catalog
+from .._base.patches.catalog import Patch
 
 QUESTION = "patches"
 FIX = "Upgrade peerage, or use an earlier version of that library (docs/reference/settings.md)"
@@ -27,9 +27,8 @@ def answer() -> bytes:
     return json.dumps(dict.fromkeys(installed.copy(), "") | failures.copy()).encode()
 
 
-def findings(answers: Iterable[bytes | None]) -> Iterator[tuple[str, str, str, str]]:
+def findings(answers: Iterable[bytes | None], catalog: dict[str, Patch]) -> Iterator[tuple[str, str, str, str]]:
     """Yield the level, kind, text and fix of the doctor's findings. None stands for a worker without an answer."""
-    catalog = whole_catalog()
     reports: list[Report] = [json.loads(said) for said in answers if said]
     if not reports:
         names = ", ".join(name for name in sorted(catalog) if _is_available(name.partition(".")[0]))

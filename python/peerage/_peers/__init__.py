@@ -1,7 +1,8 @@
 """Layer 7: the object from which a program gets every feature.
 
 `peers.py` has `Peers`, which owns a node and makes its caches, throttles, leases and buses. `default.py` has the
-process's own `Peers`, behind `peerage.cache()` and the other functions of the package.
+process's own `Peers`, behind `peerage.cache()` and the other functions of the package. `plugins.py` connects the features
+to the seams of the core. No other package of the core imports a feature.
 """
 
-from . import plugins_cache, plugins_keys, plugins_node, plugins_values  # noqa: F401
+from . import plugins  # noqa: F401

@@ -8,7 +8,7 @@ from restarting.web_servers import GUNICORN, HOOKS, KINDS, serving
 from rig import run_python, until
 
 import peerage
-from peerage._peers.catalogs import whole_catalog
+from peerage._peers.plugins import whole_catalog
 
 CATALOG = whole_catalog()
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from rig import output_of
 
-from peerage._peers.catalogs import whole_catalog
+from peerage._peers.plugins import whole_catalog
 
 CATALOG = whole_catalog()
 ROOT = Path(__file__).resolve().parents[3]

@@ -55,7 +55,7 @@ CATALOG = {
     "multiprocessing.exit": Patch(_HANDS_OFF, _LIKE_A_CRASH),
     "python.dependent_threads": Patch("lets threads and pools work for the run that uses them", _INDEPENDENT),
     "python.imports": Patch(
-        "notices when the program imports an ORM or an HTTP library",
+        "notices when the program imports an ORM, a web framework or an HTTP library",
         "Caches are not aware of that library's transactions, or upstream() does not cover it. Import it first",
     ),
     "python.lazy_imports": Patch(
