@@ -79,7 +79,7 @@ def test_status_lists_every_member_and_what_it_sees(fleet, peer_env, encrypted):
     assert found["agree"] is True
     for m in found["members"]:
         assert (m["state"], m["sees"], m["lacks"], m["extra"]) == ("ready", 3, [], [])
-        assert m["protocol"] == [3, 4] and m["answers"]
+        assert m["protocol"] == [4, 5] and m["answers"]
     assert [found["coordinator"]] == [m["address"] for m in found["members"] if m["coordinator"]] == [min(w.address for w in workers)]
     # the command itself was an observer on a port of the range, and has left
     assert found["observer"] not in {w.address for w in workers}

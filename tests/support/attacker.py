@@ -56,7 +56,7 @@ class Identity:
         """A sealed header. `wrong` can set each field to a wrong value. The tag is still right."""
         key = keys(self.secret)
         f = {
-            "magic": b"PG", "version": 4, "mode": self.mode, "kind": kind, "key_id": key["id"][0],
+            "magic": b"PG", "version": 5, "mode": self.mode, "kind": kind, "key_id": key["id"][0],
             "head_bytes": 80 + len(fields) + TAG[self.mode], "value_bytes": value_bytes,
             "reserved": 0, "label": frames.label_hash(self.label), "sender": self.id,
             "receiver": receiver, "random": random, "counter": counter,
@@ -241,7 +241,7 @@ class Client(Link):
         super().__init__(identity, sock)
         if challenge:
             self.challenge = self.exactly(40)
-            assert self.challenge[:4] == b"PGC\x04"
+            assert self.challenge[:4] == b"PGC\x05"
             self.peer = struct.unpack(">Q", self.challenge[4:12])[0]
             self.peer_random = self.challenge[12:28]
 
@@ -274,7 +274,7 @@ class Server(Link):
     client = False
 
     def accept(self):
-        self.send(b"PGC\x04" + struct.pack(">Q", self.me.id) + self.random
+        self.send(b"PGC\x05" + struct.pack(">Q", self.me.id) + self.random
                   + frames.label_hash(self.me.label) + bytes([self.me.mode, 0, 0, 0]))  # fmt: skip
         hello = self.receive()
         assert hello.kind == HELLO
@@ -294,7 +294,7 @@ def update(host, port, node_id, started_ms, version=1, state=ALIVE, flags=1, acc
     """A gossip record of one member."""
     bits = state | (8 if contested else 0) | len(accusers) << 4
     record = bytes([bits]) + socket.inet_aton(host)
-    record += struct.pack(">HQQQBBB", port, node_id, started_ms, version, flags, 3, 4)
+    record += struct.pack(">HQQQBBB", port, node_id, started_ms, version, flags, 4, 5)
     if state >= DEAD:
         record += struct.pack(">I", age_s)
     record += b"".join(b"\x04" + socket.inet_aton(a) for a in accusers)

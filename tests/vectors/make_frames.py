@@ -149,7 +149,7 @@ def label_hash(label):
 
 # Frames.
 
-VERSION = 4
+VERSION = 5
 HMAC, AEAD = 0, 1
 TAG = {HMAC: 32, AEAD: 16}
 

@@ -27,7 +27,7 @@ static const struct frame sample = {
 };
 
 static const char sample_hex[] =
-    "5047 04 01 06 ab 0123 00654321 00000000 0102030405060708"
+    "5047 05 01 06 ab 0123 00654321 00000000 0102030405060708"
     "1112131415161718 2122232425262728 303132333435363738393a3b3c3d3e3f"
     "4142434445464748 5152535455565758 6162636465666768";
 
@@ -76,7 +76,8 @@ static void bytes_that_are_no_head_are_refused(void **state)
         {0, "474554202f20485454502f312e31", VERDICT_GARBAGE},  /* GET / HTTP/1.1 */
         {2, "00", VERDICT_VERSION},
         {2, "02", VERDICT_VERSION},         /* 0.2.0 to 0.12.0 */
-        {2, "03", VERDICT_OK},              /* Newer releases only add */
+        {2, "03", VERDICT_VERSION},         /* 0.13.0 */
+        {2, "04", VERDICT_OK},              /* Newer releases only add */
         {2, "ff", VERDICT_OK},
         {3, "02", VERDICT_GARBAGE},
         {3, "00", VERDICT_OK},

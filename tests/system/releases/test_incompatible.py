@@ -7,11 +7,11 @@ import sys
 
 import pytest
 from rig import Worker, joined, until
-from rig.releases import FIRST, LAST, PRESENT, PROTOCOL_1, V0_2, V0_12, python
+from rig.releases import FIRST, LAST, PRESENT, PROTOCOL_1, V0_2, V0_13, python
 
 pytestmark = pytest.mark.timeout(600)  # the first run builds the releases
 
-ADVICE = "Upgrade through 0.13.0, or stop the whole fleet first"
+ADVICE = "Upgrade through 0.14.0, or stop the whole fleet first"
 KEYS = [f"key-{number}" for number in range(60)]
 IDLE_WORKER = """
 import peerage, time
@@ -69,14 +69,14 @@ def members_of(worker):
 
 
 def await_refusal(new, old):
-    line = f"{old.address}: it runs a release before 0.13.0. {ADVICE}"
+    line = f"{old.address}: it runs a release before 0.14.0. {ADVICE}"
     until(lambda: line in new.log.read_text(), what="the refusal was not logged")
 
 
-@pytest.mark.parametrize("order", [(V0_12, PRESENT), (PRESENT, V0_12)], ids=["old first", "new first"])
-def test_a_worker_of_0_12_and_this_release_stay_apart(start, order):
+@pytest.mark.parametrize("order", [(V0_13, PRESENT), (PRESENT, V0_13)], ids=["old first", "new first"])
+def test_a_worker_of_0_13_and_this_release_stay_apart(start, order):
     workers = {release: joined([start(release)])[0] for release in order}
-    old, new = workers[V0_12], workers[PRESENT]
+    old, new = workers[V0_13], workers[PRESENT]
     await_refusal(new, old)
     new("call", "copies", "set_many", dict.fromkeys(KEYS, "new"))
     old("call", "copies", "set_many", dict.fromkeys(KEYS[::2], "old"))
@@ -87,11 +87,11 @@ def test_a_worker_of_0_12_and_this_release_stay_apart(start, order):
     assert (members_of(old), members_of(new)) == ({old.address}, {new.address})
 
 
-@pytest.mark.parametrize("order", [(V0_12, PRESENT), (PRESENT, V0_12)], ids=["old first", "new first"])
-def test_a_worker_of_0_12_that_has_joined_through_the_last_release_is_no_member(start, order):
+@pytest.mark.parametrize("order", [(V0_13, PRESENT), (PRESENT, V0_13)], ids=["old first", "new first"])
+def test_a_worker_of_0_13_that_has_joined_through_the_last_release_is_no_member(start, order):
     between, first = joined([start(LAST), start(order[0])])
     workers = dict(zip(order, (first, start(order[1])), strict=True))
-    old, new = workers[V0_12], workers[PRESENT]
+    old, new = workers[V0_13], workers[PRESENT]
     await_refusal(new, old)
     until(lambda: members_of(between) == members_of(old) == {old.address, between.address, new.address})
     assert members_of(new) == {between.address, new.address}
@@ -118,15 +118,15 @@ def test_the_last_release_joins_and_is_told_from_this_release_by_its_protocol(st
     joined([first, second])
     told = subprocess.check_output([sys.executable, "-m", "peerage", "status", "--json"], env=first.env)
     protocols = {member["address"]: member["protocol"] for member in json.loads(told)["members"]}
-    expected = {LAST: [2, 3], PRESENT: [3, 4]}
+    expected = {LAST: [3, 4], PRESENT: [4, 5]}
     assert protocols == {first.address: expected[order[0]], second.address: expected[order[1]]}
     assert "Refused" not in first.log.read_text() + second.log.read_text()
 
 
-def test_a_command_of_0_12_is_refused_and_the_worker_logs_why(start):
+def test_a_command_of_0_13_is_refused_and_the_worker_logs_why(start):
     (new,) = joined([start(PRESENT)])
     new("call", "copies", "set_many", dict.fromkeys(KEYS, "new"))
-    program = python(V0_12, "import runpy; runpy.run_module('peerage', run_name='__main__')")
+    program = python(V0_13, "import runpy; runpy.run_module('peerage', run_name='__main__')")
     done = subprocess.run([*program, "clear", "copies"], env=new.env, capture_output=True, check=False)
     assert done.returncode == 1, done
     assert ADVICE in new.log.read_text()
