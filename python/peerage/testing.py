@@ -9,7 +9,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from typing import Any
 
-from ._base import reload_check  # noqa: F401
 from . import _native
 from ._base import between_tests, checks, durations
 from ._node import node

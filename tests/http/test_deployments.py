@@ -260,24 +260,12 @@ def test_beside_an_older_release_each_write_invalidates_the_others_responses(wor
     older = worker(releases.python(releases.LAST, "import deployed_worker; deployed_worker.main()"))
     callers = [Caller(each, upstream) for each in settled(started([older, worker(WORKER)]))]
     assert texts_of(callers, PATHS) == {FIRST}
-    assert {len(upstream.statuses(path)) for path in PATHS} <= {1, 2}  # only one adopts the other's responses
+    assert {len(upstream.statuses(path)) for path in PATHS} == {1}
     paths = [*PATHS, "/", "/list/"]
     for version, (writer, first_reader) in enumerate(itertools.product(callers, callers), 1):
         writer.post(*paths)
         for reader in first_reader, *callers:  # the first one makes the generations
             assert reader.texts(paths) == {f"version {version} for all"}
-
-
-def test_a_generation_of_an_older_release_ends_with_a_write_below_it_and_with_its_origin(worker, upstream):
-    older = worker(releases.python(releases.LAST, "import deployed_worker; deployed_worker.main()"))
-    old, new = (Caller(each, upstream) for each in settled(started([older, worker(WORKER)])))
-    for end in lambda: new.post("/list/7"), lambda: new.worker("drop", upstream.url):
-        old.get("/list")
-        new.get("/list")
-        assert new.get("/list").cache_status.startswith("peerage; hit")
-        end()
-        assert not new.get("/list").cache_status.startswith("peerage; hit")
-        old.post("/list")
 
 
 @pytest.mark.parametrize("status", [500, 429])
@@ -303,9 +291,8 @@ def test_a_shared_failure_crosses_the_releases_and_both_monitors_name_it(worker,
         shown = json.loads(subprocess.run([*top, "top", "--json"], env=peer_env(), stdout=subprocess.PIPE).stdout)
         return [row["failure"]["exception"] for row in shown["usage"] if row["failure"]]
 
-    name = "HTTP 5xx" if status == 500 and of_callers == releases.LAST else f"HTTP {status}"
     for release in BOTH_RELEASES:
-        assert until(lambda release=release: failures_shown_by(release)) == [name]
+        assert until(lambda release=release: failures_shown_by(release)) == [f"HTTP {status}"]
 
 
 @pytest.mark.parametrize("steps", [("old", "old,new"), ("old,new", "new,old"), ("new,old", "new")], ids=" to ".join)

@@ -7,8 +7,8 @@
  * The load replaces the value at the replicas and at its callers. Other nodes keep their copies, which their callers
  * find outdated too, unless a renewal follows (refreshes.h).
  *
- * The answer can still be the refused value. An owner of release 0.13.0 ignores the token, a manifest lacks it, and a
- * flight that was already looking for any value may find that one. */
+ * The answer can still be the refused value. A manifest lacks the token, and a flight that was already looking for any
+ * value may find that one. */
 #ifndef PEERAGE_CACHE_CONDITIONAL_H
 #define PEERAGE_CACHE_CONDITIONAL_H
 

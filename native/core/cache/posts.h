@@ -15,7 +15,7 @@
  *    bell as answered. Its loop thread takes the lock once in each PEER_TIMEOUT, so an idle node reads too.
  *
  * 2. A member counts as *told* only if it reads this board, has not ended, and shows the writer's *accord* after the
- *    post. Every other member gets the usual message: a worker of another host or container, a guest, an older release.
+ *    post. Every other member gets the usual message: a worker of another host or container, or a guest.
  *    The accord is a digest of the member list, and of the use of the journal and Redis. A node shows it only while it
  *    would do nothing but merge a write: it is a settled worker that has missed nothing, and awaits or saves no file.
  *

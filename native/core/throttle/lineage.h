@@ -12,7 +12,7 @@
  * off, both may count it. So a receipt's `first_version` and `units` name its last repeated refund, and a merge counts that once.
  *
  * A rate has subtotals of its turns, which add up by the second rule. Otherwise the greater debt wins, also against a copy
- * from 0.13.0, which has none.
+ * that 0.13.0 has saved, which has none.
  *
  * Only the latest SUBTOTALS_MAX of each kind stay, and all that is older than those counts as seen.
  * A copy that 0.12.0 has saved has no lineage. It replaces an earlier one of its author. Otherwise the greater count wins.

@@ -133,7 +133,7 @@ bool session_has_all_pauses(const struct throttles *t)
 {
     int64_t asked_ms = t->reporter->session.asked_ms;
 
-    if (t->role != ROLE_REPORTS || !t->is_awaited_by_all || t->has_former_release)
+    if (t->role != ROLE_REPORTS || !t->is_awaited_by_all)
         return false;
     return asked_ms && asked_ms >= t->woke_ms && t->now_ms < asked_ms + THROTTLE_LEASE_MS;
 }

@@ -93,7 +93,7 @@ static void put_charge(struct writer *w, const struct throttle_record *r)
     put_u64(w, r->stamp.node_id);
     put_u64(w, r->stamp.version);
     put_u8(w, (uint8_t)(r->is_repeated | r->is_sifted << 1));
-    put_u64(w, 0);              /* only 0.13.0 puts a repeated refund here */
+    put_u64(w, 0);              /* unused */
 }
 
 static bool needs_annex(const struct throttle_record *r)
@@ -271,9 +271,7 @@ static void take_charge(struct reader *r, struct throttle_record *out)
     uint8_t flags = take_u8(r);
     out->is_repeated = flags & 1;
     out->is_sifted = flags & 2;
-    int64_t repeated_refund = (int64_t)min_u64(take_u64(r), (uint64_t)QUOTA_USED_MAX);
-    if (repeated_refund)
-        out->charge.units = -repeated_refund;
+    take_u64(r);                /* unused */
 }
 
 static void take_annex(struct reader *r, struct clock_pair clocks, unsigned fields, struct throttle_record *out)

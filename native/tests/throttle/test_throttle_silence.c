@@ -55,14 +55,17 @@ static void a_block_that_must_be_reported_takes_a_slot_from_others(void **state)
     assert_int_equal(stage_run(2, (struct throttle_request){.limits.concurrency = 1}, THROTTLE_SUCCEEDED), THROTTLE_NO_SLOT);
 }
 
-static void all_ask_while_a_member_runs_the_former_release(void **state)
+static void a_member_of_the_former_release_is_noticed_and_costs_no_call(void **state)
 {
     (void)state;
     stage_open(3, 0);
     calls_of_block(1);
+    assert_false(throttles_have_former_release(stage[1].core));
     stage[2].is_former_release = true;
     stage_elect(0);
-    assert_true(calls_of_block(1));
+    assert_true(throttles_have_former_release(stage[1].core));
+    calls_of_block(1);
+    assert_false(calls_of_block(1));
 }
 
 static void a_pause_waits_for_each_worker_and_for_no_guest(void **state)
@@ -148,7 +151,7 @@ int main(void)
         STORY(only_the_first_block_of_a_worker_sends_a_message),
         STORY(a_block_that_no_decider_knows_of_leaves_it_no_slot),
         STORY(a_block_that_must_be_reported_takes_a_slot_from_others),
-        STORY(all_ask_while_a_member_runs_the_former_release),
+        STORY(a_member_of_the_former_release_is_noticed_and_costs_no_call),
         cmocka_unit_test(a_pause_waits_for_each_worker_and_for_no_guest),
         STORY(the_pause_of_the_only_worker_waits_for_a_guest),
         cmocka_unit_test(a_worker_that_wakes_obeys_the_pause_that_it_has_missed),

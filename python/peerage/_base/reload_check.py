@@ -2,9 +2,6 @@
 
 They would if a server's master has used peerage, pip replaces the files, and the server is reloaded. So each forked
 child compares the installed release with the one that it holds. If they differ, it imports no further module of ours.
-
-A master of 0.13.0 makes no such comparison. So the main entries of the package import this module, which that release
-lacks, and the import itself fails there.
 """
 
 from __future__ import annotations
@@ -27,7 +24,7 @@ def _is_installed(release: tuple[int, ...]) -> bool:
     try:
         with open(__file__, "rb") as file:
             return b"\nRELEASE = %d, %d\n" % release in file.read()
-    except FileNotFoundError:  # a rollback to 0.13.0
+    except FileNotFoundError:  # the package was removed, or is being replaced
         return False
 
 

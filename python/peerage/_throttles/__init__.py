@@ -9,5 +9,3 @@ The engine decides (native/core/throttle).
 - `_waits.py` waits for the engine, and `_refusals.py` words its refusals.
 - `_reports.py` serves the monitors, and `_hints.py` the log.
 """
-
-from .._base import reload_check  # noqa: F401

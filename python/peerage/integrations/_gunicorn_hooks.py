@@ -8,7 +8,6 @@ from __future__ import annotations
 import os
 from typing import Any
 
-from .._base import reload_check  # noqa: F401
 from .._node.node import close_all, start_all, suspend_all
 from .._node.processes._servers.gunicorn import add_lifespan
 from ._hooks import expect_caches

@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterable, Mapping
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
-from .._base import reload_check  # noqa: F401
 from .._base import checks
 from ._cachelib_values import FLASK_PREFIX, Unprefixed
 from ._cachelib_values import with_prefix as _full

@@ -14,7 +14,6 @@ from typing import Any
 
 from celery import signals  # type: ignore[import-untyped]
 
-from .._base import reload_check  # noqa: F401
 from .._base.patches import install
 from .._node.node import close_all, start_all
 from .._node.processes._servers.celery import stop_flag

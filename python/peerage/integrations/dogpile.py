@@ -18,7 +18,6 @@ from typing import Any
 
 from dogpile.cache.api import NO_VALUE, BytesBackend, CacheMutex, SerializedReturnType
 
-from .._base import reload_check  # noqa: F401
 from .._native import UnreachableError
 from .._cache.cache import Cache
 from .._peers.default import cache

@@ -17,7 +17,6 @@ from collections.abc import Callable
 
 from fastapi import Request, Response
 
-from .._base import reload_check  # noqa: F401
 from .._base import checks, durations
 from .._base.durations import Seconds
 from .responses import IS_SHARED

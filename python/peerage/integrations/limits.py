@@ -21,7 +21,6 @@ from limits.errors import ConfigurationError
 from limits.storage import SlidingWindowCounterSupport, Storage
 from limits.storage.base import TimestampedSlidingWindow
 
-from .._base import reload_check  # noqa: F401
 from .._cache.integration_api import never_with_copies
 from .._native import Error
 from .._peers.default import cache

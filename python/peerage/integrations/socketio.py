@@ -20,7 +20,6 @@ from typing import Any
 from socketio.async_pubsub_manager import AsyncPubSubManager  # type: ignore[import-untyped]
 from socketio.pubsub_manager import PubSubManager  # type: ignore[import-untyped]
 
-from .._base import reload_check  # noqa: F401
 from .._base import checks
 from .._native import TooBigError, encode
 from .._values.unwrapping import AS_JSON, DICTS

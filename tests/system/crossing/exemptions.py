@@ -105,10 +105,3 @@ def guest_hears_late(fleet, reader: Outcome, writer: Outcome) -> bool:
     if respects_locks and reader.request.caller in ("has_locked", "has_written"):
         return False
     return reader.role == "guest" and writer.role != "guest" and reader.began < writer.ended + LAG_S
-
-
-@exemption(MAY_COST_MORE, "../CHANGELOG.md", "That middleware also shares no response with workers of 0.13.0")
-def each_release_makes_its_own_responses(fleet, request: Request) -> bool:
-    configuration = fleet.configuration
-    is_asgi = configuration.orm == "sqlalchemy" and configuration.concurrency == "asyncio"
-    return request.function == "page" and is_asgi and configuration.process == "beside_last"

@@ -10,8 +10,8 @@ from crossing.model import Request
 from crossing.scenes import Scene
 
 # What a call may cost, as a multiple of its cost on the last release. A caller that is not the owner keeps a copy,
-# which doubles the bytes, and the notes that guard the edits of rows add about 40% at most.
-LIMITS = {"runs": 1, "statements": 2, "stored bytes": 2.9}
+# which doubles the bytes, and the size of a pickle varies a little.
+LIMITS = {"runs": 1, "statements": 2, "stored bytes": 2.3}
 # These kinds of processes hear of another's invalidation at no fixed time, so one process gets all requests. No write
 # waits for a guest, and a process without peers fetches invalidations from Redis after a miss, at most once a second.
 HEARING_LATE = ("guest", "redis_alone")

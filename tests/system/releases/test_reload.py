@@ -120,17 +120,10 @@ def test_in_a_master_of_the_last_release_each_public_module_asks_for_a_restart(t
 
 
 @pytest.mark.parametrize("before", ["", DEFINED, "peerage.throttle('t', concurrency=1)"])
-def test_in_a_master_of_the_last_release_a_first_use_works_or_fails_as_the_manual_says(tmp_path, before):
-    """The old code may import modules by paths that are gone. No code of this release runs then."""
-    known = re.compile(rf"^works$|{RESTART}|No module named 'peerage\.")
+def test_in_a_master_of_the_last_release_a_first_use_works_or_asks_for_a_restart(tmp_path, before):
+    known = re.compile(rf"^works$|{RESTART}")
     outcomes = outcomes_after_an_upgrade(tmp_path, before, FIRST_USES)
     assert {use: said for use, said in outcomes.items() if not known.search(said)} == {}
-
-
-def test_in_a_master_of_the_last_release_the_first_row_asks_for_a_restart(tmp_path):
-    uses = [f"import peerage._databases.rows.{name}" for name in ("storing", "edits", "django_saves")]
-    outcomes = outcomes_after_an_upgrade(tmp_path, "peerage.cache().cached(pickle=True)(lambda: 1)", uses)
-    assert {use: said for use, said in outcomes.items() if RESTART not in said} == {}
 
 
 def test_a_master_that_holds_only_the_extension_asks_for_a_restart_too(tmp_path):

@@ -148,7 +148,7 @@ class Offer:
     async def _load_successor(self, step: Step, old: Entry) -> Found | None:
         """Revalidate an entry under a key of its own, in the cases in which the engine has no conditional load.
 
-        Those are processes that share only Redis, a value in pieces, and an owner of release 0.13.0.
+        Those are processes that share only Redis, and a value in pieces.
         """
         store = self._store
         with store.loading(store.successor_key(self._name, old)) as loading:

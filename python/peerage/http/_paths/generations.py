@@ -4,8 +4,8 @@ Each cache has a *generation* for each path: a random text that is part of the k
 it disowns them, and also the fetches that are running. All generations of an origin have one tag, in whichever cache.
 Paths have no tags, because 65,536 invalidated tags cost other caches their values.
 
-One generation for all caches, or for both spellings of a path, would need no directory. But release 0.13.0 deletes only
-the key of its own cache and spelling, and its writes must reach ours during an upgrade.
+One generation for all caches, or for both spellings of a path, would need no directory. But the stored responses of
+earlier releases hang on these keys, and the writes of the last release must reach ours during an upgrade.
 """
 
 from __future__ import annotations
@@ -89,7 +89,8 @@ async def delete(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -
 async def _deletion_of(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -> tuple[Change, set[str]]:
     """Return the change that invalidates these paths, and their origins for which `_note_change` is still due.
 
-    In `caches`, the named paths are deleted even if they are not listed, because workers of 0.13.0 list nothing.
+    In `caches`, the named paths are deleted even if they are not listed, because the generations that 0.13.0 has
+    stored are in no list.
     """
     named, implied, child = paths
     found = set(itertools.product(caches, named))

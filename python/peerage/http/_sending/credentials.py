@@ -37,40 +37,22 @@ Holder = tuple[object, ...]  # it is empty for a request without credentials
 
 
 class Credentials:
-    """The credentials of one request: the keys in its headers, or else those in its query, or else its cookies.
-
-    0.13.0 knows only the keys in `Authorization` and `X-Api-Key`. The `former` holders are those that it finds.
-    """
+    """The credentials of one request: the keys in its headers, or else those in its query, or else its cookies."""
 
     def __init__(self, call: Call, options: Options) -> None:
         self._options = options
-        self._former_keys = [
-            _signer_of(value) for name, value in call.headers if name in (b"authorization", b"x-api-key")
-        ]
-        self._keys = self._former_keys + _further_keys(call.headers) or _keys_in_query(call.url)
+        self._keys = _keys_in_headers(call.headers) or _keys_in_query(call.url)
         self._of_client = [part for part in (call.route.certificate, options.identity) if part]
         self._cookies = dict(map(_cookie_of, value_of(call.headers, b"cookie", b";").split(b";")))
-        self.holder = self._holder_with(self._keys, self._cookies)
-
-    @property
-    def former_holder(self) -> Holder:
-        return self._holder_with(self._former_keys, self._cookies)
+        self.holder = self._holder_with(self._cookies)
 
     def holders_after(self, headers: Headers) -> set[Holder]:
-        """Return each holder that this client may be after a response with these headers."""
-        return self._holders_after(self._keys, headers)
-
-    def former_holders_after(self, headers: Headers) -> set[Holder]:
-        return self._holders_after(self._former_keys, headers)
-
-    def _holders_after(self, keys: list[object], headers: Headers) -> set[Holder]:
-        """Return each holder that a client with these keys may be after a response with these headers.
+        """Return each holder that this client may be after a response with these headers.
 
         The client's jar may take none of the response's cookies, those that it has sent already, or all.
         """
-        holder = self._holder_with(keys, self._cookies)
-        if not holder:
-            return {holder}
+        if not self.holder:
+            return {self.holder}
         lines = [value for name, value in headers if name == b"set-cookie"]
         kept = dict(self._cookies)
         for line in lines:
@@ -79,16 +61,20 @@ class Credentials:
             if _ENDS_COOKIE.search(line):
                 del kept[name]
         renewed = {name: value for name, value in kept.items() if name in self._cookies}
-        return {holder, self._holder_with(keys, renewed), self._holder_with(keys, kept)} - {()}
+        return {self.holder, self._holder_with(renewed), self._holder_with(kept)} - {()}
 
-    def _holder_with(self, keys: list[object], cookies: dict[bytes, bytes]) -> Holder:
-        names = () if keys else [name for name in cookies if name]
+    def _holder_with(self, cookies: dict[bytes, bytes]) -> Holder:
+        names = () if self._keys else [name for name in cookies if name]
         counted = [(name, cookies[name]) for name in names if not self._options.ignores_cookie(name)]
-        return tuple(sorted([*keys, *self._of_client, *counted], key=repr))
+        return tuple(sorted([*self._keys, *self._of_client, *counted], key=repr))
 
 
-def _further_keys(headers: Headers) -> list[object]:
-    return [_signer_of(value) for name, value in headers if value and name != b"x-api-key" and _is_key_header(name)]
+def _keys_in_headers(headers: Headers) -> list[object]:
+    return [
+        _signer_of(value)
+        for name, value in headers
+        if name in (b"authorization", b"x-api-key") or (value and _is_key_header(name))
+    ]
 
 
 @functools.lru_cache(256)

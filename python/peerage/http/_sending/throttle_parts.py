@@ -55,15 +55,9 @@ class Parts:
     def pause_name(self, holder: Holder) -> str:
         """Return the throttle that an upstream pauses for these credentials, or without any, for all."""
         if holder:
-            return self._of_holder(self.own.name, holder)
+            name = self.own.name
+            return throttle_names.of_credentials(name, keyed_digest(self.declared._node, (name, holder)))
         return self.own.name if self._is_model else throttle_names.of_others(self.own.name)
-
-    def former_pause_name(self, holder: Holder) -> str:
-        """Return the throttle that a worker of 0.13.0 pauses for these credentials. That release knows no parts."""
-        return self._of_holder(self.declared.name, holder) if holder else self.declared.name
-
-    def _of_holder(self, name: str, holder: Holder) -> str:
-        return throttle_names.of_credentials(name, keyed_digest(self.declared._node, (name, holder)))
 
 
 def part_of(declared: Throttle, pattern: ThrottlePattern | None, model: str | None) -> Throttle:

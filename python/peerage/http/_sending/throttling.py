@@ -17,7 +17,7 @@ from ..._base.interruptions import expected, ignoring
 from ..._base.warn_once import warn_once
 from ..._errors.throttled import UNKNOWN_RETRY_S, ThrottledError
 from ..._monitoring.diagnosis.internal import RETRY_AFTER
-from ..._native import Error, has_former_release, has_pauses, paused_ms
+from ..._native import Error, has_pauses, paused_ms
 from ..._throttles import _slots, _waits
 from ..._throttles._throttle import Throttle
 from .._model.calls import Call, once
@@ -220,8 +220,6 @@ class Turn:
         names = [parts.pause_name(self._credentials.holder), parts.pause_name(())]
         if parts.outer:
             names += [each.name for each in (parts.own, *parts.outer)]
-        if has_former_release(self._node.native):
-            names.append(parts.former_pause_name(self._credentials.former_holder))
         return list(dict.fromkeys(names))
 
     async def _pass(self, names: list[str], until: float) -> None:
@@ -277,13 +275,8 @@ class Turn:
         return _slots.NEITHER if throttle is not self._own and "failures" in throttle._limits else outcome
 
     async def obey(self, pause: Pause, headers: Headers) -> None:
-        parts = self._parts
-        credentials = self._credentials
-        holders = {()} if pause.is_for_all else credentials.holders_after(headers)
-        names = set(map(parts.pause_name, holders))
-        if has_former_release(self._node.native):
-            holders = {()} if pause.is_for_all else credentials.former_holders_after(headers)
-            names.update(map(parts.former_pause_name, holders))
+        holders = {()} if pause.is_for_all else self._credentials.holders_after(headers)
+        names = set(map(self._parts.pause_name, holders))
         begin = functools.partial(self._begin_pause, names, pause)
         with waits.counted(self._call):
             wait_s = waits.news_s(self._call, self._node)

@@ -8,7 +8,6 @@ Groups then reach the consumers of all workers.
 # `layer.py` has the channel layer, and `mailbox.py` the unread messages of one channel. The private modules are the
 # layer's parts.
 
-from ..._base import reload_check  # noqa: F401
 from .layer import PeerageChannelLayer
 
 __all__ = ["PeerageChannelLayer"]

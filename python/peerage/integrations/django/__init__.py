@@ -14,7 +14,6 @@ Pages and functions have decorators that know Django's languages, time zones and
 # `backend.py` has the cache, `results.py` the cached functions, and `pages.py` with `_pages/` the cached pages.
 # `apps.py` and `sessions.py` check the settings. The private modules are the parts of these.
 
-from ..._base import reload_check  # noqa: F401
 from .backend import PeerageCache
 from .pages import cache_page
 from .results import cached, cached_many, invalidate_tag
