@@ -1,19 +1,25 @@
-"""The responses that 0.13.0 has left in a state directory are used after an upgrade, unless they are outdated."""
+"""The responses that a release has left in a state directory are used after an upgrade, unless they are outdated."""
 
 import json
 import subprocess
 
 import pytest
-from rig import DEADLINE_S, releases
+from rig import DEADLINE_S
+from rig.releases import LAST, PRESENT, V0_13, python, since
 from rig.shielded import FRESH, Upstream
 
+pytestmark = [pytest.mark.timeout(600), pytest.mark.same_python]
+
+BOTH_WAYS = [*((release, PRESENT) for release in since(V0_13)), (PRESENT, LAST)]
+# Keys have the origin and the headers. So neither may depend on the upstream's port, or on what is installed.
 PROGRAM = """
-import json, sys, urllib.request
+import json, socket, sys, urllib.request
 import httpx, peerage, peerage.http, requests
 
-url, steps = sys.argv[1], json.loads(sys.argv[2])
+url, port, steps = "http://api.example.test", int(sys.argv[1]), json.loads(sys.argv[2])
+socket.getaddrinfo = lambda *_, **__: [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port))]
 peerage.http.upstream(url, ttl={"/stale": 0.01, "/plain": None, "POST /search": "1h", "*": "1h"}, stale="1d")
-headers = {"Authorization": "ann", "X-Stripe-Client-User-Agent": "a"}
+headers = {"Authorization": "ann", "X-Stripe-Client-User-Agent": "a", "User-Agent": "a", "Accept-Encoding": "gzip"}
 for how, path in (step.split(" ") for step in steps):
     if how == "drop":
         peerage.http.drop(url + path)
@@ -49,24 +55,27 @@ def run(upstream, peer_env, tmp_path):
     env = peer_env(PEER_STATE_DIR=tmp_path / "state", PEER_ROLE="worker", NO_PROXY="*", no_proxy="*")
 
     def run_steps(release, steps):
-        command = [*releases.python(release, PROGRAM), upstream.url, json.dumps(steps)]
+        command = [*python(release, PROGRAM), upstream.url.rpartition(":")[2], json.dumps(steps)]
         return subprocess.check_output(command, env=env, text=True, timeout=DEADLINE_S).splitlines()
 
     return run_steps
 
 
-def test_former_responses_are_hits_and_hide_an_outage(run, upstream):
+@pytest.mark.parametrize(("writer", "reader"), BOTH_WAYS)
+def test_stored_responses_are_hits_and_hide_an_outage(writer, reader, recorded, run, upstream):
     reads = ["GET /a", "GET /plain", "POST /search", "httpx /a", "urllib /a", "GET /stale", "GET /jwks"]
-    run(releases.V0_13, reads)
+    recorded(lambda: run(writer, reads))
+    upstream.visits.clear()
     upstream.state = "down"
     wanted = [*["old hit"] * 3, "old", "old", "old fwd=stale", '{"kty": "old"} fwd=stale']
-    assert run(releases.PRESENT, ["PUT /a/1", *reads, *reads])[1:] == wanted * 2
-    assert {path for _, path, _ in upstream.visits[len(reads) :]} == {"/a/1", "/stale", "/jwks"}
+    assert run(reader, ["PUT /a/1", *reads, *reads])[1:] == wanted * 2
+    assert {path for _, path, _ in upstream.visits} == {"/a/1", "/stale", "/jwks"}
 
 
 @pytest.mark.parametrize("change", ["PUT /a/b/1", "drop ", "drop /a/b/"])
-def test_no_former_response_outlives_a_write_below_it_or_a_drop(run, upstream, change):
-    run(releases.V0_13, ["GET /a/b", "GET /c"])
+@pytest.mark.parametrize(("writer", "reader"), BOTH_WAYS)
+def test_no_stored_response_outlives_a_write_below_it_or_a_drop(writer, reader, recorded, run, upstream, change):
+    recorded(lambda: run(writer, ["GET /a/b", "GET /c"]))
     upstream.state = "new"
-    lines = run(releases.PRESENT, ["GET /c", change, "GET /a/b"])
+    lines = run(reader, ["GET /c", change, "GET /a/b"])
     assert (lines[0], lines[-1]) == ("old hit", "new fwd=uri-miss")

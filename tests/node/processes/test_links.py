@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from rig import run_python
-from rig.releases import LAST, PRESENT
+from rig.releases import LAST, PRESENT, V0_13, V0_14, since
 
 STORE = "peers.start(); sessions.set('ann', 1); 0"
 READ = "peers.start(); sessions.get('ann')"
@@ -180,9 +180,30 @@ def test_the_default_directory_of_the_last_release_survives_an_upgrade_and_a_rol
         expected[str(turn)] = 1
 
 
-def test_an_upgrade_does_not_abandon_the_directory_of_the_last_release(once, tmp_path):
-    once(STORE, release=LAST)
+@pytest.mark.parametrize("release", [V0_13, LAST])
+def test_an_upgrade_does_not_abandon_the_default_directory(once, tmp_path, release):
+    """Release 0.13.0 has made no links."""
+    once(STORE, release=release)
     assert str(tmp_path / "home") in once(START, STATE_DIRECTORY=tmp_path / "unit")
+
+
+@pytest.mark.parametrize(("writer", "reader"), [*((release, PRESENT) for release in since(V0_14)), (PRESENT, LAST)])
+def test_the_link_of_another_release_leads_to_its_directory(writer, reader, recorded, once, tmp_path, base_port):
+    """A link has the test's port and folder, so the recording has only the rest of its name."""
+    home, state = tmp_path / "home", tmp_path / "state"
+
+    def write():
+        once(STORE, release=writer, PEER_STATE_DIR=state)
+        [link] = [path for path in home.rglob("*") if path.is_symlink()]
+        assert link.readlink() == state
+        link.unlink()
+        return str(link.relative_to(home)).replace(f".{base_port}.", ".{}.")
+
+    link = home / recorded(write).format(base_port)
+    link.parent.mkdir(parents=True, exist_ok=True)
+    link.symlink_to(state)
+    assert f"set PEER_STATE_DIR={state}," in once(START, release=reader)
+    assert once(READ, release=reader, PEER_STATE_DIR=state) == 1
 
 
 @pytest.mark.parametrize(("first", "second"), [(LAST, PRESENT), (PRESENT, LAST)])

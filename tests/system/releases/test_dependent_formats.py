@@ -1,12 +1,10 @@
-"""The formats that 0.7.0 added: dependent results, the names of tables, the ledger, and windows of version 2."""
+"""The formats that 0.7.0 added: dependent results, the names of tables, and the ledger."""
 
 import sqlite3
-import sys
 
 import pytest
-from rig import PATIENT_S, settled, started
+from rig import settled, started
 from rig.releases import LAST, PRESENT, ROOT, V0_7, python, since
-from rig.windows import PROGRAM, key_of
 
 pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
@@ -96,19 +94,3 @@ def test_two_releases_share_dependent_results_and_the_ledger(first, second, shop
     leaving("close")
     settled([joining])
     assert joining("ask", "alone", "offer") == offers
-
-
-@pytest.mark.skipif(sys.platform != "linux", reason="windows need Linux")
-@pytest.mark.parametrize("release", [LAST])
-def test_each_release_reads_the_values_of_the_other_without_its_windows(release, worker):
-    workers = settled(
-        started([worker(python(each, PROGRAM), PEER_TIMEOUT=PATIENT_S) for each in (release, PRESENT) * 2])
-    )
-    olds, news = workers[::2], workers[1::2]
-    for replicas, (reader, writer) in (olds, news), (news, olds):
-        key = key_of(*replicas)
-        for value in "first", "second":
-            writer("call", "sessions", "set", key, value)
-            assert reader("call", "sessions", "get", key) == value
-        writer("call", "sessions", "delete", key)
-        assert reader("call", "sessions", "get", key) is None

@@ -2,7 +2,7 @@
 
 import pytest
 from rig import settled, started
-from rig.releases import LAST, PRESENT, python
+from rig.releases import LAST, PRESENT, V0_13, python, since
 
 pytestmark = pytest.mark.timeout(600)  # the first run builds the release
 
@@ -42,14 +42,17 @@ def test_an_invalidation_of_either_release_reaches_the_results_of_both(worker):
             assert [each("ask", amount) + each("ask", -1) for each in workers] == [[amount] * 2] * 2
 
 
-def test_an_invalidation_holds_through_an_upgrade_and_a_rollback(worker, tmp_path):
+@pytest.mark.same_python
+@pytest.mark.parametrize("writer", since(V0_13))
+def test_an_invalidation_holds_through_an_upgrade_and_a_rollback(writer, recorded, worker, tmp_path):
     def run(release, *commands):
         [only] = started([worker(python(release, WORKER), PEER_STATE_DIR=tmp_path / "state")])
         answers = [only(*command) for command in commands]
         only("close")
         return answers
 
-    assert run(LAST, ("ask", 0)) == run(LAST, ("ask", -1)) == [[0]]
-    assert run(PRESENT, ("ask", 1), ("end", "calls"), ("ask", 2)) == [[1], None, [2]]
-    assert run(LAST, ("ask", 3), ("end", "calls")) == [[3], None]
+    assert recorded(lambda: run(writer, ("ask", 0)) + run(writer, ("ask", -1))) == [[0], [0]]
+    first = 1 if writer == V0_13 else 0
+    assert run(PRESENT, ("ask", 1), ("end", "calls"), ("ask", 2)) == [[first], None, [2]]
+    assert run(LAST, ("ask", 3), ("end", "calls")) == [[2], None]
     assert run(PRESENT, ("ask", 4)) == [[4]]

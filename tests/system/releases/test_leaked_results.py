@@ -1,9 +1,9 @@
-"""A result that the last release has stored for the wrong callers is not served, and other results still are."""
+"""A result that 0.13.0 has stored for the wrong callers is not served, and other results still are."""
 
 import pytest
-from rig.releases import LAST, PRESENT
+from rig.releases import PRESENT, V0_13
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.timeout(600), pytest.mark.same_python]
 
 VISIT = """
 import contextvars, functools, inspect, peerage
@@ -55,10 +55,11 @@ ask = lambda: client.get("/", headers={"x-partner": "ann"} if visitor.get() == "
 
 
 @pytest.mark.parametrize("program", PROGRAMS)
-def test_bob_gets_anns_result_only_if_nothing_is_at_risk(run, peer_env, tmp_path, program):
+@pytest.mark.parametrize("writer", [V0_13])
+def test_bob_gets_anns_result_only_if_nothing_is_at_risk(writer, recorded, run, peer_env, tmp_path, program):
     def ask(release, visitor):
         env = peer_env(PEER_STATE_DIR=tmp_path / "state", PEER_ROLE="worker")
         return run(release, VISIT.format(visitor=visitor, program=PROGRAMS[program]), env).strip()
 
-    assert [ask(LAST, "ann"), ask(LAST, "bob")] == ["ann", "ann"]
+    assert recorded(lambda: [ask(writer, "ann"), ask(writer, "bob")]) == ["ann", "ann"]
     assert ask(PRESENT, "bob") == ("ann" if program == "nothing at risk" else "bob")

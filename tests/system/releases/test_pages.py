@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 from rig import changed, clean_environment
-from rig.releases import LAST, PRESENT, PROTOCOL_1, V0_5, python, since
+from rig.releases import LAST, PRESENT, PROTOCOL_1, V0_5, V0_14, python, since
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -57,7 +57,7 @@ from django.test import RequestFactory
 from peerage.integrations.django import cache_page
 from peerage.integrations.responses import ResponseCache
 peerage.get_peers().start()
-OPTIONS = {"acknowledge": ["headers"]} if IS_PRESENT else {}
+OPTIONS = {"acknowledge": ["headers"]} if ACKNOWLEDGES else {}
 
 def headers(kind):
     return {"cache-control": "private" if kind == "member" else "max-age=600", "vary": "x-kind", "content-length": "6"}
@@ -92,9 +92,10 @@ for cache in results(), peerage.cache("responses"):
 @pytest.mark.parametrize(("writer", "reader"), [*((release, PRESENT) for release in since(V0_5)), (PRESENT, LAST)])
 def test_signposts_lead_to_the_pages_of_the_other_release(writer, reader, recorded, run, peer_env, tmp_path):
     env = peer_env(PEER_STATE_DIR=tmp_path / "state")
-    writes = "writer", ["member", "guest", "guest"], writer == PRESENT
-    reads = "reader", ["guest", "member", "guest"], reader == PRESENT
-    recorded(lambda: run(writer, f"WHO, KINDS, IS_PRESENT = {writes}{SIGNPOSTS}{HAS_SIGNPOSTS}", env))
-    said = run(reader, f"WHO, KINDS, IS_PRESENT = {reads}{SIGNPOSTS}", env)
+    knows_headers = writer in (*since(V0_14), PRESENT)  # until then, ResponseCache has also stored personal pages
+    writes = "writer", ["member", "guest", "guest"], knows_headers
+    reads = "reader", ["guest", "member", "guest"], True
+    recorded(lambda: run(writer, f"WHO, KINDS, ACKNOWLEDGES = {writes}{SIGNPOSTS}{HAS_SIGNPOSTS}", env))
+    said = run(reader, f"WHO, KINDS, ACKNOWLEDGES = {reads}{SIGNPOSTS}", env)
     assert said.split()[::2] == ["writer", "reader", "writer"]
-    assert said.split()[1::2] == ["reader"] * 3  # until 0.13.0, ResponseCache has also stored pages for unknown headers
+    assert said.split()[1::2] == (["writer", "reader", "writer"] if knows_headers else ["reader"] * 3)

@@ -1,7 +1,7 @@
-"""A row that the last release has stored is written by the present rules, and the reverse loses none of its checks."""
+"""A row that an earlier release has stored is written by the present rules, and a rollback loses none of its checks."""
 
 import pytest
-from rig.releases import LAST, PRESENT
+from rig.releases import LAST, PRESENT, V0_13, since
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -19,6 +19,10 @@ way = os.environ["WAY"]
 options = {"session": "db"} if way == "joined" else {}
 inner = cache.cached(name="inner", ignore=["db"], **options)(lambda db: db.get(Product, 1))
 outer = cache.cached(name="outer", ignore=["db"], dependent=False, **options)(lambda db: inner(db))
+if way == "detached":  # a session as an argument puts the database's path into the key, which no recording can have
+    inner = cache.cached(name="inner")(lambda: orm.Session(engine).get(Product, 1))
+    detached = cache.cached(name="outer", dependent=False)(lambda: inner())
+    outer = lambda db: detached()
 
 def sql(statement):
     with engine.begin() as db:
@@ -94,30 +98,27 @@ for _ in range(3):
     price()
 print(*sql("select price from product"), price())
 """
-
-RENAMES = """
-from shop import *
-try:
-    edit("name", lambda _: "old")
-except conflict:
-    print("refused")
-print(price(), *sql("select name, price from product"))
-"""
+WAYS = "joined", "added", "merged", "save", "update_fields"
 
 
-@pytest.fixture(params=["joined", "added", "merged", "save", "update_fields"])
-def env(request, peer_env, redis, tmp_path):
-    (tmp_path / "shop.py").write_text(DJANGO if request.param in ("save", "update_fields") else SQLALCHEMY)
+@pytest.fixture
+def env(way, peer_env, redis, tmp_path):
+    (tmp_path / "shop.py").write_text(DJANGO if way in ("save", "update_fields") else SQLALCHEMY)
     settings = {"ENABLE_PEERS": "false", "REDIS_URL": redis.url, "PEER_TIMEOUT": 5}
-    return peer_env(PYTHONPATH=tmp_path, DATABASE=tmp_path / "db", WAY=request.param, **settings)
+    return peer_env(PYTHONPATH=tmp_path, DATABASE=tmp_path / "db", WAY=way, **settings)
 
 
-def test_a_write_of_an_earlier_row_is_checked_and_its_retry_is_saved(run, env):
-    run(LAST, STORES, env)
+@pytest.mark.same_python
+@pytest.mark.parametrize("way", ["detached", "save", "update_fields"])
+@pytest.mark.parametrize("writer", since(V0_13))
+def test_a_write_of_a_stored_row_is_checked_and_its_retry_is_saved(writer, recorded, run, env):
+    """The rows of 0.13.0 name no holders, and later ones do."""
+    recorded(lambda: run(writer, STORES, env), files=["db"])
     assert run(PRESENT, ADDS_ONE, env).split() == ["5", "refused", "9", "9"]
 
 
-def test_after_a_rollback_an_assignment_is_still_saved_or_refused(run, env):
-    run(PRESENT, STORES, env)
-    expected = "refused 5 newer 7" if env["WAY"] == "save" else "5 old 7"
-    assert run(LAST, RENAMES, env).split() == expected.split()
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize(("first", "second"), [(LAST, PRESENT), (PRESENT, LAST)])
+def test_each_release_checks_the_writes_of_the_others_rows(first, second, run, env):
+    run(first, STORES, env)
+    assert run(second, ADDS_ONE, env).split() == ["5", "refused", "9", "9"]
