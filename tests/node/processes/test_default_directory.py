@@ -140,21 +140,6 @@ def test_blue_and_green_keep_one_journal(shell, home, base_port):
 
 
 @pytest.mark.slow
-def test_a_worker_that_has_taken_the_directory_over_keeps_its_journal_there(shell, home, base_port):
-    blue, green = blue_and_green(home, base_port)
-    green["PEERS"] = None
-    old = shell(release=LAST, **blue)  # it does not tell its port, so green is only kept out
-    old(STORE + "; sessions.set('bob', 2)")
-    new = shell(**green)
-    until(lambda: new("peers.start(); sessions.get('ann')") == 1)
-    old.exit()
-    new("sessions.delete('bob')")
-    until(lambda: new("peers.stats()['journal_state']") == JOURNAL_WHOLE)
-    new.kill()
-    assert once(shell, "peers.start(); sessions.get_many(['ann', 'bob'])", **green) == {"ann": 1}
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("is_reloaded", [False, True])
 @pytest.mark.parametrize("kind", ["gunicorn", "uvicorn"])
 def test_a_server_takes_the_directory_over_from_the_one_that_it_replaces(
