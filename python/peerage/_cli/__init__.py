@@ -1,4 +1,4 @@
-"""Layer 8: the command `peerage`.
+"""The command `peerage`.
 
 `cli.py` parses the arguments and has the small commands. Each larger command has its own module, such as `doctor.py`,
 `top.py` and `explaining.py`. `redis_values.py` and `django_names.py` are `peerage migrate`.

@@ -55,7 +55,7 @@ from .._cache.asking import Report
 from .._node.processes._probes import OTHER_RELEASE, PROVEN, Seen, join_address, probe, split_address
 from .doctor import SLOW_S, THREADS, Doctor, Finding, round_trip, span
 from .._monitoring.fleet import Fleet
-from .._coordination.leases import _schedule_status
+from .._monitoring import schedule_status
 from .._coordination.owned._upstream import command as hold
 from .._peers.peers import Peers
 from .._node.processes._state.places import has_stored_entries
@@ -231,7 +231,7 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
             time.sleep(0.5)
         own = observer.address
         coordinator = getattr(observer.coordinator(), "address", None)
-        schedules = _schedule_status.merge(_schedule_status.ask(observer._node))
+        schedules = schedule_status.merge(schedule_status.ask(observer._node))
         answers = observer._node.native.inquire("counters", b"", True)
         replication = replica_health.total([told_stats.read(said)[1] for _, said in answers if said])
     finally:
@@ -254,7 +254,7 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         print(replica_health.crash_cost(replication))
         if schedules:
             print()
-            print_table(_schedule_status.HEADS, [_schedule_status.cells(one) for one in schedules])
+            print_table(schedule_status.HEADS, [schedule_status.cells(one) for one in schedules])
     return WELL if well else NOT_WELL
 
 

@@ -1,4 +1,4 @@
-"""Layer 6: tracks the application's databases.
+"""Tracks the application's databases.
 
     transactions/   keeps cached functions right inside a transaction
     ages/           finds the arguments that are older than an invalidation

@@ -1,4 +1,4 @@
-"""Layer 7: describes the fleet, for the commands, the health check and the dashboard.
+"""Describes the fleet, for the commands, the health check and the dashboard.
 
 `plugin.py` fills the node's seam with `figures.py`, which records one worker, and with `diagnosis/`.
 
@@ -6,5 +6,5 @@
 no I/O: `snapshot.py` adds the figures up, and `judgement.py` says what is wrong. `failing.py` decides whether a
 function fails now, `events.py` merges the workers' logs, and `ends.py` finds the workers that have ended.
 `joined.py` notes for the health check that a server has been ready. The other modules put replicas, throttles,
-upstreams, failures and the usage of functions into words.
+schedules, upstreams, failures and the usage of functions into words.
 """

@@ -1,4 +1,4 @@
-"""Layer 4: this process's member of the fleet.
+"""This process's member of the fleet.
 
 `node.py` starts and closes the engine's node, and `threads.py`, `loops.py` and `inboxes.py` connect it to threads and
 event loops. `processes/` fits it into web servers, forks and restarts. `usage.py` counts the calls and runs, and

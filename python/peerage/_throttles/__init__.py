@@ -1,4 +1,4 @@
-"""Layer 6: throttles, which give all workers together a concurrency limit, a rate, a quota, a pause and a breaker.
+"""Throttles, which give all workers together a concurrency limit, a rate, a quota, a pause and a breaker.
 
 The engine decides (native/core/throttle).
 

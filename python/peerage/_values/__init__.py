@@ -1,4 +1,4 @@
-"""Layer 2: turns the objects of an application into plain values that can be shared, and back.
+"""Turns the objects of an application into plain values that can be shared, and back.
 
 native/binding/value.c encodes the plain values themselves.
 

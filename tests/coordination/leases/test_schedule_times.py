@@ -12,9 +12,10 @@ from rig import until
 
 import peerage
 from peerage import metrics
-from peerage._coordination.leases import _schedule_status, every
+from peerage._coordination.leases import every
 from peerage._coordination.leases._runs import Runs
 from peerage._coordination.leases._timetables import Cron, Interval, latest
+from peerage._monitoring import schedule_status
 from peerage._monitoring.fleet import Fleet
 
 BERLIN = zoneinfo.ZoneInfo("Europe/Berlin")
@@ -29,7 +30,7 @@ def at(text):
 def clock(monkeypatch):
     """The time of schedules is `clock.now`."""
     moved = types.SimpleNamespace(**vars(time) | {"time": lambda: moved.now, "now": at("2031-01-10T00:00")})
-    for module in every, _schedule_status:
+    for module in every, schedule_status:
         monkeypatch.setattr(module, "time", moved)
     for name in "LOOK_S", "LOAD_S", "STARTUP_S":
         monkeypatch.setattr(every, name, 0.02)
@@ -53,7 +54,7 @@ def start(label, clock):
 
 
 def shown(worker):
-    return _schedule_status.merge(_schedule_status.ask(worker._node))[0]
+    return schedule_status.merge(schedule_status.ask(worker._node))[0]
 
 
 def settled(worker, clock):

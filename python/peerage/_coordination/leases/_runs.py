@@ -13,28 +13,14 @@ import contextlib
 import json
 import time
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any
 
 from ..._base.greenlets import Wakeup
+from ..._monitoring.schedule_status import ScheduleRun
 from .keeper import Keeper
 
 SKEW_S = 30.0  # the clocks of a fleet differ by less than this
 READ_S = 0.5  # the longest time that a run waits for the result of the run before
-
-
-class ScheduleRun(NamedTuple):
-    """The record of one run of a schedule, or of a missed one."""
-
-    slot: int
-    result: str  # "running", "ok", "failed" or "missed"
-    started: float | None = None
-    seconds: float | None = None
-    error: str = ""  # the class of the exception
-    worker: str = ""
-
-    def order(self) -> tuple[int, bool, bool]:
-        """Return a sort key by which the newer of two records is the greater."""
-        return self.slot, self.started is not None, self.seconds is not None
 
 
 class Runs:

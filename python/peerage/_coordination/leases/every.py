@@ -22,8 +22,8 @@ from ..._node.node import Node
 from ..._node.processes._serving import is_starting
 from ..._node.processes._shutdown import shutdown
 from . import _jobs
-from ._runs import Runs, ScheduleRun
-from ._schedule_status import OVERDUE_S, ask, utc
+from ._runs import Runs
+from ..._monitoring.schedule_status import ScheduleRun, OVERDUE_S, ask, utc
 from ._timetables import Timetable, latest
 from .lease import Held, Hold, LeaseLost, LeaseTimeout
 from .leases import FOR_SCHEDULE, Leases

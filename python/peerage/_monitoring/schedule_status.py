@@ -5,14 +5,13 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..._base import greenlets
-from ..._monitoring.figures import figures_of
-from ._runs import ScheduleRun
+from .._base import greenlets
+from .figures import figures_of
 
 if TYPE_CHECKING:
-    from ..._node.node import Node
+    from .._node.node import Node
 
 Row = dict[str, Any]
 OVERDUE_S = 60.0  # a run is overdue after this time plus the lease's ttl, which it waits after a holder's death
@@ -24,6 +23,21 @@ METRICS: dict[str, tuple[str, Callable[[Mapping[str, Any]], Any]]] = {
     "next_run_timestamp_seconds": ("When the next run is due", lambda row: row["next_run"]),
     "overdue": ("1 if a run has been due for longer than PEER_LEASE_TTL and a minute", lambda row: row["overdue"]),
 }
+
+
+class ScheduleRun(NamedTuple):
+    """The record of one run of a schedule, or of a missed one."""
+
+    slot: int
+    result: str  # "running", "ok", "failed" or "missed"
+    started: float | None = None
+    seconds: float | None = None
+    error: str = ""  # the class of the exception
+    worker: str = ""
+
+    def order(self) -> tuple[int, bool, bool]:
+        """Return a sort key by which the newer of two records is the greater."""
+        return self.slot, self.started is not None, self.seconds is not None
 
 
 def ask(node: Node, all_hosts: bool = True) -> list[Row]:
