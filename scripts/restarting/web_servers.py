@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import http.client
+import importlib.metadata
 import json
 import os
 import shlex
@@ -56,6 +57,11 @@ KINDS = {
     "hypercorn": ServerKind("{python} -m hypercorn -b 127.0.0.1:{port} -w {workers} {site}:asgi", "--max-requests 100"),
     "daphne": ServerKind("{python} -m daphne -b 127.0.0.1 -p {port} -v 0 {site}:asgi", reloads=False),
 }
+
+
+def is_granian_2() -> bool:
+    """Return whether the installed granian is older than 3, which has other classes and a worker for gevent."""
+    return any(found.version.startswith("2.") for found in list(importlib.metadata.distributions(name="granian"))[:1])
 
 
 class SiteServer:

@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator
 
 from .._base.patches import failures, installed
 from .._base.patches.catalog import Patch
+from .._node.processes._servers import SERVERS
 
 QUESTION = "patches"
 FIX = "Upgrade peerage, or use an earlier version of that library (docs/reference/settings.md)"
@@ -33,6 +34,10 @@ def findings(answers: Iterable[bytes | None], catalog: dict[str, Patch]) -> Iter
     if not reports:
         names = ", ".join(name for name in sorted(catalog) if _is_available(name.partition(".")[0]))
         yield "ok", "patches-possible", f"no worker has listed its patches. These may apply here: {names}", ""
+        for server in SERVERS:  # the processes of a server that peerage does not recognize are no workers
+            if _is_available(server.package) and (problem := server.missing_function()):
+                name = f"{server.package}.names"
+                yield "note", "patch-failed", f"{name} has failed here ({problem}). {catalog[name].loss}", FIX
         return
     counts = collections.Counter(outcome for report in reports for outcome in report.items())
     if not counts:

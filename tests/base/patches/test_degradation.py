@@ -4,7 +4,7 @@ import json
 import re
 
 import pytest
-from restarting.web_servers import GUNICORN, HOOKS, KINDS, serving
+from restarting.web_servers import GUNICORN, HOOKS, KINDS, is_granian_2, serving
 from rig import run_python, until
 
 import peerage
@@ -353,6 +353,7 @@ async def asgi(scope, receive, send):
         await send(dict(type="lifespan." + event + ".complete"))
 """
 GRANIAN = "{python} -m granian --port {port} --interface asgi {site}:asgi"
+GRANIAN_LIFESPAN = "granian.asgi:LifespanProtocol" if is_granian_2() else "granian.asgi.impl:AsyncIOLifespanProtocol"
 SERVERS = [
     ("uvicorn.shutdown", KINDS["uvicorn"].command, "made_plain('uvicorn.server:Server', 'shutdown')"),
     (
@@ -360,7 +361,7 @@ SERVERS = [
         KINDS["hypercorn"].command,
         "made_plain('hypercorn.asyncio.lifespan:Lifespan', 'wait_for_shutdown')",
     ),
-    ("granian.lifespan", GRANIAN, "made_plain('granian.asgi:LifespanProtocol', 'shutdown')"),
+    ("granian.lifespan", GRANIAN, f"made_plain({GRANIAN_LIFESPAN!r}, 'shutdown')"),
     ("granian.exit", GRANIAN, "refusing('multiprocessing.util', 'Finalize', lambda owner, *_: owner is None)"),
     (
         "gunicorn.lifespan",
@@ -494,7 +495,7 @@ OTHERS = [
         "granian.shutdown",
         "from peerage._node.processes import _exits\n"
         "async def main(): _exits.before_loop_stops(print)\nasyncio.run(main())",
-        "import asyncio, granian.asgi; del granian.asgi.LifespanProtocol.shutdown",
+        f"import asyncio, pkgutil; pkgutil.resolve_name({GRANIAN_LIFESPAN!r}).shutdown = None",
     ),
     # This process lacks the signal handlers of uWSGI.
     (
@@ -539,4 +540,5 @@ def test_a_program_goes_on_without_a_patch(patch, setting, change):
 def test_each_patch_is_broken_by_a_case_of_this_file():
     tables = TRANSACTIONS + TABLES + SLICES + ANNOTATIONS + ROWS + RENEWAL + EXPIRY + EDITS
     tables += REQUESTS + TEMPLATES + SERVERS + OTHERS
-    assert {case[0] for case in tables} == set(CATALOG)
+    of_names = {name for name in CATALOG if name.endswith(".names")}  # tests/node/processes/test_server_names.py
+    assert {case[0] for case in tables} == set(CATALOG) - of_names

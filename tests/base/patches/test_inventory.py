@@ -9,8 +9,10 @@ import pytest
 from rig import output_of
 
 from peerage._peers.plugins import whole_catalog
+from peerage._node.processes._servers import SERVERS
 
 CATALOG = whole_catalog()
+OF_NAMES = {name for name in CATALOG if name.endswith(".names")}  # these only read, and share one mechanism
 ROOT = Path(__file__).resolve().parents[3]
 PACKAGE = ROOT / "python/peerage"
 
@@ -146,13 +148,14 @@ def test_that_check_finds_each_kind_of_patch(statement):
 @pytest.mark.quick
 def test_exactly_the_patches_that_exist_are_documented():
     rows = re.findall(r"^\| `([\w.]+)` \|", (ROOT / "docs/dev/PATCHES.md").read_text(), re.MULTILINE)
-    assert sorted(rows) == sorted(CATALOG)
+    assert sorted(rows) == sorted([*CATALOG.keys() - OF_NAMES, "SERVER.names"])
 
 
 @pytest.mark.quick
 def test_each_patch_of_the_catalog_is_installed_somewhere():
     source = "".join(path.read_text() for path in PACKAGE.rglob("*.py"))
-    assert set(re.findall(r'\b(?:install|patch_lifespan|Hook)\("([\w.]+)"', source)) == set(CATALOG)
+    assert set(re.findall(r'\b(?:install|patch_lifespan|Hook)\("([\w.]+)"', source)) == CATALOG.keys() - OF_NAMES
+    assert {f"{server.package}.names" for server in SERVERS if server.markers} | {"uwsgi.names"} == OF_NAMES
 
 
 FEATURES = """

@@ -35,7 +35,7 @@ SCRIPT = """
 import multiprocessing, sys, granian
 if __name__ == "__main__":
     multiprocessing.set_start_method(sys.argv[1])
-    granian.Granian("app:app", interface="asginl", port=int(sys.argv[2])).serve()
+    granian.Granian("app:app", interface=sys.argv[3], port=int(sys.argv[2])).serve()
 """
 
 
@@ -57,11 +57,11 @@ def test_sigterm_closes_the_names_beside_an_endless_response(serve, ports, tmp_p
         server.wait(DEADLINE_S)
 
 
-@pytest.mark.parametrize("method", ["fork", "spawn"])
-def test_open_refuses_the_interface_without_a_lifespan(spawn, peer_env, ports, tmp_path, method):
+@pytest.mark.parametrize(("method", "interface"), [("fork", "asginl"), ("spawn", "asginl"), ("spawn", "rsgi")])
+def test_open_refuses_an_interface_without_a_lifespan(spawn, peer_env, ports, tmp_path, method, interface):
     (tmp_path / "app.py").write_text(APP)
     (tmp_path / "main.py").write_text(SCRIPT)
-    command = [sys.executable, "main.py", method, str(ports.base + 30)]
+    command = [sys.executable, "main.py", method, str(ports.base + 30), interface]
     server = spawn(command, env=peer_env(PEER_ARBITER="host"), cwd=tmp_path)
     assert server.wait(DEADLINE_S) != 0
     assert server.logged("Use --interface asgi") and not (tmp_path / "opened").exists()

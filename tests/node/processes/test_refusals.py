@@ -115,6 +115,12 @@ def test_several_workers_without_settings_halt_their_server(run, server):
     assert_refused(run(server, **NOTHING), "ENABLE_PEERS is not set, but the server has 2 workers")
 
 
+def test_several_workers_without_settings_halt_a_granian_that_a_script_has_started(run, monkeypatch):
+    program = 'import granian; granian.Granian("shop:wsgi", port={port}, interface="wsgi", workers=2).serve()'
+    monkeypatch.setitem(SERVERS, "script", f"{{python}} -c '{program}'")
+    assert_refused(run("script", **NOTHING), "ENABLE_PEERS is not set, but the server has 2 workers")
+
+
 @pytest.mark.parametrize("server", SERVERS)
 def test_a_secret_alone_halts_a_server_with_one_worker(run, server):
     assert_refused(run(server, 1, **UNSET), "ENABLE_PEERS is not set, but there is a secret")

@@ -110,7 +110,7 @@ def test_the_lifespan_ends_after_a_run(running, command):
 def test_a_spawned_worker_reads_the_kill_timeout_of_granian(monkeypatch, words, variable, seconds):
     monkeypatch.setattr("sys.argv", ["granian", *words.split()])
     monkeypatch.setenv("GRANIAN_WORKERS_KILL_TIMEOUT", variable)
-    assert granian.kill_timeout() == seconds
+    assert granian._option("workers_kill_timeout") == seconds
 
 
 def test_a_run_that_outlasts_the_graceful_timeout_is_logged(running):

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from restarting.web_servers import is_granian_2
 from rig import until
 from rig.hosts import why_not
 from rig.processes import DEADLINE_S, ROOT
@@ -57,6 +58,7 @@ ROWS = {
     "hypercorn_serve": Row("{python} -c 'import hypercorn, stopped_site as s; s.run_hypercorn({port})'", 1, "startup"),
     "granian_asgi": Row(f"{GRANIAN} --interface asgi stopped_site:asgi", GRANIAN_PROCESSES),
     "granian_wsgi": Row(f"{GRANIAN} --interface wsgi stopped_site:wsgi", GRANIAN_PROCESSES),
+    "granian_gevent": Row(f"{GRANIAN} --interface wsgi --py-runtime gevent stopped_site:wsgi", GRANIAN_PROCESSES),
     "uwsgi": Row(f"{UWSGI} --lazy-apps"),
     "uwsgi_gevent": Row(f"{UWSGI} --gevent 10 --gevent-monkey-patch", boot=None),
     "daphne": Row("{python} -m daphne -p {port} stopped_site:asgi", 1),
@@ -156,6 +158,8 @@ def test_a_stop_keeps_all_sessions(site, cell):
             assert words in " ".join((ROOT / "docs/operate/restarts.md").read_text().split())
             return
     server, name, target, state = cell.split("-")
+    if server == "granian_gevent" and is_granian_2():
+        pytest.skip("this granian has no worker for gevent")
     site.start(ROWS[server], is_booting=state == "booting")
     if state == "busy":
         site.open_request()

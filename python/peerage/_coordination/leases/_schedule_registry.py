@@ -26,7 +26,7 @@ from ..._native import Error
 from ..._node.loops import in_loop
 from ..._node.node import DRAIN_S
 from ..._node.processes._refusal import refusing
-from ..._node.processes._servers.base import UNSTATED_S
+from ..._node.processes._servers.base import UNSTATED_S, before_lifespan_ends
 from ..._node.processes._shutdown import shutdown
 from . import _job_names, _jobs
 from ._timetables import Timetable
@@ -159,6 +159,9 @@ async def finish_runs() -> None:
     schedules = [schedule for registered in served for schedule in registered._mine()]
     while _are_awaited(schedules):
         await asyncio.sleep(POLL_S)
+
+
+before_lifespan_ends.append(finish_runs)
 
 
 def _are_awaited(schedules: list[Schedule]) -> bool:

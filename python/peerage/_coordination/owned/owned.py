@@ -361,6 +361,7 @@ class Owned:
         if old is not None and old.loop.is_closed() and not old.keeper.is_inherited:
             old.abandon()
         if old is None or old.loop.is_closed() or old.task.done() or old.keeper.is_inherited:
+            before_loop_stops(lambda: self._close(DRAIN_S))      # the node stays open: requests still come
             self._check_server()        # a script may have declared `open` before it started its server
             self._placement = Placement(
                 self._node, self._leases.keeper(self._best_effort, FOR_OWNED), f"owned {self.name}", self._place,
@@ -368,7 +369,6 @@ class Owned:
                 lambda name, epoch: Work(name, epoch, self._run, self._open),
                 lambda: self._relays.begin(self.name, self._answer_other))
             self._node.closing.watch_names(self.name, self._placement.works)
-            before_loop_stops(lambda: self._close(DRAIN_S))      # the node stays open: requests still come
             self._upstreams = Upstreams(self._placement, self._node.settings, self.name)
             self._watch_stop()          # the first look begins to watch for the signal
 

@@ -10,7 +10,7 @@ from typing import Any
 from ._servers import SERVERS
 from ._stacks import local, package_of, search
 
-ASYNC_SERVERS = {server.loop_package for server in SERVERS if server.loop_package}
+ASYNC_SERVERS = {server.package for server in SERVERS if server.lifespan}
 RUNNERS = {*ASYNC_SERVERS, "asyncio", "uvloop", "taskgroup"}  # packages that run event loops
 
 

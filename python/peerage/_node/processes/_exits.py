@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
 from ._recognition import recognise, server_frames
-from ._servers import SERVERS, embedding_server
+from ._servers import SERVERS, checked_servers, embedding_server
 from ._shutdown import shutdown
 from ._stacks import place_of
 from ._stops import stops
@@ -22,11 +22,13 @@ _has_jobs = False  # a node of this process, or of its master, has work that a s
 
 def close_with_server(close: Callable[[], None], aclose: Callable[[], Awaitable[None]]) -> None:
     """Make the server close the nodes before it ends this process. Call it in a server's worker."""
+    shutdown.close, shutdown.aclose = close, aclose
     shutdown.learn()
     frames = {place_of(frame): frame for frame in server_frames()}
+    checked_servers(frames)
     stops.learn(frames)
     for server in SERVERS:
-        server.patch_exit(frames, shutdown, close, aclose)
+        server.patch_exit(frames, shutdown)
     if _has_jobs:
         _patch_for_jobs()
 
@@ -60,7 +62,7 @@ def before_loop_stops(end: Callable[[], Any]) -> None:
 def why_loop_stops_abruptly() -> str | None:
     """Return why this process's server gives its event loop no time at a stop, and the remedy, or None."""
     frames = {place_of(frame): frame for frame in server_frames()}
-    return next(filter(None, (server.why_loop_stops_abruptly(frames) for server in SERVERS)), None)
+    return next(filter(None, (server.why_loop_stops_abruptly(frames) for server in checked_servers(frames))), None)
 
 
 def is_stop_unannounced() -> bool:

@@ -12,7 +12,7 @@ import sys
 from types import FrameType
 
 from ._event_loops import running_loops, task_frames
-from ._servers import SERVERS, embedding_server
+from ._servers import SERVERS, checked_servers, embedding_server
 from ._servers.base import Location, Marker
 from ._servers.base import ServerProcess as ServerProcess
 from ._stacks import place_of, search
@@ -44,6 +44,7 @@ def recognise() -> ServerProcess:
     if server:
         found = server.process()
     else:
+        checked_servers({})
         found = _search_stacks() or _search_tasks()
     if "true" in map(os.environ.get, RELOADER_VARIABLES):
         return found._replace(in_development=True)

@@ -19,9 +19,9 @@ from ._stacks import package_of, place_of, search
 
 LOOP_WAIT_S = 5.0
 ACCEPTING = {location for server in SERVERS for location in server.accepting}
-LOADERS = {function for server in SERVERS for function in server.loading}
+LOADERS = {function for server in SERVERS for _, function in server.loading}
 LOADING = {"<module>", *LOADERS}
-LIFESPAN = {coroutine for server in SERVERS for coroutine in server.lifespan}
+LIFESPAN = {coroutine for server in SERVERS for _, coroutine in server.lifespan}
 
 
 class Serving(NamedTuple):

@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import math
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
 from ..._base.warn_once import warn_once
@@ -22,6 +22,9 @@ PHASE_GAP_S = 5.0  # if nobody has waited for so long, the process has outlived 
 
 class Shutdown:
     """Keeps the deadline of this process's shutdown."""
+
+    close: Callable[[], None]  # `_exits.close_with_server` sets both, for the adapters
+    aclose: Callable[[], Awaitable[None]]
 
     def __init__(self) -> None:
         self.is_forced: Callable[[], bool] = lambda: False

@@ -6,14 +6,18 @@ All adapters are imported in advance, because they are also used in a fork hook,
 
 from __future__ import annotations
 
+import sys
+
+from .._stacks import package_of, search
 from .aiohttp import Aiohttp
-from .base import EmbeddingAdapter, ServerAdapter
+from .base import EmbeddingAdapter, Frames, ServerAdapter
 from .celery import Celery
 from .daphne import Daphne
 from .granian import Granian
 from .gunicorn import Gunicorn
 from .hypercorn import Hypercorn
 from .mod_wsgi import ModWsgi
+from .names import note_missing
 from .runserver import Runserver
 from .uvicorn import Uvicorn
 from .uwsgi import Uwsgi
@@ -41,3 +45,19 @@ _EMBEDDING = [server for server in SERVERS if isinstance(server, EmbeddingAdapte
 def embedding_server() -> EmbeddingAdapter | None:
     """Return the server that embeds this interpreter, or None if Python is the main program."""
     return next((server for server in _EMBEDDING if server.is_running()), None)
+
+
+def checked_servers(frames: Frames) -> list[ServerAdapter]:
+    """Return the servers that run in this process, after a check of their names.
+
+    Any frame of its package shows that a server runs, so this also finds one that has renamed all its functions."""
+    packages = set(map(package_of, frames.values()))
+    imported = [server for server in SERVERS if (server.script_module or server.package) in sys.modules]
+    if imported:
+        search(lambda stack: packages.update(map(package_of, stack)))
+    running = [server for server in imported if server.package in packages]
+    for server in running:
+        if not hasattr(sys, "frozen") and (problem := server.missing_function()):  # a bundle may lack unused modules
+            note_missing(server.package, problem)
+        server.read_names(frames)
+    return running

@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 from types import FrameType
-from typing import Any
 
-from .._stacks import local
 from .base import UNSTATED_S, Frames, Grace, ServerAdapter, StopCheck, grace_for_requests, only_worker
+from .names import local
 
 RUN_APP = "aiohttp.web", "run_app"
 
 
 class Aiohttp(ServerAdapter):
     markers = {RUN_APP: only_worker}
-    lifespan = "setup", "startup", "shutdown", "cleanup"
-    loop_package = "aiohttp"
+    lifespan = [("aiohttp.web_runner|aiohttp.web_app", name) for name in ("setup", "startup", "shutdown", "cleanup")]
     script_module = "aiohttp.web"
 
     def grace(self, frames: Frames) -> Grace | None:
@@ -34,7 +32,7 @@ class Aiohttp(ServerAdapter):
 
 def _is_cleaning_up(run_app: FrameType) -> bool:
     """Return whether the main task has ended, or awaits the runner's `cleanup`, which waits for the last requests."""
-    task: Any = local(run_app, "main_task")
+    task = local(run_app, "main_task")
     if task is None:
         return False
     awaited = getattr(task.get_coro(), "cr_await", None)

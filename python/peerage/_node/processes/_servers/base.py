@@ -13,7 +13,8 @@ from pathlib import Path
 from types import FrameType
 from typing import Any, Literal, NamedTuple, Protocol
 
-from ...._base.patches import install
+from ...._base.patches import failures, install
+from .names import functions_of, local
 
 SHORT_S = 5.0  # how long a worker waits for scheduled runs in development, and at a forced stop
 UNSTATED_S = 30.0  # how long it waits if the server has no graceful timeout
@@ -46,11 +47,16 @@ Frames = Mapping[Location, FrameType]  # the frames of servers that run in this 
 Marker = Callable[[FrameType], ServerProcess]  # tells from a frame of a server what this process is
 StopCheck = Callable[[], bool]  # returns whether a server has begun to stop. Any thread may call it
 
+# A server awaits these before it ends the application's lifespan, whose connections a scheduled run still needs.
+before_lifespan_ends: list[Callable[[], Awaitable[None]]] = []
+
 
 class ShutdownListener(Hashable, Protocol):
     """Takes an adapter's news of a shutdown. `_shutdown.Shutdown` implements it."""
 
     is_forced: Callable[[], bool]
+    close: Callable[[], None]  # closes the nodes of this process
+    aclose: Callable[[], Awaitable[None]]
 
     def ending(self) -> contextlib.AbstractContextManager[None]: ...
 
@@ -76,9 +82,11 @@ class ServerAdapter:
     markers: Mapping[Location, Marker] = {}  # functions whose frames show what a process is; the innermost counts
     awaited: Mapping[Location, Marker] = {}  # such coroutines, which a program with its own event loop awaits
     accepting: Collection[Location] = ()  # where a worker without an event loop waits for requests
-    loading: Collection[str] = ()  # the functions that load the application
-    lifespan: Collection[str] = ()  # the functions on the event loop that load the application or await its lifespan
-    loop_package = ""  # the package whose frames hold the event loop, if the server has one
+    loading: Collection[Location] = ()  # the functions that load the application
+    lifespan: Collection[Location] = ()  # those on the event loop that load the application or await its lifespan
+    other_functions: Collection[Location] = ()  # any others that the adapter looks for
+    optional: Collection[Location] = ()  # those of all these functions that only some supported versions have
+    stop_names: Mapping[Location, Collection[str]] = {}  # what only a stop reads below a frame, as in "self.alive"
     script_module = ""  # a script that has imported this module may start the server later
     framework_module = ""  # so may one that has imported this framework, which has no server of its own
     command_module = ""  # this module runs the framework's commands, of which one starts the server
@@ -86,17 +94,34 @@ class ServerAdapter:
     development_module = ""  # this module runs only in a development server
     reloader_variable = ""  # the reloader sets this environment variable to "true" for its child
 
+    @property
+    def package(self) -> str:
+        """The server's top-level package, with which the names of its patches begin."""
+        return self.script_module.partition(".")[0] or type(self).__name__.lower()
+
+    def missing_function(self) -> str | None:
+        """Return a sentence that names a function which the adapter needs and the installed server lacks, or None."""
+        named = *self.markers, *self.awaited, *self.accepting, *self.loading, *self.lifespan, *self.other_functions
+        with contextlib.suppress(OSError, ImportError, AttributeError, ValueError):  # its code can't be read
+            for module, function in named:
+                if (module, function) not in self.optional and function not in functions_of(module):
+                    return f"{module} has no function {function}"
+        return None
+
+    def read_names(self, frames: Frames) -> None:
+        """Read the names that a stop will need, so that a missing one is noticed while a refusal still helps."""
+        for location in frames.keys() & self.stop_names:
+            for path in self.stop_names[location]:
+                local(frames[location], *path.split("."))
+        self.grace(frames)
+        if is_stopping := self.stop_check(frames):
+            is_stopping()
+
     def grace(self, frames: Frames) -> Grace | None:
         """Return how long this worker may wait at its shutdown, or None if this server does not say."""
         return None
 
-    def patch_exit(
-        self,
-        frames: Frames,
-        shutdown: ShutdownListener,
-        close: Callable[[], None],
-        aclose: Callable[[], Awaitable[None]],
-    ) -> None:
+    def patch_exit(self, frames: Frames, shutdown: ShutdownListener) -> None:
         """In a worker, make the server close the nodes if it would end the process without `atexit`."""
 
     def patch_guest_exit(self, close: Callable[[], None]) -> None:
@@ -109,8 +134,11 @@ class ServerAdapter:
         """Call a blocking function in a thread before the running event loop stops, if the server has no lifespan."""
 
     def why_loop_stops_abruptly(self, frames: Frames) -> str | None:
-        """Return the server's option with which `before_loop_stops` can't work, and what to use instead, or None."""
-        return None
+        """Return why this running server may give its event loop no time at a stop, and the remedy, or None."""
+        failure = failures.get(f"{self.package}.names") or failures.get(f"{self.package}.shutdown")
+        if not failure or self.development_module:  # the package of such a server also runs under other servers
+            return None
+        return f"peerage can't follow a stop ({failure}). Upgrade peerage, or use an earlier version of {self.package}"
 
     def is_stop_unannounced(self) -> bool:
         """Return whether this worker must stop, under a server that calls no hook until its last request has ended."""
@@ -223,9 +251,7 @@ def reloader(frame: FrameType) -> ServerProcess:
 def multiprocessing_worker(*, in_development: bool) -> ServerProcess:
     """Return a worker whose master, if there is one, has started it with `multiprocessing`."""
     multiprocessing = sys.modules.get("multiprocessing")
-    parent = None
-    if multiprocessing:
-        parent = multiprocessing.parent_process()
+    parent = multiprocessing.parent_process() if multiprocessing else None
     return ServerProcess("worker", parent.pid if parent else 0, in_development)
 
 
@@ -268,14 +294,12 @@ def as_count(value: object) -> int:
 
 
 def after_scheduled_runs(end_lifespan: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
-    """Return a wrapper that waits for scheduled runs before it ends the application's lifespan.
-
-    Like a request, a run needs the application's connections, which the lifespan is about to close."""
+    """Return a wrapper that waits for scheduled runs before it ends the application's lifespan."""
 
     @functools.wraps(end_lifespan)
     async def end(*args: Any, **kwargs: Any) -> Any:
-        if schedules := sys.modules.get("peerage._coordination.leases._schedule_registry"):
-            await schedules.finish_runs()
+        for finish in before_lifespan_ends:
+            await finish()
         return await end_lifespan(*args, **kwargs)
 
     return end

@@ -15,8 +15,9 @@ from collections.abc import Callable
 from types import FrameType
 
 from ...._base.patches import install
-from .._stacks import local, place_of, search
+from .._stacks import place_of, search
 from .base import Frames, ServerAdapter, ServerProcess
+from .names import local
 
 POOL = "billiard.pool", "__call__"
 COMMAND = "celery.bin.celery", "main"
@@ -60,6 +61,7 @@ def _frame_at(*places: tuple[str, str]) -> FrameType | None:
 
 class Celery(ServerAdapter):
     markers = {POOL: _pool_process}
+    other_functions = COMMAND, SETTING_UP, RUNNING
 
     def patch_guest_exit(self, close: Callable[[], None]) -> None:
         if "celery.signals" in sys.modules:

@@ -13,15 +13,14 @@ from typing import Any
 
 from ...._base.patches import install
 from .base import Frames, ServerAdapter, StopCheck, only_worker
+from .names import attribute
 
 
 class Daphne(ServerAdapter):
     markers = {("daphne.cli", "run"): only_worker, ("daphne.server", "run"): only_worker}
 
     def stop_check(self, frames: Frames) -> StopCheck | None:
-        if frames.keys().isdisjoint(self.markers):
-            return None
-        return _has_reactor_stopped
+        return _has_reactor_stopped if frames.keys() & self.markers else None
 
     def before_loop_stops(self, end: Callable[[], Any]) -> None:
         reactor: Any = sys.modules.get("twisted.internet.reactor")
@@ -42,4 +41,4 @@ class Daphne(ServerAdapter):
 def _has_reactor_stopped() -> bool:
     """Return whether the reactor was told to stop. Its public `running` stays true while a view's thread runs."""
     reactor = sys.modules.get("twisted.internet.reactor")
-    return bool(getattr(reactor, "_startedBefore", False) and getattr(reactor, "_stopped", False))
+    return all([attribute("daphne", reactor, "_startedBefore"), attribute("daphne", reactor, "_stopped")])

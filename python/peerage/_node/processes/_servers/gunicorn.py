@@ -16,7 +16,7 @@ from typing import Any
 
 from .... import _native
 from ...._base.patches import failures, install
-from .._stacks import callers, local, place_of
+from .._stacks import callers, place_of
 from .base import (
     Frames,
     Grace,
@@ -29,9 +29,11 @@ from .base import (
     modules_until,
     patch_lifespan,
 )
+from .names import attribute, local
 
 SPAWN_WORKER = "gunicorn.arbiter", "spawn_worker"
 RUN = "gunicorn.app.base", "run"
+ASGI_WORKER = "gunicorn.workers.gasgi"
 APP_LOAD_ERROR = 4  # if a worker exits with this status, so does its master
 PF_FORKNOEXEC = 0x40  # in the flags of /proc/PID/stat: the process was forked, and has executed no new program
 HEARTBEAT_FILE = "/wgunicorn-"  # in the path of the file that each worker touches for its master
@@ -41,6 +43,8 @@ LOGGING_NAMES = {"log", "debug", "info", "warning", "error", "pid"}  # as in `se
 MARGIN_S_MAX = 5.0  # how long before gunicorn's timeout a heartbeat counts as overdue, at most
 TICK_S = 1.2  # workers with an event loop check once a second whether a heartbeat is due
 CONFIRM_S = 0.05  # between the two checks that must both find a heartbeat overdue
+
+_of = functools.partial(attribute, "gunicorn")
 
 
 def _worker(frame: FrameType) -> ServerProcess:
@@ -60,9 +64,9 @@ class Gunicorn(ServerAdapter):
         RUN: master,
     }
     accepting = [(f"gunicorn.workers.{kind}", "run") for kind in ("sync", "gthread", "ggevent")]
-    loading = ("load_wsgi",)
-    lifespan = "startup", "shutdown"
-    loop_package = "gunicorn"
+    loading = [("gunicorn.workers.base", "load_wsgi")]
+    lifespan = optional = ("gunicorn.asgi.lifespan", "startup"), ("gunicorn.asgi.lifespan", "shutdown")
+    stop_names = {SPAWN_WORKER: [f"worker.{name}" for name in ("alive", "handle_exit", "notify", "nr", "max_requests")]}
 
     def __init__(self) -> None:
         self._worker: Any = None  # gunicorn's object for this process
@@ -77,9 +81,10 @@ class Gunicorn(ServerAdapter):
         if worker is not None and worker is not self._worker:
             self._worker = worker
             with contextlib.suppress(OSError, AttributeError):
-                self._listeners.update(os.readlink(f"/proc/self/fd/{socket.fileno()}") for socket in worker.sockets)
-            with contextlib.suppress(OSError, AttributeError, ValueError):
-                self._heartbeat_file = os.readlink(f"/proc/self/fd/{worker.tmp.fileno()}")
+                sockets = _of(worker, "sockets") or ()
+                self._listeners.update(os.readlink(f"/proc/self/fd/{socket.fileno()}") for socket in sockets)
+            with contextlib.suppress(OSError, TypeError, ValueError):
+                self._heartbeat_file = os.readlink(f"/proc/self/fd/{_of(worker, 'tmp', 'fileno')()}")
         return self._worker
 
     def grace(self, frames: Frames) -> Grace | None:
@@ -88,24 +93,18 @@ class Gunicorn(ServerAdapter):
             return None
         return grace_before_kill(_setting(worker, "graceful_timeout"))._replace(ends_reload=False)
 
-    def patch_exit(
-        self,
-        frames: Frames,
-        shutdown: ShutdownListener,
-        close: Callable[[], None],
-        aclose: Callable[[], Awaitable[None]],
-    ) -> None:
+    def patch_exit(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if worker := self._find_worker(frames):
             _keep_heartbeat_file(worker)
-            loop = getattr(worker, "loop", None)  # the loop does not exist yet during the hook `post_fork`
-            if isinstance(loop, asyncio.AbstractEventLoop):
+            loop = _of(worker, "loop") if type(worker).__module__ == ASGI_WORKER else getattr(worker, "loop", None)
+            if isinstance(loop, asyncio.AbstractEventLoop):  # it does not exist yet during the hook `post_fork`
                 _postpone_sigterm_after_loop(loop, shutdown)
                 _wake_uvloop(loop)
 
     def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if worker := self._find_worker(frames):
             _report_forced_stop(worker, shutdown)
-        if "gunicorn.workers.gasgi" in sys.modules:
+        if ASGI_WORKER in sys.modules:
             patch_lifespan("gunicorn.lifespan", "gunicorn.asgi.lifespan:LifespanManager", "shutdown")
 
     def is_stopping(self) -> bool:
@@ -113,18 +112,18 @@ class Gunicorn(ServerAdapter):
 
         A worker that waits in C, as for the client of a slow download, does not run its handler. Its wakeup pipe is no
         evidence, because forked children write their signals there too."""
-        if getattr(self._worker, "pid", None) != os.getpid():
+        if _of(self._worker, "pid") != os.getpid():
             return False
-        if not getattr(self._worker, "alive", True):
+        if _of(self._worker, "alive") is False:
             return True
         if not _native.Node.watch_sigterm():
             return False
         # The application's own handler may let the worker go on, unless the whole server stops.
-        has_usual_handler = signal.getsignal(signal.SIGTERM) == getattr(self._worker, "handle_exit", None)
+        has_usual_handler = signal.getsignal(signal.SIGTERM) == _of(self._worker, "handle_exit")
         return has_usual_handler or self._master_listens() is False
 
     def heartbeat(self) -> FileHeartbeat | None:
-        is_this_process = getattr(self._worker, "pid", None) == os.getpid()
+        is_this_process = _of(self._worker, "pid") == os.getpid()
         if is_this_process and _setting(self._worker, "timeout") and "gunicorn.heartbeat" not in failures:
             with contextlib.suppress(ValueError, AttributeError):  # the worker has ended, or has no such file
                 return FileHeartbeat(self._worker)
@@ -176,7 +175,7 @@ class Gunicorn(ServerAdapter):
 
     def _has_served_its_requests(self) -> bool:
         """Return whether this worker ends because of `max_requests`, so that its master starts another."""
-        return getattr(self._worker, "nr", 0) >= getattr(self._worker, "max_requests", sys.maxsize)
+        return (_of(self._worker, "nr") or 0) >= (_of(self._worker, "max_requests") or sys.maxsize)
 
     def _is_replaced(self) -> bool:
         """Return whether the master has a full set of younger workers. A reload starts them before it stops the old."""
@@ -223,7 +222,7 @@ class Gunicorn(ServerAdapter):
 
 
 def _setting(worker: Any, name: str) -> Any:
-    return getattr(getattr(worker, "cfg", None), name, None)
+    return _of(worker, "cfg", name)
 
 
 def _may_import(hook: object) -> bool:

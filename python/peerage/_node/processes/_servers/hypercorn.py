@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Awaitable, Callable
 from types import FrameType
 from typing import Any
 
-from .._stacks import local
 from .base import (
     Frames,
     Grace,
@@ -23,6 +21,7 @@ from .base import (
     patch_lifespan,
     reloader,
 )
+from .names import local
 
 SERVE = "hypercorn.asyncio.run", "worker_serve"
 WORKERS = ("hypercorn.asyncio.run", "asyncio_worker"), ("hypercorn.asyncio.run", "uvloop_worker")
@@ -39,15 +38,15 @@ def _main_process(frame: FrameType) -> ServerProcess:
 
 
 def _is_terminated(serve: FrameType) -> bool:
-    event: Any = local(serve, "context", "terminated")  # it exists only after the lifespan's startup
-    return bool(event and event.is_set())
+    is_set = local(serve, "context", "terminated", "is_set")  # it exists only after the lifespan's startup
+    return bool(is_set and is_set())
 
 
 class Hypercorn(ServerAdapter):
     markers = {**dict.fromkeys(WORKERS, _worker), ("hypercorn.run", "run"): _main_process}
     awaited = {SERVE: _worker}
-    lifespan = "wait_for_startup", "wait_for_shutdown"
-    loop_package = "hypercorn"
+    lifespan = [("hypercorn.asyncio.lifespan", name) for name in ("wait_for_startup", "wait_for_shutdown")]
+    stop_names = dict.fromkeys(WORKERS, ("shutdown_event",))
     script_module = "hypercorn"
 
     def __init__(self) -> None:
@@ -59,13 +58,7 @@ class Hypercorn(ServerAdapter):
             return None
         return grace_for_requests(local(frame, "config", "graceful_timeout"))
 
-    def patch_exit(
-        self,
-        frames: Frames,
-        shutdown: ShutdownListener,
-        close: Callable[[], None],
-        aclose: Callable[[], Awaitable[None]],
-    ) -> None:
+    def patch_exit(self, frames: Frames, shutdown: ShutdownListener) -> None:
         for location in frames.keys() & WORKERS:
             self._shutdown_event = local(frames[location], "shutdown_event")
 

@@ -14,7 +14,6 @@ from types import FrameType
 from typing import Any
 
 from ...._base.patches import install
-from .._stacks import local
 from .base import (
     Frames,
     Grace,
@@ -30,6 +29,7 @@ from .base import (
     multiprocessing_worker,
     reloader,
 )
+from .names import attribute, local
 
 RUN = ("uvicorn.server", "run")
 SERVE = ("uvicorn.server", "serve")
@@ -48,30 +48,22 @@ class Uvicorn(ServerAdapter):
         ("uvicorn.supervisors.basereload", "run"): reloader,
     }
     awaited = {SERVE: _worker}
-    lifespan = "load", "startup", "shutdown"
-    loop_package = "uvicorn"
+    lifespan = ("uvicorn.config", "load"), ("uvicorn.server", "startup"), ("uvicorn.server", "shutdown")
+    stop_names = dict.fromkeys((RUN, SERVE), ("self._captured_signals", "self.force_exit"))
     script_module = "uvicorn"
     framework_module = "starlette"
 
     def grace(self, frames: Frames) -> Grace | None:
         frame = frames.get(RUN) or frames.get(SERVE)
-        if not frame:
-            return None
-        return grace_for_requests(local(frame, "self", "config", "timeout_graceful_shutdown"))
+        return grace_for_requests(local(frame, "self", "config", "timeout_graceful_shutdown")) if frame else None
 
-    def patch_exit(
-        self,
-        frames: Frames,
-        shutdown: ShutdownListener,
-        close: Callable[[], None],
-        aclose: Callable[[], Awaitable[None]],
-    ) -> None:
+    def patch_exit(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if "uvicorn.server" in sys.modules:
-            _close_after_shutdown(shutdown, aclose)
+            _close_after_shutdown(shutdown)
         frame = frames.get(RUN) or frames.get(SERVE)
         if frame and (server := local(frame, "self")):
             _servers[id(server)] = server  # a request that blocks the event loop keeps `shutdown` from being called
-            if not getattr(server, "started", True):
+            if attribute("uvicorn", server, "started") is False:
                 _watch_captured_signals(server, shutdown)
 
     def count_workers(self, frames: Frames) -> int:
@@ -91,23 +83,23 @@ class Uvicorn(ServerAdapter):
         if not frame:
             return None
         server = local(frame, "self")
-        return lambda: bool(getattr(server, "should_exit", False))
+        return lambda: bool(attribute("uvicorn", server, "should_exit"))
 
 
 @functools.cache
-def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Awaitable[None]]) -> None:
+def _close_after_shutdown(shutdown: ShutdownListener) -> None:
     def closing(own_shutdown: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[None]]:
         @functools.wraps(own_shutdown)
         async def shut_down(server: Any, *args: Any, **kwargs: Any) -> None:
             _servers[id(server)] = server
-            shutdown.is_forced = lambda: getattr(server, "force_exit", False)
+            shutdown.is_forced = lambda: bool(attribute("uvicorn", server, "force_exit"))
             with install("uvicorn.shutdown") as patch:  # the configuration chooses the class of the lifespan
                 patch.wrap(server.lifespan, "shutdown", after_scheduled_runs)
             _watch_captured_signals(server, shutdown)
             with shutdown.ending():
                 await own_shutdown(server, *args, **kwargs)
             if _will_be_killed(server):
-                await aclose()
+                await shutdown.aclose()
             _servers.pop(id(server), None)
 
         return shut_down
@@ -132,7 +124,7 @@ class CapturedSignals(list[int]):
 
 
 def _watch_captured_signals(server: Any, shutdown: ShutdownListener) -> None:
-    captured = getattr(server, "_captured_signals", None)
+    captured = attribute("uvicorn", server, "_captured_signals")
     if type(captured) is list:
         with install("uvicorn.shutdown") as patch:
             patch.replace(server, "_captured_signals", CapturedSignals(shutdown))
@@ -140,5 +132,5 @@ def _watch_captured_signals(server: Any, shutdown: ShutdownListener) -> None:
 
 
 def _will_be_killed(server: Any) -> bool:
-    signals = getattr(server, "_captured_signals", ())
+    signals = attribute("uvicorn", server, "_captured_signals") or ()
     return signal.SIGTERM in signals or bool(signals and "gunicorn.workers.base" in sys.modules)

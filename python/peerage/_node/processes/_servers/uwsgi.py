@@ -16,13 +16,14 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import Any
 
 from .... import _native
 from ...._base import greenlets
 from ...._base.patches import install
 from .base import EmbeddingAdapter, Frames, Grace, ServerProcess, ShutdownListener, grace_before_kill, kill_master
+from .names import attribute
 
 log = logging.getLogger("peerage")
 
@@ -97,26 +98,22 @@ class Uwsgi(EmbeddingAdapter):
     def heartbeat(self) -> Harakiri | None:
         """Return the limit of `--harakiri`, if a master enforces one. Later versions have another C function for it."""
         if self.is_running() and _module().masterpid() and _module().version_info[:2] == (2, 0):
-            with contextlib.suppress(TypeError, ValueError, AttributeError, ImportError):
+            with contextlib.suppress(TypeError, ValueError, ImportError):
                 given = _module().opt.get("harakiri")
                 seconds = int(given[-1] if isinstance(given, list) else given)
-                return Harakiri(seconds) if seconds > 0 else None
+                if seconds > 0:
+                    function = attribute("uwsgi", importlib.import_module("ctypes").PyDLL(None), "set_harakiri")
+                    return Harakiri(seconds, function) if function else None
         return None
 
     def patch_fork(self, leave: Callable[[], None], start: Callable[[], None]) -> None:
         _guard_forks(leave, start)
 
-    def patch_exit(
-        self,
-        frames: Frames,
-        shutdown: ShutdownListener,
-        close: Callable[[], None],
-        aclose: Callable[[], Awaitable[None]],
-    ) -> None:
+    def patch_exit(self, frames: Frames, shutdown: ShutdownListener) -> None:
         if not self.is_running():
             return
         if _has_option("gevent"):
-            _close_in_exit_hook(close)
+            _close_in_exit_hook(shutdown.close)
         else:
             _guard_signals(os.getpid())
 
@@ -153,9 +150,9 @@ class Harakiri:
 
     uWSGI's Python API has no call for that, so this is the C function with which each request begins."""
 
-    def __init__(self, seconds: int) -> None:
+    def __init__(self, seconds: int, set_harakiri: Callable[[int], object]) -> None:
         self._seconds = seconds
-        self._set = importlib.import_module("ctypes").PyDLL(None).set_harakiri
+        self._set = set_harakiri
         self._has_set = False  # the time may have been set just after the request's end, and must not stay then
         self.poll_s = min(0.5, seconds / 10)
 
