@@ -230,7 +230,7 @@ def _may_import(hook: object) -> bool:
     code = getattr(hook, "__code__", None)
     if code is None:
         return hook is not None
-    is_own = hook.__module__ == "peerage.integrations.gunicorn"
+    is_own = str(hook.__module__).partition(".")[0] == "peerage"
     return not is_own and not LOGGING_NAMES.issuperset(code.co_names + code.co_freevars)
 
 
