@@ -6,7 +6,7 @@ import signal
 import time
 
 import pytest
-from restarting.web_servers import GUNICORN, HOOKS, serving
+from restarting.web_servers import GUNICORN, HOOKS, is_granian_2, serving
 from rig import until
 
 from peerage._node.processes._servers import granian
@@ -102,7 +102,7 @@ def test_the_lifespan_ends_after_a_run(running, command):
     ("words", "variable", "seconds"),
     [
         ("--workers 2 --workers-kill-timeout 60 a:b", "", 60),
-        ("a:b --workers-kill-timeout=2m", "9", 120),
+        ("a:b --workers-kill-timeout=" + ("120" if is_granian_2() else "2m"), "9", 120),  # the oldest has no units
         ("a:b", "90", 90),
         ("--help --workers-kill-timeout soon", "", None),
     ],
