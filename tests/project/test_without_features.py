@@ -4,8 +4,8 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from rig.core import FEATURES, copy_without
 from rig import output_of, run_python, until
+from rig.core import FEATURES, copy_without
 from rig.manual import ROOT, blocks
 
 (QUICK_START,) = (source for _, source in blocks(ROOT / "README.md", "python") if "def report(" in source)

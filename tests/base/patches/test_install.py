@@ -8,6 +8,7 @@ from django.dispatch import Signal
 
 from peerage._base import patches as _patches
 from peerage._base.patches import install
+from peerage._base.patches.catalog import CATALOG
 from peerage._monitoring import patch_reports as reports
 
 pytestmark = pytest.mark.quick
@@ -67,13 +68,13 @@ def test_a_failure_counts_although_the_patch_fits_another_object():
         raise AttributeError("gone")
     with install(NAME):
         pass
-    [(level, kind, said, _)] = reports.findings([reports.answer()])
+    [(level, kind, said, _)] = reports.findings([reports.answer()], CATALOG)
     assert (level, kind) == ("note", "patch-failed") and "AttributeError: gone" in said
 
 
 def test_the_doctor_counts_only_the_workers_that_answer_and_takes_patches_of_later_releases():
     answers = [b'{"later.patch": "", "django.rows": ""}', None, b'{"django.rows": ""}']
-    assert [said for _, _, said, _ in reports.findings(answers)] == [
+    assert [said for _, _, said, _ in reports.findings(answers, CATALOG)] == [
         "django.rows notes when rows are loaded and saved (in 2 of 2 workers)",
         "later.patch is installed (in 1 of 2 workers)",
     ]

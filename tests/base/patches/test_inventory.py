@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from rig import output_of
 
-from peerage._peers.plugins import whole_catalog
 from peerage._node.processes._servers import SERVERS
+from peerage._peers.plugins import whole_catalog
 
 CATALOG = whole_catalog()
 OF_NAMES = {name for name in CATALOG if name.endswith(".names")}  # these only read, and share one mechanism
