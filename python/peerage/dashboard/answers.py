@@ -8,7 +8,6 @@ from importlib.resources import files
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import parse_qs, quote
 
-from .._base import reload_check  # noqa: F401
 from .._base import checks
 from .._peers.default import get_peers
 from .._monitoring.explain import Place, find

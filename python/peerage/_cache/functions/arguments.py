@@ -16,7 +16,6 @@ from inspect import Parameter
 from typing import Any
 from uuid import UUID
 
-from ..._base import reload_check  # noqa: F401
 from ..._base.hints import evaluate
 from ..._base.interruptions import ignoring
 from ..._base.signatures import POSITIONAL

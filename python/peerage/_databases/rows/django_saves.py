@@ -20,7 +20,6 @@ from django.db.models import JSONField, Model, QuerySet
 from django.db.models.fields.related_descriptors import ReverseManyToOneDescriptor
 from django.db.utils import DJANGO_VERSION_PICKLE_KEY
 
-from ..._base import reload_check  # noqa: F401
 from ..._base.greenlets import restore
 from ..._base.patches import install
 from ..._errors.errors import UnstorableError

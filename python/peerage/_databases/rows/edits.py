@@ -26,7 +26,6 @@ from sqlalchemy.orm import Session
 from sqlalchemy.orm.exc import DetachedInstanceError
 from sqlalchemy.orm.session import _new_sessionid
 
-from ..._base import reload_check  # noqa: F401
 from ..._base.interruptions import ignoring
 from ..._cache.isolation.own_invalidations import present_request
 from ..keys.holders import users_in

@@ -9,7 +9,6 @@ import pickle
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from ..._base import reload_check  # noqa: F401
 from ..._base.interruptions import ignoring
 from ..._errors.errors import UnstorableError
 from ..keys.classes import model_of

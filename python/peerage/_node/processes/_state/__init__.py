@@ -19,5 +19,3 @@
 
 docs/operate/restarts.md is the manual, and docs/dev/JOURNAL.md has the design.
 """
-
-from ...._base import reload_check  # noqa: F401
