@@ -92,7 +92,7 @@ package = pathlib.Path(peerage.__file__).parent
 assert not (package / ABSENT).exists()
 for path in sorted(package.rglob("*.py")):
     name = ".".join(path.relative_to(package.parent).with_suffix("").parts).removesuffix(".__init__")
-    if name not in NEEDING:
+    if name not in ("peerage.__main__", *NEEDING):
         importlib.import_module(name)
 """
 OTHER_FEATURES = """
@@ -117,7 +117,7 @@ assert of_django.get("key") == 1
 view = cache_page(60)(lambda request: HttpResponse(next(runs)))
 assert view(RequestFactory().get("/")).content == view(RequestFactory().get("/")).content
 
-with peerage.throttle("api", concurrency=1), peerage.lease("job"):
+with peerage.throttle("api", concurrency=1), peerage.lease("job", best_effort=True).hold():
     peerage.counter("visits").add("home")
 assert "number" in metrics.text(peerage.get_peers()) and health.health(peerage.get_peers())
 for command in "status", "top --once", "keys":
@@ -154,8 +154,11 @@ assert count()[0] == 1
 """
 # The modules that only offer a part of the absent feature, and the program that shows that the other one works.
 WITHOUT = {
-    "http": (["peerage.__main__"], TABLES),
-    "_databases": (["peerage.__main__"], SHIELD),
+    "http": (["peerage._cli.upstreams"], TABLES),
+    "_databases": (
+        ["peerage._cli.tables", "peerage.integrations.django._pages.rows", "peerage.integrations.sqlalchemy"],
+        SHIELD,
+    ),
 }
 
 
@@ -171,4 +174,4 @@ def test_an_option_of_an_absent_feature_is_refused(option, peer_env, tmp_path):
     env = peer_env(PYTHONPATH=copy_without(FEATURES, tmp_path))
     program = f"import peerage; peerage.cache(ttl=60, {option}).cached(name='f')(lambda: 1)"
     ended = run_python("-c", program, env=env)
-    assert ended.returncode and "_databases" in ended.stderr.splitlines()[-1]
+    assert ended.returncode and "needs peerage's database layer" in ended.stderr.splitlines()[-1]

@@ -10,7 +10,8 @@ the feature. A miss may find no free file descriptor, so whoever defines a cache
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import contextlib
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 T = TypeVar("T")
@@ -33,12 +34,9 @@ class Seam(Generic[T]):
     def _resolve(self) -> T:
         if self._load is None:  # `_peers` is not imported yet, as in gunicorn's master
             return self.default
-        try:
+        found = self.default
+        with optional_feature():
             found = self._load()
-        except ModuleNotFoundError as error:
-            if not is_absent_feature(error):
-                raise
-            found = self.default
         resolved: T = vars(self).setdefault("current", found)
         return resolved
 
@@ -53,3 +51,13 @@ class Seam(Generic[T]):
 def is_absent_feature(error: ModuleNotFoundError) -> bool:
     """Return whether an import has failed because a whole feature, such as `peerage.http`, is not in the package."""
     return (error.name or "").rpartition(".")[0] == "peerage"
+
+
+@contextlib.contextmanager
+def optional_feature() -> Iterator[None]:
+    """End the block in silence if it imports a feature that is not in the package."""
+    try:
+        yield
+    except ModuleNotFoundError as error:
+        if not is_absent_feature(error):
+            raise

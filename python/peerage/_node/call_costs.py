@@ -1,4 +1,4 @@
-"""Measures the time that peerage adds to the calls which are no local hits, for the net gain (_monitoring/diagnosis/gain.py).
+"""Measures the time that peerage adds to the calls which are no local hits, for the net gain of caching.
 
     |------------------------------ a miss ------------------------------|
     | ask the owner |------------- the run -------------| pack and store |

@@ -6,7 +6,7 @@ import importlib
 
 from .._base import seams as base
 from .._base.patches.catalog import CATALOG, Patch
-from .._base.seam import is_absent_feature
+from .._base.seam import optional_feature
 from .._cache import seams as cache
 from .._keys import seams as keys
 from .._node import seams as node
@@ -123,9 +123,6 @@ def _frameworks_of_cache() -> cache.Frameworks:
 def whole_catalog() -> dict[str, Patch]:
     """Return the patches of the core, and of each feature that the package has."""
     for feature in FEATURES_WITH_PATCHES:
-        try:
+        with optional_feature():
             importlib.import_module(f"peerage.{feature}")
-        except ModuleNotFoundError as error:
-            if not is_absent_feature(error):
-                raise
     return CATALOG

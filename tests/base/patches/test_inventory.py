@@ -155,7 +155,7 @@ def test_exactly_the_patches_that_exist_are_documented():
 def test_each_patch_of_the_catalog_is_installed_somewhere():
     source = "".join(path.read_text() for path in PACKAGE.rglob("*.py"))
     assert set(re.findall(r'\b(?:install|patch_lifespan|Hook)\("([\w.]+)"', source)) == CATALOG.keys() - OF_NAMES
-    assert {f"{server.package}.names" for server in SERVERS if server.markers} | {"uwsgi.names"} == OF_NAMES
+    assert {f"{server.package}.names" for server in SERVERS} == OF_NAMES
 
 
 FEATURES = """
@@ -206,7 +206,7 @@ print(json.dumps([len(found), [found[key] for key in found.keys() - recorded], _
 def test_each_feature_installs_only_its_own_patches_and_no_function_of_ours_gets_into_a_library_otherwise():
     *steps, (count, unrecorded, failures) = map(json.loads, output_of("-c", FEATURES).splitlines())
     assert [[name for name in step if name != "python.threads"] for step in steps] == [
-        ["celery.refusal"],
+        ["celery.refusal", "python.imports"],
         ["django.transactions", "python.dependent_threads", "sqlalchemy.get", "sqlalchemy.transactions"],
         ["celery.tasks", "django.models", "django.requests", "flask.requests", "sqlalchemy.models"],
         ["django.rows", "sqlalchemy.rows", "sqlalchemy.sessions"],

@@ -23,14 +23,13 @@ _EARLY_LIFESPAN = (
 _INDEPENDENT = "Functions and pages that use cached results run uncached"
 _ENDS_RUNS_FIRST = "lets scheduled runs finish before the application's lifespan ends"
 _HANDS_OFF = "hands a worker's entries off before it ends"
-_NAMES = Patch(
+# `_node/processes/_servers` adds this entry for each server, as "SERVER.names".
+NAMES_OF_SERVER = Patch(
     "reads the private names by which peerage recognizes this server's workers and their stop",
     f"{_LIKE_A_CRASH}, and owned names with `open` may be refused. Upgrade peerage, or use an earlier server",
 )
-_SERVERS = "aiohttp celery daphne django granian gunicorn hypercorn uvicorn uwsgi waitress werkzeug".split()
 
 CATALOG = {
-    **{f"{server}.names": _NAMES for server in _SERVERS},
     "celery.exit": Patch("lets a process of the pool leave before it ends", _LIKE_A_CRASH),
     "celery.refusal": Patch("checks the settings before a worker takes tasks", "A wrong setting fails the first task"),
     "celery.workers": Patch("starts and closes the nodes with each worker", "Celery's processes stay guests"),

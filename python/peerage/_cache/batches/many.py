@@ -10,7 +10,7 @@ from inspect import Parameter
 from types import FunctionType
 from typing import Any
 
-from ..._base import checks, reload_check  # noqa: F401
+from ..._base import checks
 from ..._base.greenlets import run_to_end
 from ..._base.signatures import POSITIONAL
 from ..._keys.call_keys import VARIABLE, Arguments, Call

@@ -13,7 +13,7 @@ from itertools import chain, starmap
 from typing import Any
 
 from ... import _native
-from ..._base import greenlets, reload_check  # noqa: F401
+from ..._base import greenlets
 from ..._native import LOADING, NO_WAIT, PASS, READING_ORIGIN, SKIP_LOADS, ClosedError, Hit, Load, LoopClient, Manifest
 from ..._node.loops import next_change
 from ..._node.node import Node

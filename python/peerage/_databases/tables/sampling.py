@@ -1,6 +1,6 @@
-"""Records, for some runs of a cached function, which line has read each table and how (_monitoring/diagnosis/queries.py).
+"""Records, for some runs of a cached function, which line has read each table and how.
 
-Neither the SQL nor a parameter of a query is kept beyond the run.
+_monitoring/diagnosis/queries.py shows that. Neither the SQL nor a parameter of a query is kept beyond the run.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The rules of HTTP caching, without I/O: which response may be stored, for how long, and which request it answers.
 
-The cited sections are those of RFC 9111, and the two stale windows are those of RFC 5861. _adapters/http/caching.py has the
-rules that `ResponseCache` shares. We deviate in two further ways:
+The cited sections are those of RFC 9111, and the two stale windows are those of RFC 5861.
+_adapters/http/caching.py has the rules that `ResponseCache` shares. We deviate in two further ways:
 
 - The key has all request headers. So credentials don't prevent storing, and `Vary` selects nothing.
 - No lifetime is guessed. The upstream states one, or the option `ttl` gives it.

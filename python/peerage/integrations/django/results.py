@@ -16,7 +16,7 @@ from django.utils import timezone, translation
 from ..._cache import integration_api as _integration_api
 from ..._base import checks
 from ..._peers import default as of_process
-from ..._databases import libraries
+from ..._base.seam import optional_feature
 from ..._keys.vary.variation import Supplied
 from ..._cache.asking import Report
 from ..._cache.cache import Cache, is_property
@@ -36,7 +36,10 @@ if TYPE_CHECKING:
     from ..._config.options import Options
     from ..._cache.terms import Loaded
 
-libraries.watch()       # from now on, so that no transaction begins unseen
+with optional_feature():
+    from ..._databases import libraries
+
+    libraries.watch()       # from now on, so that no transaction begins unseen
 
 LOCALE = Supplied(language, restore=translation.override), Supplied(zone_name, restore=timezone.override)
 # A key can't be turned back into a tenant, so `around` must set it.

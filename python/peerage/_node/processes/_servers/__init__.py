@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import sys
 
+from ...._base.patches.catalog import CATALOG, NAMES_OF_SERVER
 from .._stacks import package_of, search
 from .aiohttp import Aiohttp
 from .base import EmbeddingAdapter, Frames, ServerAdapter
@@ -39,6 +40,7 @@ SERVERS: tuple[ServerAdapter, ...] = (
     Runserver(),
     Celery(),
 )
+CATALOG.update({f"{server.package}.names": NAMES_OF_SERVER for server in SERVERS})
 _EMBEDDING = [server for server in SERVERS if isinstance(server, EmbeddingAdapter)]
 
 
