@@ -86,6 +86,8 @@ django.conf.settings.configure(
     DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}},
     CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
     ALLOWED_HOSTS=["*"],
+    INSTALLED_APPS=["peerage.integrations.django"],
+    PEERAGE_WATCH_TABLES=ABSENT != "_databases",
 )
 django.setup()
 package = pathlib.Path(peerage.__file__).parent
@@ -120,7 +122,7 @@ assert view(RequestFactory().get("/")).content == view(RequestFactory().get("/")
 with peerage.throttle("api", concurrency=1), peerage.lease("job", best_effort=True).hold():
     peerage.counter("visits").add("home")
 assert "number" in metrics.text(peerage.get_peers()) and health.health(peerage.get_peers())
-for command in "status", "top --once", "keys":
+for command in "status", "throttle", "keys default":
     with contextlib.redirect_stdout(io.StringIO()):
         assert not cli.main(command.split()), command
 """
