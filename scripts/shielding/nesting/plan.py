@@ -15,7 +15,14 @@ STEPS = 300
 CACHES = {"plain": (), "tenants": ("tenant",), "users": ("user",), "both": ("tenant", "user")}
 TENANTS = "north", "south"
 # The ways in which a function may learn a part of its visitor, whether or not its cache varies on that.
-SOURCES = {"router": "tenant", "inner_key": "tenant", "ignored": "tenant", "session": "user", "decorator": "user"}
+SOURCES = {
+    "router": "tenant",
+    "inner_key": "tenant",
+    "ignored": "tenant",
+    "session": "user",
+    "template": "user",
+    "decorator": "user",
+}
 # How the functions of `vary` find the visitor.
 VARY_FORMS = "context", "flask", "flask_ids"
 VISITORS = [{"tenant": tenant, "user": user} for tenant in TENANTS for user in ("ann", "bob")]
@@ -90,9 +97,11 @@ class Plan:
             inner = self._random.sample(list(self.functions.values()), choice([1, 2]))
         cache = choice(["plain", "plain", *CACHES])
         kinds = ["cached", "cached", "closure", "cached_many"]
+        # 0.14.0 does not see what a template's helper reads from `context.parent`.
+        sources = [each for each in SOURCES if not (each == "template" and self._fleet.has_older_worker)]
         if not (inner and self._fleet.has_older_worker):  # nothing shows that an older release has loaded a key
             kinds.append("get_or_load")
-        source = choice([""] * 2 * len(SOURCES) + [*SOURCES])
+        source = choice([""] * 2 * len(sources) + sources)
         if cache == "users" and (
             SOURCES.get(source) == "tenant" or any(each.reads_database_of_tenant for each in inner)
         ):

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 import flask
+import jinja2
 import sqlalchemy as sa
 from sqlalchemy.orm import Session
 
@@ -19,6 +20,8 @@ NAME = sa.text("SELECT name FROM company")
 
 app = flask.Flask(__name__)
 app.secret_key = "not secret"
+app.context_processor(lambda: {"user": flask.session["user"]})
+app.add_template_global(jinja2.pass_context(lambda context: context.parent["user"]), "user_of_parent")
 
 
 def in_request(action: Callable[..., Any], *arguments: Any) -> Any:
@@ -66,6 +69,7 @@ class Sources:
             "inner_key": lambda: _company(own, by_key),
             "ignored": lambda: by_ignored(own),
             "session": lambda: flask.session["user"],
+            "template": lambda: flask.render_template_string("{{ user_of_parent() }}"),
             "decorator": cache.cached(name="supplied")(_with_user(_user)),
         }
 

@@ -1,76 +1,27 @@
-"""A read of Flask's request is covered only if `vary` returns it. Logs and unused context processors don't count."""
+"""A read of Flask's request is covered only if `vary` returns it. Logs don't count."""
 
-import asyncio
-import contextlib
 import copy
 import io
 import json
 import logging
 import pickle
-import sqlite3
-import types
 
 import flask
-import flask_babel
-import flask_login
-import jinja2
 import loguru
 import pytest
 import structlog
 from flask import g, request, session
 from flask_login import current_user
+from flask_visitors import USERS, counted, make_app, visits
 
 from peerage._keys import key_values
 
 pytestmark = pytest.mark.quick
 
-USERS = {"ann": 1, "bob": 2}
-
-
-class User(flask_login.UserMixin):
-    shop_id = 1  # as Ann's own id
-
-    def __init__(self, name):
-        self.name, self.id, self.shop = name, USERS[name], types.SimpleNamespace(id=1)
-
 
 @pytest.fixture
 def app():
-    made = flask.Flask(__name__)
-    made.secret_key = "secret"
-    flask_login.LoginManager(made).user_loader(lambda _: User(request.args["user"]))
-    return made
-
-
-def row_of(name):
-    with contextlib.closing(sqlite3.connect(":memory:")) as db:
-        db.row_factory = sqlite3.Row
-        return db.execute("select ? as id, ? as name", (USERS[name], name)).fetchone()
-
-
-def visits(app, function):
-    """Return what the function gives in a request of each of two visitors, twice."""
-    found = []
-    for name in [*USERS] * 2:
-        headers = {"X-User": name, "X-Shop": "1", "Cookie": f"user={name}; shop=1"}
-        with app.test_request_context(f"/?user={name}&shop=1&code={'0' * USERS[name]}7", headers=headers):
-            session.update(name=name, pk=USERS[name], shop=1, _user_id="7", account={"id": USERS[name], "name": name})
-            g.user, g.row, g.first = User(name), row_of(name), "ann"
-            found.append(function())
-            assert all(type(each) is each.__class__ for each in (request.args, request.headers))
-    return found
-
-
-def counted(cache, read, is_async=False, **options):
-    runs = []
-
-    async def later():
-        return runs.append(1) or read()
-
-    if is_async:
-        cached = cache.cached(name="page", **options)(later)
-        return lambda: asyncio.run(cached()), runs
-    return cache.cached(name="page", **options)(lambda: runs.append(1) or read()), runs
+    return make_app()
 
 
 def id_of_member():
@@ -220,103 +171,3 @@ def test_a_read_counts_although_a_log_has_made_it_first(app, cache):
     logger.addFilter(lambda _: not current_user.name)
     page, _ = counted(cache, lambda: logger.warning("rendered") or current_user.name)
     assert visits(app, page) == [*USERS] * 2
-
-
-@jinja2.pass_context
-def name_in(context):
-    return context.get_all()["current_user"].name
-
-
-TEMPLATES = {
-    "{{ site }}": 1,
-    "{% include 'site' %}": 1,
-    "{% for each in [1] %}{% block a scoped %}{{ site }}{% endblock %}{% endfor %}": 1,
-    "{{ given }}": 1,
-    "{{ visitor }}": 4,
-    "{% include 'user' %}": 4,
-    "{% extends 'user' %}": 4,
-    "{% from 'macros' import user with context %}{{ user() }}": 4,
-    "{{ name_in() }}": 4,
-    "{{ undefined or 'shop' }}": 1,
-}
-
-
-@pytest.mark.parametrize("source", TEMPLATES)
-def test_a_context_processor_counts_only_if_the_template_may_use_it(app, cache, source):
-    user = "{{ current_user.name }}"
-    sources = {"site": "{{ site }}", "user": user, "macros": "{% macro user() %}" + user + "{% endmacro %}"}
-    app.jinja_loader = jinja2.DictLoader(sources)
-    app.add_template_global(name_in)
-    app.context_processor(lambda: {"site": "shop"})
-    app.context_processor(lambda: {"visitor": session["name"], "given": session["name"]})
-    page, runs = counted(cache, lambda: flask.render_template_string(source, given="shop"))
-    assert visits(app, page) == (["shop"] * 4 if TEMPLATES[source] == 1 else [*USERS] * 2)
-    assert len(runs) == TEMPLATES[source]
-
-
-def with_two_results():
-    if g.user.name == "bob":
-        return {"title": "bob"}
-    return {}
-
-
-FOR_BOB_ALONE = {
-    "a choice": lambda: {"title": "bob"} if g.user.name == "bob" else {},
-    "two results": with_two_results,
-    "a computed name": lambda: {{"ann": "other", "bob": "title"}[g.user.name]: "bob"},
-    "another dict": lambda: dict(other=1, **with_two_results()),
-    "no source": eval("lambda: with_two_results()"),
-}
-
-
-@pytest.mark.parametrize("default", ["none", "global", "processor"])
-@pytest.mark.parametrize("processor", FOR_BOB_ALONE)
-def test_a_processor_without_fixed_names_may_override_any_name_but_an_argument(app, cache, processor, default):
-    if default == "global":
-        app.jinja_env.globals["title"] = "ann"
-    elif default == "processor":
-        app.context_processor(lambda: {"title": "ann"})
-    app.context_processor(FOR_BOB_ALONE[processor])
-    page, _ = counted(cache, lambda: flask.render_template_string("{{ title or 'ann' }}"))
-    assert visits(app, page) == [*USERS] * 2
-    page, runs = counted(cache, lambda: flask.render_template_string("{{ title }}", title="shop"), version=2)
-    assert visits(app, page) == ["shop"] * 4 and runs == [1]
-
-
-ZONES = {"ann": "UTC", "bob": "Europe/Berlin"}
-
-
-@pytest.mark.parametrize(
-    ("has_selector", "vary", "expected_runs"),
-    [
-        (True, lambda: str(flask_babel.get_locale()), 4),
-        (True, [lambda: str(flask_babel.get_locale()), lambda: str(flask_babel.get_timezone())], 2),
-        (False, lambda: str(flask_babel.get_locale()), 1),
-    ],
-)
-def test_a_vary_on_the_locale_covers_no_selected_time_zone(app, peers, has_selector, vary, expected_runs):
-    flask_babel.Babel(app, timezone_selector=(lambda: ZONES[g.user.name]) if has_selector else None)
-    page, runs = counted(peers.cache("c", vary=vary), lambda: str(flask_babel.get_timezone()))
-    zones = visits(app, lambda: flask_babel.get_timezone() and page())
-    assert zones == ([*ZONES.values()] * 2 if has_selector else ["UTC"] * 4) and len(runs) == expected_runs
-
-
-def test_an_undefined_name_costs_no_hits_beside_flask_login(app, cache):
-    page, runs = counted(cache, lambda: flask.render_template_string("{{ title or 'Home' }}"))
-    assert visits(app, page) == ["Home"] * 4 and runs == [1]
-
-
-def test_processors_count_if_a_signal_gets_their_values_first(app, cache):
-    def add_name(_, template, context):
-        context["name"] = context["current_user"].name
-
-    with flask.before_render_template.connected_to(add_name, app):
-        assert visits(app, counted(cache, lambda: flask.render_template_string("{{ name }}"))[0]) == [*USERS] * 2
-
-
-def test_processors_count_if_no_template_of_jinja_gets_their_values(app, cache):
-    def render():
-        app.update_template_context(context := {})
-        return context["current_user"].name
-
-    assert visits(app, counted(cache, render)[0]) == [*USERS] * 2

@@ -11,7 +11,8 @@ import dis
 import functools
 import itertools
 import sys
-from collections.abc import Callable
+import uuid
+from collections.abc import Callable, Collection, Iterable
 from contextvars import ContextVar
 from types import CodeType, FrameType
 from typing import Any, NamedTuple, TypeVar
@@ -22,9 +23,10 @@ from ..._native import collecting
 
 # Python looks these methods up without `__getattribute__`.
 OPERATORS = "__contains__", "__delitem__", "__eq__", "__getitem__", "__iter__", "__len__", "__repr__", "__setitem__"
+OF_LANGUAGES = "__reversed__", "__str__", "best_match", "to_header"  # further methods of `request.accept_languages`
 BY_KEY = "__contains__", "__getitem__", "get"
 # The containers of the request, whose keys are watched one by one.
-CONTAINERS = "args", "cookies", "form", "headers", "values"
+CONTAINERS = "accept_languages", "args", "cookies", "form", "headers", "values"
 # Flask's own reads don't count: it looks up the request's blueprint to render a template or to build a URL, and the
 # dict of `g` to set an attribute. Flask-SQLAlchemy keeps a list of the queries in `g`, for debugging.
 OWN_READERS = "flask.app", "flask.ctx", "flask.wrappers", "flask_sqlalchemy.record_queries"
@@ -51,7 +53,7 @@ class Read(NamedTuple):
 
     holder: str  # "request.args"
     part: str = ""  # "['page']"
-    view: str = ""  # what the read gets in place of the value: PRESENCE, CONTAINER or the name of a conversion
+    view: str = ""  # what the read gets in place of the value: PRESENCE, CONTAINER, a conversion or a call's arguments
 
     @property
     def acknowledged_as(self) -> str:
@@ -60,6 +62,7 @@ class Read(NamedTuple):
 
 CALLBACK = object()  # an input of a run that calls `after_this_request`
 HOST = Read("request", ".host")
+LANGUAGES = Read("request.accept_languages")
 FLASHES = Read("flashed messages")
 # What the use of an attribute of the request's context means. Flask 3.2 has renamed the first.
 OF_CONTEXT = {"flashes": FLASHES, "_flashes": FLASHES, "_after_request_functions": CALLBACK}
@@ -173,6 +176,8 @@ def _watching(base: Any, holder: str) -> type:
 
 def _for_any_access(base: Any, holder: str) -> dict[str, Any]:
     methods = {name: _reporting(base, holder, name) for name in (*OPERATORS, "get") if hasattr(base, name)}
+    if holder == LANGUAGES.holder:
+        methods |= {name: _reporting_result(base, name) for name in OF_LANGUAGES}
 
     def get_attribute(held: object, name: str) -> Any:
         if name == "__class__":  # a copy must not get the subclass
@@ -225,6 +230,25 @@ def _reporting(base: Any, holder: str, method: str) -> Callable[..., Any]:
                 _note(Read(holder), held, sys._getframe(1))
 
     return report
+
+
+def _reporting_result(base: Any, method: str) -> Callable[..., Any]:
+    """Return a method of `accept_languages` whose result is the value of its read, so that `vary` can return that."""
+
+    def report(held: object, *args: Any, **kwargs: Any) -> Any:
+        value = diverting({}, getattr(base, method), held, *args, **kwargs)
+        if type(value) is str:  # a match is one of the caller's constants, and only a copy shows where it came from
+            value = "".join(list(value))
+        _note(_match_of(*args, **kwargs) if method == "best_match" else LANGUAGES, value, sys._getframe(1))
+        return value
+
+    return report
+
+
+def _match_of(matches: Iterable[str], default: object = None) -> Read:
+    # An iterator can't be read again, so its match equals no other.
+    offered = list(matches) if isinstance(matches, Collection) else uuid.uuid4()
+    return Read(LANGUAGES.holder, ".best_match", repr((offered, default)))
 
 
 def _part_of(holder: str, key: str) -> str:

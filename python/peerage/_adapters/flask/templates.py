@@ -1,8 +1,8 @@
-"""Counts what a context processor of Flask reads only if a template names a value that it may define.
+"""Counts what a context processor of Flask reads only when a template or its helper uses a value that it may define.
 
 Flask runs all processors for each template, and Flask-Login's loads the user. So their reads are diverted, and travel
-with the template's context. Unless its source shows fixed names, a processor may define any name for other visitors,
-also one that has a default. Only the arguments of `render_template` take precedence over it.
+with the template's variables, which report each use. Unless its source shows fixed names, a processor may define any
+name for other visitors, apart from the built-in names and the arguments of `render_template`.
 """
 
 from __future__ import annotations
@@ -19,17 +19,67 @@ from ..._native import collecting
 from .reads import Read, diverting
 from .returned import has_fixed_keys
 
-# A key in a template's context: the reads behind each name, and under None those behind any other.
+# A key among a template's variables: the reads behind each name, and under None those behind any other.
 READS = "_peerage_reads"
+OF_FLASK = "config", "g", "get_flashed_messages", "request", "session", "url_for"
+BUILT_IN = *OF_FLASK, "cycler", "dict", "joiner", "lipsum", "namespace", "range"
 
 
 @functools.cache
 def watch() -> None:
     with install("flask.templates") as patch:
         jinja: Any = sys.modules["jinja2.runtime"]
-        patch.wrap(jinja.Context, "resolve_or_missing", _resolving)
-        patch.wrap(jinja.Context, "get_all", _listing)
+        for module in jinja, sys.modules["jinja2.environment"]:
+            patch.wrap(module, "new_context", _watching_parent)
+        patch.wrap(jinja.Context, "get_all", _watching_all)
+        for name in "items", "keys", "values":  # these call the methods of `dict` itself
+            patch.wrap(jinja.Context, name, lambda method: _using_all(method, lambda context: context.parent))
         patch.wrap(sys.modules["flask"].Flask, "update_template_context", functools.partial(_updating, jinja.Context))
+        templating = sys.modules["flask.templating"]
+        patch.wrap(templating, "_render", _rendering)
+        if hasattr(templating, "stream_template"):  # from Flask 2.2 on
+            patch.wrap(templating, "_stream", _rendering)
+
+
+def _using_one(method: Callable[..., Any]) -> Callable[..., Any]:
+    def use(variables: _Variables, name: str, /, *default: Any) -> Any:
+        reads = dict.get(variables, READS, {})
+        _count(reads.get(name, reads.get(None, ())))
+        return method(variables, name, *default)
+
+    return use
+
+
+def _using_all(method: Callable[..., Any], variables_of: Callable[[Any], Any] = lambda own: own) -> Callable[..., Any]:
+    @functools.wraps(method)
+    def use(owner: Any) -> Any:
+        if type(variables := variables_of(owner)) is _Variables:
+            _count(set().union(*dict.get(variables, READS, {}).values()))
+        return method(owner)
+
+    return use
+
+
+class _Variables(dict[str, Any]):
+    """The variables of a template, which count the reads behind a name when it is looked up.
+
+    A copy uses all names: Python calls `keys` to copy a dict that has its own `__iter__`.
+    """
+
+    __contains__ = _using_one(dict.__contains__)
+    __getitem__ = _using_one(dict.__getitem__)
+    get = _using_one(dict.get)
+    pop = _using_one(dict.pop)
+    setdefault = _using_one(dict.setdefault)
+    __iter__ = _using_all(dict.__iter__)
+    __repr__ = _using_all(dict.__repr__)
+    items = _using_all(dict.items)
+    keys = _using_all(dict.keys)
+    values = _using_all(dict.values)
+
+
+class _ForJinja(dict[str, Any]):
+    """The arguments of `render_template`, to which Flask adds the processors' values before it passes them to Jinja."""
 
 
 class _Processing:
@@ -46,6 +96,7 @@ class _Processing:
 
     def reads_by_name(self) -> dict[str | None, set[Read]]:
         reads: dict[str | None, set[Read]] = {name: each | self._of_any_name for name, each in self._of_names.items()}
+        reads |= {name: self._of_names[name] for name in BUILT_IN}
         return {**reads, None: self._of_any_name, **{name: set() for name in self._given}}
 
     def ensure_sync(self, processor: Callable[[], Any]) -> Callable[[], Mapping[str, Any]]:
@@ -66,18 +117,28 @@ class _Processing:
         return values
 
 
+def _rendering(render: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(render)
+    def render_template(*args: Any, **kwargs: Any) -> Any:
+        if collecting.get() is not None:
+            args = tuple(_ForJinja(each) if type(each) is dict else each for each in args)
+        return render(*args, **kwargs)
+
+    return render_template
+
+
 def _updating(context_class: Any, update: Callable[..., None]) -> Callable[..., None]:
     @functools.wraps(update)
     def update_context(app: Any, /, *args: Any, **kwargs: Any) -> None:
-        is_for_jinja = (
-            collecting.get() is not None
-            and sys._getframe(1).f_globals.get("__name__") == "flask.templating"
+        is_only_for_jinja = (
+            args
+            and type(context := args[-1]) is _ForJinja
+            and getattr(app.update_template_context, "__func__", None) is update_context
             and app.jinja_env.context_class is context_class
             and not _may_be_edited(app)
         )
-        if not is_for_jinja:  # nothing would show which values are used, so all reads count
+        if not is_only_for_jinja:  # nothing would show which values are used, so all reads count
             return update(app, *args, **kwargs)
-        context = args[-1]
         processing = _Processing(app, context)
         update(processing, *args, **kwargs)
         if any((reads := processing.reads_by_name()).values()):
@@ -93,28 +154,30 @@ def _may_be_edited(app: Any) -> bool:
     return any(getattr(each, "__module__", "") != "sentry_sdk.integrations.flask" for each in receivers)
 
 
-def _resolving(resolve: Callable[[Any, str], Any]) -> Callable[[Any, str], Any]:
-    @functools.wraps(resolve)
-    def resolve_name(context: Any, key: str) -> Any:
-        if READS in context.parent:
-            reads = context.parent[READS]
-            _count(reads.get(key, reads[None]))
-        return resolve(context, key)
+def _watching_parent(new_context: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(new_context)
+    def make_context(*args: Any, **kwargs: Any) -> Any:
+        """Let Jinja copy the variables without using them, as for an include, and watch the copy."""
+        context = new_context(*map(_unwatched, args), **kwargs)
+        if type(context.parent) is dict and READS in context.parent:
+            context.parent = _Variables(context.parent)
+        return context
 
-    return resolve_name
+    return make_context
 
 
-def _listing(get_all: Callable[[Any], Any]) -> Callable[[Any], Any]:
+def _watching_all(get_all: Callable[[Any], Any]) -> Callable[[Any], Any]:
     @functools.wraps(get_all)
-    def get_all_names(context: Any) -> Any:
-        """Count all diverted reads for the run, unless Jinja only makes another context, as for an include."""
-        if READS in context.parent:
-            caller = sys._getframe(1)
-            if "__jinja_template__" not in caller.f_globals and caller.f_code is not type(context).derived.__code__:
-                _count(set().union(*context.parent[READS].values()))
+    def get_all_variables(context: Any) -> Any:
+        if type(context.parent) is _Variables and context.vars:
+            return _Variables(_unwatched(context.parent), **context.vars)
         return get_all(context)
 
-    return get_all_names
+    return get_all_variables
+
+
+def _unwatched(value: Any) -> Any:
+    return dict(dict.items(value)) if type(value) is _Variables else value
 
 
 def _count(reads: Iterable[Read]) -> None:

@@ -15,12 +15,11 @@ from typing import Any
 
 from ..._base.interruptions import ignoring
 from ..._keys.vary.variation import Variation
-from .reads import CONTAINER, PRESENCE, Read, diverting
+from .reads import CONTAINER, LANGUAGES, PRESENCE, Read, diverting
 from .returned import CHOICE, IN, Path, Place, paths_of
 
 BABEL = Read("g", "._flask_babel")  # Flask-Babel remembers the visitor's locale and time zone there
-# A `vary` returns the best match of these attributes, and not all languages that the visitor accepts.
-LOCALES = Read("request", ".accept_languages"), BABEL
+ACCEPT_LANGUAGE = Read("request.headers", "['accept-language']")
 CURRENT_USER = Read("g", "._login_user")  # Flask-Login's
 IDS = "id", "pk", "get_id"
 
@@ -35,8 +34,10 @@ def uncovered(reads: Collection[Read], variation: Variation | None) -> list[Read
             parts = dict(_parts_of(diverting(own_reads, function), ()))
             returned += parts.values()
             covered.update(_covered_by(function, own_reads, parts))
-    if BABEL in covered and _lacks_time_zone(returned):
+    if BABEL in covered and not _has_locale(returned):
         covered.remove(BABEL)
+    if ACCEPT_LANGUAGE in covered:
+        covered.add(LANGUAGES)
     opened = {read.holder for read in reads if read.view != CONTAINER}
     return sorted(
         read
@@ -74,17 +75,17 @@ def _covered_by(vary: Callable[[], object], reads: dict[Read, object], parts: di
     for read, places in found.items():
         # If the user 1 is in the shop 1, a single 1 does not show which of the two is returned.
         rivals = {other[:2] for other in found if found[other] & places}
-        if read in LOCALES or (places and len(rivals) <= len(places)):
+        if read == BABEL or (places and len(rivals) <= len(places)):
             yield read
 
 
-def _lacks_time_zone(parts: Iterable[object]) -> bool:
-    """Return whether Flask-Babel has selected a time zone for this visitor, and no part of the key is that zone."""
+def _has_locale(parts: Iterable[object]) -> bool:
+    """Return whether the key has the locale and the time zone that Flask-Babel has selected for this visitor."""
     flask: Any = sys.modules["flask"]
-    zone = getattr(diverting({}, flask.g.get, "_flask_babel"), "babel_tzinfo", None)
-    if zone is None or getattr(flask.current_app.extensions.get("babel"), "timezone_selector", True) is None:
-        return False
-    return str(zone) not in map(str, parts)
+    selected = diverting({}, flask.g.get, "_flask_babel")
+    has_zones = getattr(flask.current_app.extensions.get("babel"), "timezone_selector", True) is not None
+    needed = getattr(selected, "babel_locale", None), getattr(selected, "babel_tzinfo", None) if has_zones else None
+    return all(each is None or str(each) in map(str, parts) for each in needed)
 
 
 def _values_of(reads: dict[Read, object]) -> Iterator[tuple[Read, object]]:
