@@ -130,6 +130,49 @@ with mock.patch.object(type(timezone._active), "__getattr__", side_effect=Runtim
 """)
 
 
+def test_an_active_locale_is_read_without_the_lookup_of_local():
+    pytest.importorskip("asgiref", minversion="3.8")
+    run("""
+translation.activate("de"), timezone.activate("UTC")
+check()
+with mock.patch.object(type(timezone._active), "__getattr__", side_effect=RuntimeError):
+    assert remembered() == ("de", "UTC")
+""")
+
+
+def test_each_tenant_and_locale_has_its_own_key_in_concurrent_tasks():
+    run(
+        """
+@cached(ttl="1h")
+def visitor():
+    return tenant.get(), *of_django()
+
+@cached(ttl="1h")
+async def async_visitor():
+    return tenant.get(), *of_django()
+
+async def visit(name, language, zone):
+    tenant.set(name), translation.activate(language), timezone.activate(zone)
+    await asyncio.sleep(0)
+    assert await async_visitor() == await sync_to_async(visitor)() == (name, language, zone)
+    return visitor.key()
+
+async def keys():
+    names = "north", "south"
+    locales = [(language, zone) for language in ("de", "it") for zone in ("UTC", "Asia/Tokyo")]
+    return await asyncio.gather(*(visit(name, *locale) for name in names for locale in locales))
+
+first = asyncio.run(keys())
+assert len(set(first)) == len(first) == 8 and asyncio.run(keys()) == first
+""",
+        before="""
+tenant = contextvars.ContextVar("tenant", default="")
+settings.CACHES = {"default": {"BACKEND": "peerage.integrations.django.PeerageCache",
+                               "KEY_FUNCTION": lambda key, prefix, version: f"{tenant.get()}:{key}"}}
+""",
+    )
+
+
 def test_functions_that_are_mocked_later_are_asked():
     run("""
 check("fr", "Europe/Paris")
@@ -141,6 +184,11 @@ with mock.patch("django.utils.timezone.get_default_timezone", return_value=datet
     check("fr", "UTC")
 with mock.patch("django.utils.timezone.get_default_timezone_name", return_value="unused"):
     check("fr", "Europe/Paris")
+translation.activate("it"), timezone.activate("Asia/Tokyo")
+with mock.patch("django.utils.translation._trans.get_language", return_value="de"):
+    check("de", "Asia/Tokyo")
+with mock.patch("django.utils.timezone.get_current_timezone", return_value=datetime.timezone.utc):
+    check("it", "UTC")
 """)
 
 

@@ -1,8 +1,8 @@
-"""Reads the active language and time zone as Django does, but quickly if none has been activated.
+"""Reads the active language and time zone as Django does, in a fraction of the time.
 
-Django finds out that none is active by catching exceptions from asgiref, which would take three quarters of a hit's
-time. So this module first looks at the context variable in which asgiref keeps the values. It asks Django only if that
-variable is set, if asgiref keeps the values in another way, or if the application has replaced one of Django's
+Each of Django's lookups in asgiref's `Local` takes a lock, and raises and catches exceptions, which would be most
+of a hit's time. So this module calls the `__getattr__` of the `Local`'s storage, which only reads a context
+variable. It asks Django if asgiref keeps the values in another way, or if the application has replaced one of Django's
 functions.
 """
 
@@ -18,15 +18,16 @@ from django.utils import timezone, translation
 from django.utils.translation import trans_real
 
 
-def _known_classes() -> tuple[Any, Any]:
-    """Return the classes of a `Local` and of its storage, or two Nones unless it is laid out as in asgiref 3.8."""
+def _parts_of(local: Any) -> tuple[Any, Any, Any]:
+    """Return a `Local`, its context variable and its storage's `__getattr__`, if it is laid out as in asgiref 3.8."""
     probe = Local()
-    variable = getattr(getattr(probe, "_storage", None), "_data", None)
-    if type(variable) is ContextVar and variable.get(None) is None:
+    storage: Any = getattr(probe, "_storage", None)
+    variable = getattr(storage, "_data", None)
+    if type(variable) is ContextVar and variable.get(None) is None and hasattr(type(storage), "__getattr__"):
         probe.value = 1
-        if variable.get(None) is not None:
-            return type(probe), type(probe._storage)
-    return None, None
+        if variable.get(None) is not None and type(local) is type(probe) and type(local._storage) is type(storage):
+            return local, local._storage._data, local._storage.__getattr__
+    return object(), None, None  # no module has this object, so Django is asked
 
 
 def _is_own(module: ModuleType, name: str) -> bool:
@@ -35,7 +36,8 @@ def _is_own(module: ModuleType, name: str) -> bool:
     return type(found) is FunctionType and found.__globals__ is vars(module)
 
 
-_LOCAL, _STORAGE = Context().run(_known_classes)
+_LANGUAGE_LOCAL, _language_variable, _read_language = Context().run(_parts_of, vars(trans_real).get("_active"))
+_ZONE_LOCAL, _zone_variable, _read_zone = Context().run(_parts_of, vars(timezone).get("_active"))
 _get_language = translation.get_language
 _get_zone_name = timezone.get_current_timezone_name
 _get_default_zone_name = timezone.get_default_timezone_name
@@ -60,22 +62,29 @@ _REAL_ZONE = (
 
 
 def language() -> str | None:
-    if _REAL_LANGUAGE is None or _of_translation["_trans"].get_language is not _REAL_LANGUAGE:
+    # Django replaces `_active` when a test changes the settings.
+    if (
+        _REAL_LANGUAGE is None
+        or _of_language.get("_active") is not _LANGUAGE_LOCAL
+        or _of_translation["_trans"].get_language is not _REAL_LANGUAGE
+    ):
         return _get_language()
-    active: Any = _of_language.get("_active")  # Django replaces `_active` when settings change
-    if type(active) is _LOCAL and type(storage := active._storage) is _STORAGE and storage._data.get(None) is None:
-        default: str = settings.LANGUAGE_CODE
-        return default
-    return _REAL_LANGUAGE()
+    try:
+        active: str | None = (
+            settings.LANGUAGE_CODE if _language_variable.get(None) is None else _read_language("value").to_language()
+        )
+    except AttributeError:  # it has been deactivated
+        active = settings.LANGUAGE_CODE
+    return active
 
 
 def zone_name() -> str:
-    active: Any = _of_zone.get("_active")
-    if (
-        type(active) is _LOCAL
-        and type(storage := active._storage) is _STORAGE
-        and storage._data.get(None) is None
-        and _of_zone["get_current_timezone"] is _REAL_ZONE
-    ):
+    if _of_zone.get("_active") is not _ZONE_LOCAL or _of_zone["get_current_timezone"] is not _REAL_ZONE:
+        return _get_zone_name()
+    if _zone_variable.get(None) is None:
         return _get_default_zone_name()
-    return _get_zone_name()
+    try:
+        zone = _read_zone("value")
+    except AttributeError:  # it has been deactivated
+        return _get_default_zone_name()
+    return zone.tzname(None) or str(zone)
