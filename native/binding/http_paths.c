@@ -1,11 +1,6 @@
-/* Lists the paths that a write invalidates, as far as a cache may have them.
- *
- * The *shape* of a path is its depth and whether it ends in a slash. Each shape has one of 64 bits, and
- * python/peerage/http/_paths/directory.py keeps the bits of each cache. So a write makes no text for the others.
- */
+/* Lists the paths that a write invalidates: its own and those above it, each with and without a final slash. */
 #include "http.h"
 
-#define DEPTH_MAX 31u           /* deeper paths have the same shape */
 #define ABOVE_MAX 32u           /* a visitor may have chosen a path of thousands of segments */
 
 /* The first characters of a path. */
@@ -16,12 +11,10 @@ struct prefix {
 
 struct listing {
     PyObject *path, *found;
-    uint64_t shapes;
 };
 
 static PyObject *slash;
 
-static uint64_t bit_of(size_t slashes, bool ends_in_slash) { return UINT64_C(1) << (2 * min_size(slashes, DEPTH_MAX) + ends_in_slash); }
 static bool is_slash(PyObject *path, Py_ssize_t at) { return at >= 0 && PyUnicode_READ_CHAR(path, at) == '/'; }
 
 static struct prefix whole_of(PyObject *path)
@@ -33,11 +26,9 @@ static struct prefix whole_of(PyObject *path)
     return whole;
 }
 
-/* Append a prefix, perhaps with a further slash, if that has one of the shapes. */
+/* Append a prefix, perhaps with a further slash. */
 static int add(const struct listing *l, struct prefix p, bool adds_slash)
 {
-    if (!(l->shapes & bit_of(p.slashes + adds_slash, adds_slash || is_slash(l->path, p.length - 1))))
-        return 0;
     PyObject *text = PyUnicode_Substring(l->path, 0, p.length);
     if (text && adds_slash)
         PyUnicode_Append(&text, slash);
@@ -74,30 +65,16 @@ static int add_above(const struct listing *l, struct prefix whole)
     return 0;
 }
 
-/* path_shape(path) -> the bit of its shape */
-static PyObject *find_shape(PyObject *module, PyObject *args)
-{
-    PyObject *path;
-
-    (void)module;
-    if (!PyArg_ParseTuple(args, "U", &path))
-        return NULL;
-    struct prefix whole = whole_of(path);
-    return PyLong_FromUnsignedLongLong(bit_of(whole.slashes, is_slash(path, whole.length - 1)));
-}
-
-/* path_spellings(path, shapes, with_above) -> [path]; one may be listed twice */
+/* path_spellings(path, with_above) -> [path]; one may be listed twice */
 static PyObject *list_spellings(PyObject *module, PyObject *args)
 {
     struct listing l;
-    unsigned long long shapes;
     int with_above;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "UKp", &l.path, &shapes, &with_above))
+    if (!PyArg_ParseTuple(args, "Up", &l.path, &with_above))
         return NULL;
     struct prefix whole = whole_of(l.path);
-    l.shapes = shapes;
     l.found = PyList_New(0);
     if (l.found && (add_spellings(&l, whole) < 0 || (with_above && add_above(&l, whole) < 0)))
         Py_CLEAR(l.found);
@@ -105,12 +82,11 @@ static PyObject *list_spellings(PyObject *module, PyObject *args)
 }
 
 static PyMethodDef functions[] = {
-    {"path_shape", find_shape, METH_VARARGS, NULL},
     {"path_spellings", list_spellings, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 
-/* They touch no state of the binding, so they need no lock. */
+/* It touches no state of the binding, so it needs no lock. */
 int http_paths_add(PyObject *module)
 {
     slash = PyUnicode_InternFromString("/");

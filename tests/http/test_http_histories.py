@@ -1,18 +1,25 @@
 """Draws users, headers, responses, writes, drops, options and times, and checks each response against a model.
 
 Each body names the fetch that has made it. So the checker knows whose request that was, when it was last confirmed, and
-which writes it has seen. Callers run concurrently in each round, and the clock moves between the rounds.
+which writes it has seen. Callers run concurrently in each round, and the clock moves between the rounds. Some
+rounds have silent connections, some follow a full cache, and in one a host joins that has already fetched on its own.
+
+Without peerage, each call would send one request. So the upstream may see none twice, except after a useless 304.
 """
 
+import collections
 import random
+import secrets
 import threading
 import time
 from typing import NamedTuple
 
 import pytest
+from rig import until
 from rig.seeds import seeds
 from rig.shielded import MAIN_LIBRARIES, Site, begin
 
+import peerage
 import peerage.http
 import peerage.testing
 
@@ -26,6 +33,11 @@ WRITES = {
     "/plain/": (["/plain"], []),
     "/plain/7": ([], ["/plain"]),
 }
+# For each dropped URL, the paths that must go.
+DROPS = {"": PATHS, "/*": PATHS, "/named/*": PATHS[:2], "/named/a/b/*": PATHS[1:2]} | {path: [path] for path in PATHS}
+ROUNDS = 40
+CACHE_BYTES = 4 << 20
+SILENCE_S = 0.3  # the timeout of reads in a round with silent connections
 # Where a user's name stands. The last two are ignored, so they make no other user.
 HEADERS = [{}, *({name: f"id={user}"} for name in ("Authorization", "Cookie", "X-Shop") for user in ("ann", "bob"))]
 IGNORED = [{}, {"traceparent": "1"}, {"X-Request-Id": "2"}]
@@ -72,6 +84,8 @@ class Model:
         self.lock = threading.Lock()
         self.now_s = 0
         self.is_down = False
+        self.silences = 0  # how many further reads get no answer
+        self.requests = collections.Counter()  # by call, without those that have got a useless 304
         self.applied = dict.fromkeys(PATHS, 0)  # the changes of each path
         self.returned = dict.fromkeys(PATHS, 0)  # the last of them whose call has returned
         self.changes = {}  # by the call of a write: what it has raised in `applied`
@@ -81,7 +95,12 @@ class Model:
         path = visit.path.partition("?")[0]
         with self.lock:
             pause_s = self.draw.choice([0, 0, 0.01])
-            answer = self._decide(visit, path)
+            self.requests[visit.headers["X-Call"]] += 1
+            is_silent = visit.command == "GET" and self.silences > 0
+            self.silences -= is_silent
+            answer = None if is_silent else self._decide(visit, path)
+        if is_silent:
+            visit.rfile.read(1)  # until the client hangs up
         time.sleep(pause_s)
         return answer
 
@@ -105,12 +124,15 @@ class Model:
             return self.draw.choice([None, (500, {}, "down"), (429, {}, "down")])
         policy = self.draw.choice(POLICIES)
         request = visit.path, *(visit.headers[name] for name in ("Authorization", "Cookie", "X-Shop"))
-        fetched = Fetched(request, visit.headers["X-Call"], policy, self.applied[path], self.now_s)
+        fetched = Fetched(request, visit.headers["X-Call"], policy, self.applied.get(path, 0), self.now_s)
         known = (visit.headers["If-None-Match"] or "").strip('"')
         if known and self.fetches[known][0].writes == fetched.writes and self.draw.random() < 0.7:
             earlier = self.fetches[known][0].policy  # a 304 leaves the stored headers, so it repeats them
             self.fetches[known].append(fetched._replace(policy=earlier))
             return 304, earlier.headers, ""
+        if known and self.draw.random() < 0.1:
+            self.requests[visit.headers["X-Call"]] -= 1
+            return 304, {"ETag": '"other"'}, ""
         body = str(len(self.fetches))
         self.fetches[body] = [fetched]
         return 200, policy.headers | ({"ETag": f'"{body}"'} if self.draw.random() < 0.6 else {}), body
@@ -134,11 +156,16 @@ def age_allowed_s(fetched, options, is_down):
 
 
 class History:
-    def __init__(self, site, seed):
+    def __init__(self, site, seed, settings):
         self.draw = random.Random(seed)
         self.model = Model(seed)
         self.upstream = site.upstream(self.model.answer)
         self.site = site
+        self.settings = settings
+        self.late_round = self.draw.randrange(5, ROUNDS - 10)
+        self.has_silences = False
+        if seed % 2:
+            site.name = "upstreams"
         self.force = self.draw.random() < 0.3
         self.edit_options()
         self.users = self.draw.sample(HEADERS, 3)
@@ -150,26 +177,52 @@ class History:
         self.options = {"ttl": ttl, "stale": self.draw.choice(STALES_S), "force": self.force}
         for client in getattr(self, "clients", ()):
             client.close()
-        self.clients = self.site.clients(4, ignore_headers=["X-Call"], **self.options)
+        self.clients = self.site.clients(len(self.site.nodes), ignore_headers=["X-Call"], **self.options)
+
+    def fill_cache(self, path):
+        """Turn the cache over with set values, while one response stays in use."""
+        sessions = self.site.nodes[0].cache("sessions", ttl="1d", copies=False)
+        for _ in range(40):
+            sessions.set_many({secrets.token_hex(8): bytes(CACHE_BYTES // 400) for _ in range(50)})
+            self.read(self.clients[1], path, "", self.users[0] | {"X-Call": secrets.token_hex(8)})
+
+    def add_late_host(self):
+        """Start a node that fetches before it can find the fleet, and then one whose ports include those of both."""
+        nodes = self.site.nodes
+        first = self.settings["port"]
+        for port, count in (first + 8, 2), (first, 10):
+            node = peerage.Peers(enable_peers=True, **self.settings | {"port": port, "port_range": count})
+            node._node.forgo_default_directory()
+            self.site.callback(node.close, 0)
+            node.start()
+            nodes.append(node)
+            if port != first:
+                assert len(node.members()) == 1
+                client = self.site.client(len(nodes) - 1, ignore_headers=["X-Call"], **self.options)
+                client.get(self.upstream.url + "/x/y/z/0/1", headers={"X-Call": "late"})
+        until(lambda: all(sum(member.owns for member in node.members()) == len(nodes) for node in nodes))
+        until(lambda: not any(node.stats()["rebalancing"] for node in nodes))
+        self.edit_options()
 
     def write(self, client, path, call):
         client.request("POST", self.upstream.url + path, headers={"X-Call": call})
         self.model.note_return(call)
 
     def drop(self, path, call):
-        """Change a path, or all, as another program would, and then drop the responses."""
+        """Change a path, a folder or all, as another program would, and then drop the responses."""
         with self.model.lock:
-            self.model.change(call, [path] if path else PATHS)
+            self.model.change(call, DROPS[path])
         peerage.http.drop(self.upstream.url + path)
         self.model.note_return(call)
 
     def read(self, client, path, query, headers):
         model = self.model
         writes = model.returned[path]
+        timeout = {"timeout": SILENCE_S} if self.has_silences else {}
         try:
-            response = client.get(self.upstream.url + path + query, headers=headers)
+            response = client.get(self.upstream.url + path + query, headers=headers, **timeout)
         except Exception:
-            assert model.is_down
+            assert model.is_down or self.has_silences
             return
         if response.status_code != 200:
             assert (model.is_down, response.text) == (True, "down")
@@ -180,7 +233,8 @@ class History:
         assert fetches[0].writes >= writes, "a response from before a write"
         if all(fetched.call != headers["X-Call"] for fetched in fetches):
             self.shared += 1
-            allowed = [model.now_s - each.at_s < age_allowed_s(each, self.options, model.is_down) for each in fetches]
+            may_fail = model.is_down or self.has_silences
+            allowed = [model.now_s - each.at_s < age_allowed_s(each, self.options, may_fail) for each in fetches]
             assert any(allowed), f"too old or not shareable: {fetches} at {model.now_s} with {self.options}"
 
     def run_round(self, number):
@@ -189,35 +243,45 @@ class History:
         if step_s:
             peerage.testing.advance(step_s)
         self.model.now_s += step_s
+        path = draw.choice(PATHS)
+        self.model.is_down = self.has_silences = False
+        self.model.silences = 0
+        if number == self.late_round:
+            self.add_late_host()
+        elif draw.random() < 0.04:
+            self.fill_cache(path)
         self.model.is_down = draw.random() < 0.2
+        self.has_silences = draw.random() < 0.08
+        self.model.silences = draw.choice([1, 2]) * self.has_silences
         if draw.random() < 0.1:
             self.edit_options()
-        path = draw.choice(PATHS)
         futures = []
         for at, client in enumerate(self.clients * 2):
             call = f"{number}.{at}"
             if draw.random() < 0.06:
                 futures.append(begin(self.write, client, draw.choice(list(WRITES)), call))
-            elif draw.random() < 0.015:
-                futures.append(begin(self.drop, draw.choice([path, ""]), call))
+            elif draw.random() < 0.03:
+                futures.append(begin(self.drop, draw.choice(list(DROPS)), call))
             else:
                 headers = draw.choice(self.users) | draw.choice(IGNORED) | {"X-Call": call}
                 futures.append(begin(self.read, client, path, draw.choice(["", "", "?page=2"]), headers))
         for future in futures:
             if (error := future.result()) is not None:
                 raise error
+        assert max(self.model.requests.values(), default=0) <= 1, "more requests than without peerage"
 
 
 @pytest.mark.moves_clock
 @pytest.mark.parametrize("library", MAIN_LIBRARIES)
-def test_nobody_gets_a_response_of_another_user_one_too_old_or_one_from_before_a_write(library):
-    with peerage.testing.fleet(4, timeout=2) as nodes:
-        shared = 0
-        for seed in seeds(4):
-            print("seed", seed)
-            with Site(library, nodes) as site:
-                history = History(site, seed)
-                for number in range(40):
-                    history.run_round(number)
-                shared += history.shared
-        assert shared > 20
+def test_nobody_gets_a_response_of_another_user_one_too_old_or_one_from_before_a_write(library, peer_env):
+    shared = 0
+    for seed in seeds(2):
+        print("seed", seed)
+        settings = {"secret": secrets.token_hex(32), "label": secrets.token_hex(4), "listen": "127.0.0.1"}
+        settings |= {"port": int(peer_env()["PEER_PORT"]), "port_range": 8, "timeout": 2, "cache_bytes": CACHE_BYTES}
+        with peerage.testing.fleet(3, **settings) as nodes, Site(library, list(nodes)) as site:
+            history = History(site, seed, settings)
+            for number in range(ROUNDS):
+                history.run_round(number)
+            shared += history.shared
+    assert shared > 20

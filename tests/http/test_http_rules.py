@@ -10,7 +10,7 @@ from rig.seeds import seeds
 from peerage._adapters.http.headers import directives
 from peerage._adapters.http.urls import target_of
 from peerage._cache.terms import new_hit
-from peerage._native import encode_headers, find_response, path_shape, path_spellings
+from peerage._native import encode_headers, find_response, path_spellings
 from peerage.http._caching import s3_deletes
 from peerage.http._keys import request_keys
 from peerage.http._model import cache_rules, entries, routes, signing_keys
@@ -206,16 +206,14 @@ def test_a_very_deep_path_has_few_paths_above_it():
     assert {"/", "/x", "/x/", "/x" * 4999, target.path} <= found and len(found) < 70
 
 
-def test_a_write_lists_each_path_above_it_that_has_a_listed_shape():
+def test_a_write_lists_each_path_above_it():
     chance = random.Random(1)
     for _ in range(2000):
         path = "/" + "".join(chance.choices("//aé€", k=chance.randrange(9)))
         segments = path.removesuffix("/").split("/")
         paths = {path, *("/".join(segments[:end]) or "/" for end in range(1, len(segments)))}
         paths |= {each.removesuffix("/") if each.endswith("/") else each + "/" for each in paths if each != "/"}
-        shapes = chance.getrandbits(64)
-        assert all(path_shape(each) == 1 << 2 * each.count("/") + each.endswith("/") for each in paths)
-        assert set(path_spellings(path, shapes, True)) == {each for each in paths if shapes & path_shape(each)}
+        assert set(path_spellings(path, True)) == paths
 
 
 NAMES = "Cache-Control Age Date Expires ETag Last-Modified Vary Set-Cookie Content-Length Connection Location".split()

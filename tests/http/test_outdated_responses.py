@@ -1,6 +1,7 @@
 """A response ends with a write below it, with an answer that contradicts it, and with `drop`. An edit of the options
 does not end it."""
 
+import functools
 import itertools
 import json
 import threading
@@ -84,35 +85,49 @@ def test_a_cached_post_belongs_to_the_path_above_it_unless_it_goes_to_a_model(pl
     assert ended_by(lambda: writer.request(method, url + written, content=BODY), reader, url, SEARCHES) == ended
 
 
-def test_a_write_deletes_only_keys_that_may_exist(plain, monkeypatch):
-    monkeypatch.setattr(directory, "FORMAT", 0)  # lists that no other test has filled
+@pytest.mark.parametrize(
+    ("ttl", "ended"),
+    [
+        (None, []),
+        ({"/api": 600, "/api/messages": 0, "/api/*": 600}, []),
+        ({"/api/*": 600}, ["/api/messages"]),
+        (600, ["/api/messages"]),
+        (lambda _: None, ["/api/messages"]),
+    ],
+)
+def test_a_request_to_a_model_invalidates_only_a_path_whose_gets_ttl_may_cache(plain, ttl, ended):
     url = plain.upstream(fresh).url
-    reader, writer = plain.clients()
-    reader.get(url + "/v1/shops/7/items")
-    writer.request("PUT", url + "/first")
-    deleted = []
-    change = asking.change
-    monkeypatch.setattr(asking, "change", lambda node, one, **more: deleted.extend(one.places) or change(node, one))
-    writer.request("PUT", url + "/v1/shops/7/items/8")
-    assert len(deleted) == 2
+    reader, writer = plain.client(), plain.client(1, ttl=ttl)
+    ask = lambda: writer.request("POST", url + "/api/messages", content=BODY)  # noqa: E731
+    assert ended_by(ask, reader, url, ["/api", "/api/messages"]) == ended
+
+
+@pytest.mark.parametrize(("lifetime", "ended"), [(None, []), (0, ["/", "/oauth"])])
+def test_a_post_with_the_lifetime_none_is_no_write(plain, lifetime, ended):
+    upstream = plain.upstream(lambda visit: (200, {}, "token") if visit.command == "POST" else fresh(visit))
+    client = plain.client(ttl={"POST /oauth/token": lifetime})
+    log_in = lambda: [client.request("POST", upstream.url + "/oauth/token") for _ in range(2)]  # noqa: E731
+    assert ended_by(log_in, client, upstream.url, ["/", "/oauth"]) == ended
+    assert upstream.count("POST") == 2
 
 
 @pytest.mark.parametrize("fault", ["lost", "unreachable"])
-def test_a_write_reaches_the_paths_above_it_without_the_fleets_list(plain, monkeypatch, fault):
+def test_a_write_reaches_the_paths_above_it_in_another_cache_without_the_fleets_list(plain, monkeypatch, fault):
     url = plain.upstream(fresh).url
-    reader, stranger = plain.clients()
+    writer = plain.bare()
+    peerage.http.shield(writer.raw, plain.nodes[1].cache(f"{plain.name}-other"))
 
     async def fail(*_):
         raise UnreachableError
 
     def write():
-        if fault == "lost":
-            asking.change(plain.nodes[0]._node, Change(Verb.DELETE, [(directory._key_of(url), b"")]))
-        else:
-            monkeypatch.setattr(directory, "_find", fail)
-        (reader if fault == "lost" else stranger).request("PUT", url + "/a/7")
+        asking.change(plain.nodes[0]._node, Change(Verb.DELETE, [(directory._key_of(url), b"")]))
+        directory._seen.clear()
+        if fault == "unreachable":
+            monkeypatch.setattr(directory, "_extend", fail)
+        writer.request("PUT", url + "/a/7")
 
-    assert ended_by(write, reader, url, ["/a", "/b"]) == ["/a"]
+    assert ended_by(write, plain.client(), url, ["/a", "/b"]) == ["/a"]
 
 
 @pytest.mark.parametrize("has_cache", [False, True])
@@ -154,6 +169,10 @@ def test_a_write_to_s3_reaches_each_address_of_its_object_and_bucket(nodes, writ
             lambda: client.request("POST", written + "?delete", headers=SIGNED, content=listed), client, read, reads
         )
         assert ended == reads[1:]
+        for source in "a/2", "/a%2F2", "photos/a/2", "/photos/a/2":
+            headers = SIGNED | {"X-Amz-Rename-Source": source}
+            rename = functools.partial(client.request, "PUT", written + "b?renameObject", headers=headers)
+            assert ended_by(rename, client, read, reads) == reads[1:]
 
 
 @pytest.mark.parametrize(
@@ -250,7 +269,28 @@ def test_drop_removes_a_path_or_an_origin_and_nothing_else(plain, path, ended, t
     assert reader.get(other + "/a/b").text == "1"
 
 
-@pytest.mark.parametrize("path", ["", "/a"])
+DEEP = "/a/1/2/3/4/5/6"
+IN_FOLDERS = ["/a", "/a/", "/a/b?page=2", "POST /a/search", "/a/b/c", DEEP, DEEP + "/7", "/", "/ab/c", "/b/a/c"]
+
+
+@pytest.mark.parametrize(
+    ("folder", "ended"),
+    [
+        ("/*", IN_FOLDERS),
+        ("/a/*", IN_FOLDERS[:7]),
+        ("/%61/b/*", ["/a/b?page=2", "/a/b/c"]),
+        (DEEP + "/*", IN_FOLDERS[5:7]),
+        ("/c/*", []),
+    ],
+)
+def test_drop_removes_a_folder(plain, folder, ended):
+    url = plain.upstream(fresh).url
+    reader = plain.client(ttl={"POST /a/search": 600})
+    drop = functools.partial(clearing.clear, plain.nodes[2]._node, url + folder, with_set_values=False)
+    assert ended_by(drop, reader, url, IN_FOLDERS) == ended
+
+
+@pytest.mark.parametrize("path", ["", "/a", "/a/*"])
 def test_drop_disowns_a_running_fetch_and_the_results_of_functions(plain, path):
     release = threading.Event()
     upstream = plain.upstream(lambda visit: (visit.number != 1 or release.wait(DEADLINE_S), fresh(visit))[1])
@@ -274,7 +314,7 @@ def test_drop_disowns_a_running_fetch_and_the_results_of_functions(plain, path):
         ("ftp://example.com", "an origin such as"),
         ("https://example.com:port", "an origin such as"),
         ("https://*.example.com", "wildcard"),
-        ("https://example.com/a/*", "wildcard"),
+        ("https://example.com/*/a/*", "wildcard"),
     ],
 )
 def test_drop_refuses_what_is_no_url(url, cause):

@@ -26,7 +26,8 @@ DELETED = {  # what was deleted, in words, by the kind that `clear` returns
     "function": "all results",
     "cache": "all results, sessions and other set values",
     "origin": "all responses",
-    "path": "all responses",
+    "folder": "all responses",
+    "path": "the responses of this path",
 }
 DJANGO_RESULTS = Names("django.results").prefix
 
@@ -62,7 +63,8 @@ def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]
         from ..http._paths import generations
 
         target = generations.dropped_by(name)
-        return "path" if target.path else "origin", generations.drop(node, target)
+        kind = "folder" if target.path.endswith("/*") else "path" if target.path else "origin"
+        return kind, generations.drop(node, target)
     found = known.ask(node, name, "")
     meant = _meanings(name, found)
     if not meant.functions and not meant.caches:

@@ -7,7 +7,7 @@
     peerage explain KEY          say where a key is, and which worker would answer
     peerage delete KEY           delete a key on all workers
     peerage clear NAME           delete all results of a function; with --all, everything in a cache
-    peerage clear URL            delete the HTTP responses of a path or an origin
+    peerage clear URL            delete the HTTP responses of a path, a folder (URL/*) or an origin
     peerage keys CACHE [PATTERN]            list the keys that match
     peerage delete-pattern CACHE PATTERN    delete them on all workers
     peerage invalidate-tables [TABLE...]    invalidate the results that have read these tables, or any table
@@ -346,6 +346,8 @@ def clear(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         what = clearing.DELETED[kind]
         where = " from this host's files" if in_files else f"; {len(report.acknowledged)} workers confirmed it"
         say(f"{options.name}: {what} deleted{where}")
+        if kind == "path":
+            say("The paths below it stay. To delete them too, end the URL with /*")
         for address in report.unreached:
             print(f"{address} did not: it is unavailable, and may still answer with old values",
                   file=sys.stderr)

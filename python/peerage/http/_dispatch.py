@@ -25,6 +25,7 @@ from ._model import cache_rules
 from ._model.cache_status import HIT, UNCACHED_METHOD, CacheStatus, bypassed
 from ._model.calls import Call
 from ._model.entries import fresh_reply
+from ._model.inference import model_of
 from ._sending.answers import Answer, not_cached_answer, stored_answer
 from ._sending.fetch import Fetch
 from ._sending.throttling import Limits, Turn, limits_of
@@ -126,13 +127,18 @@ class Cover(NamedTuple):
 
     async def _send(self, call: Call, status: CacheStatus, origin: Origin | None) -> Answer:
         """Send a request that is no read, and return its answer. For a client without a cache, `origin` is None."""
-        fleets = None if call.method in SAFE_METHODS else self.fleets_of(call.url)
+        fleets = None if call.method in SAFE_METHODS or self._only_asks_model(call) else self.fleets_of(call.url)
         if not fleets:
             return await self._forward(call, status, origin)
         fetch = Fetch(call, self._limits_of(call, target_of(call.url).origin), is_write=True)
         with _UNCOUNTED if origin is None else origin.sending(fetch):
             await write(fetch, fleets)
         return fetch.answer(status)
+
+    def _only_asks_model(self, call: Call) -> bool:
+        """Return whether a request goes to a model, and changes nothing. A site's /api/messages may look the same."""
+        path = target_of(call.url).path
+        return not any(shield.options.may_cache_get(path) for shield in self.shields) and model_of(call) is not None
 
     async def _forward(self, call: Call, status: CacheStatus, origin: Origin | None) -> Answer:
         fetch = Fetch(call, self._limits_of(call, target_of(call.url).origin))

@@ -10,7 +10,7 @@ from ._paths import generations
 
 
 def drop(url: str) -> None:
-    """Remove the stored responses of a path, or of a whole origin if the URL has no path.
+    """Remove the stored responses of a path, of a folder such as `/roads/*`, or of an origin without a path.
 
     This reaches all workers, caches, users and query strings. The removed responses no longer hide a failure."""
     target = generations.dropped_by(url)

@@ -22,8 +22,9 @@ from .._model import cache_rules, signing_keys
 from .._model.cache_rules import Lifetime, Reply
 from .._model.calls import Call
 from .._model.entries import Arrival, Entry, judged_again
+from .._paths import directory
 from .resources import Resource
-from .store import Found, Name
+from .store import GENERATION_FORMAT, Found, Name
 
 KEY_FORMAT = 2
 ENTRY_FORMAT = 1
@@ -31,12 +32,17 @@ _KEYED_THEN = "x-stripe-client-user-agent"
 
 
 async def find(resource: Resource, name: Name, call: Call) -> Found | None:
-    """Return the entry that 0.13.0 has stored for a read, converted, or None if there is none that is of use.
-
-    The read must have a `former_generation`.
-    """
-    hit = await resource.store.find_former(name, _digest_of(resource, name, call), resource.origin_name, call)
+    """Return the entry that 0.13.0 has stored for a read, converted, or None if there is none that is of use."""
+    store = resource.store
+    own_keys = resource.generations.own_keys
+    generation = await store.find_text(own_keys[0], call) if own_keys else name.former_generation
+    if not generation or generation.endswith(GENERATION_FORMAT):
+        return None
+    hit = await store.find_former(_digest_of(resource, name, call) + generation, call)
     if hit is None or type(hit.value) is not tuple or hit.value[:1] != (ENTRY_FORMAT,):
+        return None
+    origin = resource.origin_name
+    if not await store.read_list(origin, call) or directory.has_changed(store.node, origin):
         return None
     entry = _converted(hit, name)
     return Found(entry, hit.tier) if entry.reply.status and entry.stored_s() > 0 else None

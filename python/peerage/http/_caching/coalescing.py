@@ -77,7 +77,7 @@ class Offer:
         began = time.monotonic()
         with self._store.loading(name.key) as loading:
             found = found_in(await self._ask(loading, step, resource.origin.label, refused_token), name)
-            if loading.is_ours and step is Step.FETCH and name.former_generation:
+            if loading.is_ours and step is Step.FETCH:
                 found = await adoption.find(resource, name, self._call)
                 if found is not None:
                     await self._finish(loading, found.entry)
@@ -155,7 +155,7 @@ class Offer:
             found = found_in(await self._ask(loading, step, UNCOUNTED), self._name)
             if not loading.is_ours:
                 return found
-            for key in *self._resource.generations.keys, self._name.key:
+            for key in *self._resource.generations.keys, *self._resource.generations.own_keys, self._name.key:
                 await store.prefer_redis(key)
             found = await self._find_successor()
             if found is None:

@@ -29,6 +29,7 @@ class ReadFetch(Fetch):
     _revalidated: Reply | None = None  # the stored reply, if the upstream has confirmed it
     _has_stale = False  # an earlier response could hide a failure
     _is_wanted = False  # the head of the response makes it worth storing
+    _kept_s = 0.0  # for how long the old entry was stored
     _is_declared = False  # the option `failed` has returned true for the response
 
     def __init__(self, call: Call, limits: Limits, resource: Resource, name: Name) -> None:
@@ -36,6 +37,7 @@ class ReadFetch(Fetch):
         call.may_be_stored = True
         self._resource = resource
         self._name = name
+        self._terms = resource.terms
         self._has_own_conditions = not CONDITIONS.isdisjoint(dict(call.headers))
         self._has_authorization = bool(value_of(name.headers, b"authorization"))
 
@@ -44,6 +46,10 @@ class ReadFetch(Fetch):
         origin = self._resource.origin
         conditions: Headers = []
         self._has_stale = old is not None and old.hides_failure
+        if old is not None:  # the new entry must serve the other clients that the old one has served
+            self._kept_s = old.kept_s
+            if old.other_terms and (on_progress is not None or old.reply.status):  # else it replaces nothing
+                self._terms = old.other_terms
         may_add_conditions = not self._has_own_conditions and self.call.method != "POST"  # that would get a 412
         if old is not None and old.reply.status and is_conditional and may_add_conditions:
             conditions = cache_rules.conditions_for(old.reply)
@@ -110,7 +116,7 @@ class ReadFetch(Fetch):
 
     def _lifetime_of(self, status: int, headers: Headers) -> Lifetime:
         assert self.sent_at is not None
-        return cache_rules.lifetime_of(status, headers, self._resource.terms, sent_at=self.sent_at, now=time.time())
+        return cache_rules.lifetime_of(status, headers, self._terms, sent_at=self.sent_at, now=time.time())
 
     def _judge(self, reply: Reply, headers: Headers, length: int | None) -> None:
         """Make the entry of a response whose head has been judged already. `length` is the length that it states."""
@@ -128,7 +134,7 @@ class ReadFetch(Fetch):
             has_signing_keys = signing_keys.are_in(reply.body, headers)
             stated_age = value_of(headers, b"age")
             arrival = Arrival(self.sent_at, time.time(), stated_age, self._has_authorization, has_signing_keys)
-            self.entry = entry_of(reply, headers, self._resource.terms, arrival)
+            self.entry = entry_of(reply, headers, self._terms, arrival)._replace(kept_s=self._kept_s)
         if has_signing_keys:
             self._unstored = Unstored.SIGNING_KEYS
         elif not self.entry.is_shareable:
@@ -137,7 +143,7 @@ class ReadFetch(Fetch):
 
     def _why_unstored_head(self, status: int, headers: Headers) -> Unstored | None:
         resource = self._resource
-        why = cache_rules.why_unstored(status, headers, resource.terms, has_authorization=self._has_authorization)
+        why = cache_rules.why_unstored(status, headers, self._terms, has_authorization=self._has_authorization)
         if why is None and self._has_own_conditions and not cache_rules.has_validator(headers):
             return Unstored.CONDITIONAL
         return why or cache_rules.why_personal(headers, resource.keys.is_unkeyed, resource.options.ignores_cookie)

@@ -1,7 +1,6 @@
 """Finds the other addresses of an object in S3, whose bucket may stand in the host or in the path.
 
-Only a host of AWS shows which of the two a request uses. For any other, both are assumed. An address that names no
-object costs nothing, because only listed paths are deleted.
+Only a host of AWS shows which of the two a request uses. For any other, both are assumed.
 """
 
 from __future__ import annotations
@@ -9,6 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from typing import NamedTuple
+from urllib.parse import unquote
 
 from ..._adapters.http.headers import value_of
 from ..._adapters.http.urls import Target, target_of
@@ -47,6 +47,16 @@ def other_addresses(call: Call, targets: Iterable[Target], *, with_bucket: bool)
             for origin, start in _addresses_of(bucket.name, endpoint):
                 found.update(Target(origin, start + key) for key in keys)
     return found
+
+
+def renamed_targets(call: Call) -> set[Target]:
+    """Return the paths that the source of a RenameObject may mean. It may begin with its bucket, as the path may."""
+    source = unquote(value_of(call.headers, b"x-amz-rename-source").decode("utf-8", "replace")).removeprefix("/")
+    if not source:
+        return set()
+    origin, path = target_of(call.url)
+    first = path[1:].partition("/")[0]
+    return {Target(origin, f"/{key}") for key in (source, source.partition("/")[2], f"{first}/{source}") if key}
 
 
 def _buckets_of(own: Target, of_aws: re.Match[str] | None) -> list[_Bucket]:

@@ -24,8 +24,7 @@ from ..._adapters.http.urls import Target
 from ..._base.interruptions import expected, ignoring
 from ..._cache.cache import Cache
 from ..._cache.integration_api import is_ready
-from ..._keys.keys import FullTag
-from ..._native import FRESH, LOADS, ClosedError, Error, Hit, LoadTimeout, collecting, find_response, path_shape
+from ..._native import FRESH, LOADS, ClosedError, Error, Hit, LoadTimeout, collecting, find_response
 from ..._node.node import Node
 from ..._node.writes import new_tuple
 from .._model.cache_rules import PathTerms
@@ -37,8 +36,9 @@ from .._paths.results import Loading, Results
 from .._sending import waits
 from . import invalidation
 
-UNLISTED_S = 10.0  # the lifetime of a generation that some writes may miss, because it could not be listed
-GENERATION_FORMAT = b".2"  # ends a generation that is listed and has its origin's tag. Those of 0.13.0 lack both
+UNLISTED_S = 10.0  # the lifetime of a generation that the writes of 0.14.0 may miss, because it could not be listed
+GENERATION_FORMAT = b".2"  # ends a generation that has tags. Those of 0.13.0 have none
+GENERATION_BYTES = 18
 
 _stores: weakref.WeakSet[Store] = weakref.WeakSet()
 
@@ -52,7 +52,7 @@ class Generations(NamedTuple):
 
     keys: tuple[bytes, ...]
     targets: tuple[Target, ...]
-    tag: FullTag
+    own_keys: tuple[bytes, ...]  # where 0.14.0 has them, if this is a named cache
 
 
 class Name(NamedTuple):
@@ -103,44 +103,65 @@ class Store:
 
         That is its digest, its keyed headers, its key, its entry, and that entry's age if it is fresh."""
         if collecting.get() is not None:
-            for key in of_paths.keys:
-                self._results.depend_on(key, of_paths.tag)
+            tags = generations.tags_of(self.node, of_paths.targets[0])
+            for key in *of_paths.keys, *of_paths.own_keys:  # clearing a named cache reaches only the latter
+                self._results.depend_on(key, tags)
         node = self.node
         is_usable = is_ready(node) and not invalidation.overdue
-        return find_response(node.native if is_usable else None, self._layout, of_paths.keys, terms, parts)
+        found = find_response(node.native if is_usable else None, self._layout, of_paths.keys, terms, parts)
+        if found[3] is not None or not of_paths.own_keys or not is_usable:
+            return found
+        with ignoring(ClosedError):
+            listed = directory.peek(node, of_paths.targets[0].origin)
+            if self.cache_name in listed:
+                return find_response(node.native, self._layout, of_paths.own_keys, terms, parts)
+            if listed:
+                return found
+        return *found[:2], None, None, None  # `entry_key` must ask for the list
 
     # Generations.
 
     def generations_of(self, *targets: Target) -> Generations:
-        keys = tuple([generations.key_of(self.cache_name, target) for target in targets])
-        return new_tuple(Generations, (keys, targets, generations.tag_of(targets[0].origin)))
+        keys = tuple([generations.key_of(directory.DEFAULT, target) for target in targets])
+        own_keys = tuple([generations.key_of(self.cache_name, target) for target in targets])
+        return new_tuple(Generations, (keys, targets, () if own_keys == keys else own_keys))
 
     async def entry_key(self, of_paths: Generations, digest: bytes, call: Call) -> tuple[bytes, bytes]:
         """Return the key of a request's entry in the present generations of its paths, or raise SlowFleetError.
 
         Also return the `former_generation` of its Name."""
-        entry_key = self._start_of_entries + digest
-        former = b""
-        for key, target in zip(of_paths.keys, of_paths.targets, strict=True):
-            if invalidation.overdue and invalidation.is_overdue(target):
-                raise SlowFleetError("an earlier write still waits for its invalidation")
-            value = await self._load_generation(key, target, call)
-            if not value.endswith(GENERATION_FORMAT):
-                if target is of_paths.targets[0]:
-                    former = value
-                # Replacing one that 0.13.0 has made would disown running fetches, so it gets a second one.
-                supplement_key = generations.key_of(self.cache_name, Target(target.origin, value.hex()))
-                value += await self._load_generation(supplement_key, target, call)
-            entry_key += value
-        return entry_key, former
+        if invalidation.overdue and any(map(invalidation.is_overdue, of_paths.targets)):
+            raise SlowFleetError("an earlier write still waits for its invalidation")
+        values = [await self._generation_of(directory.DEFAULT, target, call) for target in of_paths.targets]
+        values = await self._find_own(of_paths, call) or values
+        return self._start_of_entries + digest + b"".join(values), values[0][:-GENERATION_BYTES]
+
+    async def _find_own(self, of_paths: Generations, call: Call) -> list[bytes]:
+        """Return the generations that 0.14.0 has made in this named cache, if it has all, and writes reach them."""
+        with waits.counted(call):
+            if not of_paths.own_keys or self.cache_name not in await self.read_list(of_paths.targets[0].origin, call):
+                return []
+        values = [await self._generation_of(self.cache_name, target, call) for target in of_paths.targets]
+        return values if all(value.endswith(GENERATION_FORMAT) for value in values) else []
+
+    async def _generation_of(self, cache: bytes, target: Target, call: Call, path: str | None = None) -> bytes:
+        """Return a path's generation in a cache. Only the default cache makes a missing one."""
+        key = generations.key_of(cache, target if path is None else Target(target.origin, path))
+        is_default = cache == directory.DEFAULT
+        value = await (self._load_generation(key, target, call) if is_default else self.find_text(key, call))
+        if value and not value.endswith(GENERATION_FORMAT):
+            # Replacing one that 0.13.0 has made would disown running fetches, so it gets a second one.
+            value += await self._generation_of(cache, target, call, value.hex())
+        return value
 
     def generation_in(self, name: Name) -> bytes:
-        """Return the generation in the key of a GET or a HEAD."""
-        return name.former_generation or name.key[len(self._start_of_entries) + len(name.digest) :]
+        """Return the generation in the key of a GET or a HEAD, without a supplement."""
+        return name.former_generation or name.key[-GENERATION_BYTES:]
 
     async def find_generation(self, of_paths: Generations, call: Call) -> bytes:
         """Return the present generation of a read's own path, or b"" if it has none."""
-        return await self._find_text(of_paths.keys[0], call)
+        keys = of_paths.own_keys if await self._find_own(of_paths, call) else of_paths.keys
+        return await self.find_text(keys[0], call)
 
     async def _load_generation(self, key: bytes, target: Target, call: Call) -> bytes:
         if not is_ready(self.node):
@@ -152,8 +173,9 @@ class Store:
                 if hit is not None:
                     return bytes(hit.value)
                 value = os.urandom(8).hex().encode() + GENERATION_FORMAT
-                ttl_s = STORED_S_MAX if await self._enlist(target, call) else UNLISTED_S
-                await loading.finish(value, ttl_s, generations.tag_of(target.origin))
+                is_listed = await self.read_list(target.origin, call)
+                ttl_s = STORED_S_MAX if is_listed or not generations.is_mixed(self.node) else UNLISTED_S
+                await loading.finish(value, ttl_s, generations.tags_of(self.node, target))
                 return value
         except expected(LoadTimeout):
             raise SlowFleetError("the other workers have not answered within a quarter of a timeout") from None
@@ -168,16 +190,12 @@ class Store:
             ):
                 raise SlowFleetError("this worker is still joining its fleet")
 
-    async def _enlist(self, target: Target, call: Call) -> bool:
-        """Let all writes know that this cache has such a path, and return whether that has succeeded in time."""
-        shape = path_shape(target.path)
-        if directory.is_listed(self.node, target.origin, self.cache_name, shape):
-            return True
+    async def read_list(self, origin: str, call: Call) -> directory.Words:
+        """Return an origin's list, or no words if that takes too long."""
         wait_s = min(waits.fleet_s(call) or math.inf, waits.healthy_s(self.node))
-        caller = TimedCaller(self.node, wait_s, is_async=self._is_async)
         with ignoring(Error):
-            return await directory.enlist(caller, target.origin, self.cache_name, shape)
-        return False
+            return await directory.read(TimedCaller(self.node, wait_s, is_async=self._is_async), origin)
+        return {}
 
     # Entries.
 
@@ -186,16 +204,10 @@ class Store:
         with waits.counted(call):
             return found_in(await self._results.find(name.key, waits.fleet_s(call), refused_token), name)
 
-    async def find_former(self, name: Name, digest: bytes, origin: str, call: Call) -> Hit | None:
-        """Return what 0.13.0 has stored under a digest, unless an invalidation of its origin may have missed that."""
-        with waits.counted(call), ignoring(Error):
-            hit = await self._results.find(
-                self._start_of_entries + digest + name.former_generation, waits.fleet_s(call)
-            )
-            caller = TimedCaller(self.node, is_async=self._is_async)
-            changed = hit and (await directory.read(caller, origin))[1].get(directory.CHANGED, 0)
-            return None if changed and changed & directory.bit_of(origin) else hit
-        return None
+    async def find_former(self, key_end: bytes, call: Call) -> Hit | None:
+        """Return the entry that 0.13.0 has stored for a digest and a generation."""
+        with waits.counted(call):
+            return await self._results.find(self._start_of_entries + key_end, waits.fleet_s(call))
 
     async def drop_copies(self, name: Name, call: Call, began: float) -> None:
         """Drop the other workers' copies of an entry that a load has replaced. `began` is when that load began."""
@@ -241,9 +253,9 @@ class Store:
 
     async def find_note(self, name: bytes, call: Call) -> bytes:
         """Return a note, or b"" if there is none."""
-        return await self._find_text(b"%sn%s" % (self._start, name), call)
+        return await self.find_text(b"%sn%s" % (self._start, name), call)
 
-    async def _find_text(self, key: bytes, call: Call) -> bytes:
+    async def find_text(self, key: bytes, call: Call) -> bytes:
         with waits.counted(call):
             hit = self._results.find_here(key) or await self._results.find(key, waits.fleet_s(call))
         return b"" if hit is None else hit.value

@@ -55,6 +55,6 @@ def _changed_by(call: Call, response_headers: Headers, *, has_succeeded: bool) -
     own = target_of(call.url)
     named = written_targets(call.url, response_headers)
     if "?" in call.url:
-        named |= listed_targets(call.url, call.body)
+        named |= listed_targets(call.url, call.body) | s3_addresses.renamed_targets(call)
     implied = s3_addresses.other_addresses(call, named, with_bucket=has_succeeded)
     return new_tuple(Paths, (named, implied, own if has_succeeded and model_of(call) is None else None))

@@ -40,6 +40,8 @@ class Entry(NamedTuple):
     lifetime: Lifetime
     basis: tuple[Any, ...] = ()  # the PathTerms that have given the lifetime, the age on arrival, and the Arrival
     goes_early: bool = False  # it was stored under other options, so the store would drop it while it is still of use
+    kept_s: float = 0.0  # the least time from its arrival for which it is stored, since other options may need it
+    other_terms: PathTerms | None = None  # those under which it was stored, if only they let it hide a failure
 
     @property
     def is_fresh(self) -> bool:
@@ -65,11 +67,13 @@ class Entry(NamedTuple):
         stored_s = max(loading_s, failing_s) - age_s
         if not self.is_shareable or cache_rules.conditions_for(self.reply):
             stored_s = max(stored_s, max(fresh_s - age_s, 0) + KEPT_S)
+        if self.basis:
+            stored_s = max(stored_s, self.kept_s - (age_s - self.basis[1]))
         return min(stored_s, STORED_S_MAX)
 
     def replaces(self, earlier: Entry | None) -> bool:
         """Return whether storing this entry would change anything. Two entries without a lifetime are often equal."""
-        if earlier is None or self.lifetime.failing_s or earlier.lifetime.failing_s:
+        if earlier is None or earlier.lifetime.failing_s or (self.lifetime.failing_s and not earlier.other_terms):
             return True
         return cache_rules.conditions_for(self.reply) != cache_rules.conditions_for(earlier.reply)
 
@@ -94,7 +98,7 @@ def entry_of(reply: Reply, headers: Headers, terms: PathTerms, arrival: Arrival)
                 return UNSHARED
             lifetime = Lifetime()
     basis = tuple(terms), lifetime.age_s, tuple(arrival)
-    return new_tuple(Entry, (os.urandom(8), cache_rules.for_others(reply, headers), lifetime, basis, False))
+    return new_tuple(Entry, (os.urandom(8), cache_rules.for_others(reply, headers), lifetime, basis, False, 0.0, None))
 
 
 def unpack(hit: Hit, terms: PathTerms) -> Entry:
@@ -104,11 +108,16 @@ def unpack(hit: Hit, terms: PathTerms) -> Entry:
     packed = hit.value
     if type(packed) is not tuple or len(packed) != ITEM_COUNT or packed[0] != FORMAT:
         return UNSHARED
-    _, status, reason, version, headers, body, _, fresh_s, loading_s, failing_s, _, basis, token = packed
+    _, status, reason, version, headers, body, age_s, fresh_s, loading_s, failing_s, stored_s, basis, token = packed
     reply = new_tuple(Reply, (status, reason, version, list(headers), body))
     lifetime = new_tuple(Lifetime, (entry_age(hit), fresh_s, loading_s, failing_s))
-    entry: Entry = new_tuple(Entry, (token, reply, lifetime, basis, False))
-    return judged_again(entry, terms, (hit.ttl_ms or 0) / 1000) if basis and basis[0] != terms else entry
+    kept_s = stored_s + age_s - basis[1] if basis else 0.0
+    entry: Entry = new_tuple(Entry, (token, reply, lifetime, basis, False, kept_s, None))
+    if not basis or basis[0] == terms:
+        return entry
+    entry = judged_again(entry, terms, (hit.ttl_ms or 0) / 1000)
+    other_terms = PathTerms(*basis[0]) if failing_s and not entry.lifetime.failing_s else None
+    return entry._replace(kept_s=kept_s, other_terms=other_terms)
 
 
 def fresh_reply(hit: Hit) -> tuple[Reply, float]:

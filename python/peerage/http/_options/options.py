@@ -125,6 +125,11 @@ class Options:
             return True
         return bool(self._fits_ignored_header(name)) and not _CREDENTIAL_WORDS.search(name)
 
+    def may_cache_get(self, path: str) -> bool:
+        """Return whether `ttl` may cache the GETs of a path. A function may cache any."""
+        first = next((each for each in self.patterns.listed if each.fits("GET", path)), None)
+        return self.ttl_function is not None or (first is not None and first.ttl_s != 0)
+
     def terms_of(self, path: str, method: str = "GET") -> PathTerms:
         """Return what the options say about the responses of a path."""
         pattern = self.patterns.first_fitting(method, path)

@@ -1,34 +1,37 @@
 """The keys and tags by which the stored responses of a path or an origin are invalidated.
 
-Each cache has a *generation* for each path: a random text that is part of the keys of that path's responses. Deleting
-it disowns them, and also the fetches that are running. All generations of an origin have one tag, in whichever cache.
-Paths have no tags, because 65,536 invalidated tags cost other caches their values.
+Each path has a *generation*: a random text that is part of the keys of that path's responses, in all caches. Deleting
+it disowns them, and also the fetches that are running. Its key is in the default cache, so any writer can name it.
 
-One generation for all caches, or for both spellings of a path, would need no directory. But the stored responses of
-earlier releases hang on these keys, and the writes of the last release must reach ours during an upgrade.
+A generation has a tag for the root, and one for each of the first folders of its path. Folders share tags by a hash,
+because 65,536 invalidated tags cost other caches their values. A generation of 0.14.0 has only the *former tag* of its
+origin, so each drop of a folder takes all of those.
 """
 
 from __future__ import annotations
 
 import functools
-import itertools
+import zlib
 from collections.abc import Collection, Set
 from typing import NamedTuple
 
 from ..._adapters.http.urls import Target, split_url, target_of
 from ..._base import checks
 from ..._base.greenlets import run_to_end
-from ..._base.interruptions import expected
+from ..._base.interruptions import ignoring
 from ..._cache import asking
+from ..._cache.integration_api import is_ready
 from ..._keys.keys import FullTag, Names, without_versions
-from ..._native import ClosedError, Error, LoadTimeout, path_spellings
+from ..._native import ClosedError, Error, has_former_release, path_spellings
 from ..._node.node import Node
 from ..._node.writes import DELETE, Change, HastyChange, new_tuple
 from . import directory
 from .callers import TimedCaller
 
-DEFAULT_CACHE = "upstreams"
+DEFAULT_CACHE = directory.DEFAULT.decode()
 NAME = b"peerage.http"  # it stands where a function's name stands in its keys
+FOLDERS_MAX = 5  # a value has at most seven tags
+TAGS_PER_DEPTH = 4096
 
 
 class Paths(NamedTuple):
@@ -43,17 +46,12 @@ class Paths(NamedTuple):
         return {
             (target.origin, path)
             for target in (*self.named, *self.implied)
-            for path in path_spellings(target.path, directory.ALL_SHAPES, target == self.child)
+            for path in path_spellings(target.path, target == self.child)
         }
-
-    def implying_origins(self) -> set[str]:
-        """Return the origins that have an implied path."""
-        origins = {target.origin for target in self.implied}
-        return origins if self.child is None or self.child.path == "/" else origins | {self.child.origin}
 
 
 def cache_of(names: Names) -> bytes:
-    """Return one name for all versions of a cache, so that a write during a deploy reaches both."""
+    """Return one name for all versions of a cache, as the keys of its generations of 0.14.0 have it."""
     return without_versions(names.prefix)
 
 
@@ -61,81 +59,61 @@ def key_of(cache: bytes, target: Target) -> bytes:
     return b"%s:%s:g%s" % (cache, NAME, target.digest())
 
 
+def is_mixed(node: Node) -> bool:
+    """Return whether the fleet may have a worker of 0.14.0."""
+    with ignoring(ClosedError):
+        return not is_ready(node) or has_former_release(node.native)
+    return False
+
+
+def tags_of(node: Node, target: Target) -> FullTag:
+    """Return the tags of a path's generation. In a mixed fleet they include the one that 0.14.0 drops."""
+    former, *of_folders = _all_tags(target)
+    return FullTag(b",".join([former, *of_folders] if is_mixed(node) else of_folders), "latin-1")
+
+
 @functools.lru_cache(directory.ORIGINS_REMEMBERED)
-def tag_of(origin: str) -> FullTag:
-    return FullTag(directory.NAMES.tag(Target(origin, "").digest().decode()), "latin-1")
+def _all_tags(target: Target) -> list[bytes]:
+    """Return the former tag, and those of the folders from the root down. A path counts as a folder itself."""
+    origin = Target(target.origin, "").digest().decode()
+    names = target.path.encode("utf-8", "replace").split(b"/")[: FOLDERS_MAX + 1]
+    hashes = (zlib.crc32(b"/".join(names[: depth + 1])) % TAGS_PER_DEPTH for depth in range(len(names)))
+    tags = origin, *(f"{origin}.{depth}.{each}" for depth, each in enumerate(hashes))
+    return [directory.NAMES.tag(tag) for tag in tags]
 
 
 async def delete(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -> None:
-    """Invalidate paths in all caches. `caches` are those of the caller's own client.
+    """Invalidate paths in all caches. `caches` are those of the caller's own client."""
+    for change in await _changes_for(caller, caches, paths, is_changed=bool(paths.implied or paths.child)):
+        await caller.change(change)
 
-    The first write that implies paths of an origin records that in the origin's list. Until then, a reader may have
-    adopted a response of 0.13.0, so that write deletes once more. After a LoadTimeout, call this function again.
+
+async def _changes_for(
+    caller: TimedCaller, caches: Collection[bytes], paths: Paths, *, is_changed: bool
+) -> list[Change]:
+    """Return the changes that invalidate paths, also in the generations of earlier releases (directory.py).
+
+    `is_changed` ends the adoption of the responses of 0.13.0, whose generations in other caches nobody can name.
     """
-    deletion, unnoted = await _deletion_of(caller, caches, paths)
-    await caller.change(deletion)
-    if not unnoted or not (origins := unnoted & paths.implying_origins()):
-        return
-    try:
-        for origin in origins:
-            await _note_change(caller, origin)
-        await caller.change((await _deletion_of(caller, caches, paths))[0])
-    except expected(LoadTimeout):
-        raise
-    except expected(Error):
-        return
-
-
-async def _deletion_of(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -> tuple[Change, set[str]]:
-    """Return the change that invalidates these paths, and their origins for which `_note_change` is still due.
-
-    In `caches`, the named paths are deleted even if they are not listed, because the generations that 0.13.0 has
-    stored are in no list.
-    """
-    named, implied, child = paths
-    found = set(itertools.product(caches, named))
-    lists: dict[str, directory.Shapes] = {}
-    unnoted = set()
-    for target in *named, *implied:
-        origin = target.origin
-        if origin not in lists:
-            listed, lists[origin] = await _shapes_of(caller, origin, caches)
-            if not listed.get(directory.CHANGED, 0) & directory.bit_of(origin):
-                unnoted.add(origin)
-        for cache, shapes in lists[origin].items():
-            if cache != directory.CHANGED:
-                for path in path_spellings(target.path, shapes, target == child):
-                    found.add((cache, new_tuple(Target, (origin, path))))
-    places = [(key_of(cache, target), b"") for cache, target in found]
-    return new_tuple(HastyChange, (DELETE, places, [], 0)), unnoted
-
-
-async def _shapes_of(
-    caller: TimedCaller, origin: str, caches: Collection[bytes]
-) -> tuple[directory.Shapes, directory.Shapes]:
-    """Return an origin's list, and the shapes to delete in each cache.
-
-    All shapes are deleted if the list can't be read, or may be outdated, as one from Redis may.
-    """
-    try:
-        listed, seen = await directory.read(caller, origin)
-    except expected(ClosedError):
-        raise
-    except expected(Error):
-        listed, seen = {}, directory.seen(caller.node, origin)
-    else:
-        if caller.node.enabled:
-            return listed, seen
-    return listed, dict.fromkeys([*seen, *caches], directory.ALL_SHAPES)
-
-
-async def _note_change(caller: TimedCaller, origin: str) -> None:
-    """Record that an origin has had a write, so that its responses of 0.13.0 are no longer adopted."""
-    await directory.enlist(caller, origin, directory.CHANGED, directory.bit_of(origin))
+    node = caller.node
+    targets = [new_tuple(Target, each) for each in paths.spellings()]
+    keys = {key_of(cache, target) for cache in caches for target in paths.named}
+    marks = []
+    for origin in {target.origin for target in targets}:
+        listed = {}
+        with ignoring(Error):
+            listed = await directory.read(caller, origin, is_changed=is_changed)
+        seen = directory.seen(node, origin)
+        if not seen:  # any cache may have generations of 0.14.0
+            marks.append(Change.mark(_all_tags(Target(origin, ""))[0]))
+        is_sure = listed and node.enabled and not is_mixed(node)  # a list from Redis may be outdated
+        for cache in {directory.DEFAULT, *seen, *(() if is_sure else caches)} - {directory.CHANGED}:
+            keys.update(key_of(cache, target) for target in targets if target.origin == origin)
+    return [new_tuple(HastyChange, (DELETE, [(key, b"") for key in keys], [], 0)), *marks]
 
 
 def dropped_by(url: object) -> Target:
-    """Return the origin and the path that `drop` removes for a URL. For a whole origin, the path is empty."""
+    """Return what `drop` removes for a URL. The path of a folder ends in "/*", and that of an origin is empty."""
     if not isinstance(url, str):
         raise TypeError(f'url: a str such as "https://api.example.com/items", not {checks.kind(url)}')
     scheme, host, _, rest = split_url(url.strip())
@@ -144,16 +122,18 @@ def dropped_by(url: object) -> Target:
             'url: an origin such as "https://api.example.com", or a URL such as "https://example.com/items"'
         )
     origin, path = target_of(url.strip())
-    if "*" in host or url.partition("?")[0].rstrip().endswith("/*"):
-        raise ValueError("url: it can't have a wildcard; pass one path, or an origin without a path for all of them")
+    if "*" in host or (path.endswith("/*") and "*" in rest.partition("?")[0][:-1]):
+        raise ValueError('url: its only wildcard can be a final /*, as in "https://example.com/items/*"')
     return Target(origin, "" if rest in ("", "/") else path)
 
 
 def drop(node: Node, target: Target) -> asking.Report:
     """Invalidate a target from `dropped_by` in all caches, and return a report of who has confirmed that."""
-    run_to_end(_note_change(TimedCaller(node), target.origin))
-    if not target.path:
-        return asking.change(node, Change.mark(directory.NAMES.tag(tag_of(target.origin)))).report
-    caches = {cache_of(Names(DEFAULT_CACHE)), *directory.seen(node, target.origin)} - {directory.CHANGED}
-    deletion, _ = run_to_end(_deletion_of(TimedCaller(node), caches, Paths({target})))
-    return asking.change(node, deletion).report
+    caller = TimedCaller(node)
+    if target.path and not target.path.endswith("/*"):
+        changes = run_to_end(_changes_for(caller, (), Paths({target}), is_changed=True))
+    else:
+        run_to_end(directory.read(caller, target.origin, is_changed=True))
+        tags = _all_tags(Target(target.origin, target.path.removesuffix("/*")))
+        changes = [Change.mark(tags[0]), Change.mark(tags[-1])]
+    return asking.change(node, *changes).report
