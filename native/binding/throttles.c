@@ -536,6 +536,39 @@ static PyObject *read_pause(PyObject *module, PyObject *args)
     return native ? PyLong_FromLongLong(throttling_paused_ms(native->p, name)) : NULL;
 }
 
+/* paused_together_ms(node, prefix, count) -> int */
+static PyObject *read_pauses(PyObject *module, PyObject *args)
+{
+    struct node_object *node;
+    struct span prefix;
+    unsigned char count;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!s#b", state.node, &node, &prefix.at, &prefix.bytes, &count))
+        return NULL;
+    if (count < 1 || count > THROTTLE_TOGETHER_MAX)
+        return errors_raise(PEERAGE_E_UNSUPPORTED, NULL);
+    struct native_node *native = node_native(node);
+    return native ? PyLong_FromLongLong(throttling_paused_together_ms(native->p, prefix, count)) : NULL;
+}
+
+/* resume_prefix(node, prefix) -> the shards of the resumed names, as bytes */
+static PyObject *resume_prefix(PyObject *module, PyObject *args)
+{
+    struct node_object *node;
+    struct span prefix;
+    uint8_t shards[THROTTLE_SHARDS];
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!s#", state.node, &node, &prefix.at, &prefix.bytes))
+        return NULL;
+    struct native_node *native = node_native(node);
+    if (!native)
+        return NULL;
+    unsigned count = throttling_resume_prefix(native->p, prefix, shards);
+    return PyBytes_FromStringAndSize((const char *)shards, count);
+}
+
 /* has_pauses(node) -> whether any name may be paused */
 static PyObject *find_any_pause(PyObject *module, PyObject *args)
 {
@@ -707,6 +740,8 @@ static PyMethodDef functions[] = {
     {"save_throttles", save_memos, METH_VARARGS, NULL},
     {"restore_throttles", restore_memos, METH_VARARGS, NULL},
     {"paused_ms", read_pause, METH_VARARGS, NULL},
+    {"paused_together_ms", read_pauses, METH_VARARGS, NULL},
+    {"resume_prefix", resume_prefix, METH_VARARGS, NULL},
     {"has_pauses", find_any_pause, METH_VARARGS, NULL},
     {"has_former_release", find_former_release, METH_VARARGS, NULL},
     {"pause_shard_of", find_shard, METH_VARARGS, NULL},

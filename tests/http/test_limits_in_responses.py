@@ -68,11 +68,13 @@ def test_a_spent_limit_pauses_its_credentials_until_the_reset(status, headers):
         ("/graphql", 200, {}, {"data": None, "errors": [SECONDARY]}, 60),
         ("/graphql", 200, {}, {"data": SECONDARY}, None),
         ("/graphql", 200, {}, {"errors": [7, {"type": ["NOT_FOUND"]}]}, None),
-        ("/", 400, {}, {"__type": "com.amazonaws.dynamodb.v20120810#ProvisionedThroughputExceededException"}, 1),
-        ("/", 400, {"x-amzn-errortype": "ThrottlingException:http://internal.example/"}, b"", 1),
-        ("/", 403, {"x-amzn-query-error": "RequestThrottled;Sender"}, {}, 1),
-        ("/", 400, {}, b"<ErrorResponse><Error><Type>Sender</Type><Code>Throttling</Code></Error>", 1),
-        ("/", 503, {}, SLOW_DOWN, 1),
+        ("/", 400, {}, {"__type": "com.amazonaws.dynamodb.v20120810#ProvisionedThroughputExceededException"}, 0),
+        ("/", 400, {"x-amzn-errortype": "ThrottlingException:http://internal.example/"}, b"", 0),
+        ("/", 403, {"x-amzn-query-error": "RequestThrottled;Sender"}, {}, 0),
+        ("/", 400, {}, b"<ErrorResponse><Error><Type>Sender</Type><Code>Throttling</Code></Error>", 0),
+        ("/", 503, {}, SLOW_DOWN, 0),
+        ("/", 429, {"x-amzn-errortype": "ThrottlingException"}, b"", 0),
+        ("/model/big/converse", 429, {"x-amzn-errortype": "ThrottlingException"}, b"", 1),
         ("/", 200, {}, SLOW_DOWN, None),
         ("/", 400, {}, {"__type": "ValidationException", "message": "ThrottlingException"}, None),
         ("/", 429, {}, RETRY_INFO, 37.5),
@@ -81,7 +83,9 @@ def test_a_spent_limit_pauses_its_credentials_until_the_reset(status, headers):
     ],
 )
 def test_the_limit_in_a_body(path, status, headers, body, pause_s):
-    call = SimpleNamespace(method="POST", url="https://api.example" + path)
+    call = SimpleNamespace(
+        method="POST", url="https://api.example" + path, headers=[(b"authorization", b"AWS4")], body=b""
+    )
     body = body if isinstance(body, bytes) else json.dumps(body).encode()
     assert stated_limits.pause_s(call, status, lowered(headers), body) == pause_s
 

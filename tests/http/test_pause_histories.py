@@ -17,6 +17,7 @@ PAUSE_S = 250
 STEPS_S = 0, 0, 0, 0, 0, 70  # no sum is near those two, compared with the test's real time
 USERS = {}, {"Authorization": "ann"}, {"Authorization": "bob"}, {"Private-Token": "carl"}
 # A path, a model, and the group whose pause and breaker the request has.
+ROUTES = [("/cars", "big", "others"), *((f"/batches/{number}", None, "others") for number in range(5))]
 REQUESTS = (
     ("/v1/chat/completions", "big", "big"),
     ("/v1/embeddings", "big", "big"),
@@ -24,8 +25,7 @@ REQUESTS = (
     ("/model/small/invoke", None, "small"),
     ("/files/1", None, "files"),
     ("/files/2", "big", "files"),
-    ("/cars", "big", "others"),
-    ("/batches", None, "others"),
+    *ROUTES,
 )
 THROTTLE = {"failures": FAILURES, "rest": REST_S, "wait": 0, "model b*": {"concurrency": 9}, "/files/*": {}}
 RESPONSES = {
@@ -42,18 +42,24 @@ class Expected:
 
     def __init__(self):
         self.now_s = 0
-        self.paused_until_s = collections.Counter()  # by group and user. None stands for all
+        self.paused_until_s = collections.Counter()  # by group, user and path, or the first of these. None: all
         self.failures = collections.Counter()
         self.rests_until_s = collections.Counter()
 
-    def is_sent(self, group, user):
-        if any(self.paused_until_s[whom] > self.now_s for whom in ((group, user), (group, None), None)):
+    def is_sent(self, group, user, path):
+        if any(self.paused_until_s[whom] > self.now_s for whom in ((group, user, path), (group, user), group, None)):
             return False
         return self.failures[group] < FAILURES or self.rests_until_s[group] < self.now_s
 
-    def note(self, group, user, kind):
-        if kind in ("limit", "spent", "overload"):
-            self.paused_until_s[group, None if kind == "overload" else user] = self.now_s + PAUSE_S
+    def note(self, group, user, path, kind):
+        until_s = self.paused_until_s
+        if kind == "overload":
+            until_s[group] = self.now_s + PAUSE_S
+        elif kind in ("limit", "spent") and group == "others":
+            until_s[group, user, path] = self.now_s + PAUSE_S
+            until_s[group, user] = sorted(until_s[group, user, each] for each, _, _ in ROUTES)[-4]
+        elif kind in ("limit", "spent"):
+            until_s[group, user] = self.now_s + PAUSE_S
         self.failures[group] = self.failures[group] + 1 if kind in ("overload", "error") else 0
         self.rests_until_s[group] = self.now_s + REST_S
 
@@ -81,9 +87,9 @@ def run_history(site, draw):
             body = json.dumps({"model": model})
             client.request("POST", server.url + path, headers=headers | {"Kind": kind}, content=body)
         is_sent = len(server.visits) > before
-        assert is_sent == expected.is_sent(group, user), (path, model, user, vars(expected))
+        assert is_sent == expected.is_sent(group, user, path), (path, model, user, vars(expected))
         if is_sent:
-            expected.note(group, user, kind)
+            expected.note(group, user, path, kind)
         refused += not is_sent
     return refused
 

@@ -61,13 +61,13 @@ def process(nodes):
 @pytest.mark.parametrize("is_named", [True, False])
 @pytest.mark.parametrize(("fail", "key"), [("429", "ann"), ("429", ""), ("503", "ann"), ("500", "ann")])
 @pytest.mark.parametrize("failing", ["big", "/v1/files"])
-def test_each_model_fails_alone_and_all_other_requests_together(process, is_named, fail, key, failing):
+def test_each_model_fails_alone_and_all_other_requests_share_an_outage(process, is_named, fail, key, failing):
     api = Api(process, {"failures": 2, "rest": 600}, is_named=is_named)
     for _ in range(2):
         api.ask(failing, fail, key)
         assert api.ask("small", key=key) == 200  # and this success resets no other count
     refused = {what for what in ("big", "small", "/v1/files", "/v1/batches") if api.ask(what, key=key) != 200}
-    assert refused == ({"big"} if failing == "big" else {"/v1/files", "/v1/batches"})
+    assert refused == ({failing} if failing == "big" or fail == "429" else {"/v1/files", "/v1/batches"})
 
 
 def test_an_async_client_keeps_its_models_apart(nodes):
@@ -231,7 +231,8 @@ def test_long_names_stay_apart_and_keep_their_marks():
     of_key = throttle_names.of_credentials(names[0], b"0" * 32)
     assert len(of_key.encode()) <= throttle_names.NAME_BYTES_MAX
     assert throttle_names.parent_of(of_key) == names[0]
-    assert all(throttle_names.facts_of(of_key))
+    assert all(throttle_names.facts_of(of_key)[:4])
+    assert throttle_names.of_scope(of_key, throttle_names.ROUTE_MARK, "0" * 32) == of_key
 
 
 def test_a_crowd_of_models_leaves_a_declared_throttle_its_history_and_its_label(process):

@@ -140,21 +140,47 @@ void throttles_send(struct throttles *t, uint64_t now_ms, struct effects *fx)
     events_end(t);
 }
 
-/* The decider applies the pause or resume again, because only its clock is surely ahead of every earlier one. */
-bool throttles_pause(struct throttles *t, struct span name, int64_t pause_ms, uint64_t now_ms, struct effects *fx)
+/* Apply a pause or resume, and tell the others. The decider applies it again, because only its clock is surely ahead of
+ * every earlier one. Returns false if there is no room for the name. */
+static bool give_order(struct throttles *t, struct span name, int64_t pause_ms)
 {
-    events_begin(t, now_ms, fx);
     struct throttle_record record = {.kind = pause_ms < 0 ? THROTTLE_RESUME : THROTTLE_PAUSE, .name = name,
                                      .until_ms = t->now_ms + pause_ms};
     struct throttle_gate *g = admission_pause(t, &record);
-    bool has_room = g != NULL;
-    if (g) {
-        gates_show(t, g);
-        session_tell(t, &record);
-        confirming_announce(t, g);
-    }
+
+    if (!g)
+        return false;
+    gates_show(t, g);
+    session_tell(t, &record);
+    confirming_announce(t, g);
+    return true;
+}
+
+bool throttles_pause(struct throttles *t, struct span name, int64_t pause_ms, uint64_t now_ms, struct effects *fx)
+{
+    events_begin(t, now_ms, fx);
+    bool has_room = give_order(t, name, pause_ms);
     events_end(t);
     return has_room;
+}
+
+unsigned throttles_resume_prefix(struct throttles *t, struct span prefix, uint8_t shards[THROTTLE_SHARDS], uint64_t now_ms,
+                                 struct effects *fx)
+{
+    unsigned count = 0;
+
+    events_begin(t, now_ms, fx);
+    LIST_FOREACH(&t->gates.all, l) {
+        const struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
+        if (!gate_is_paused_under(g, prefix, t->now_ms))
+            continue;
+        give_order(t, gate_name(g), -1);
+        uint8_t shard = (uint8_t)throttle_shard_of(gate_name(g));
+        if (!memchr(shards, shard, count))
+            shards[count++] = shard;
+    }
+    events_end(t);
+    return count;
 }
 
 void throttles_await(struct throttles *t, struct throttle_ticket *ticket, struct waiter *w, uint64_t now_ms, struct effects *fx)

@@ -95,6 +95,25 @@ int64_t throttles_paused_ms(const struct throttles *t, struct span name, uint64_
     return g ? later_of(g->memo.pause.until_ms - (int64_t)now_ms, 0) : 0;
 }
 
+int64_t throttles_paused_together_ms(const struct throttles *t, struct span prefix, unsigned count, uint64_t now_ms)
+{
+    int64_t longest_ms[THROTTLE_TOGETHER_MAX] = {0};        /* in descending order */
+
+    assert(count >= 1 && count <= THROTTLE_TOGETHER_MAX);
+    LIST_FOREACH(&t->gates.all, l) {
+        const struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
+        if (!gate_is_paused_under(g, prefix, (int64_t)now_ms))
+            continue;
+        int64_t left_ms = g->memo.pause.until_ms - (int64_t)now_ms;
+        for (unsigned i = 0; i < count; i++) {
+            int64_t shorter_ms = earlier_of(longest_ms[i], left_ms);
+            longest_ms[i] = later_of(longest_ms[i], left_ms);
+            left_ms = shorter_ms;
+        }
+    }
+    return longest_ms[count - 1];
+}
+
 static struct throttle_gate *find_or_add(struct throttles *t, struct span name)
 {
     uint64_t hash = siphash_span(&t->hash_key, name);

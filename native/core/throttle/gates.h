@@ -69,6 +69,11 @@ struct throttle_lane {
 
 static inline struct span gate_name(const struct throttle_gate *g) { return span_of(g->name, g->name_bytes); }
 
+static inline bool gate_is_paused_under(const struct throttle_gate *g, struct span prefix, int64_t now_ms)
+{
+    return now_ms < g->memo.pause.until_ms && prefix.bytes <= g->name_bytes && span_equal(span_of(g->name, prefix.bytes), prefix);
+}
+
 static inline struct throttle_record gate_memo_record(const struct throttle_gate *g)
 {
     return (struct throttle_record){.kind = THROTTLE_MEMO, .name = gate_name(g), .memo = g->memo};

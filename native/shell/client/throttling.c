@@ -157,6 +157,26 @@ int64_t throttling_paused_ms(peerage *p, struct span name)
     return paused_ms;
 }
 
+int64_t throttling_paused_together_ms(peerage *p, struct span prefix, unsigned count)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    int64_t paused_ms = throttles_paused_together_ms(node_throttles(p->node), prefix, count, t.now_ms);
+    locked_end(p, &t);
+    return paused_ms;
+}
+
+unsigned throttling_resume_prefix(peerage *p, struct span prefix, uint8_t shards[THROTTLE_SHARDS])
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    unsigned count = throttles_resume_prefix(node_throttles(p->node), prefix, shards, t.now_ms, &t.effects);
+    locked_end(p, &t);
+    return count;
+}
+
 bool throttling_has_pauses(peerage *p)
 {
     shell_lock(p);

@@ -21,6 +21,8 @@ bool throttling_exit(peerage *, struct throttle_ticket *, enum throttle_outcome,
 void throttling_send(peerage *);
 bool throttling_pause(peerage *, struct span name, int64_t pause_ms);
 int64_t throttling_paused_ms(peerage *, struct span name);
+int64_t throttling_paused_together_ms(peerage *, struct span prefix, unsigned count);
+unsigned throttling_resume_prefix(peerage *, struct span prefix, uint8_t shards[THROTTLE_SHARDS]);
 bool throttling_has_pauses(peerage *);
 bool throttling_has_former_release(peerage *);
 

@@ -91,11 +91,38 @@ static void a_declared_throttle_keeps_its_statistics_and_its_saved_quota(void **
     assert_int_equal(stage_run(0, of_model, THROTTLE_SUCCEEDED), THROTTLE_OVER_RATE);
 }
 
+static void a_prefix_counts_and_resumes_only_its_own_pauses(void **state)
+{
+    static const int64_t hours[] = {2, 5, 1, 4};
+    uint8_t shards[THROTTLE_SHARDS];
+    char room[64];
+    struct effects fx;
+
+    (void)state;
+    stage_open(1, 0);
+    effects_init(&fx);
+    struct throttles *t = stage[0].core;
+    uint64_t now_ms = stage_clock(0);
+    throttles_pause(t, span_text("api"), 9 * HOUR_MS, now_ms, &fx);
+    for (unsigned i = 0; i < 4; i++)
+        throttles_pause(t, name_of(room, "#route-", i), hours[i] * HOUR_MS, now_ms, &fx);
+    assert_int_equal(throttles_paused_together_ms(t, span_text("api#"), 1, now_ms), 5 * HOUR_MS);
+    assert_int_equal(throttles_paused_together_ms(t, span_text("api#"), 3, now_ms), 2 * HOUR_MS);
+    assert_int_equal(throttles_paused_together_ms(t, span_text("api#"), 5, now_ms), 0);
+    unsigned count = throttles_resume_prefix(t, span_text("api#"), shards, now_ms, &fx);
+    for (unsigned i = 0; i < 4; i++)
+        assert_non_null(memchr(shards, (int)throttle_shard_of(name_of(room, "#route-", i)), count));
+    assert_int_equal(throttles_stats(t).paused, 1);
+    assert_int_equal(throttles_paused_ms(t, span_text("api"), now_ms), 9 * HOUR_MS);
+    effects_deinit(&fx);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         STORY(a_crowd_takes_bounded_room_and_its_latest_pauses_hold),
         STORY(a_declared_throttle_keeps_its_statistics_and_its_saved_quota),
+        STORY(a_prefix_counts_and_resumes_only_its_own_pauses),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

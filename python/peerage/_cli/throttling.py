@@ -15,7 +15,7 @@ from .._base.log_lines import printable
 from .._monitoring import saved_reports, throttle_rows, throttle_text
 from .._monitoring.throttle_rows import Row
 from .._monitoring.typed_keys import NEAR, Unknown
-from .._node.throttle_names import OTHERS_MARK
+from .._node.throttle_names import OTHERS_MARK, prefixes_below
 from .._peers.peers import Peers
 from .._throttles import _arguments, _waits
 from .output import print_json, print_table, say
@@ -51,6 +51,12 @@ class Survey(NamedTuple):
         """Return the models and patterns of this throttle that are paused, or whose circuit breaker is open."""
         parts = [row for row in self.rows if row["part_of"] == name and not row["parent"]]
         return list(filter(throttle_rows.is_blocked, parts))
+
+    def paused_seconds(self, name: str) -> float:
+        """Return the longest of the pauses that a resume of this name ends."""
+        below = tuple(prefixes_below(name))
+        rows = [row for row in self.rows if row["name"] == name or row["name"].startswith(below)]
+        return max((row["paused_seconds"] for row in rows), default=0)
 
     def describe(self, name: str) -> dict[str, Any]:
         """Return what `--json` prints for one name."""
@@ -107,7 +113,7 @@ def carry_out(peers: Peers, order: Order) -> bool:
     if order.action is None:
         _show_one(survey, name, as_json=order.as_json)
         return True
-    return _steer(peers, order, survey.row(name))
+    return _steer(peers, order, name, survey)
 
 
 def _ask(peers: Peers) -> Survey:
@@ -157,19 +163,17 @@ def _show_one(survey: Survey, name: str, *, as_json: bool) -> None:
     _note_silent(survey)
 
 
-def _steer(peers: Peers, order: Order, before: Row) -> bool:
-    name = before["name"]
+def _steer(peers: Peers, order: Order, name: str, before: Survey) -> bool:
     if order.pause:
         peers.throttle(name).pause(order.pause)
         survey = _ask(peers)
     else:
         peers.throttle(name).resume()
         survey = _ask_until_resumed(peers, name)
-    after = survey.row(name)
     if order.as_json:
         print_json(survey.describe(name))
     else:
-        say(f"{name}: {_describe_change(order, before, after)}")
+        say(f"{name}: {_describe_change(order, before, survey.row(name))}")
         _show_narrower_blocks(survey, name)
         _note_silent(survey)
     return not survey.silent
@@ -181,17 +185,17 @@ def _ask_until_resumed(peers: Peers, name: str) -> Survey:
     `resume` returns once the deciding worker knows of it, and the others hear of it a moment later.
     """
     until = time.monotonic() + SPREAD_S
-    while (survey := _ask(peers)).row(name)["paused_seconds"] and time.monotonic() < until:
+    while (survey := _ask(peers)).paused_seconds(name) and time.monotonic() < until:
         time.sleep(SPREAD_S / 20)
     return survey
 
 
-def _describe_change(order: Order, before: Row, after: Row) -> str:
+def _describe_change(order: Order, before: Survey, after: Row) -> str:
     if order.pause:
-        if before["paused_seconds"] > order.pause.total_seconds():
+        if before.row(after["name"])["paused_seconds"] > order.pause.total_seconds():
             return f"{after['says']}. The longer pause stays; to shorten it, resume first"
         return after["says"]
-    text = "resumed" if before["paused_seconds"] else "it was not paused"
+    text = "resumed" if before.paused_seconds(after["name"]) else "it was not paused"
     if after["paused_seconds"]:
         text += f", but a worker has paused it again: it is {after['says']}"
     if after["breaker_open"]:
@@ -202,11 +206,11 @@ def _describe_change(order: Order, before: Row, after: Row) -> str:
 def _show_narrower_blocks(survey: Survey, name: str) -> None:
     if rows := survey.blocked_parts(name):
         print()
-        say("These models and patterns are blocked. Each pause is resumed by its own name:")
+        say("These models and patterns are blocked:")
         _print_rows(rows)
     if rows := survey.paused_credentials(name):
         print()
-        say("The upstream has paused these sets of credentials. Each is resumed by its own name:")
+        say("The upstream has paused these sets of credentials, or routes of theirs:")
         _print_rows(rows)
 
 

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, TypedDict
 
-from .._node.throttle_names import Facts, facts_of, parent_of
+from .._node.throttle_names import BUCKET_MARK, CORE_BUCKET, ROUTE_MARK, Facts, facts_of, parent_of
 from .diagnosis.internal import RETRY_AFTER
 from .usage_text import span
 
@@ -93,8 +93,15 @@ def merge(reports: Iterable[Report]) -> list[Row]:
     by_name: dict[str, list[Report]] = {}
     for report in reports:
         by_name.setdefault(report["name"], []).append(report)
-    rows = [sum_up(name, found) for name, found in by_name.items()]
-    return sorted(filter(_is_listed, rows), key=_urgency)
+    rows = {name: sum_up(name, found) for name, found in by_name.items()}
+    return sorted((row for row in rows.values() if _is_listed(row) and not _has_widened(row, rows)), key=_urgency)
+
+
+def _has_widened(row: Row, rows: Mapping[str, Row]) -> bool:
+    """Return whether this is the pause of a route, and a wider pause of its credentials stands for it."""
+    credentials, mark, _ = row["name"].rpartition(ROUTE_MARK)
+    wider = [rows[name] for name in (credentials, credentials + BUCKET_MARK + CORE_BUCKET) if mark and name in rows]
+    return any(is_blocked(each) and each["paused_seconds"] + SAME_PAUSE_S >= row["paused_seconds"] for each in wider)
 
 
 def _is_listed(row: Row) -> bool:
@@ -109,7 +116,7 @@ def sum_up(name: str, reports: list[Report]) -> Row:
     quota, quota_left = _quota(reports)
     facts = facts_of(name)
     if limits and facts.credentials:  # only the application gives such a name limits
-        facts = Facts(name, None, None, None)
+        facts = Facts(name)
     return Row(
         name=name,
         parent=parent_of(name) if facts.credentials else None,

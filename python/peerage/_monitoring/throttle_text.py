@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from .._base.log_lines import printable
+from .._node.throttle_names import BUCKET_MARK, CORE_BUCKET, facts_of
 from .._throttles._reports import SHIELDED
 from .diagnosis.internal import RETRY_AFTER
 from .throttle_rows import Row, is_blocked, is_spent, refusing_limit, slot_keeper
@@ -82,7 +83,7 @@ def _of_pause(row: Row) -> Trouble:
     if row["paused_by"]:
         said += f", by {row['paused_by']}"
     if row["parent"]:
-        said += ". That concerns only one set of credentials"
+        said += f". That concerns only {_scope(row)}"
     resume = command(row["name"], "resume")
     if row["parent"] or row["paused_by"] == RETRY_AFTER:
         return Trouble("paused", said, f"The upstream has asked for this pause. To end it anyway, run: {resume}")
@@ -140,10 +141,17 @@ def last_failure(row: Row) -> str:
 
 def _cause_of_pause(row: Row) -> str:
     if row["parent"]:
-        return f"{RETRY_AFTER} for one set of credentials"
+        return f"{RETRY_AFTER} for {_scope(row)}"
     if row["paused_by"] in (None, RETRY_AFTER):
         return row["paused_by"] or ""
     return f"pause() at {row['paused_by']}"
+
+
+def _scope(row: Row) -> str:
+    """Return which requests a pause of credentials stops."""
+    scope = facts_of(row["name"]).scope
+    part = "the core limit of " if scope == BUCKET_MARK + CORE_BUCKET else "one route of " if scope else ""
+    return f"{part}one set of credentials"
 
 
 def _quota_left(row: Row) -> str:

@@ -194,7 +194,8 @@ def _of_keys(throttles: Sequence[throttle_rows.Row]) -> list[str]:
     if not paused:
         return []
     left = span(max(row["paused_seconds"] for row in paused))
-    return [f"a key is paused for {left}" if len(paused) == 1 else f"{len(paused):,} keys are paused for up to {left}"]
+    keys = len({facts_of(row["name"]).credentials for row in paused})
+    return [f"a key is paused for {left}" if keys == 1 else f"{keys:,} keys are paused for up to {left}"]
 
 
 def _count_open(throttles: Sequence[throttle_rows.Row]) -> int | None:

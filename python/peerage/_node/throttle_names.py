@@ -5,6 +5,8 @@
     https://api.example#model big               a model, also after a pattern of paths
     https://api.example#others                  the upstream's pause of the requests that go to no model
     https://api.example#credentials-0123456789ab    the pause of one set of credentials, also after a path or a model
+    ...#credentials-0123456789ab#route-ba9876543210     their pause for one route, which counts towards widening
+    ...#credentials-0123456789ab#bucket-ba9876543210    their pause in a bucket that the upstream has named
 
 The name carries these facts, because only it reaches every worker and outlasts them all. The engine reads the marks of
 models and credentials too (native/core/throttle/gates.h).
@@ -25,11 +27,15 @@ PATH_MARK = "#path "
 MODEL_MARK = "#model "
 OTHERS_MARK = "#others"
 CREDENTIALS_MARK = "#credentials-"
+ROUTE_MARK = "#route-"
+BUCKET_MARK = "#bucket-"
+CORE_BUCKET = "core"  # it stands in place of a route's digest
 
 _PART_BYTES_MAX = NAME_BYTES_MAX - len(CREDENTIALS_MARK) - DIGEST_CHARS
 _PLAIN_MODEL = re.compile(r"[\w.:/@+=\[\]-]+", re.ASCII)
 _NAME = re.compile(
-    f"(.+?)(?:{PATH_MARK}(/[^#]*))?(?:{MODEL_MARK}([^#]+))?(?:{CREDENTIALS_MARK}([0-9a-f]{{{DIGEST_CHARS}}}))?",
+    f"(.+?)(?:{PATH_MARK}(/[^#]*))?(?:{MODEL_MARK}([^#]+))?"
+    f"(?:{CREDENTIALS_MARK}([0-9a-f]{{{DIGEST_CHARS}}})((?:{ROUTE_MARK}|{BUCKET_MARK})[0-9a-z]+)?)?",
     re.DOTALL,
 )
 
@@ -38,14 +44,15 @@ class Facts(NamedTuple):
     """What a name says. A declared throttle has only the first field."""
 
     declared: str
-    path_pattern: str | None
-    model: str | None
-    credentials: str | None  # the digest of the credentials
+    path_pattern: str | None = None
+    model: str | None = None
+    credentials: str | None = None  # the digest of the credentials
+    scope: str | None = None  # the mark and digest of a route or bucket, unless all their requests are paused
 
 
 def facts_of(name: str) -> Facts:
     found = _NAME.fullmatch(name)
-    return Facts(*found.groups()) if found else Facts(name, None, None, None)
+    return Facts(*found.groups()) if found else Facts(name)
 
 
 def parent_of(name: str) -> str | None:
@@ -74,6 +81,18 @@ def of_others(name: str) -> str:
 
 def of_credentials(name: str, digest: bytes) -> str:
     return shortened(name, _PART_BYTES_MAX) + CREDENTIALS_MARK + digest[:DIGEST_CHARS].decode()
+
+
+def of_scope(credentials_name: str, mark: str, digest: str) -> str:
+    """Return the name for one route or bucket of these credentials. If that is too long, all routes share theirs."""
+    name = credentials_name + mark + digest[:DIGEST_CHARS]
+    return name if shortened(name) == name else credentials_name
+
+
+def prefixes_below(name: str) -> list[str]:
+    """Return the beginnings of all names that shielded clients derive from this one."""
+    marked = [name + mark for mark in (PATH_MARK, MODEL_MARK, ROUTE_MARK, BUCKET_MARK)]
+    return [*marked, of_others(name), of_credentials(name, b"")]
 
 
 def shortened(name: str, bytes_max: int = NAME_BYTES_MAX) -> str:

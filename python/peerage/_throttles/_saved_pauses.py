@@ -73,19 +73,19 @@ async def arestore(node: Node) -> None:
     await _arun(node, _restoring(node.native))
 
 
-def save(node: Node, name: str) -> None:
-    """Store the pause or resume that the engine has for this name."""
+def save(node: Node, shard: int) -> None:
+    """Store the pauses and resumes that the engine has in this shard."""
     try:
         if node.enabled and node.is_running:
-            _run(node, _saving(node.native, name))
+            _run(node, _saving(node.native, shard))
     except expected(_native.Error, OSError) as error:
         _log_failure(error)
 
 
-async def asave(node: Node, name: str) -> None:
+async def asave(node: Node, shard: int) -> None:
     try:
         if node.enabled and node.is_running:
-            await _arun(node, _saving(node.native, name))
+            await _arun(node, _saving(node.native, shard))
     except expected(_native.Error, OSError) as error:
         _log_failure(error)
 
@@ -113,8 +113,7 @@ def _restoring(native: _native.Node) -> Steps:
     saved_throttles.restore(native, found.get(saved_throttles.KEY))
 
 
-def _saving(native: _native.Node, name: str) -> Steps:
-    shard = _native.pause_shard_of(name.encode())
+def _saving(native: _native.Node, shard: int) -> Steps:
     found = yield [PAUSE_INDEX_KEY, PAUSE_KEYS[shard]]
     saved_throttles.restore(native, found.get(PAUSE_KEYS[shard]))
     for _ in range(WRITES_MAX):

@@ -105,16 +105,18 @@ class Throttle(Block):
         await self._achange_pause(_retry_after.pause_ms(self.name, duration, self._rest_ms), _place_of_caller())
 
     def resume(self) -> None:
-        """End a pause, in all workers. An open circuit breaker stays open."""
+        """End a pause, in all workers. An open circuit breaker stays open.
+
+        For the throttle of a shielded client, this also ends the pauses of its models, patterns and credentials."""
         self._change_pause(RESUME)
-        if others := self._paused_others():
-            others._change_pause(RESUME)
+        if shards := self._resume_derived():
+            self._publish(shards)
 
     async def aresume(self) -> None:
         """Do what `resume` does, from an event loop."""
         await self._achange_pause(RESUME)
-        if others := self._paused_others():
-            await others._achange_pause(RESUME)
+        if shards := self._resume_derived():
+            await self._apublish(shards)
 
     def stats(self) -> dict[str, Any]:
         """Return a dict of the throttle's statistics.
@@ -131,34 +133,41 @@ class Throttle(Block):
             stats["quota_left"] = row["quota_left"] if row.get("quota") else None
         return stats
 
-    def _paused_others(self) -> Throttle | None:
-        """Return the throttle in which a shielded client keeps an upstream's pause for this one, if that holds now."""
-        name = throttle_names.of_others(self.name)
-        if not _native.paused_ms(self._node.native, name):
-            return None
-        return Throttle(
-            self._node, name, concurrency=None, rate=None, burst=1, wait=0, failures=None, rest=1, expected=()
-        )
+    def _resume_derived(self) -> set[int]:
+        """Resume the names that shielded clients derive from this one, and return their shards.
+
+        A guest knows all pauses only once the decider has answered it, so resume this name first."""
+        prefixes = throttle_names.prefixes_below(self.name)
+        return {shard for prefix in prefixes for shard in _native.resume_prefix(self._node.native, prefix)}
 
     def _change_pause(self, pause_ms: int, cause: str = "") -> None:
         if not _waits.is_prepared(self._node):
             _waits.prepare(self._node)
-        self._record_pause(pause_ms, cause)
-        _waits.wait(self._node, None)
-        _saved_pauses.save(self._node, self.name)
+        self._publish({self._record_pause(pause_ms, cause)})
 
     async def _achange_pause(self, pause_ms: int, cause: str = "") -> None:
         if not _waits.is_prepared(self._node):
             await _waits.aprepare(self._node)
-        self._record_pause(pause_ms, cause)
-        await _waits.await_engine(self._node, None)
-        await _saved_pauses.asave(self._node, self.name)
+        await self._apublish({self._record_pause(pause_ms, cause)})
 
-    def _record_pause(self, pause_ms: int, cause: str) -> None:
+    def _record_pause(self, pause_ms: int, cause: str) -> int:
+        """Give the engine a pause or resume, and return the shard in which to save it."""
         if not self._pause(pause_ms):
             _hints.log_lack_of_room()
             raise _native.FullError(f"there is no room for the throttle {checks.shown(self.name)}: {NO_ROOM}")
         _reports.note_pause(self.name, self._limits, pause_ms, cause)
+        return _native.pause_shard_of(self.name.encode())
+
+    def _publish(self, shards: set[int]) -> None:
+        """Wait until all workers have the recorded pauses and resumes, and save these shards."""
+        _waits.wait(self._node, None)
+        for shard in shards:
+            _saved_pauses.save(self._node, shard)
+
+    async def _apublish(self, shards: set[int]) -> None:
+        await _waits.await_engine(self._node, None)
+        for shard in shards:
+            await _saved_pauses.asave(self._node, shard)
 
 
 def _place_of_caller() -> str:

@@ -6,6 +6,7 @@ aiohttp decompresses below its middlewares. So its entries have the decoded body
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import copy
 import functools
 import math
@@ -15,6 +16,7 @@ from typing import Any, NamedTuple
 
 from ..._adapters.http.headers import Headers
 from ..._adapters.http.urls import origin_of
+from ..._base.interruptions import ignoring
 from ..._base.patches import Changes
 from ..._native import encode_headers
 from ..._node.writes import new_tuple
@@ -31,6 +33,7 @@ from .aiohttp_responses import add_header, made_response
 
 PACKAGES = ("aiohttp",)
 _NEEDED = (
+    "BaseConnector._wait_for_available_connection",
     "ClientMiddlewareType",
     "StreamReader._buffer",
     "StreamReader._wait",
@@ -39,6 +42,8 @@ _NEEDED = (
 )
 _SMALL_BODY_BYTES = 65536  # a socket takes this much without a wait
 _OF_ENCODED_BODY = b"content-encoding", b"content-length"
+
+_call_in_send: contextvars.ContextVar[Call | None] = contextvars.ContextVar("peerage.aiohttp", default=None)
 
 
 class _Sending(NamedTuple):
@@ -83,6 +88,20 @@ def hook(module: Any, patch: Changes) -> None:
 
     patch.wrap(module.ClientSession, "_request", covering)
     patch.wrap(module.ClientSession, "close", background.aclosing_later)
+    patch.wrap(module.BaseConnector, "_wait_for_available_connection", _noting_queue)
+
+
+def _noting_queue(original: Callable[..., Any]) -> Callable[..., Any]:
+    """Note a wait in the pool's queue, because aiohttp raises the same timeouts there as for a silent upstream."""
+
+    async def wait(*arguments: Any, **options: Any) -> None:
+        if call := _call_in_send.get():
+            call.has_queued_in_pool = call.is_in_pool_queue = True
+        await original(*arguments, **options)
+        if call:
+            call.is_in_pool_queue = False
+
+    return functools.wraps(original)(wait)
 
 
 def _errors_of(module: Any) -> Errors:
@@ -187,10 +206,13 @@ class _Call(Call):
     async def send(self, conditions: Headers) -> Reply:
         request = self.request
         request.headers.extend((name.decode(), value.decode("utf-8", "surrogateescape")) for name, value in conditions)
+        token = _call_in_send.set(self)
         try:
             with request._timer:  # it turns the end of the total timeout into an error, which a stale response can hide
                 response = await self._within_timeout(self._handler(request))
         finally:
+            with ignoring(ValueError):  # the garbage collector closes a coroutine in another context
+                _call_in_send.reset(token)
             for name, _ in conditions:  # a middleware may send this request again
                 request.headers.popall(name.decode(), None)
         self.response = response

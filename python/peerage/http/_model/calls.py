@@ -94,6 +94,8 @@ class Call(abc.ABC):
     incoming = Body()  # the body of the response, once `send` has returned
     waited_s = 0.0  # the part of the read timeout that has gone to the fleet, a queue or another caller's fetch
     has_awaited_fetch = False  # some of that time was the upstream's silence towards another caller
+    has_queued_in_pool = False  # it has waited for a connection of its client, in a library with no error for that
+    is_in_pool_queue = False  # it has not got that connection
     has_reached_hook = False  # `send` has led to a hook, which has covered and counted it as a call of its own
 
     @property

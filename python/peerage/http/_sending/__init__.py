@@ -5,7 +5,7 @@
 - `waits.py`: counts each wait of ours against the caller's timeout
 - `throttle_parts.py`: derives the throttles of its model and its path
 - `stated_limits.py`: recognizes a rate limit in a response's body
-- `pauses.py` and `credentials.py`: say for how long a response pauses, and whom
+- `pauses.py`, `credentials.py` and `pause_scopes.py`: say for how long a response pauses, whom, and on which routes
 - `refusals.py` and `aws_errors.py`: the response for a request that a throttle has refused
 - `streams.py`: lets a flowing body hold its slots, and settles its cost
 - `answers.py`: what a hook turns into its library's response

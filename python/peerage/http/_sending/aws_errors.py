@@ -34,7 +34,6 @@ def error_for(call: Call, message: str, *, is_limit: bool) -> Content | None:
     authorization = value_of(call.headers, b"authorization")
     signed = _SIGNED_SERVICE.search(authorization)
     service = signed[1] if signed else b"s3" if authorization.startswith(b"AWS ") else b""
-    is_of_sdk = bool(value_of(call.headers, b"amz-sdk-invocation-id"))
     kind = value_of(call.headers, b"content-type")
     if value_of(call.headers, b"smithy-protocol") == _CBOR:
         body = _CBOR_MAP_OF_TWO + b"".join(map(_cbor_text, ("__type", code, "message", message)))
@@ -47,12 +46,18 @@ def error_for(call: Call, message: str, *, is_limit: bool) -> Content | None:
         return _xml(_EC2_XML if service == b"ec2" else _QUERY_XML, code, message)
     if value_of(call.headers, b"x-amz-target"):
         return _json(kind if kind.startswith(b"application/x-amz-json") else b"application/json", code, message)
-    if not is_of_sdk:
+    if not value_of(call.headers, b"amz-sdk-invocation-id"):
         return None
     if authorization or kind == b"application/json":
         return _json(b"application/json", code, message)
     # An anonymous request names no service, and is mostly for S3. A parser of JSON takes the code from the header.
     return _xml(_S3_XML, "SlowDown" if is_limit else code, message)
+
+
+def is_of_sdk(call: Call) -> bool:
+    """Return whether a request is signed for AWS, or comes from one of its SDKs."""
+    is_signed = value_of(call.headers, b"authorization").startswith(b"AWS")
+    return is_signed or bool(value_of(call.headers, b"amz-sdk-invocation-id"))
 
 
 def code_of(*, is_limit: bool) -> str:

@@ -49,10 +49,9 @@ class Credentials:
     def holders_after(self, headers: Headers) -> set[Holder]:
         """Return each holder that this client may be after a response with these headers.
 
-        The client's jar may take none of the response's cookies, those that it has sent already, or all.
+        The client's jar may take none of the response's cookies, those that it has sent already, or all. One
+        visitor whose cookies end does not pause everybody who has none.
         """
-        if not self.holder:
-            return {self.holder}
         lines = [value for name, value in headers if name == b"set-cookie"]
         kept = dict(self._cookies)
         for line in lines:
@@ -61,7 +60,7 @@ class Credentials:
             if _ENDS_COOKIE.search(line):
                 del kept[name]
         renewed = {name: value for name, value in kept.items() if name in self._cookies}
-        return {self.holder, self._holder_with(renewed), self._holder_with(kept)} - {()}
+        return {self.holder} | ({self._holder_with(renewed), self._holder_with(kept)} - {()})
 
     def _holder_with(self, cookies: dict[bytes, bytes]) -> Holder:
         names = () if self._keys else [name for name in cookies if name]

@@ -6,6 +6,7 @@ whether their caller streams, so we then wait for it for at most READ_AHEAD_S.
 
 from __future__ import annotations
 
+import asyncio
 import math
 import time
 
@@ -24,6 +25,7 @@ from .._model.calls import Call, Fault
 from .._model.views import ResponseView
 from . import stated_limits
 from .answers import Answer, own_answer, refused_answer
+from .aws_errors import is_of_sdk
 from .pauses import pause_of
 from .refusals import refusal_of
 from .streams import Stream
@@ -107,7 +109,8 @@ class Fetch:
         may_be_declared = self.limits.has_predicate and any(each.is_spent for each in windows_of(self.headers))
         self._may_state_limit = may_be_declared or stated_limits.may_be_stated(self.call, reply.status, self.headers)
         early = None
-        if not (self._may_state_limit and reply.status >= 500):  # only the body tells one key's limit from an outage
+        # Only the body tells one key's limit from an outage, and AWS's throttling from other limits.
+        if not (self._may_state_limit and (reply.status >= 500 or is_of_sdk(self.call))):
             early = pause_of(reply.status, self.headers)
             await self.limits.obey(early, self.headers)
         await self._take_body(reply, conditions, on_progress)
@@ -173,6 +176,8 @@ class Fetch:
         self.error = error
         self.has_failed = True
         self.fault = Fault.OTHER if is_interruption(error) else self.call.errors.fault_of(error)
+        if self.fault is Fault.UPSTREAM and self.call.is_in_pool_queue:
+            self.fault = Fault.LOCAL
 
     def view(self) -> ResponseView:
         assert self.reply is not None
@@ -199,8 +204,10 @@ class Fetch:
             await self.limits.leave(SUCCEEDED)
 
     def _is_cut_short(self) -> bool:
-        """Return whether our queue has left the request too little time, while the upstream still answers others."""
+        """Return whether a queue has left the request too little time, while the upstream still answers others."""
         call = self.call
+        if call.has_queued_in_pool and call.total_timeout_s and isinstance(self.error, asyncio.TimeoutError):
+            return self.limits.have_succeeded_within(2 * call.total_timeout_s)
         if not call.waited_s or call.has_awaited_fetch or not call.read_timeout_s or not call.head_timeout_s:
             return False
         assert self.sent_at is not None

@@ -12,6 +12,7 @@ from ..._base.interruptions import ignoring
 from ..._throttles import _retry_after
 
 LEAST_S = 1.0  # the pause for a limit that states no time, or whose reset has passed by our clock
+UNTIMED = 0.0  # a limit in a body that starts a pause only if a header states a time
 _HEADERS_OF_MILLISECONDS = "retry-after-ms", "x-ms-retry-after-ms", "x-amz-retry-after"  # OpenAI, Azure and AWS
 _MILLISECONDS = re.compile(r"[0-9]{1,11}(\.[0-9]+)?")
 _RFC_3339 = re.compile(r"([0-9-]{10}T[0-9:]{5,8})(?:\.[0-9]+)?(Z|[+-][0-9:]{5})")
@@ -46,9 +47,18 @@ def pause_of(
     if is_limited and not spent:
         spent = [window for window in windows if not window.remaining]
     resets_s = [seconds for window in spent if (seconds := _seconds_until(window.reset)) is not None]
-    if not resets_s and not is_limited:
+    if not resets_s and (not is_limited or stated_s == UNTIMED):
         return None
     return Pause(max(resets_s, default=0) or stated_s or LEAST_S, is_for_all=False)
+
+
+def bucket_of(headers: Headers) -> str:
+    """Return the name of the limit that has refused a request, as GitHub and Discord send it, or an empty text.
+
+    GitHub also names a bucket with calls left, when its secondary limit refuses. That limit is for the whole token."""
+    if any(window.is_spent for window in windows_of(headers)) and (bucket := text_of(headers, "x-ratelimit-resource")):
+        return bucket
+    return "" if text_of(headers, "x-ratelimit-global").lower() == "true" else text_of(headers, "x-ratelimit-bucket")
 
 
 def _seconds_until(reset: str) -> float | None:

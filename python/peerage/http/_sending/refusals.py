@@ -21,12 +21,14 @@ def refusal_of(error: ThrottledError, call: Call) -> Reply:
     content = aws_errors.error_for(call, text, is_limit=is_limit)
     if content is None:
         details = {"type": "rate_limit" if is_limit else "unavailable", "code": error.reason, "message": text}
-        # GitHub and AWS read "message", and Slack reads "ok".
+        # GitHub and AWS read "message", Slack reads "ok", and Discord reads "retry_after".
         fields = {"message": text, "error": details, "ok": False, "__type": aws_errors.code_of(is_limit=is_limit)}
+        fields["retry_after"] = error.retry_after
         content = aws_errors.Content([(b"Content-Type", b"application/json")], json.dumps(fields).encode())
     body = content.body
     headers = [
         (b"Retry-After", b"%d" % math.ceil(error.retry_after)),
+        (b"Via", b"1.1 peerage"),  # discord.py takes a 429 without it for a ban, and does not retry
         *content.headers,
         (b"Content-Length", b"%d" % len(body)),
     ]

@@ -4,7 +4,8 @@
 |---|---|---|---|
 | GitHub | 403, 429, or 200 for GraphQL | a message on a secondary limit | a minute |
 | GitHub | the same | a message or an error type for the primary limit | a second |
-| AWS | 400, 403, 429, 502, 503, 509 | an error code that its SDKs count as throttling | a second |
+| AWS | 400, 403, 429, 502, 503, 509 | an error code that its SDKs count as throttling | none, since they back off |
+| AWS | 429 | the same, for a model or for a client that is no SDK | a second |
 | Google | 429 | a `RetryInfo` | its `retryDelay` |
 """
 
@@ -20,7 +21,9 @@ from ..._base.durations import DAY_S
 from ..._base.interruptions import expected
 from .._model import content_codings
 from .._model.calls import Call
-from .pauses import LEAST_S
+from .._model.inference import model_of
+from .aws_errors import is_of_sdk
+from .pauses import LEAST_S, UNTIMED
 
 BODY_BYTES_MAX = 16_384  # a longer body is no such error
 SECONDARY_LIMIT_S = 60.0
@@ -55,8 +58,7 @@ def may_be_stated(call: Call, status: int, headers: Headers) -> bool:
     if status in (403, 429) and b"json" in value_of(headers, b"content-type"):
         return True
     if status in _STATUSES_OF_AWS:
-        is_signed = value_of(call.headers, b"authorization").startswith(b"AWS")
-        return is_signed or any(name.startswith(b"x-amz") for name, _ in headers)
+        return is_of_sdk(call) or any(name.startswith(b"x-amz") for name, _ in headers)
     return is_graphql(call, status) and any(name.startswith((b"x-github-", b"x-ratelimit-")) for name, _ in headers)
 
 
@@ -72,9 +74,9 @@ def pause_s(call: Call, status: int, headers: Headers, body: bytes) -> float | N
     if status == 200:
         return None if fields.get("data") else _of_github(fields)
     if not _CODES_OF_AWS.isdisjoint(_codes_of_aws(headers, body, fields)):
-        return LEAST_S
+        return LEAST_S if status == 429 and (model_of(call) or not is_of_sdk(call)) else UNTIMED
     if status == 429 and (delay_s := _of_google(fields)) is not None:
-        return delay_s
+        return delay_s or LEAST_S
     return _of_github(fields) if status in (403, 429) else None
 
 

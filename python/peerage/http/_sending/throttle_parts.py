@@ -1,12 +1,12 @@
 """Derives from a declared throttle those that one request must pass, so that a partial failure stays partial.
 
-    request                 enters, in this order       counts for the breaker of       an upstream's pause stops
+    request                 enters, in this order       counts for the breaker of       a pause for all stops
     to a model              model, (path,) declared     the model                       the model
     that fits a path        path, declared              the path                        the path's `#others`
     any other               declared                    the declared throttle           its `#others`
 
 The narrowest comes first, so that a request which waits for its model holds no slot that other models need. An
-upstream never pauses a throttle that a model must enter too. A 429 pauses only a throttle for its credentials.
+upstream never pauses a throttle that a model must enter too. A rate limit pauses less (pause_scopes.py).
 """
 
 from __future__ import annotations
@@ -19,12 +19,10 @@ from ..._node import throttle_names
 from ..._node.node import Node
 from ..._throttles import _reports, _slots
 from ..._throttles._throttle import Throttle
-from .._keys.request_keys import keyed_digest
 from .._model.calls import Call
 from .._model.inference import model_of
 from .._options.options import Options
 from .._options.throttle_patterns import LIMIT_DEFAULTS, ThrottlePattern, first_fitting
-from .credentials import Holder
 
 
 class Parts:
@@ -52,11 +50,9 @@ class Parts:
         """The throttles in which the request takes a turn. A part without limits needs none."""
         return [each for each in (self.own, *self.outer) if each._limits or each is self.declared]
 
-    def pause_name(self, holder: Holder) -> str:
-        """Return the throttle that an upstream pauses for these credentials, or without any, for all."""
-        if holder:
-            name = self.own.name
-            return throttle_names.of_credentials(name, keyed_digest(self.declared._node, (name, holder)))
+    @property
+    def outage_name(self) -> str:
+        """The throttle that an upstream pauses for all credentials."""
         return self.own.name if self._is_model else throttle_names.of_others(self.own.name)
 
 

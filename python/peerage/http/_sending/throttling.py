@@ -1,6 +1,6 @@
 """Keeps one request within its throttles, books its cost, and obeys the pauses that its response asks for.
 
-A pause for credentials or for a model is a throttle of its own (throttle_parts.py). A request enters such a throttle
+A pause for credentials or for a model is a throttle of its own (pause_scopes.py). A request enters such a throttle
 only while this worker's copy says that it is paused. That copy is current after any grant, so the request looks again
 once it has its slots. Most of the time nothing is paused, and then nobody needs those names.
 """
@@ -25,6 +25,7 @@ from .._model.views import RequestView, ResponseView
 from .._options.options import Options
 from . import waits
 from .credentials import Credentials
+from .pause_scopes import Scopes
 from .pauses import Pause
 from .throttle_parts import Parts, new_throttle
 
@@ -163,8 +164,8 @@ class Turn:
         return Parts(self._declared, self._call, self._options)
 
     @once
-    def _credentials(self) -> Credentials:
-        return Credentials(self._call, self._options)
+    def _scopes(self) -> Scopes:
+        return Scopes(self._parts, self._call, Credentials(self._call, self._options))
 
     async def enter(self) -> None:
         if not _waits.is_prepared(self._node) and not await self._await_start():
@@ -174,7 +175,7 @@ class Turn:
         until = time.monotonic() + self.wait_s
         while True:
             if has_pauses(self._node.native):
-                await self._pass(self._pause_names(), until)  # a paused request must use up none of the others' turns
+                await self._pass(self._scopes.obeyed(), until)  # a paused request must use up no turn of another
             for throttle in self._throttles:
                 wait_s = self._left_s(until, waits.QUEUE_SHARE)
                 slot = await self._enter(throttle, wait_s, None if cost is None else _bounded(cost, throttle))
@@ -207,20 +208,12 @@ class Turn:
     async def _is_still_unpaused(self, until: float) -> bool:
         """Return False if a pause has begun during the wait for the slots that the request can still wait out."""
         try:
-            await self._pass([name for name in self._pause_names() if name != self.name], time.monotonic())
+            await self._pass([name for name in self._scopes.obeyed() if name != self.name], time.monotonic())
         except expected(ThrottledError) as refusal:
             if refusal.reason != "paused" or refusal.retry_after > self._left_s(until, waits.PAUSE_SHARE):
                 raise
             return False
         return True
-
-    def _pause_names(self) -> list[str]:
-        """Return each throttle whose pause stops this request."""
-        parts = self._parts
-        names = [parts.pause_name(self._credentials.holder), parts.pause_name(())]
-        if parts.outer:
-            names += [each.name for each in (parts.own, *parts.outer)]
-        return list(dict.fromkeys(names))
 
     async def _pass(self, names: list[str], until: float) -> None:
         """Wait until none of these throttles is paused, or raise ThrottledError."""
@@ -275,21 +268,19 @@ class Turn:
         return _slots.NEITHER if throttle is not self._own and "failures" in throttle._limits else outcome
 
     async def obey(self, pause: Pause, headers: Headers) -> None:
-        holders = {()} if pause.is_for_all else self._credentials.holders_after(headers)
-        names = set(map(self._parts.pause_name, holders))
-        begin = functools.partial(self._begin_pause, names, pause)
+        begin = functools.partial(self._begin_pause, pause, headers)
         with waits.counted(self._call):
             wait_s = waits.news_s(self._call, self._node)
             await waits.ends_within(wait_s, begin, self._node, is_async=self._call.is_async)
 
-    async def _begin_pause(self, names: set[str], pause: Pause) -> None:
-        for name in names:
+    async def _begin_pause(self, pause: Pause, headers: Headers) -> None:
+        for name, duration in self._scopes.paused_by(pause, headers):
             throttle = new_throttle(self._node, name, rest=self._parts.own._rest_ms / 1000)
             with ignoring(Error):
                 if self._call.is_async:
-                    await _slots.apause(throttle, pause.duration, RETRY_AFTER)
+                    await _slots.apause(throttle, duration, RETRY_AFTER)
                 else:
-                    _slots.pause(throttle, pause.duration, RETRY_AFTER)
+                    _slots.pause(throttle, duration, RETRY_AFTER)
 
 
 def _bounded(cost: int | None, throttle: Throttle) -> int | None:
