@@ -45,7 +45,7 @@ def test_a_throttle_without_limits_sends_no_message_and_still_pauses_all(site):
 
     until(lambda: calls_of_a_round() == 0)
     assert clients[0].get(upstream.url + "/busy").status_code == 429
-    assert [status_of(client.request("POST", upstream.url)) for client in clients] == ["detail=paused"] * 4
+    assert [status_of(client.get(upstream.url + "/busy")) for client in clients] == ["detail=paused"] * 4
 
 
 @pytest.mark.moves_clock

@@ -80,6 +80,6 @@ def test_a_403_that_states_a_limit_is_hidden_and_pauses(site):
     first.get(upstream.url)
     time.sleep(0.1)
     assert [client.get(upstream.url).text for client in (first, second)] == ["repo"] * 2
-    refused = second.get(upstream.url + "/new")
+    refused = second.get(upstream.url + "/?page=2")
     assert (refused.status_code, upstream.count()) == (429, 2)
     assert (refused.json()["ok"], refused.json()["error"]["code"]) == (False, "paused")

@@ -73,10 +73,11 @@ def test_an_origin_is_shown_and_resumed_with_its_blocked_models(fleet, command):
     model = "api#model large"
     worker("throttle", model, "pause", "1h")
     worker("throttle", "other#model small", "pause", "1h")
-    for words in (), ("resume",):
-        text = command("throttle", "api", *words)
-        assert (model in text, "small" in text) == (True, False)
+    text = command("throttle", "api")
+    assert (model in text, "small" in text) == (True, False)
     assert [row["name"] for row in json.loads(command("throttle", "api", "--json"))["blocked_parts"]] == [model]
+    assert command("throttle", "api", "resume") == "api: resumed\n"
+    assert [worker("hold", name) for name in (model, "other#model small")] == ["entered", "paused"]
 
 
 def test_an_unknown_name_needs_force(fleet, command):

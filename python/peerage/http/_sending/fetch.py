@@ -206,8 +206,8 @@ class Fetch:
     def _is_cut_short(self) -> bool:
         """Return whether a queue has left the request too little time, while the upstream still answers others."""
         call = self.call
-        if call.has_queued_in_pool and call.total_timeout_s and isinstance(self.error, asyncio.TimeoutError):
-            return self.limits.have_succeeded_within(2 * call.total_timeout_s)
+        if call.has_queued_in_pool and call.read_timeout_s and isinstance(self.error, asyncio.TimeoutError):
+            return self.limits.have_succeeded_within(2 * call.read_timeout_s)
         if not call.waited_s or call.has_awaited_fetch or not call.read_timeout_s or not call.head_timeout_s:
             return False
         assert self.sent_at is not None
