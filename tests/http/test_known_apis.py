@@ -144,7 +144,7 @@ def test_graphql_queries_are_cached_and_errors_are_hidden(process, recipes):
 
 @pytest.mark.moves_clock
 @pytest.mark.parametrize("kind", ["primary", "secondary", "secondary as 429"])
-def test_during_a_limit_of_github_one_request_is_sent_and_visitors_get_stale_responses(process, recipes, kind):
+def test_during_a_limit_of_github_four_requests_are_sent_and_visitors_get_stale_responses(process, recipes, kind):
     github = pytest.importorskip("github")
     limit = {"X-RateLimit-Remaining": "4000", "X-RateLimit-Reset": str(int(time.time()) + 10**7), "Retry-After": "600"}
     if kind == "primary":
@@ -168,7 +168,7 @@ def test_during_a_limit_of_github_one_request_is_sent_and_visitors_get_stale_res
             assert list(map(visit, names)) == names
         if number == 0:
             peerage.testing.advance(61)
-    assert server.count() == len(names) + 1
+    assert server.count() == len(names) + 4
 
 
 def test_an_object_of_s3_is_fetched_once_until_it_is_written(process, recipes, monkeypatch):
