@@ -38,23 +38,24 @@ def test_a_429_pauses_only_its_credentials_and_an_operator_can_end_that(site, he
     upstream = site.upstream(by_path)
     first, second = site.clients(limits={})
 
-    def status(path, user):
-        return second.get(upstream.url + path, headers={header: user} if user else {}).status_code
+    def is_paused(user):
+        response = second.get(upstream.url + "/429-after", headers={header: user} if user else {})
+        return status_of(response) == "detail=paused"
 
     first.get(upstream.url + "/429-after", headers={header: "id=ann"})
-    assert [status("/200", user) for user in ("id=ann", "id=bob", None)] == [429, 200, 200]
     rows = _native.throttle_rows(site.nodes[0]._node.native)
     (name,) = [row["name"] for row in rows if row["paused_seconds"] and row["name"].startswith(site.name + "#")]
+    assert [is_paused(user) for user in ("id=ann", "id=bob", None)] == [True, False, False]
     site.nodes[0].throttle(name).resume()
-    assert status("/200", "id=ann") == 200
+    assert [is_paused(user) for user in ("id=ann", "id=bob")] == [False, True]
 
 
-@pytest.mark.parametrize(("path", "headers"), [("/429-after", {}), ("/503-after", {"Authorization": "ann"})])
-def test_any_other_retry_after_pauses_the_throttle(site, path, headers):
+@pytest.mark.parametrize("headers", [{}, {"Authorization": "ann"}])
+def test_a_503_with_retry_after_pauses_all_credentials(site, headers):
     upstream = site.upstream(by_path)
     first, second = site.clients(limits={})
     first.get(upstream.url + "/200-after")
-    assert first.get(upstream.url + path, headers=headers).text == "x"
+    assert first.get(upstream.url + "/503-after", headers=headers).text == "x"
     assert status_of(second.get(upstream.url + "/200", headers={"Authorization": "bob"})) == "detail=paused"
 
 
@@ -64,7 +65,7 @@ def test_a_pause_stops_requests_of_its_credentials_that_are_in_the_queue(site):
     first, second = site.clients(limits={"concurrency": 1, "wait": DEADLINE_S})
     futures = [begin(first.get, upstream.url + "/429-after", headers={"Authorization": "ann"})]
     until(upstream.count)
-    futures.append(begin(second.get, upstream.url + "/200", headers={"Authorization": "ann"}))
+    futures.append(begin(second.get, upstream.url + "/429-after?page=2", headers={"Authorization": "ann"}))
     until(lambda: site.throttle(1).stats()["waiting"])
     threading.Timer(0.05, release.set).start()
     assert ([future.result().status_code for future in futures], upstream.count()) == ([429, 429], 1)
