@@ -114,7 +114,7 @@ static uint64_t discovering_end_ms(const struct swim *s)
         return founding_ms(s);
     return s->rounds < 2 ? NEVER_MS
         : s->discovering_since_ms
-            + (uint64_t)s->p.discovering_ms * (s->answered ? ANSWERED_FACTOR : 1);
+            + (s->answered ? (uint64_t)s->p.discovering_ms * ANSWERED_FACTOR : s->p.unanswered_ms);
 }
 
 static void discover(struct swim *s)

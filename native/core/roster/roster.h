@@ -28,8 +28,8 @@
 
 #include "core/journal/journal.h"
 
-/* How long a node waits for its rivals to join it before it is apart. A lone node needs DISCOVERING_MS of that
- * anyway. */
+/* How long a node waits for its rivals to join it before it is apart. Its discovery may take DISCOVERING_MS of
+ * that. */
 #define ROSTER_GRACE_MS 1900u
 
 /* What a card says about its node's use of the directory. */

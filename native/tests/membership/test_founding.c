@@ -51,6 +51,30 @@ static void one_node_owns_before_any_other_ends_discovery(void **state)
     }
 }
 
+/* The first worker of a host has the first port, and so waits only briefly for an answer (loop_start.c). */
+static void a_short_wait_for_the_first_answer_leaves_one_founder(void **state)
+{
+    (void)state;
+    for (uint64_t gap_ms = 0; gap_ms < DISCOVERING_MS; gap_ms += 1 + gap_ms / 8) {
+        struct sim sim;
+        start(&sim, gap_ms + 1, 1, 0);
+        sim.nodes[0].swim->p.unanswered_ms = DISCOVERING_MS / 4;
+        sim_run(&sim, gap_ms);
+        if (gap_ms >= DISCOVERING_MS / 3)
+            assert_int_equal(in_phase(&sim, SWIM_PHASE_READY), 1);
+        for (uint32_t k = 1; k < NODES; k++) {
+            sim_add(&sim, 0, k);
+            sim_start(&sim, k, NULL, 0);
+        }
+        while (in_phase(&sim, SWIM_PHASE_DISCOVERING)) {
+            assert_true(sim_step(&sim));
+            assert_in_range(in_phase(&sim, SWIM_PHASE_READY), 0, 1);
+        }
+        assert_true(sim_run_until_agreed(&sim, 3000, NULL));
+        sim_deinit(&sim);
+    }
+}
+
 static void a_stalled_founder_is_not_waited_for(void **state)
 {
     struct sim sim;
@@ -68,6 +92,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_node_owns_before_any_other_ends_discovery),
+        cmocka_unit_test(a_short_wait_for_the_first_answer_leaves_one_founder),
         cmocka_unit_test(a_stalled_founder_is_not_waited_for),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
