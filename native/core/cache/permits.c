@@ -58,6 +58,13 @@ static bool has_earlier_run(struct cache *s, const struct flight *f)
     return false;
 }
 
+bool cache_is_relief(struct cache *s, const struct flight *f)
+{
+    bool has_outwaited_claim = f->claimer_id && !f->failed;
+
+    return f->reliefs || (!f->fresh && (has_outwaited_claim || has_earlier_run(s, f)));
+}
+
 void permit(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms,
             struct effects *fx)
 {
@@ -72,7 +79,7 @@ void permit(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms
         m.flags |= MESSAGE_HEDGE;
     else if (f->takeover != TAKEOVER_NONE)
         m.flags |= MESSAGE_TAKEN_OVER;
-    if (f->reliefs || (!f->fresh && has_earlier_run(s, f)))
+    if (cache_is_relief(s, f))
         m.flags |= MESSAGE_RELIEF;
     cache_begin_run(s, f, now_ms);
     f->state = FLIGHT_PERMITTED;
@@ -120,8 +127,10 @@ bool cache_permitted(struct cache *s, uint64_t load_id, unsigned flags, struct w
         }
     }
     load_by_waiter(s, f, w, now_ms, fx);
-    if (flags & MESSAGE_RELIEF)
+    if (flags & MESSAGE_RELIEF) {
+        w->answer.is_relief = true;
         late_runs_leave_to_owner(s, f, now_ms, fx);
+    }
     if (flags & MESSAGE_TAKEN_OVER)
         takeover_report(s, f, now_ms, fx);
     return true;
