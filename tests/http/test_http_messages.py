@@ -1,13 +1,10 @@
 """What requests cost a fleet: an unlimited throttle asks nobody, a 304 tells nobody, and a write starts no thread."""
 
-import threading
-
 import pytest
 from rig import until
-from rig.shielded import FRESH, status_of
+from rig.shielded import status_of
 
 import peerage.testing
-from peerage.http._sending import waits
 
 BRIEF_S = 100
 
@@ -81,14 +78,3 @@ def test_a_304_is_one_load_that_tells_nobody_and_any_other_outcome_ends_the_copi
         assert total(site, "deletes_applied") > before
         state["status"] = 500
         assert old not in [client.get(upstream.url).text for client in clients]
-
-
-def test_a_write_with_a_short_timeout_invalidates_in_its_own_thread_or_task(site, monkeypatch):
-    upstream = site.upstream(lambda visit: (200, FRESH, visit.number))
-    writer, reader = site.clients()
-    writer.request("PUT", upstream.url)
-    assert reader.get(upstream.url).text == "2"
-    started = []
-    monkeypatch.setattr(waits, "ends_within", lambda *_, **__: started.append(threading.current_thread()))
-    assert writer.request("PUT", upstream.url, timeout=3).status_code == 200
-    assert (started, reader.get(upstream.url).text) == ([], "4")

@@ -1,6 +1,6 @@
-"""Each wait that peerage adds counts against the caller's timeout.
+"""A caller's timeout cuts lookups and queues, but never the start of its worker or an invalidation.
 
-What a request waits for here lasts until its test ends, so a request that returns has given up by itself."""
+What a request may give up lasts until its test ends, so a request that returns has given up by itself."""
 
 import asyncio
 import threading
@@ -8,7 +8,7 @@ import time
 
 import pytest
 from every_client import LIBRARIES, Process
-from rig import DEADLINE_S, output_of, until
+from rig import until
 from rig.shielded import FRESH, Site, begin, outcome
 from scripted_upstream import CHUNKED, Scripted, chunk
 
@@ -17,9 +17,8 @@ from peerage._adapters.http.urls import target_of
 from peerage._base.greenlets import run_to_end
 from peerage._native import LOADS
 from peerage.http import upstream
-from peerage.http._caching import invalidation, store
+from peerage.http._caching import store
 from peerage.http._paths import generations
-from peerage.http._sending import waits
 
 TIMEOUT_S = 0.4
 
@@ -57,23 +56,16 @@ def test_a_patient_waiter_does_not_share_the_refusal_of_hasty_callers(site):
     assert patient.result().status_code == 200
 
 
-@pytest.mark.parametrize("library", ["httpx", "httpx-async"])
-def test_no_request_outwaits_its_timeout_for_the_start_of_the_node(library, monkeypatch):
+@pytest.mark.parametrize("library", ["httpx", "httpx-async", "aiohttp"])
+@pytest.mark.parametrize(("method", "status"), [("GET", "fwd=uri-miss; stored"), ("PUT", "fwd=method; detail=method")])
+def test_a_timeout_does_not_cut_the_start_of_the_node(library, method, status, monkeypatch):
     with peerage.testing.fleet(1) as nodes, Process(library, nodes) as process:
         node = nodes[0]._node
         node.suspend(0)
-        release = threading.Event()
-        process.callback(release.set)
         start = node._restart.start
-        monkeypatch.setattr(node._restart, "start", lambda demanded: (release.wait(DEADLINE_S), start(demanded)))
-        free, limited = process.named(fresh), process.named(fresh, throttle={"concurrency": 1})
-        caller = process.caller()
-        assert caller.get(free.url, timeout=TIMEOUT_S).cache_status == "fwd=bypass; detail=unavailable"
-        assert caller.request("PUT", free.url, timeout=TIMEOUT_S).status == 200
-        assert caller.get(limited.url, timeout=TIMEOUT_S).status == 503
-        assert not node.is_running
-        release.set()
-        until(lambda: caller.get(free.url).cache_status.startswith("hit"))
+        monkeypatch.setattr(node._restart, "start", lambda demanded: (time.sleep(1), start(demanded)))
+        server = process.named(fresh, throttle={"concurrency": 1})
+        assert process.caller().request(method, server.url, timeout=1) == (200, status, "1")
 
 
 def test_a_read_passes_the_cache_by_while_another_worker_fails_to_make_its_generation(process, nodes):
@@ -94,32 +86,28 @@ def test_a_read_passes_the_cache_by_while_another_worker_fails_to_make_its_gener
 
 
 def stall_deletes(process, monkeypatch):
-    """Let each invalidation use up its timeout, and without one, last until the test releases it."""
+    """Let each invalidation last until the test releases it."""
     delete = generations.delete
 
-    async def delete_late(caller, *arguments):
-        timeout_s = caller._left_ms() / 1000 or None
-        if not (
-            await asyncio.to_thread(process.release.wait, timeout_s)
-            if process.is_async
-            else process.release.wait(timeout_s)
-        ):
-            raise peerage.LoadTimeout
-        await delete(caller, *arguments)
+    async def delete_late(*arguments):
+        if process.is_async:
+            await asyncio.to_thread(process.release.wait)
+        else:
+            process.release.wait()
+        await delete(*arguments)
 
     monkeypatch.setattr(generations, "delete", delete_late)
 
 
-@pytest.mark.parametrize("process", ["requests"], indirect=True)
-def test_a_write_with_a_short_timeout_outwaits_a_stalled_owner(process, monkeypatch):
+@pytest.mark.parametrize("process", ["httpx", "httpx-async", "requests", "urllib"], indirect=True)
+def test_a_timeout_does_not_cut_an_invalidation(process, monkeypatch):
     server = process.named(fresh)
     caller = process.caller()
     assert [caller.get(server.url).text for _ in range(2)] == ["1", "1"]
     stall_deletes(process, monkeypatch)
-    monkeypatch.setattr(waits, "healthy_s", lambda _node: 0.6)
-    threading.Timer(0.8, process.release.set).start()  # the backup then stands in
-    assert caller.request("PUT", server.url, timeout=TIMEOUT_S).status == 200
-    assert process.release.is_set()
+    threading.Timer(3 * TIMEOUT_S, process.release.set).start()
+    assert caller.request("PUT", server.url, timeout=TIMEOUT_S * 2).status == 200
+    assert caller.get(server.url) == (200, "fwd=uri-miss; stored", "3")
 
 
 @pytest.mark.parametrize("process", ["httpx"], indirect=True)
@@ -134,19 +122,6 @@ def test_a_caller_that_has_lost_its_time_before_any_fetch_still_sends_its_reques
 
     monkeypatch.setattr(store.Store, "_load_generation", load_after_a_jump_of_the_clock)
     assert process.caller().get(server.url, timeout=60) == (200, "fwd=uri-miss; stored", "1")
-
-
-def test_a_write_that_leaves_its_invalidation_behind_is_not_followed_by_an_outdated_read(process, monkeypatch):
-    server = process.named(fresh)
-    caller = process.caller()
-    stall_deletes(process, monkeypatch)
-    monkeypatch.setattr(waits, "NEWS_ROUNDS", 0.01)
-    assert [caller.get(server.url).text for _ in range(2)] == ["1", "1"]
-    assert caller.request("PUT", server.url, timeout=TIMEOUT_S * 2).status == 200
-    assert caller.get(server.url) == (200, "fwd=bypass; detail=unavailable", "3")
-    process.release.set()
-    until(lambda: not invalidation.overdue)
-    assert [caller.get(server.url).text for _ in range(2)] == ["4", "4"]
 
 
 @pytest.mark.parametrize("library", ["httpx", "httpx-async"])
@@ -174,6 +149,13 @@ def queued(throttle, seconds, function, *arguments, **options):
     return future.result()
 
 
+@pytest.mark.parametrize("process", [each for each in LIBRARIES if each != "aiohttp"], indirect=True)
+def test_a_write_that_was_queued_keeps_its_whole_timeout(process):
+    throttle = process.throttle(concurrency=1, wait=None)
+    server = process.named(lambda _visit: time.sleep(1.2) or (200, {}, "done"), throttle=throttle)
+    assert queued(throttle, 0.9, process.caller().request, "POST", server.url, timeout=2).status == 200
+
+
 def test_only_a_whole_timeout_opens_the_breaker_of_an_upstream_that_answers_others(process):
     def answer(visit):
         if visit.number > 1:
@@ -184,7 +166,7 @@ def test_only_a_whole_timeout_opens_the_breaker_of_an_upstream_that_answers_othe
     server = process.named(answer, throttle=throttle)
     caller = process.caller()
     assert caller.request("POST", server.url).status == 200
-    assert isinstance(queued(throttle, 0.1, caller.request, "POST", server.url, timeout=3), Exception)
+    assert isinstance(queued(throttle, 0.1, caller.get, server.url, timeout=3), Exception)
     assert not throttle.stats()["breaker_open"]
     assert isinstance(outcome(lambda: caller.request("POST", server.url, timeout=TIMEOUT_S)), Exception)
     until(lambda: throttle.stats()["breaker_open"])
@@ -201,11 +183,12 @@ def test_the_queue_does_not_shorten_the_gaps_that_a_body_may_have(process):
 @pytest.mark.parametrize("process", ["aiohttp"], indirect=True)
 def test_a_stalled_fleet_does_not_let_a_total_timeout_fail_an_answered_write(process, monkeypatch):
     server = process.named(fresh)
+    caller = process.caller()
+    assert caller.get(server.url).text == "1"
     stall_deletes(process, monkeypatch)
-    monkeypatch.setattr(waits, "NEWS_ROUNDS", 100)
-    assert process.caller().request("PUT", server.url, timeout=3).status == 200
+    assert caller.request("PUT", server.url, timeout=3).status == 200
     process.release.set()
-    until(lambda: not invalidation.overdue)
+    until(lambda: caller.get(server.url).text == "3")
 
 
 @pytest.mark.parametrize("process", ["httpx", "requests"], indirect=True)
@@ -217,22 +200,3 @@ def test_a_pause_that_ends_within_the_timeout_is_waited_out(process):
     assert caller.get(server.url).status == 429
     assert caller.get(server.url, timeout=1).cache_status == "detail=paused"
     assert caller.get(server.url, timeout=5).status == 200
-
-
-PATCHED_LATE = """
-import peerage.http, types
-from peerage.http._sending import waits
-from gevent import monkey
-monkey.patch_all()
-
-async def job():
-    import time
-    time.sleep(0.01)
-
-node = types.SimpleNamespace(enabled=True)
-print(waits.greenlets.run_to_end(waits.ends_within(3600, job, node, is_async=False)))
-"""
-
-
-def test_a_wait_ends_with_its_job_if_gevent_patches_after_the_import():
-    assert output_of("-c", PATCHED_LATE).strip() == "True"

@@ -75,6 +75,7 @@ class Cover(NamedTuple):
             origin.count_hit()
             reply, fresh_s = fresh_reply(hit)
             return stored_answer(call, inflated_bodies.for_caller(reply, call, resource), age_s, fresh_s, HIT)
+        call.cap_s = self.shields[-1].options.timeout_s  # only a named origin has this option
         former = b""
         if key is None:
             try:

@@ -10,8 +10,12 @@ from typing import NamedTuple
 
 from .._adapters.http.urls import origin_of, path_of
 from .._base import between_tests
+from .._base.interruptions import ignoring
+from .._cache.integration_api import is_ready
 from .._monitoring.diagnosis import upstreams
 from .._monitoring.diagnosis.upstreams import NamedUpstream
+from .._native import Error
+from .._node.node import Node
 from ._dispatch import Cover
 from ._shield_settings import Shield
 
@@ -42,6 +46,7 @@ scope: contextvars.ContextVar[Scope | None] = contextvars.ContextVar("peerage.ht
 before_naming: list[Callable[[str], None]] = []  # each gets an origin that is about to be named, and may refuse it
 
 _named: dict[str, _Named] = {}  # by origin, which may have a wildcard
+_nodes: set[Node] = set()  # those of the named origins
 _lock = threading.Lock()
 
 
@@ -56,7 +61,8 @@ _remembered: Callable[[str, str, int | None], _Named | None] = _find
 
 
 def _forget_hosts() -> None:
-    global _remembered  # a new cache, so that no running lookup can put an outdated result into it
+    global _remembered, _nodes  # a new cache, so that no running lookup can put an outdated result into it
+    _nodes = {named.cover.shields[0].stores[True].node for named in _named.values()}
     _remembered = functools.lru_cache(HOSTS_REMEMBERED)(_find)
 
 
@@ -88,6 +94,18 @@ def is_idle() -> bool:
 def may_cover(scheme: str, host: str, port: int | None) -> bool:
     """Return whether some request of this caller to a host is covered."""
     return scope.get() is not None or _remembered(scheme, host, port) is not None
+
+
+def is_started() -> bool:
+    """Return whether no request to a named origin would have to wait for the start of its node."""
+    return all(map(is_ready, _nodes))
+
+
+async def start_for(scheme: str, host: str, port: int | None) -> None:
+    """Start the node of a host's upstream, if it has one."""
+    if (named := _remembered(scheme, host, port)) is not None:
+        with ignoring(Error, OSError):  # the request meets that error again
+            await named.cover.shields[0].stores[True].start()
 
 
 def cover_of(scheme: str, host: str, port: int | None, target: str) -> Cover | None:

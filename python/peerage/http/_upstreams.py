@@ -65,6 +65,7 @@ def upstream(
     *,
     ttl: Seconds | Mapping[str, Seconds | None] | Callable[[RequestView], Seconds | None] | None = None,
     stale: Seconds = 0,
+    timeout: Seconds | None = None,
     background: bool = False,
     throttle: Mapping[str, Any] | Throttle | Callable[[str], Throttle | None] | None = None,
     force: bool = False,
@@ -84,6 +85,7 @@ def upstream(
     |---|---|
     | `origin` | Such as `"https://api.github.com"`. `"https://*.example.com"` covers all subdomains. |
     | `cache` | Stores the responses. The default is the cache named `upstreams`. |
+    | `timeout` | Caps the connect and read timeouts of the cache's own fetches, also for clients that set none. |
     | `throttle` | The arguments of `peerage.throttle` as a dict, a throttle, or a function from the origin to one. |
 
     A key of the `throttle` dict that begins with `/` or `model ` is a pattern, as in `"/files/*": {"concurrency": 2}`.
@@ -98,6 +100,7 @@ def upstream(
     options = Options(
         ttl=ttl,
         stale=stale,
+        timeout=timeout,
         background=background,
         force=force,
         ignore_headers=ignore_headers,

@@ -4,8 +4,12 @@
 
 A waiter's read timeout must behave as it would on its own connection. So a fetch that has taken 0.1 s refreshes its
 note of progress at most ten times a second, and a waiter whose time is over waits on until that note is as old as its
-timeout. The engine repeats a fetch after the sum of its timeouts and the throttle's `wait`, but not within 60 s,
-because a more patient waiter may have taken it over.
+timeout.
+
+The engine gives the load of a late fetch to one waiter, as a relief. Without a read timeout of at most a minute, a
+fetch is late after PEER_LOAD_TIMEOUT, or twice the slowest one from its origin. Otherwise, and if a repeat could be
+refused and so fail all waiters, it is late only after the sum of its timeouts and the throttle's `wait`. That is at
+least a minute, because a more patient waiter may have taken it over. A relief sends nothing while the note is recent.
 """
 
 from __future__ import annotations
@@ -16,12 +20,13 @@ import time
 from collections.abc import Callable
 
 from ..._adapters.http.headers import Headers
+from ..._base.bounded import BoundedDict
 from ..._base.interruptions import expected, ignoring
 from ..._cache.loading.steps import UNCOUNTED
 from ..._native import FRESH, LOADS, SKIP_LOADS, Error, Hit, LoadTimeout
 from .._model.bodies import Body
 from .._model.cache_rules import Step
-from .._model.calls import Call
+from .._model.calls import Call, Fault
 from .._model.entries import Entry
 from .._paths.results import Loading
 from .._sending import waits
@@ -32,9 +37,14 @@ from .resources import Resource
 from .shared_failures import FetchError, failure_of
 from .store import Found, Name, SlowFleetError, found_in
 
-UNLIMITED_WAIT_S = 60.0  # a caller without a timeout waits this long for another caller's fetch
+UNLIMITED_WAIT_S = 60.0  # a caller without a timeout waits this long for another caller's silent fetch
 PROGRESS_EVERY_S = 0.1
+WAITED_S_MIN = 0.1  # a load that has come later than this was another caller's before
 GIVE_WAY_S = 0.05  # the longest that a waiter lets those with more time left ask first
+LOAD_TIMEOUT_S = 10.0  # the default of that setting
+ORIGINS_REMEMBERED = 1024
+
+_slowest_s: dict[str, float] = BoundedDict(ORIGINS_REMEMBERED)  # of the fetches that have succeeded, by origin
 
 
 class Offer:
@@ -49,10 +59,21 @@ class Offer:
         self._call = call
         self._name = name
         self._limits = limits
-        # Any waiter may take a fetch over, so the time after which it is repeated must be long enough for others too.
         self._fetch_s = max(sum(filter(None, call.timeouts_s)) + limits.wait_s, UNLIMITED_WAIT_S)
         self._began_at = time.monotonic() - call.waited_s
         self.old = old  # the stored entry that has expired or was refused, if there is one
+
+    @property
+    def _silence_s_max(self) -> float:
+        """After how long without a byte a fetch from this origin seems to hang."""
+        load_timeout_s: float = self._store.node.settings.get("load_timeout") or LOAD_TIMEOUT_S
+        return min(max(load_timeout_s, 2 * _slowest_s.get(self._resource.origin_name, 0.0)), self._fetch_s)
+
+    @property
+    def _late_s(self) -> float:
+        """After how long the engine lets a waiter repeat this caller's fetch."""
+        ends_soon = (self._call.capped_s(self._call.read_timeout_s) or math.inf) <= UNLIMITED_WAIT_S
+        return self._fetch_s if ends_soon or self._limits.are_scarce else self._silence_s_max
 
     async def take(self, step: Step) -> Found | None:
         """Carry out a step, and return an entry other than the old one.
@@ -79,29 +100,68 @@ class Offer:
             found = found_in(await self._ask(loading, step, resource.origin.label, refused_token), name)
             if loading.is_ours and step is Step.FETCH:
                 found = await adoption.find(resource, name, self._call)
-                if found is not None:
-                    await self._finish(loading, found.entry)
+            self._call.is_repeat = loading.is_ours and step is not Step.REFRESH and self._follows_late(loading, began)
+            if found is None and self._call.is_repeat:
+                found = await self._await_late_fetch()
+            is_news = False
             if found is None and loading.is_ours:
                 if refused_token:
                     resource.origin.usage.note("expired")
                 self._progress_at = time.monotonic()
                 fetch = self.fetch or await self._send(is_awaited=True)
-                if fetch.entry is None:  # the key keeps its entry
+                if fetch.entry is not None:
+                    await self._finish(loading, fetch.entry)
+                    # The copies of a confirmed response have expired, so their workers ask the owner when they need it.
+                    is_news = bool(refused_token) and not fetch.is_confirmed
+                elif (found := await self._replace_failed_repeat(fetch)) is None:  # the key keeps its entry
                     loading.fail(FetchError(failure_of(fetch, fits_key=fetch.fits_key())))
                     return None
-                await self._finish(loading, fetch.entry)
-                # The copies of a confirmed response have expired, so their workers ask the owner when they need it.
-                is_news = bool(refused_token) and not fetch.is_confirmed
-            else:
-                is_news = False
+            if found is not None and loading.is_ours:
+                await self._finish(loading, found.entry)
         if is_news or step is Step.REFRESH:
             await self._store.drop_copies(name, self._call, began)
         return found
 
+    def _follows_late(self, loading: Loading, began: float) -> bool:
+        """Return whether a load has come to us from a late fetch. Redis does not say why a wait has ended."""
+        node = self._store.node
+        return loading.is_relief or (not node.enabled and node.has_redis and time.monotonic() - began > WAITED_S_MIN)
+
+    async def _await_late_fetch(self) -> Found | None:
+        """Return the entry of the late fetch that this caller is to repeat, or None once that fetch is silent.
+
+        A long download gets several reliefs. If it then stalls, only one of them sends."""
+        call = self._call
+        key = self._name.key
+        while (found := await self._find_late_entry()) is None:
+            silence_s = await self._store.silence_s(key, call)
+            if silence_s >= (call.capped_s(call.read_timeout_s) or math.inf):  # also if it has received nothing at all
+                break
+            if silence_s >= self._silence_s_max and await self._store.take_repeat(key, self._silence_s_max):
+                break
+            await self._sleep(PROGRESS_EVERY_S)
+        return found
+
+    async def _replace_failed_repeat(self, fetch: ReadFetch) -> Found | None:
+        """If a repeat has failed, drop it for the entry that the late fetch has brought meanwhile, and return that."""
+        if not self._call.is_repeat or not fetch.has_failed or fetch.fault is Fault.OTHER:
+            return None
+        found = await self._find_late_entry()
+        if found is None or not found.entry.is_fresh:
+            return None
+        await fetch.close()
+        self._call.incoming = Body()
+        self.fetch = None
+        return found
+
+    async def _find_late_entry(self) -> Found | None:
+        found = await self._find_successor(b"" if self.old is None else self.old.token)
+        return found and found._replace(tier="load")
+
     async def _ask(self, loading: Loading, step: Step, label: bytes, refused_token: bytes = b"") -> Hit | None:
         """Return the value of a key, or None if its load is ours, or this caller does not wait for it any longer."""
         call = self._call
-        terms = self._fetch_s, label, refused_token
+        terms = self._late_s, label, refused_token
         if step is Step.REFRESH or step is Step.SERVE_STALE:
             return await self._ask_promptly(loading, FRESH if step is Step.REFRESH else SKIP_LOADS, terms)
         wait_s = call.read_timeout_s or None
@@ -116,9 +176,11 @@ class Offer:
                 pass
             # The time may have gone to a silent worker, and not to a fetch. That must fail no request.
             hit = await self._ask_promptly(loading, SKIP_LOADS, terms)
-            if hit is not None or loading.is_ours or wait_s is None:
+            if hit is not None or loading.is_ours:
                 return hit
             left_s = timeout_s - await self._store.silence_s(self._name.key, call)
+        if wait_s is None:
+            return None
         raise LoadTimeout
 
     async def _ask_promptly(self, loading: Loading, flags: int, terms: tuple[float, bytes, bytes]) -> Hit | None:
@@ -137,6 +199,9 @@ class Offer:
             self._call.incoming = Body()
             fetch = ReadFetch(self._call, self._limits, self._resource, self._name)
             await fetch.make_entry(self.old, on_progress, is_conditional=False)
+        if fetch.sent_at is not None and not fetch.has_failed:
+            origin = self._resource.origin_name
+            _slowest_s[origin] = max(_slowest_s.get(origin, 0.0), time.time() - fetch.sent_at)
         self.fetch = fetch
         return fetch
 
@@ -170,9 +235,9 @@ class Offer:
                 loading.fail(FetchError(failure_of(fetch, fits_key=fetch.fits_key())))
             return found
 
-    async def _find_successor(self) -> Found | None:
+    async def _find_successor(self, refused_token: bytes = b"") -> Found | None:
         """Return the entry that another caller has stored since this one has looked, or None."""
-        found = await self._store.find(self._name, self._call)
+        found = await self._store.find(self._name, self._call, refused_token)
         return None if found is None or (self.old is not None and found.entry.token == self.old.token) else found
 
     async def revalidate_unseen(self, keep_cookies: Callable[[Headers], None]) -> None:
@@ -222,7 +287,9 @@ class Offer:
 
     async def give_way(self) -> None:
         """Back off before asking again, so that the waiter with the most time left makes the next fetch."""
-        delay_s = GIVE_WAY_S * self._call.waited_s / (self._call.read_timeout_s or math.inf)
+        await self._sleep(GIVE_WAY_S * self._call.waited_s / (self._call.read_timeout_s or math.inf))
+
+    async def _sleep(self, delay_s: float) -> None:
         if self._call.is_async:
             await asyncio.sleep(delay_s)
         else:

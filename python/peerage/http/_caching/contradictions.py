@@ -46,7 +46,7 @@ async def heed(answer: Answer, resource: Resource, call: Call, fleets: Fleets) -
         if answer.reply.status == 412 or await _has_other_etag(answer, resource, call):
             own = {target_of(call.url)}
             paths = Paths(own, s3_addresses.other_addresses(call, own, with_bucket=False))
-            await invalidate(fleets, paths, waits.news_s(call, resource.store.node), is_async=call.is_async)
+            await invalidate(fleets, paths, waits.news_s(call), is_async=call.is_async)
     except GeneratorExit:
         raise
     except BaseException:  # its caller will not get the response

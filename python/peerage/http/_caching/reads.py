@@ -170,6 +170,7 @@ class Read:
         detached = self._call.detach()
         if detached is None:
             return False
+        detached.call.cap_s = self._call.cap_s
         offer = Offer(self._resource, detached.call, self._name, self._limits, self._offer.old)
         start = background.start_task if self._call.is_async else background.start_thread
         start(key, lambda: offer.revalidate_unseen(detached.keep_cookies), detached.owners)

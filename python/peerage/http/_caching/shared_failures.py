@@ -53,7 +53,7 @@ class Failure(NamedTuple):
             return self.throttle in limits.names and not had_less_time
         if self.read_timeout_s is None:
             return self.reply is not None
-        return call.is_time_over or self.read_timeout_s >= (call.read_timeout_s or math.inf)
+        return call.is_time_over or self.read_timeout_s >= (call.capped_s(call.read_timeout_s) or math.inf)
 
     def answer(self, call: Call, status: CacheStatus) -> Answer:
         """Return a waiter's answer, or raise its library's error."""
@@ -93,7 +93,7 @@ def _deciding_timeout_s(fetch: Fetch) -> float | None:
     """Return the timeout to report for a failed request: the shortened one, or the whole one after an early error."""
     left_s = fetch.call.head_timeout_s
     is_early = left_s and fetch.sent_at and time.time() - fetch.sent_at < left_s / 2
-    return fetch.call.read_timeout_s if is_early else left_s
+    return fetch.call.capped_s(fetch.call.read_timeout_s) if is_early else left_s
 
 
 def _size_of(reply: Reply) -> int:

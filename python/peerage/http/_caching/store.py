@@ -34,7 +34,6 @@ from .._paths import directory, generations
 from .._paths.callers import TimedCaller
 from .._paths.results import Loading, Results
 from .._sending import waits
-from . import invalidation
 
 UNLISTED_S = 10.0  # the lifetime of a generation that the writes of 0.14.0 may miss, because it could not be listed
 GENERATION_FORMAT = b".2"  # ends a generation that has tags. Those of 0.13.0 have none
@@ -107,7 +106,7 @@ class Store:
             for key in *of_paths.keys, *of_paths.own_keys:  # clearing a named cache reaches only the latter
                 self._results.depend_on(key, tags)
         node = self.node
-        is_usable = is_ready(node) and not invalidation.overdue
+        is_usable = is_ready(node)
         found = find_response(node.native if is_usable else None, self._layout, of_paths.keys, terms, parts)
         if found[3] is not None or not of_paths.own_keys or not is_usable:
             return found
@@ -130,8 +129,6 @@ class Store:
         """Return the key of a request's entry in the present generations of its paths, or raise SlowFleetError.
 
         Also return the `former_generation` of its Name."""
-        if invalidation.overdue and any(map(invalidation.is_overdue, of_paths.targets)):
-            raise SlowFleetError("an earlier write still waits for its invalidation")
         values = [await self._generation_of(directory.DEFAULT, target, call) for target in of_paths.targets]
         values = await self._find_own(of_paths, call) or values
         return self._start_of_entries + digest + b"".join(values), values[0][:-GENERATION_BYTES]
@@ -165,7 +162,7 @@ class Store:
 
     async def _load_generation(self, key: bytes, target: Target, call: Call) -> bytes:
         if not is_ready(self.node):
-            await self._start_node(call)
+            await self.start()
         began = time.monotonic()
         try:
             with self.loading(key) as loading:
@@ -182,13 +179,10 @@ class Store:
         finally:
             call.count_wait(began)
 
-    async def _start_node(self, call: Call) -> None:
-        with waits.counted(call), ignoring(ClosedError):
-            start = self._results.start
-            if not await waits.ends_within(
-                waits.fleet_s(call), start, self.node, is_async=call.is_async, name=self.node
-            ):
-                raise SlowFleetError("this worker is still joining its fleet")
+    async def start(self) -> None:
+        """Start the node. No request's timeout limits that, or pays for it."""
+        with ignoring(ClosedError):
+            await self._results.start()
 
     async def read_list(self, origin: str, call: Call) -> directory.Words:
         """Return an origin's list, or no words if that takes too long."""
@@ -212,10 +206,8 @@ class Store:
     async def drop_copies(self, name: Name, call: Call, began: float) -> None:
         """Drop the other workers' copies of an entry that a load has replaced. `began` is when that load began."""
         if self.node.enabled:
-            drop = functools.partial(self._results.drop_copies, name.key, began)
-            wait_s = waits.news_s(call, self.node, time.time() - (time.monotonic() - began))
             with ignoring(Error):
-                await waits.news_ends_within(wait_s, drop, self.node, is_async=self._is_async)
+                await waits.tell(self._results.drop_copies(name.key, began), waits.news_s(call), is_async=call.is_async)
 
     def successor_key(self, name: Name, entry: Entry) -> bytes:
         return b"%ss%s%s" % (self._start_without_copies, name.key.removeprefix(self._start), entry.token.hex().encode())
@@ -233,6 +225,14 @@ class Store:
         """Return how long ago a fetch of this entry has last received something."""
         hit = await self._results.find(self._progress_key(key), waits.fleet_s(call))
         return math.inf if hit is None else hit.age_ms / 1000
+
+    async def take_repeat(self, key: bytes, for_s: float) -> bool:
+        """Return whether this caller may repeat a fetch that has fallen silent. No other then may for so long."""
+        with ignoring(Error), self.loading(self._progress_key(key + b"r")) as loading:
+            if await loading.ask(LOADS, waits.healthy_s(self.node)) is not None:
+                return False
+            await loading.finish(True, for_s)
+        return True
 
     def _progress_key(self, key: bytes) -> bytes:
         return b"%sp%s" % (self._start_without_copies, key.removeprefix(self._start))

@@ -19,32 +19,29 @@ from .s3_deletes import listed_targets
 async def write(fetch: Fetch, fleets: Fleets) -> None:
     """Run the fetch, and invalidate what it may have changed. A streamed write does that again at its end."""
     call = fetch.call
-    is_fleet_slow = False  # once true, the caller does not wait for the fleet a second time
 
-    async def invalidate_paths(sent_at: float | None) -> None:
-        nonlocal is_fleet_slow
+    async def invalidate_paths() -> None:
         if fetch.may_have_written:
             has_succeeded = fetch.reply is not None and fetch.reply.status < 400
             changed = _changed_by(call, fetch.headers, has_succeeded=has_succeeded)
-            wait_s = 0.0 if is_fleet_slow else waits.news_s(call, next(iter(fleets)), sent_at)
-            is_fleet_slow = not await invalidate(fleets, changed, wait_s, is_async=call.is_async)
+            await invalidate(fleets, changed, waits.news_s(call), is_async=call.is_async)
 
     try:
         await fetch.run([])
     except GeneratorExit:
         raise
     except BaseException:
-        await invalidate_paths(fetch.sent_at)
+        await invalidate_paths()
         raise
     try:
-        await invalidate_paths(fetch.sent_at)
+        await invalidate_paths()
     except GeneratorExit:
         raise
     except BaseException:
         await fetch.close()
         raise
     if fetch.is_flowing and fetch.may_have_written and call.can_read_ahead:
-        call.incoming.on_end(lambda _error: invalidate_paths(None))
+        call.incoming.on_end(lambda _error: invalidate_paths())
 
 
 def _changed_by(call: Call, response_headers: Headers, *, has_succeeded: bool) -> Paths:

@@ -11,12 +11,13 @@ import copy
 import functools
 import math
 import operator
+import time
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 from ..._adapters.http.headers import Headers
 from ..._adapters.http.urls import origin_of
-from ..._base.interruptions import ignoring
+from ..._base.interruptions import expected, ignoring
 from ..._base.patches import Changes
 from ..._native import encode_headers
 from ..._node.writes import new_tuple
@@ -25,7 +26,7 @@ from .._caching import background
 from .._dispatch import Cover
 from .._keys import tls
 from .._model.cache_rules import Reply, has_body
-from .._model.calls import READ_TIMEOUT, Call, Detached, Errors
+from .._model.calls import READ_TIMEOUT, Call, Detached, Errors, Total
 from .._model.routes import Route, foreign_name, is_local
 from .._sending.waits import FLEET_SHARE
 from .aiohttp_bodies import ReaderBody
@@ -37,8 +38,11 @@ _NEEDED = (
     "ClientMiddlewareType",
     "StreamReader._buffer",
     "StreamReader._wait",
+    "TCPConnector._available_connections",
     "TCPConnector._get_fingerprint",
     "TCPConnector._get_ssl_context",
+    "TCPConnector._wait_for_available_connection",
+    "helpers.ceil_timeout",
 )
 _SMALL_BODY_BYTES = 65536  # a socket takes this much without a wait
 _OF_ENCODED_BODY = b"content-encoding", b"content-length"
@@ -53,6 +57,7 @@ class _Sending(NamedTuple):
     errors: Errors
     session: Any
     options: dict[str, Any]
+    began_at: float  # by `time.monotonic`
 
     def __call__(self, request: Any, handler: Callable[..., Any]) -> Any:
         url = request.url
@@ -79,9 +84,12 @@ def hook(module: Any, patch: Changes) -> None:
     def covering(original: Callable[..., Any]) -> Callable[..., Any]:
         async def request(session: Any, *arguments: Any, **options: Any) -> Any:
             if not _registry.is_idle():
+                if not _registry.is_started():
+                    await _start_node(session, *arguments)
                 own = options.get("middlewares")
                 own = session._middlewares if own is None else own
-                options["middlewares"] = (*(own or ()), new_tuple(_Sending, (module, errors, session, options)))
+                sending = new_tuple(_Sending, (module, errors, session, options, time.monotonic()))
+                options["middlewares"] = (*(own or ()), sending)
             return await original(session, *arguments, **options)
 
         return functools.wraps(original)(request)
@@ -104,6 +112,16 @@ def _noting_queue(original: Callable[..., Any]) -> Callable[..., Any]:
     return functools.wraps(original)(wait)
 
 
+async def _start_node(session: Any, _method: str = "", given_url: Any = "", *_: Any) -> None:
+    """Start the node of a request before aiohttp starts the clock of its total timeout."""
+    try:
+        url = session._build_url(given_url)
+        parts = url.scheme, url.raw_host or "", url.port
+    except expected(ValueError, TypeError):  # aiohttp raises its own error
+        return
+    await _registry.start_for(*parts)
+
+
 def _errors_of(module: Any) -> Errors:
     def refused(call: _Call, text: str) -> Any:
         return module.ClientConnectorError(call.request.connection_key, OSError(None, text))
@@ -115,6 +133,7 @@ def _errors_of(module: Any) -> Errors:
         makers={
             "ClientConnectionError": lambda _, text: module.ClientConnectionError(text),
             READ_TIMEOUT: lambda _, text: module.SocketTimeoutError(text),
+            "SocketTimeoutError": lambda _, text: module.SocketTimeoutError(text),
             "ConnectionTimeoutError": lambda _, text: module.ConnectionTimeoutError(text),
             "TimeoutError": lambda _, text: module.SocketTimeoutError(text),
             "ClientConnectorError": refused,
@@ -200,8 +219,9 @@ class _Call(Call):
         return min(filter(None, (timeout.sock_read, timeout.total)), default=None), timeout.connect
 
     @property
-    def total_timeout_s(self) -> float | None:
-        return self._timeout.total or None
+    def total(self) -> Total | None:
+        timeout_s = None if self._is_detached else self._timeout.total
+        return Total(timeout_s, self._sending.began_at + timeout_s) if timeout_s else None
 
     async def send(self, conditions: Headers) -> Reply:
         request = self.request
@@ -209,7 +229,7 @@ class _Call(Call):
         token = _call_in_send.set(self)
         try:
             with request._timer:  # it turns the end of the total timeout into an error, which a stale response can hide
-                response = await self._within_timeout(self._handler(request))
+                response = await (self._send_capped() if self.cap_s else self._within_timeout(self._handler(request)))
         finally:
             with ignoring(ValueError):  # the garbage collector closes a coroutine in another context
                 _call_in_send.reset(token)
@@ -223,6 +243,33 @@ class _Call(Call):
                 headers = [header for header in headers if header[0].lower() not in _OF_ENCODED_BODY]
         return Reply(response.status, _encoded(response.reason or ""), b"HTTP/1.1", headers)
 
+    async def _send_capped(self) -> Any:
+        """Send the request under the option `timeout`, which does not limit the wait in aiohttp's pool."""
+        key = self.request.connection_key
+        if self._connector._available_connections(key) <= 0:
+            with_total = self._is_detached and self._timeout.total  # aiohttp no longer enforces that
+            queue_s = self._timeout.connect or with_total or None
+            await self._within(
+                queue_s, self._connector._wait_for_available_connection(key, []), "ConnectionTimeoutError"
+            )
+        response = await self._within(self.head_timeout_s, self._handler(self.request), READ_TIMEOUT)
+        if (protocol := response.connection and response.connection.protocol) is not None:
+            protocol.read_timeout = self.capped_s(protocol.read_timeout)
+            if not protocol._reading_paused:  # otherwise it starts when the reading goes on
+                protocol.start_timeout()
+        return response
+
+    async def _within(self, timeout_s: float | None, step: Any, error_name: str) -> Any:
+        """Await a step in this task, so that no other request takes its connection, or raise a timeout of aiohttp."""
+        module = self._sending.module
+        try:
+            async with module.helpers.ceil_timeout(timeout_s, math.inf):
+                return await step
+        except expected(asyncio.TimeoutError) as error:
+            if isinstance(error, module.ClientError):
+                raise
+            raise self.errors.make(self, error_name, "the request has timed out") from error
+
     async def _within_timeout(self, step: Any) -> Any:
         """Await a step of the request, and limit it to the time that is left if aiohttp would not.
 
@@ -232,7 +279,7 @@ class _Call(Call):
         """
         is_small = self.body is not None and len(self.body) <= _SMALL_BODY_BYTES
         if self._is_detached or (is_small and self.waited_s > (self.read_timeout_s or math.inf) * FLEET_SHARE):
-            return await asyncio.wait_for(step, self.head_timeout_s)
+            return await self._within(self.head_timeout_s, step, READ_TIMEOUT)
         return await step
 
     async def close(self) -> None:

@@ -63,7 +63,7 @@ class ClientCall(Call):
         self.can_read_ahead = not has_raw_chunks and not foreign
         if self.can_read_ahead:
             self.incoming = SocketBody(low, self._socket, has_body=has_body(self.method, low.status))
-        if self.waited_s and self._socket is not None:
+        if self.has_other_timeouts and self._socket is not None:
             self._socket.settimeout(self.body_timeout_s)
         return Reply(low.status, encoded(low.reason or ""), b"HTTP/1.1", encode_headers(headers.items(), False))
 

@@ -62,11 +62,12 @@ class StreamCall(Call):
 
     async def send(self, conditions: Headers) -> Reply:
         extensions = self.request.extensions
-        if self.waited_s:
-            timeouts = {name: self.shortened_s(each) for name, each in extensions["timeout"].items()}
+        if self.has_other_timeouts:
+            timeouts = {name: self.shortened_s(each) for name, each in extensions.get("timeout", {}).items()}
+            timeouts |= {name: self.capped_s(timeouts.get(name)) for name in ("connect", "read")}
             extensions = {**extensions, "timeout": timeouts}
         status, headers, stream = await self.exchange(conditions, extensions)
-        if self.waited_s:
+        if self.has_other_timeouts:
             extensions["timeout"]["read"] = self.body_timeout_s
         said = self.response.extensions
         self.incoming = StreamBody(stream, said, is_async=self.is_async)

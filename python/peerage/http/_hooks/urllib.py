@@ -110,7 +110,7 @@ class _Call(ClientCall):
     async def send(self, conditions: Headers) -> Reply:
         do_open, handler, cls, options = self._opening
         request = _copy_of(self._request, conditions)
-        if self.waited_s:
+        if self.has_other_timeouts:
             request.timeout = self.head_timeout_s
         connections = []
 

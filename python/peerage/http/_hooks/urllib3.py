@@ -171,7 +171,11 @@ class _Call(ClientCall):
         self._is_sent = True
         if self.pool.proxy is not None:
             connection._has_connected_to_proxy = not is_new
+            if self.cap_s:
+                connection.timeout = self.capped_s(_seconds(connection.timeout))
             _open_tunnel(library, self.pool, connection, self.target)
+        if library.is_version_1 and self.body != b"" and not is_new:  # it would upload under an earlier fetch's cap
+            connection.sock.settimeout(self.head_timeout_s)
         self.watch(connection)
         try:
             options = self._options_with(conditions)
@@ -195,8 +199,8 @@ class _Call(ClientCall):
             options["headers"] = self._library.module.response.HTTPHeaderDict()
             for name, value in *self.headers, *conditions:
                 options["headers"].add(name.decode("latin-1"), value.decode("latin-1"))
-        if self.waited_s:
-            read_s, connect_s = map(self.shortened_s, self.timeouts_s)
+        if self.has_other_timeouts:
+            read_s, connect_s = (self.capped_s(self.shortened_s(each)) for each in self.timeouts_s)
             options["timeout"] = self._library.module.Timeout(connect=connect_s, read=read_s)
         return options
 

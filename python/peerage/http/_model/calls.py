@@ -79,6 +79,13 @@ class Errors(NamedTuple):
         return (self.makers.get(name) or next(iter(self.makers.values())))(call, text)
 
 
+class Total(NamedTuple):
+    """A timeout after which the library itself cancels a call, even while it waits for us."""
+
+    timeout_s: float
+    ends_at: float  # by `time.monotonic`
+
+
 class Call(abc.ABC):
     """One request, as its library's lowest layer is about to send it. It is sent again only after a useless 304."""
 
@@ -96,6 +103,8 @@ class Call(abc.ABC):
     has_awaited_fetch = False  # some of that time was the upstream's silence towards another caller
     has_queued_in_pool = False  # it has waited for a connection of its client, in a library with no error for that
     is_in_pool_queue = False  # it has not got that connection
+    is_repeat = False  # it repeats another caller's late fetch
+    cap_s: float | None = None  # the option `timeout`, if the cache fetches with this call
     has_reached_hook = False  # `send` has led to a hook, which has covered and counted it as a call of its own
 
     @property
@@ -108,15 +117,23 @@ class Call(abc.ABC):
         return self.timeouts_s[0]
 
     @property
-    def total_timeout_s(self) -> float | None:
-        """The time after which the library itself cancels the call, even while it waits for us."""
+    def total(self) -> Total | None:
         return None
 
     @property
     def head_timeout_s(self) -> float | None:
         """For how long `send` may wait for the response's headers."""
         timeout_s = self.read_timeout_s
-        return timeout_s and max(timeout_s - self.waited_s, timeout_s * LEAST_SHARE)
+        return self.capped_s(timeout_s and max(timeout_s - self.waited_s, timeout_s * LEAST_SHARE))
+
+    @property
+    def has_other_timeouts(self) -> bool:
+        """Whether `send` must replace the timeouts that its caller has set."""
+        return bool(self.waited_s or self.cap_s)
+
+    def capped_s(self, timeout_s: float | None) -> float | None:
+        """Return a connect or read timeout as the option `timeout` leaves it."""
+        return min(timeout_s or math.inf, self.cap_s) if self.cap_s else timeout_s
 
     def count_wait(self, began: float) -> None:
         """Take the time since `began`, by `time.monotonic`, off the read timeout."""
@@ -125,7 +142,7 @@ class Call(abc.ABC):
             self.waited_s += waited_s
 
     def shortened_s(self, timeout_s: float | None) -> float | None:
-        """Return what is left of any timeout of this call, such as that for connecting. Call it only after a wait."""
+        """Return what is left of any timeout of this call, such as that for connecting."""
         return timeout_s and max(timeout_s - self.waited_s, min(timeout_s, self.head_timeout_s or timeout_s))
 
     @property
@@ -138,7 +155,9 @@ class Call(abc.ABC):
         """For how long a read of the body may wait. It gets its whole timeout back, because it may have long gaps.
 
         The exception is a caller who needs the whole body, and has already waited in vain for another's fetch of it."""
-        return self.head_timeout_s if self.has_awaited_fetch and self.reads_all() else self.read_timeout_s
+        if self.has_awaited_fetch and self.reads_all():
+            return self.head_timeout_s
+        return self.capped_s(self.read_timeout_s)
 
     @property
     def can_flow(self) -> bool:

@@ -81,6 +81,7 @@ class Options:
         *,
         ttl: Any = None,
         stale: Any = 0,
+        timeout: Any = None,
         background: Any = False,
         force: Any = False,
         ignore_headers: Any = (),
@@ -101,6 +102,9 @@ class Options:
         self.used = callbacks.of_used(used)
         self.is_priced = cost is not None or used is not None
         self.stale_s = durations.duration("stale", stale)
+        self.timeout_s = None if timeout is None else durations.duration("timeout", timeout)
+        if self.timeout_s == 0:
+            raise ValueError('timeout is 0; pass a duration such as "10s", or leave it out')
         self.background = _flag("background", background)
         self.force = _flag("force", force)
         if self.force and not self.has_ttl:

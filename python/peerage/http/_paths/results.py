@@ -106,10 +106,10 @@ class Results:
         if (outer := enclosing()) is not None:
             outer.add_call(self.node.native, key, b"", self.names.tag(tag), None, b"")
 
-    async def drop_copies(self, key: bytes, began: float, wait_s: float | None) -> None:
+    async def drop_copies(self, key: bytes, began: float) -> None:
         """Drop the other workers' copies of a value that a load has replaced. `began` is when that load began."""
         since_ms = math.ceil((time.monotonic() - began) * 1000)
-        caller = TimedCaller(self.node, wait_s, is_async=self.caller.is_async)
+        caller = TimedCaller(self.node, is_async=self.caller.is_async)
         await caller.change(Change(Verb.RENEW, [(key, b"")], amount=since_ms))
 
     async def prefer_redis(self, key: bytes) -> None:
@@ -141,6 +141,11 @@ class Loading:
         self._claims: list[Any] = []  # the engine's answer, as in `Caller.ask`
         self._token: contextvars.Token[Any] | None = None
         self.is_ours = False  # this caller must make the value
+
+    @property
+    def is_relief(self) -> bool:
+        """Whether the load is ours because another caller's is late. That one may still bring the value."""
+        return type(self._claims[0]) is Load and self._claims[0].is_relief
 
     def __enter__(self) -> Loading:
         return self

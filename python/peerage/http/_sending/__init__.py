@@ -2,7 +2,7 @@
 
 - `fetch.py`: sends the request, and reports its outcome to the circuit breaker
 - `throttling.py`: enters and leaves the request's throttles
-- `waits.py`: counts each wait of ours against the caller's timeout
+- `waits.py`: decides how much of the caller's timeout each wait of ours may take
 - `throttle_parts.py`: derives the throttles of its model and its path
 - `stated_limits.py`: recognizes a rate limit in a response's body
 - `pauses.py`, `credentials.py` and `pause_scopes.py`: say for how long a response pauses, whom, and on which routes

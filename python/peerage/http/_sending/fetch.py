@@ -87,6 +87,8 @@ class Fetch:
 
     async def _exchange(self, conditions: Headers, on_progress: Progress | None) -> None:
         self.sent_at = time.time()
+        if self.call.method not in ("GET", "HEAD") and not self.call.may_be_stored:
+            self.call.waited_s = 0.0  # a write keeps its whole timeout, after which nobody would know its outcome
         try:
             reply = await self.call.send(conditions)
         except Exception as error:  # `answer` raises it
@@ -204,15 +206,17 @@ class Fetch:
             await self.limits.leave(SUCCEEDED)
 
     def _is_cut_short(self) -> bool:
-        """Return whether a queue has left the request too little time, while the upstream still answers others."""
+        """Return whether a wait has left the request too little time, while the upstream may be well."""
         call = self.call
-        if call.has_queued_in_pool and call.read_timeout_s and isinstance(self.error, asyncio.TimeoutError):
-            return self.limits.have_succeeded_within(2 * call.read_timeout_s)
-        if not call.waited_s or call.has_awaited_fetch or not call.read_timeout_s or not call.head_timeout_s:
+        timeout_s = call.capped_s(call.read_timeout_s)
+        if call.has_queued_in_pool and timeout_s and isinstance(self.error, asyncio.TimeoutError):
+            return self.limits.have_succeeded_within(2 * timeout_s)
+        if not timeout_s or not call.head_timeout_s or call.head_timeout_s == timeout_s:
             return False
         assert self.sent_at is not None
-        has_timed_out = time.time() - self.sent_at > call.head_timeout_s / 2
-        return has_timed_out and self.limits.have_succeeded_within(2 * call.read_timeout_s)
+        if time.time() - self.sent_at <= call.head_timeout_s / 2:  # it was no timeout
+            return False
+        return call.is_repeat if call.has_awaited_fetch else self.limits.have_succeeded_within(2 * timeout_s)
 
     @property
     def is_limited(self) -> bool:

@@ -7,7 +7,6 @@ once it has its slots. Most of the time nothing is paused, and then nobody needs
 
 from __future__ import annotations
 
-import functools
 import math
 import time
 
@@ -15,7 +14,7 @@ from ..._adapters.http.headers import Headers
 from ..._base.bounded import BoundedDict
 from ..._base.interruptions import expected, ignoring
 from ..._base.warn_once import warn_once
-from ..._errors.throttled import UNKNOWN_RETRY_S, ThrottledError
+from ..._errors.throttled import ThrottledError
 from ..._monitoring.diagnosis.internal import RETRY_AFTER
 from ..._native import Error, has_pauses, paused_ms
 from ..._throttles import _slots, _waits
@@ -40,6 +39,7 @@ class Limits:
     refused_by = ""  # the name of a throttle
     wait_s = 0.0
     are_set = False  # without any limit, a stream needs no slot
+    are_scarce = False  # a repeated fetch would take a slot, a turn or a part of a quota
     settles = False
     counts_streams = False
     has_predicate = False
@@ -51,6 +51,7 @@ class Limits:
             self.has_predicate |= turn.failed is not None
             if turn.limits:
                 self.are_set = True
+                self.are_scarce |= not turn.limits.isdisjoint(("concurrency", "rate", "quota"))
                 self.settles |= turn.used is not None
                 self.counts_streams |= turn.used is not None or "concurrency" in turn.limits
 
@@ -168,8 +169,11 @@ class Turn:
         return Scopes(self._parts, self._call, Credentials(self._call, self._options))
 
     async def enter(self) -> None:
-        if not _waits.is_prepared(self._node) and not await self._await_start():
-            return
+        if not _waits.is_prepared(self._node):
+            if self._call.is_async:
+                await _waits.aprepare(self._node)
+            else:
+                _waits.prepare(self._node)
         estimate = self._options.cost if self.is_priced else None
         cost = None if estimate is None else estimate.ask(RequestView(self._call), None)
         until = time.monotonic() + self.wait_s
@@ -185,25 +189,6 @@ class Turn:
             self.settle(0)
             await self.leave(_slots.NEITHER)
             self._slots = []
-
-    async def _await_start(self) -> bool:
-        """Return whether the node has started in time. If not, a throttle with limits refuses the request."""
-        node = self._node
-        is_async = self._call.is_async
-
-        async def prepare() -> None:
-            if is_async:
-                await _waits.aprepare(node)
-            else:
-                _waits.prepare(node)
-
-        wait_s = waits.queue_s(self._call) if self.limits else waits.fleet_s(self._call)
-        with waits.counted(self._call):
-            has_started = await waits.ends_within(wait_s, prepare, node, is_async=is_async, name=(node, "throttles"))
-        if self.limits and not has_started:
-            text = "this worker has not joined its fleet within the request's timeout"
-            raise ThrottledError(text, name=self.name, reason="concurrency", retry_after=UNKNOWN_RETRY_S)
-        return has_started
 
     async def _is_still_unpaused(self, until: float) -> bool:
         """Return False if a pause has begun during the wait for the slots that the request can still wait out."""
@@ -268,10 +253,7 @@ class Turn:
         return _slots.NEITHER if throttle is not self._own and "failures" in throttle._limits else outcome
 
     async def obey(self, pause: Pause, headers: Headers) -> None:
-        begin = functools.partial(self._begin_pause, pause, headers)
-        with waits.counted(self._call):
-            wait_s = waits.news_s(self._call, self._node)
-            await waits.ends_within(wait_s, begin, self._node, is_async=self._call.is_async)
+        await waits.tell(self._begin_pause(pause, headers), waits.news_s(self._call), is_async=self._call.is_async)
 
     async def _begin_pause(self, pause: Pause, headers: Headers) -> None:
         for name, duration in self._scopes.paused_by(pause, headers):
