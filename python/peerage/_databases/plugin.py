@@ -111,25 +111,27 @@ def _has_ages() -> bool:
 
 
 class ChosenDatabases:
+    """Only `acknowledge` or the tenant in Django's keys excuses one. A `vary` may return just the language."""
+
     def risks(self, terms: Terms) -> list[str]:
         variation = terms.names.variation
         names = []
         if "database" not in terms.acknowledge:
-            if known.are_several() and not (variation and variation.has_own):
+            if known.are_several():
                 names.append("databases")
-            if known.switched and not (variation and variation.has_tenant()):
+            if known.switched and not (variation and variation.supplies_tenant()):
                 names.append("schemas")
         return names
 
     def lacking(self, used: list[Any], variation: Variation | None) -> str:
         databases = [each for each in used if type(each) is Database]
-        if not databases or (variation and variation.has_tenant()):
+        if not databases or (variation and variation.supplies_tenant()):
             return ""
         choosers = {each.chooser for each in databases}
         chooser = next(each for each in Chooser if each in choosers)
-        cause = f"{chooser.value}, and its key does not say which. Return the tenant from its cache's vary="
+        cause = f"{chooser.value}, and peerage can't tell whether its key says which. Its vary= must return the tenant"
         if all(map(may_be_mirror, databases)):
-            cause += ", or give Django's replicas the setting TEST: MIRROR"
+            cause += ". Django's replicas need the setting TEST: MIRROR instead"
         return cause
 
     def pass_on(self, used: object, outer: Run) -> None:

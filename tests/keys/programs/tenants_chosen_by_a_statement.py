@@ -1,4 +1,4 @@
-"""Each request chooses its tenant by SET search_path or USE. Only a cache with `vary` stores the results."""
+"""Each request chooses its tenant by SET search_path or USE. Only a cache that declares that stores the results."""
 
 # arguments: sqlalchemy async django gevent
 # database: postgresql
@@ -24,7 +24,10 @@ SWITCH = "SET search_path TO " if URL.get_backend_name() == "postgresql" else "U
 QUERY = "SELECT name FROM company"
 tenant = contextvars.ContextVar("tenant")
 engine = sa.create_engine(URL)
-caches = {"plain": peerage.cache("plain"), "varied": peerage.cache("varied", vary=tenant.get)}
+caches = {
+    "plain": peerage.cache("plain", vary=lambda: "en"),
+    "varied": peerage.cache("varied", vary=tenant.get, acknowledge=["database"]),
+}
 
 
 def with_sqlalchemy(cache):

@@ -1,4 +1,4 @@
-"""Two tenants with a database each visit concurrently. It prints the runs of each way, without and with `vary`.
+"""Two tenants with a database each visit concurrently. It prints the runs of each way, in each of three caches.
 
     python tests/keys/tenants/routed_site.py KIND URL
 
@@ -188,7 +188,8 @@ def main(url):
             on_server(f"CREATE DATABASE {name}")
             with engine_for(url.set(database=name)).begin() as db:
                 db.exec_driver_sql(f"CREATE TABLE company AS SELECT '{name}' AS name")
-        for cache in peerage.cache("plain"), peerage.cache("varied", vary=tenant.get):
+        declared = peerage.cache("declared", vary=tenant.get, acknowledge=["database"])
+        for cache in peerage.cache("plain"), peerage.cache("localized", vary=lambda: "en"), declared:
             for way, call in ways_of(cache, url).items():
                 runs.clear()
                 assert visit_all(call) == visit_all(call) == VISITS, way

@@ -121,9 +121,10 @@ WAYS = [
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_each_tenant_gets_its_own_data_and_the_log_says_what_to_declare(peers, engine_of, way, caplog):
+@pytest.mark.parametrize("vary", [(), lambda: "en"], ids=["plain", "language"])
+def test_each_tenant_gets_its_own_data_and_the_log_says_what_to_declare(peers, engine_of, way, vary, caplog):
     list(map(engine_of, TENANTS))
-    cache = peers.cache("shop", pickle=True)
+    cache = peers.cache("shop", pickle=True, vary=vary)
     call = ways_of(cache, engine_of, [])[way]
     outer = cache.cached(name="outer")(lambda: call())
     assert visits(call) == TENANTS * 2
@@ -133,12 +134,13 @@ def test_each_tenant_gets_its_own_data_and_the_log_says_what_to_declare(peers, e
 
 
 @pytest.mark.parametrize("way", WAYS)
-@pytest.mark.parametrize("declared", ["vary", "acknowledge"])
+@pytest.mark.parametrize("declared", ["with vary", "alone"])
 def test_a_declaration_brings_the_hits_back(peers, engine_of, way, declared, caplog):
     list(map(engine_of, TENANTS))
     runs = []
-    if declared == "vary":
-        call = ways_of(peers.cache("shop", pickle=True, vary=tenant.get), engine_of, runs)[way]
+    if declared == "with vary":
+        cache = peers.cache("shop", pickle=True, vary=tenant.get)
+        call = ways_of(cache, engine_of, runs, acknowledge=["database"])[way]
         assert visits(call) == TENANTS * 2 and len(runs) == 2
     else:
         call = ways_of(peers.cache("shop", pickle=True), engine_of, runs, acknowledge=["database"])[way]

@@ -13,13 +13,15 @@ BY_A_STATEMENT = Path(__file__).parents[1] / "programs/tenants_chosen_by_a_state
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("database", ["sqlite", "postgresql", "mariadb"])
-def test_each_tenant_gets_its_own_data_and_vary_brings_the_hits_back(servers, peer_env, tmp_path, database, kind):
+def test_each_tenant_gets_its_own_data_and_a_declaration_brings_the_hits_back(
+    servers, peer_env, tmp_path, database, kind
+):
     if database == "mariadb":
         url = f"mariadb://root@127.0.0.1:{servers(database).port}"
     else:
         url = "sqlite://" if database == "sqlite" else servers(database).url
     counts = json.loads(output_of(SITE, kind, url, env=peer_env(ENABLE_PEERS="false"), cwd=tmp_path))
-    assert len(counts) >= 2 and counts == {way: [2 * len(VISITS), 2] for way in counts}
+    assert len(counts) >= 2 and counts == {way: [2 * len(VISITS), 2 * len(VISITS), 2] for way in counts}
 
 
 @pytest.mark.parametrize("kind", ["sqlalchemy", "async", "django", "gevent"])

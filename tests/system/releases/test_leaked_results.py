@@ -1,7 +1,7 @@
-"""A result that 0.13.0 has stored for the wrong callers is not served, and other results still are."""
+"""A result that an earlier release has stored for the wrong callers is not served, and other results still are."""
 
 import pytest
-from rig.releases import PRESENT, V0_13
+from rig.releases import LAST, PRESENT, V0_13
 
 pytestmark = [pytest.mark.timeout(600), pytest.mark.same_python]
 
@@ -63,3 +63,11 @@ def test_bob_gets_anns_result_only_if_nothing_is_at_risk(writer, recorded, run, 
 
     assert recorded(lambda: [ask(writer, "ann"), ask(writer, "bob")]) == ["ann", "ann"]
     assert ask(PRESENT, "bob") == ("ann" if program == "nothing at risk" else "bob")
+
+
+def test_a_result_that_the_last_release_has_stored_for_a_language_is_not_served(run, peer_env, tmp_path):
+    program = 'cache = peerage.cache("localized", ttl="1h", vary=lambda: "en")' + PROGRAMS["router"]
+    env = peer_env(PEER_STATE_DIR=tmp_path / "state", PEER_ROLE="worker")
+    visits = (LAST, "ann"), (LAST, "bob"), (PRESENT, "bob")
+    said = [run(release, VISIT.format(visitor=visitor, program=program), env).strip() for release, visitor in visits]
+    assert said == ["ann", "ann", "bob"]

@@ -106,7 +106,7 @@ class Stamp:
             log.warning(
                 "%s() has another definition here than in the workers, so they share no results. Give this "
                 "process their code and their PEER_RELEASE. If it has those, only one side has used several databases "
-                'or schemas, and the function needs vary= or acknowledge=["database"]',
+                'or schemas, and the function needs acknowledge=["database"]',
                 label,
             )
 

@@ -45,7 +45,7 @@ class Variation:
         self.functions = functions
         self._reads = [one.read if type(one) is Supplied else one for one in functions]
         scopes = [(one.is_tenant, one.needs_thread) for one in functions if type(one) is Supplied and one.is_tenant]
-        [(self._supplies_tenant, self._scope_needs_thread)] = scopes or [(bool, bool)]  # there is at most one
+        [(self.supplies_tenant, self._scope_needs_thread)] = scopes or [(bool, bool)]  # there is at most one
         own = [one for one in functions if type(one) is not Supplied]
         self.has_own = bool(own)
         self._has_locale = any(type(one) is Supplied and one.restore for one in functions)
@@ -73,7 +73,7 @@ class Variation:
             return b""
 
     def has_tenant(self) -> bool:
-        return self.has_own or self._supplies_tenant()
+        return self.has_own or self.supplies_tenant()
 
     def lacking_in(self, other: Variation | None) -> list[Callable[[], Any]]:
         """Return the functions that may tell callers apart here, and that another cache's `vary` does not have."""
@@ -123,7 +123,7 @@ class Variation:
         An ignored argument may belong to the tenant of that place. A locale counts only where the call is awaited, so
         without a tenant the result is None.
         """
-        if self.has_own or self._supplies_tenant():
+        if self.has_tenant():
             return self.end_if_any()
         return None
 
