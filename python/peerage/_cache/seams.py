@@ -149,6 +149,10 @@ class Rows(Protocol):
         """Return the content to store for a pickled result, or raise if its rows must not be stored."""
         return content
 
+    def bind(self, terms: Terms, value: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        """Tell the detached rows of an answer which call has got them, unless it has unpickled them at once."""
+        return
+
     def together(self, results: list[Any]) -> Block:
         """Let the block, which packs these results, load what their rows lack in one query."""
         return nullcontext()

@@ -37,6 +37,7 @@ CATALOG |= {
         "The columns that this query has not selected are loaded when they are read",
     ),
     "sqlalchemy.rows": Patch("notes when rows are loaded and saved", _UNDATED_ROWS),
+    "sqlalchemy.scopes": Patch("finds the scoped sessions", "A cached row must be added to one before its edit"),
     "sqlalchemy.sessions": Patch("notes when each session sends its statements", _UNDATED_ROWS),
     "sqlalchemy.slices": Patch("finds the rows that each compiled statement reads or writes", _NO_SLICES),
     "sqlalchemy.tables": Patch("watches the tables of each statement, and of a session's objects", _NO_TABLES),

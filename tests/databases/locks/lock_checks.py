@@ -327,19 +327,16 @@ def transaction_is_tracked_from_its_begin():
     assert alone(plain, table.read) == before + 1
 
 
-def edit_that_no_session_would_save_raises():
+def edit_of_a_hit_is_saved():
     @orm.cached(pickle=True)
     def find(db):
         return db.get(orm.Seat, 9000)
 
     alone(sql, "INSERT INTO seat VALUES (9000, 1, 0)")
     alone(find)
-    for level, end in (None, "commit"), ("AUTOCOMMIT", "flush"):
+    for level in None, "AUTOCOMMIT":
         with transaction(level) as db:
-            seat = find(db)
-            seat.concert_id += 1
-            assert raised(getattr(db, end)) is orm.DetachedInstanceError
-            db.add(seat)
+            find(db).concert_id += 1
         find.invalidate(db)
         alone(find)
     assert alone(sql, "SELECT concert_id FROM seat WHERE id = 9000") == 3

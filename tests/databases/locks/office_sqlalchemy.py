@@ -13,7 +13,6 @@ import sqlalchemy as sa
 from sqlalchemy.exc import DBAPIError as DatabaseError  # noqa: F401
 from sqlalchemy.ext.asyncio import create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
-from sqlalchemy.orm.exc import DetachedInstanceError  # noqa: F401
 from sqlalchemy.util import await_only, greenlet_spawn
 
 import peerage

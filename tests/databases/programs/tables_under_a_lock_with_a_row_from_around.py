@@ -1,4 +1,4 @@
-"""Under a row lock, a function with `around` returns a row. Nobody saves its edit, so the commit raises."""
+"""Under a row lock, a function with `around` returns a row. Nobody saves its edit, so that raises."""
 # database: postgresql
 
 import contextlib
@@ -17,9 +17,8 @@ def bill(number: int):
 db.get(Bill, 1, with_for_update=True)
 row = bill(1)
 print(row.total)
-row.total = 0
 try:
-    db.commit()
+    row.total = 0
 except DetachedInstanceError:
     print("the edit is refused")
 db.rollback()

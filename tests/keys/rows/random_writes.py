@@ -10,6 +10,10 @@ another writer changes the rows, and invalidates nothing. These rules must hold:
 1. No write is lost, and no retry fails.
 2. A row whose tables are all tracked has no conflict, and shows what the database has.
 3. A write that builds on nothing has no conflict either, unless it writes other columns or relations back.
+
+With SQLAlchemy, further requests edit the row of a hit between calls of add, flush, commit and close, in any order:
+
+4. The tables end as without a cache, or the edit itself raises. It may do so only if the call has no session.
 """
 
 import sys
@@ -26,10 +30,12 @@ import inspect
 import random
 
 import peerage
+import peerage.testing
 
 KINDS = "plain", "async", "gevent", "sqlmodel", "django", "django-async", "django-gevent"
 KEYS, REQUESTS = (1, 2), 25
 SOURCES = "function", "outer", "list", "loader"
+STEPS = "name", "name", "append", "add", "flush", "commit", "commit", "close"
 
 
 def add_key(row, number):
@@ -133,6 +139,37 @@ async def run_program(shop, seed, peers, counts):
     return story
 
 
+async def run_edits(shop, seed, nodes, counts):
+    """Return the tables after each request of a seed. A hit comes from the caller's node, or from another one."""
+    draw = random.Random(seed)
+    story = []
+    for number in range(1, REQUESTS + 1):
+        caches = [node and node.cache(f"edits-{seed}-{number}", ttl="1h", pickle=True) for node in nodes]
+        finders = [Finder(cache, shop.load, shop.is_async, joins=False, tracks=False) for cache in caches]
+        source, is_scoped, finder = draw.choice(SOURCES), draw.random() < 0.5, draw.choice(finders)
+        steps = draw.choices(STEPS, k=draw.randint(2, 7))
+        await shop.fill()
+        await shop.take_steps(finders[0], source, [], is_scoped=is_scoped)
+        has_home = is_scoped or source != "loader"
+        taken = await shop.take_steps(finder, source, steps, is_scoped=is_scoped)
+        first_edit = next((at for at, step in enumerate(steps) if step in shop.edits), len(steps))
+        must_raise = not has_home and "add" not in steps[:first_edit]
+        if finder.cache:
+            assert sum(each.runs for each in finders) == 1, f"seed {seed}: {source} had no hit"
+            assert taken == (first_edit if must_raise else len(steps)), f"seed {seed}: {source} took {taken} of {steps}"
+            counts["edits"] += first_edit < len(steps)
+        story.append((source, is_scoped, steps, must_raise or await shop.content()))
+    return story
+
+
+async def compare_edits(shop, seeds, counts):
+    with peerage.testing.fleet(2) as nodes:
+        for seed in seeds:
+            expected = await run_edits(shop, seed, [None, None], counts)
+            for one, other in zip(expected, await run_edits(shop, seed, nodes, counts), strict=True):
+                assert one == other, f"seed {seed}: {one} became {other}"
+
+
 async def compare(kind, url, seeds):
     counts = collections.Counter()
     with contextlib.closing(peerage.get_peers()) as peers:
@@ -146,6 +183,8 @@ async def compare(kind, url, seeds):
                 expected = await run_program(shop, seed, None, counts)
                 for one, other in zip(expected, await run_program(shop, seed, peers, counts), strict=True):
                     assert one == other, f"seed {seed}: {one} became {other}"
+            if not kind.startswith("django"):
+                await compare_edits(shop, seeds, counts)
         finally:
             await shop.close()
     return counts
@@ -161,7 +200,9 @@ def main():
             work.send(None)
         except StopIteration as end:
             counts = end.value
-    print(counts["calls"], "calls,", counts["hits"], "hits,", counts["conflicts"], "conflicts")
+    print(
+        counts["calls"], "calls,", counts["hits"], "hits,", counts["conflicts"], "conflicts,", counts["edits"], "edits"
+    )
 
 
 if __name__ == "__main__":

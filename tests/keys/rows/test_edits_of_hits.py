@@ -3,8 +3,12 @@
 import asyncio
 import contextlib
 import contextvars
+import copy
+import dataclasses
+import gc
+import weakref
+from concurrent.futures import ThreadPoolExecutor
 
-import anyio
 import pytest
 import sqlalchemy as sa
 from sqlalchemy import orm
@@ -13,7 +17,7 @@ from sqlalchemy.orm import Mapped, Session, mapped_column
 from sqlalchemy.orm.attributes import flag_modified
 from sqlalchemy.orm.exc import DetachedInstanceError, StaleDataError
 
-from peerage._databases.ages.requests import RequestAge
+import peerage.testing
 
 pytestmark = pytest.mark.quick
 
@@ -82,29 +86,22 @@ def hit(request, peers, db):
     return find()
 
 
-@pytest.mark.parametrize(
-    "edit",
-    [
-        lambda author: setattr(author, "name", "new"),
-        lambda author: author.posts.append(Post(id=2)),
-        lambda author: setattr(author.posts[0], "author_id", None),
-    ],
-)
-def test_an_edit_that_no_session_would_save_raises_at_the_commit(hit, db, edit):
-    edit(hit)
-    with db.begin_nested():
-        db.add(Post(id=3))
-    with pytest.raises(DetachedInstanceError, match="session="):
-        db.commit()
-    db.rollback()
-    db.commit()
+EDITS = {
+    "column": (lambda author: setattr(author, "name", "new"), "select name from author", "new"),
+    "member": (lambda author: author.posts.append(Post(id=2)), "select count(author_id) from post", 2),
+    "members": (lambda author: setattr(author, "posts", [Post(id=2)]), "select id from post where author_id", 2),
+    "removal": (lambda author: author.posts.pop(), "select count(author_id) from post", 0),
+    "related row": (lambda author: setattr(author.posts[0], "author_id", None), "select author_id from post", None),
+    "new parent": (lambda author: setattr(author.posts[0], "author", Author(id=2)), "select author_id from post", 2),
+}
 
 
-@pytest.mark.parametrize("attach", [Session.add, Session.merge])
-def test_an_edit_before_add_or_merge_is_saved(hit, db, attach):
-    hit.name = "new"
-    attach(db, hit)
-    assert read(db, "select name from author") == ("new",)
+@pytest.mark.parametrize("kind", EDITS)
+def test_without_a_session_an_edit_raises_at_once_and_changes_nothing(hit, db, kind):
+    with pytest.raises(DetachedInstanceError, match='session="db", or add the row'):
+        EDITS[kind][0](hit)
+    db.add(hit)
+    assert read(db, "select name, post.id from author join post on author_id = author.id") == ("old", 1)
 
 
 @pytest.mark.parametrize("attach", [lambda db, row: db.add(row) or row, Session.merge])
@@ -227,149 +224,187 @@ def test_merge_raises_if_it_would_drop_a_newer_related_row(hit, db):
     assert read(db, "select count(author_id) from post") == (2,)
 
 
-# -- whose commit raises ---------------------------------------------------------------------------------
+# -- which session a row joins ---------------------------------------------------------------------------
 
 
-def in_other_context(function, *args):
-    return contextvars.copy_context().run(function, *args)
-
-
+@dataclasses.dataclass(slots=True)
 class Repository:
-    def __init__(self, session):
-        self.session = session
-
-
-@pytest.mark.parametrize("given", [lambda db: db, Repository])
-def test_the_ignored_session_raises_in_whichever_context_it_commits_and_no_later_one_does(peers, db, given):
-    find = peers.cache("c", pickle=True).cached(ignore=["source"])(lambda source: db.get(Author, 1))
-    source = given(db)
-    find(source)
-    author = in_other_context(find, source)
-    in_other_context(setattr, author, "name", "new")
-    with Session(db.bind) as other:
-        other.commit()
-    with pytest.raises(DetachedInstanceError):
-        in_other_context(db.commit)
+    session: Session
 
 
 @pytest.fixture
-def hit_for(peers, db):
-    """hit_for(ignored) -> the row of a hit, whose miss has ignored that session and returned a row of `db`."""
-    find = peers.cache("c", pickle=True).cached(ignore=["ignored"])(lambda ignored: db.get(Author, 1))
-    return lambda ignored: find(ignored) and find(ignored)
+def scoped(db):
+    made = orm.scoped_session(orm.sessionmaker(db.bind))
+    made.registry.set(db)
+    return made
 
 
-@pytest.mark.parametrize("scope", [contextlib.nullcontext, RequestAge])
-@pytest.mark.parametrize("is_closed", [False, True])
-def test_the_commit_of_another_session_than_the_ignored_one_raises_too(hit_for, db, scope, is_closed):
-    with scope(), Session(db.bind) as ignored:
-        author = hit_for(ignored)
-        is_closed and ignored.close()
-        author.name = "new"
-        pytest.raises(DetachedInstanceError, db.commit)
+@pytest.fixture(params=["argument", "attribute", "list", "outer", "scoped", "scoped argument", "scoped loader"])
+def call(request, peers, db):
+    """call() -> the row of a hit, in a call whose session is `db`."""
+    cache, runs = peers.cache("c", pickle=True), []
+    scoped = request.getfixturevalue("scoped") if "scoped" in request.param else None
 
+    def load(*_):
+        runs.append(1)
+        return db.get(Author, 1)
 
-def test_only_the_close_of_the_ignored_session_discards_its_edit(hit_for, db):
-    with Session(db.bind) as ignored:
-        hit_for(ignored).name = "new"
-        db.close()
-        pytest.raises(DetachedInstanceError, ignored.commit)
-        hit_for(ignored).name = "shown"
-    db.commit()
-
-
-@pytest.mark.parametrize("start", [asyncio.create_task, lambda edit: asyncio.to_thread(asyncio.run, edit)])
-def test_an_edit_in_a_child_task_fails_the_commit_of_its_parent_and_of_no_stranger(hit, db, start):
-    async def edit():
-        hit.name = "new"
-
-    async def stranger():
-        with Session(db.bind) as own:
-            await asyncio.sleep(0)
-            await edited.wait()
-            own.commit()
-
-    async def parent():
-        other = asyncio.create_task(stranger())
-        await asyncio.sleep(0)
-        with Session(db.bind) as own:
-            await start(edit())
-            edited.set()
-            await other
-            pytest.raises(DetachedInstanceError, own.commit)
-
-    edited = asyncio.Event()
-    asyncio.run(parent())
-
-
-@pytest.mark.parametrize("attach", [None, Session.add, Session.merge])
-def test_a_flush_under_autocommit_counts_as_a_commit(hit, db, attach):
+    find = cache.cached(name="find", ignore=["source"])(lambda source: load())
+    outer = cache.cached(name="outer", ignore=["source"])(lambda source: find(source))
+    many = cache.cached_many(name="many", ignore=["source"])(lambda ids, source: {1: load()})
+    in_scope = cache.cached(name="scoped")(lambda: load())
+    get = {
+        "argument": lambda: find(db),
+        "attribute": lambda: find(Repository(db)),
+        "list": lambda: many([1], db)[1],
+        "outer": lambda: find(db) and outer(db),
+        "scoped": in_scope,
+        "scoped argument": lambda: find(scoped),
+        "scoped loader": lambda: cache.get_or_load("author", load),
+    }[request.param]
+    get()
     db.close()
-    with Session(db.bind.execution_options(isolation_level="AUTOCOMMIT")) as own:
-        hit.name = "new"
-        own.scalar(sa.select(Post.id))
-        attach and attach(own, hit)
-        with contextlib.nullcontext() if attach else pytest.raises(DetachedInstanceError, match="before the flush"):
-            own.flush()
-    assert read(db, "select name from author") == ("new" if attach else "old",)
+    yield get
+    assert runs == [1]
 
 
-@pytest.mark.parametrize("ignores_session", [True, False])
-def test_an_async_commit_raises_too_unless_the_session_has_closed(peers, ignores_session):
-    cache, engine = peers.cache("c", pickle=True), create_async_engine("sqlite+aiosqlite://")
-
-    @cache.cached(ignore=["db"])
-    async def by_argument(db):
-        return await db.get(Author, 1)
-
-    async def rename(end):
-        async with AsyncSession(engine) as db:
-            author = await (by_argument(db) if ignores_session else cache.aget_or_load("a", lambda: db.get(Author, 1)))
-            author.name = "new"
-            await end(db)
-
-    async def main():
-        async with engine.begin() as connection:
-            await connection.run_sync(Base.metadata.create_all)
-            await connection.execute(sa.insert(Author).values(id=1))
-        await rename(AsyncSession.rollback)
-        await rename(lambda _: asyncio.sleep(0))
-        async with AsyncSession(engine) as db:
-            await db.commit()
-        with pytest.raises(DetachedInstanceError):
-            await rename(AsyncSession.commit)
-        await engine.dispose()
-
-    asyncio.run(main())
+@pytest.mark.parametrize("kind", EDITS)
+def test_the_first_edit_joins_the_session_of_the_call(call, db, kind):
+    edit, query, saved = EDITS[kind]
+    author = call()
+    assert author not in db
+    edit(author)
+    assert read(db, query) == (saved,)
 
 
-def test_an_edit_reaches_each_commit_of_its_request_and_none_of_the_next(hit, db):
-    with RequestAge():
-        in_other_context(setattr, hit, "name", "new")
-        with pytest.raises(DetachedInstanceError):
-            in_other_context(db.commit)
-        hit.name = "shown"
-    db.commit()
+@pytest.mark.parametrize("attach", [Session.add, Session.merge])
+def test_an_edit_before_add_or_merge_is_saved_and_fails_no_other_commit(call, db, attach):
+    author = call()
+    author.name = "new"
+    Session(db.bind).commit()
+    attach(db, author)
+    assert read(db, "select name from author") == ("new",)
 
 
-def test_an_edit_raises_at_once_in_a_thread_whose_commit_could_not_find_it(hit):
-    with pytest.raises(DetachedInstanceError, match="middleware Transactions"):
-        anyio.run(anyio.to_thread.run_sync, setattr, hit, "name", "new")
-    assert hit.name == "old"
+def test_an_edit_in_another_thread_joins_too(call, db):
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(setattr, call(), "name", "new").result()
+    assert read(db, "select name from author") == ("new",)
 
 
-@pytest.mark.parametrize("end", ["close", "rollback", "expunge_all"])
-def test_a_discarded_edit_fails_no_later_commit(hit, db, end):
-    hit.name = "shown"
-    getattr(db, end)()
+def test_after_a_close_the_row_is_detached_as_after_a_miss(call, db):
+    author = call()
+    db.close()
+    author.name = "new"
+    assert read(db, "select name from author") == ("old",)
+    with Session(db.bind) as later:
+        later.add(author)
+        assert read(later, "select name from author") == ("new",)
+
+
+@pytest.mark.parametrize("detach", [lambda db, row: copy.deepcopy(row), lambda db, row: db.add(row) or db.expunge(row)])
+def test_the_edit_of_a_copy_or_of_an_expunged_row_is_not_saved(call, db, detach):
+    author = call()
+    (detach(db, author) or author).name = "shown"
     assert read(db, "select name from author") == ("old",)
 
 
-def test_the_close_of_a_later_session_discards_no_edit(hit, db):
-    hit.name = "new"
-    Session(db.bind).close()
-    with pytest.raises(DetachedInstanceError):
-        db.commit()
+def test_joining_inserts_no_row_that_only_refers_to_the_edited_one(call, db):
+    author = call()
+    draft = Post(id=2, author=author)
+    author.name = "new"
+    assert author in db and draft not in db
+
+
+@pytest.mark.parametrize("cls", [Author, Post])
+def test_an_edit_raises_if_the_session_has_another_object_for_one_of_the_rows(call, db, cls):
+    author, own = call(), db.get(cls, 1)
+    for _ in range(2):
+        with pytest.raises(DetachedInstanceError, match="edit what the session's merge returns"):
+            author.name = "new"
+    assert author not in db and own in db
+    db.merge(author).name = "new"
+    assert read(db, "select name from author") == ("new",)
+
+
+def test_a_row_joins_the_one_of_several_sessions_that_has_loaded_it(peers, db, scoped):
+    find = peers.cache("c", pickle=True).cached(ignore=["a", "b", "c"])(lambda a, b, c: b.get(Author, 1))
+    with Session(db.bind) as own, Session(db.bind) as other:
+        find(db, own, other)
+        own.close()
+        (author := find(db, own, other)).name = "new"
+        assert author in own
+
+
+def test_an_edit_raises_if_the_miss_has_used_neither_the_ignored_nor_the_scoped_session(peers, db, scoped):
+    with Session(db.bind) as used:
+        find = peers.cache("c", pickle=True).cached(ignore=["db"])(lambda db: used.get(Author, 1))
+        find(db)
+        pytest.raises(DetachedInstanceError, setattr, find(db), "name", "new")
+
+
+def test_a_row_joins_no_scoped_session_that_has_another_database_by_now(peers, db, scoped):
+    find = peers.cache("c", pickle=True).cached(lambda: scoped.get(Author, 1))
+    find()
+    scoped.registry.set(Session(sa.create_engine("sqlite://")))
+    pytest.raises(DetachedInstanceError, setattr, find(), "name", "new")
+
+
+def test_a_row_that_all_callers_share_joins_no_session(peers, db):
+    find = peers.cache("c", pickle=True, readonly=True).cached(ignore=["db"])(lambda db: db.get(Author, 1))
+    find(db), db.close(), find(db), db.close()
+    pytest.raises(DetachedInstanceError, setattr, find(db), "name", "new")
+
+
+def test_a_hit_keeps_no_session_alive(peers, db):
+    find = peers.cache("c", pickle=True).cached(ignore=["db"])(lambda db: db.get(Author, 1))
+    find(db)
+    sessions = weakref.WeakSet([own := Session(db.bind)])
+    author = find(own)
+    del own
+    gc.collect()
+    assert author.name == "old" and not sessions
+
+
+@pytest.mark.parametrize("way", ["function", "list", "lookup", "peek"])
+@pytest.mark.parametrize("vary", [(), contextvars.ContextVar("language", default="en").get])
+def test_concurrent_async_calls_keep_their_own_sessions(way, vary):
+    engine = create_async_engine("sqlite+aiosqlite://")
+
+    async def load(pk, db):
+        return await db.get(Author, 1)
+
+    async def load_many(pks, db):
+        return {pk: await load(pk, db) for pk in pks}
+
+    def getter(node):
+        cache = node.cache("c", pickle=True, vary=vary)
+        if way == "list":
+            many = cache.cached_many(name="many", ignore=["db"])(load_many)
+            return lambda pk, db: many([pk], db)
+        find = cache.cached(name="find", ignore=["db"])(load)
+        return lambda pk, db: (find if way == "function" or db.info else getattr(find, way))(pk, db)
+
+    async def main(nodes):
+        async with engine.begin() as connection:
+            await connection.run_sync(Base.metadata.create_all)
+            await connection.execute(sa.insert(Author).values(id=1))
+        first, second = map(getter, nodes)
+        for pk in range(6):
+            async with AsyncSession(engine, info={"fills": True}) as db:
+                await first(pk, db)
+            for _ in "remote", "local":
+                sessions = [AsyncSession(engine) for _ in range(3)]
+                for db, got in zip(sessions, await asyncio.gather(*(second(pk, db) for db in sessions)), strict=True):
+                    author = got[pk] if way == "list" else getattr(got, "value", got)
+                    assert author not in db
+                    author.name = "new"
+                    assert author in db
+                    await db.close()
+        await engine.dispose()
+
+    with peerage.testing.fleet(2) as nodes:
+        asyncio.run(main(nodes))
 
 
 # -- checked writes --------------------------------------------------------------------------------------
@@ -418,7 +453,8 @@ def test_a_conflict_raises_and_the_retry_is_saved(find, db, cls, statement, edit
 
 
 @pytest.mark.parametrize("attach", [Session.add, Session.merge])
-def test_a_checked_write_of_a_deleted_row_raises(hit, db, attach):
+def test_a_checked_write_of_a_deleted_row_raises(peers, db, attach):
+    hit = detached_hit(peers, db, lambda: db.get(Author, 1))
     write(db, "delete from author")
     hit.details = {"a": 1}
     with pytest.raises(StaleDataError, match="its deletion"):
@@ -549,16 +585,11 @@ def test_a_bulk_save_is_checked_and_invalidates(find_detached, db, is_added):
     assert read(db, "select pages, (select count(*) from post) from letter") == (7, 3)
 
 
-def test_a_bulk_save_of_all_columns_checks_the_unedited_ones_too(hit, db):
+def test_a_bulk_save_of_all_columns_checks_the_unedited_ones_too(peers, db):
+    hit = detached_hit(peers, db, lambda: db.get(Author, 1))
     write(db, "update author set name = 'newer'")
     hit.details = {"a": 1}
     with pytest.raises(StaleDataError, match="newer change of name"):
         db.bulk_save_objects([hit], update_changed_only=False)
     db.bulk_save_objects([hit])
     assert read(db, "select name, details from author") == ("newer", '{"a": 1}')
-
-
-def test_the_commit_raises_for_a_relation_that_a_bulk_save_has_left_out(hit, db):
-    hit.posts.append(Post(id=2))
-    db.bulk_save_objects([hit])
-    pytest.raises(DetachedInstanceError, db.commit)

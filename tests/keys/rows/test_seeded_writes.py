@@ -25,5 +25,6 @@ def test_answers_and_tables_agree(servers, peer_env, tmp_path, database, kind):
         url = servers(database).url
     drawn = seeds(4, first=4 * (KINDS.index(kind) + len(KINDS) * DATABASES.index(database)))
     said = output_of(PROGRAM, kind, url, drawn.start, len(drawn), env=peer_env(ENABLE_PEERS="false"))
-    calls, hits, _ = map(int, re.findall(r"\d+", said))
+    calls, hits, _, edits = map(int, re.findall(r"\d+", said))
     assert hits > calls / 5
+    assert edits or kind.startswith("django")

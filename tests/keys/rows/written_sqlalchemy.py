@@ -1,5 +1,6 @@
 """The models and requests of SQLAlchemy and SQLModel for random_writes.py."""
 
+import asyncio
 import decimal
 import inspect
 
@@ -84,6 +85,12 @@ class Shop:
                 watch_tables(engine)
         if self.is_async:
             asking.invalidate = blocking_invalidation
+        if self.is_async:
+            self.maker = orm.sessionmaker(self.async_engine, class_=sa_asyncio.AsyncSession, expire_on_commit=False)
+            self.scoped = sa_asyncio.async_scoped_session(self.maker, asyncio.current_task)
+        else:
+            self.maker = orm.sessionmaker(self.engine, class_=self.plain, expire_on_commit=False)
+            self.scoped = orm.scoped_session(self.maker)
         self.blind = blind | {"append": lambda row, number: row.tags.append(self.tag(id=number))}
         self.edits = building | self.blind
         self.edits["in place"] = lambda row, number: row.sizes.append(number)
@@ -138,6 +145,23 @@ class Shop:
         finally:
             await self.done(db.close())
 
+    async def take_steps(self, finder, source, steps, *, is_scoped):
+        """Get a row, and take these steps. Return how many came before an edit that has raised."""
+        db = self.scoped() if is_scoped else self.maker()
+        try:
+            row = await finder.find(source, 1, db)
+            for at, step in enumerate(steps):
+                if step not in self.edits:
+                    await self.done(db.add(row) if step == "add" else getattr(db, step)())
+                    continue
+                try:
+                    self.edits[step](row, at + 1)
+                except orm.exc.DetachedInstanceError:
+                    return at
+            return len(steps)
+        finally:
+            await self.done(self.scoped.remove() if is_scoped else db.close())
+
     def draw_request(self, draw, joins):
         """Return when and how the row gets its session, what comes between two edits, and how the request ends."""
         attach = "joined" if joins else draw.choice(("add first", "add last", "merge first", "merge last"))
@@ -156,7 +180,7 @@ class Shop:
 
         try:
             row = await finder.find(source, pk, db)
-            if attach.endswith("first"):
+            if attach.endswith("first") or (source == "loader" and not finder.joins):  # it would raise at the edit
                 row = await attached(row)
             for edit in edits:
                 self.edits[edit](row, number)

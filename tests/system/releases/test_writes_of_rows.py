@@ -122,3 +122,28 @@ def test_a_write_of_a_stored_row_is_checked_and_its_retry_is_saved(writer, recor
 def test_each_release_checks_the_writes_of_the_others_rows(first, second, run, env):
     run(first, STORES, env)
     assert run(second, ADDS_ONE, env).split() == ["5", "refused", "9", "9"]
+
+
+SESSIONS = """
+from shop import *
+db = orm.scoped_session(orm.sessionmaker(engine))
+in_scope = cache.cached(name="in_scope")(lambda: db.get(Product, 1))
+find = in_scope if way == "scoped" else lambda: inner(db())
+"""
+
+
+@pytest.mark.parametrize("way", ["ignored", "scoped"])
+@pytest.mark.parametrize(("first", "second"), [(LAST, PRESENT), (PRESENT, LAST)])
+def test_a_row_of_the_other_release_is_a_hit_whose_edit_is_saved(first, second, run, env):
+    run(first, f"""{SESSIONS}create(), sql("insert into product values (1, 'old', 5)"), find()""", env)
+    adds = "db.add(row)" if second == LAST else ""
+    edits = f"""{SESSIONS}
+sql("update product set price = 7")
+row = find()
+print(row.price)
+row.name = "new"
+{adds}
+db.commit()
+print(*sql("select name, price from product"))
+"""
+    assert run(second, edits, env).split() == ["5", "new", "7"]

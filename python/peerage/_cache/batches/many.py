@@ -253,6 +253,7 @@ class ManyDefinition(Definition):
         if self.session:
             return await self._call_in_session(call, keys, self.session)
         entries = self._peek_all(keys)
+        self._bind(call, entries)
         if MISS in entries:
             await self._load(call, keys, entries)
         return _present(call.ids, entries)
@@ -277,6 +278,12 @@ class ManyDefinition(Definition):
             self.usage.note("not_shared", len(unjoined))
             found.update({id_: loaded(entry).value for id_, entry in (await self._run(call, unjoined)).items()})
         return _present(call.ids, list(found.values()))
+
+    def _bind(self, call: ListCall, entries: list[Any]) -> None:
+        if self.terms.pickle:
+            args, kwargs = call.arguments(None)
+            for entry in entries:
+                self.bound(entry, args, kwargs)
 
     def _peek_all(self, keys: list[bytes]) -> list[Any]:
         if bypassing.get() or Definition.verifier is not None or databases.has_invalidated(self.terms):
@@ -320,6 +327,7 @@ class ManyDefinition(Definition):
                         fetched = sum(hit.tier != "load" for hit in batch.hits.values())
                     timed.end(is_hit=fetched == len(lacking), keys=len(lacking))
             self._stamp.warn_guest(self.usage.label)
+            self._bind(call, [hit.value for hit in batch.hits.values()])
             entries[:] = map(batch.entries.get, call.ids, entries)
         return batch.hits
 

@@ -6,7 +6,7 @@ Most runs use nothing, so a record costs little until something is added.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Set
+from collections.abc import Callable, Collection, Iterable, Mapping, Set
 from typing import Any, ClassVar
 
 from ..._base.durations import FOREVER_MS, to_ttl_ms
@@ -35,6 +35,7 @@ class Run(Collector):
     inputs: Set[object] = frozenset()  # what it has used besides arguments and results (inputs.py)
     locks: Set[Callable[[], bool]] = frozenset()  # each says whether a transaction still holds a lock that it took
     databases: Set[str] = frozenset()  # the addresses of the databases that its key names
+    users: Mapping[str, Any] = {}  # the sessions among its ignored arguments (`Users` in _keys/sources.py)
     has_ignoring_call = False  # an inner function with `ignore` has run uncached, and so as a part of this run
     tables: Any = None  # with `tables=True`, the tables that it has read (`Reads` in _databases/tables/run_reads.py)
     is_private = False  # it has used data that only its caller may see

@@ -53,12 +53,6 @@ def begin_request() -> None:
     mine.set((Notes((), NOTES_MAX), ALL))
 
 
-def present_request() -> object | None:
-    """Return an object that all threads and tasks of the caller's request share, or None outside of a request."""
-    found = mine.get()
-    return found[0] if found is not None and found[1] == ALL else None
-
-
 def begin(node: Node, changes: Sequence[Change]) -> Pending | None:
     """Read the versions that an invalidation is about to replace, so that `end` can record them.
 

@@ -36,14 +36,6 @@ def paths_in(holder: object) -> set[str]:
     return paths
 
 
-def users_in(value: object) -> list[object]:
-    """Return the objects that use a database: the value itself, or else those in its attributes."""
-    kind: type = type(value)
-    if addresser_of(kind):
-        return [value]
-    return [operator.attrgetter(path)(value) for path in paths_in(value)] if may_hold(kind) else []
-
-
 def addresser_for(paths: Iterable[str]) -> Addresser:
     """Return the function that gives the addresses of all databases at these paths."""
     getters = [operator.attrgetter(path) for path in sorted(paths)]

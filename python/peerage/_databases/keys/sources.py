@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 import contextvars
+import operator
 import weakref
 from collections.abc import Callable
 from typing import Any
 
 from ..._base.interruptions import expected
-from ..._keys.sources import ANY_SESSION, CLASSES_MAX, Addresser, Reader, Sources, digest_of
+from ..._keys.sources import ANY_SESSION, CLASSES_MAX, Addresser, Reader, Sources, Users, digest_of
 from ..._native import collecting
 from .attributes import may_hold
 from .chosen_databases import Chooser, note_database
 from .databases import addresser_of
 from .holders import addresser_for, paths_in
 
-Given = tuple[str, dict[int, Callable[[], object]]]  # a function's name, and a weak reference for each of its Sources
-
-# The arguments with a database of the caller's last call that may return detached rows (_databases/rows/edits.py).
-last_given: contextvars.ContextVar[Given | None] = contextvars.ContextVar("peerage.given", default=None)
+# The function's name and the users of the caller's last call that may return detached rows (_databases/rows/homes.py).
+last_given: contextvars.ContextVar[tuple[str, Users]] = contextvars.ContextVar("peerage.given", default=("", {}))
 
 
 class DatabaseSources(Sources):
@@ -44,6 +43,16 @@ class DatabaseSources(Sources):
             return self._search_first
         return b""
 
+    def users(self, value: object) -> Users:
+        found: Users = {}
+        for path in self._paths.get(type(value), ("",)):
+            place = f"{self.parameter}.{path}" if path else self.parameter
+            try:
+                found[place] = weakref.ref(operator.attrgetter(path)(value) if path else value)
+            except expected(Exception):  # the attribute is missing, or is no session
+                found[place] = type(None)
+        return found
+
     def search(self, value: object) -> None:
         if type(value) in self._paths:
             self.has_changed |= self._add_paths(value)
@@ -66,8 +75,14 @@ class DatabaseSources(Sources):
         self.addressers[cls] = addresser
         current_run = collecting.get
         texts = {"": b""}  # by address
+        function_name = self.function_name
+        is_user = cls not in self._paths and cls.__weakrefoffset__ != 0  # a hit then spares the call of `users`
 
         def read_database(value: object) -> bytes:
+            if function_name:
+                name, earlier = last_given.get()  # it has those of the call's other parameters
+                users: Users = {self.parameter: weakref.ref(value)} if is_user else self.users(value)
+                last_given.set((function_name, earlier | users if name is function_name else users))
             try:
                 address = addresser(value)
             except expected(Exception):  # it is closed or unbound, or picks its database for each query
@@ -82,20 +97,7 @@ class DatabaseSources(Sources):
                 texts[address] = text
             return text
 
-        def note_and_read(value: object) -> bytes:
-            self._note_given(value)
-            return read_database(value)
-
-        return note_and_read if self.function_name else read_database
-
-    def _note_given(self, value: object) -> None:
-        last = last_given.get()
-        references = last[1].copy() if last is not None and last[0] is self.function_name else {}
-        try:
-            references[id(self)] = weakref.ref(value)
-        except TypeError:
-            references.pop(id(self), None)
-        last_given.set((self.function_name, references))
+        return read_database
 
     def _text_of_database(self, address: str) -> bytes:
         text = digest_of(address)

@@ -14,8 +14,7 @@ A result with rows is an ordinary pickle, and a reader without `session=` gets d
     flushes.py      keeps a row's outdated values from losing an edit; merges.py does so for `merge`
     bulk_saves.py   does so for `bulk_save_objects`
     conflicts.py    ends such a checked write
-    edits.py        makes a commit raise if no session would save an edit, which the miss would have saved
-    made_sessions.py lets a task find the sessions of its parents, for edits.py
+    edits.py        lets a detached row join its call's session at its first edit; homes.py finds that session
     hooks.py        installs the wrappers of those modules
     django_notes.py and django_saves.py check the writes of Django's rows
     joining.py      puts the rows of a hit into the caller's session

@@ -13,7 +13,7 @@ from sqlalchemy import Column
 from sqlalchemy.orm.attributes import instance_state
 from sqlalchemy.orm.exc import StaleDataError
 
-from . import conflicts, edits, flushes, notes
+from . import conflicts, flushes, notes
 
 
 def checking(save: Callable[..., None]) -> Callable[..., None]:
@@ -44,8 +44,6 @@ def checking(save: Callable[..., None]) -> Callable[..., None]:
         finally:
             conflicts.invalidate_holders(written)
         for state in states:
-            if state.committed_state.keys().isdisjoint(state.mapper.relationships.keys()):
-                edits.note_taken(state)
             notes.forget(state, checked.get(state, ()))
 
     return save_objects

@@ -16,7 +16,7 @@ from sqlalchemy.orm import ColumnProperty, attributes
 from sqlalchemy.orm.base import NO_RAISE, PASSIVE_OFF
 
 from ..keys.databases import of_bind
-from . import conflicts, edits, notes
+from . import conflicts, notes
 from .checksums import checksum
 
 
@@ -26,7 +26,6 @@ def merging_edits(merge: Callable[..., None]) -> Callable[..., None]:
         attribute: Any, session: Any, source: Any, held: Any, target: Any, target_held: Any, load: bool, *args: Any
     ) -> None:
         if "info" in vars(source):
-            edits.note_taken(source)
             notes.add_holders(target, source)
             if attribute.key in held and notes.is_checkable(source, attribute.key):
                 if not load:

@@ -23,6 +23,7 @@ from .checksums import CONTAINERS, checksum, fingerprint, is_computed, matches
 
 # The keys in `info`. Release 0.13.0 writes and reads the first two.
 FUNCTION = "peerage.function"  # names the function, if the row of the miss had a session but the row of a hit has none
+SESSION = "peerage.session"  # beside FUNCTION, since 0.15.0: where the miss had that session from (homes.py)
 CHECKSUMS = "peerage.cached"  # a checksum of each column that can be edited in place, which SQLAlchemy may not notice
 FINGERPRINTS = "peerage.fingerprints"  # the fingerprints of those columns that the database may spell otherwise
 HOLDERS = "peerage.holders"
@@ -42,8 +43,8 @@ _lock = threading.Lock()
 
 
 @contextlib.contextmanager
-def noted(states: list[Any], function_name: str | None) -> Iterator[None]:
-    """Give these rows their notes while they are pickled. `function_name` is None if the rows of a hit join a session.
+def noted(states: list[Any]) -> Iterator[None]:
+    """Give these rows their notes while they are pickled.
 
     Afterwards the rows keep only their new holder, and the row of an inner hit its own notes."""
     earlier = [dict(state.info) for state in states]
@@ -58,8 +59,6 @@ def noted(states: list[Any], function_name: str | None) -> Iterator[None]:
                 note_values(state)
                 info.setdefault(DATABASES, vars(state).setdefault(_READ_FROM, databases))
             info[HOLDERS] = held_by
-            if function_name is not None and state.session is not None:
-                info[FUNCTION] = function_name
         yield
     finally:
         for state, info in zip(states, earlier, strict=True):

@@ -23,10 +23,10 @@ class Rows:
 
     def watch(self) -> None:
         if "sqlalchemy.orm" in sys.modules:
-            from . import lost_columns, made_sessions
+            from . import homes, lost_columns
 
             lost_columns.watch()
-            made_sessions.watch()
+            homes.watch()
         _watch_django_saves()
 
     def are_possible(self) -> bool:
@@ -48,6 +48,12 @@ class Rows:
         from .storing import checked
 
         return checked(value, content, terms.function_name, lambda: self.pickled(terms, encode)[1])
+
+    def bind(self, terms: Terms, value: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        edits = sys.modules.get(f"{__package__}.edits")
+        if terms.function_name in getattr(edits, "functions", ()):
+            users = terms.users_in_key(args, kwargs) if terms.users_in_key else {}
+            edits.bind(value, terms.function_name, users)  # type: ignore[union-attr]
 
     def together(self, results: list[Any]) -> contextlib.AbstractContextManager[None]:
         if "sqlalchemy.orm" not in sys.modules:

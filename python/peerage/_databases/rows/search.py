@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import pickle
+from collections.abc import Callable
 from typing import Any
+
+from ..._base.interruptions import ignoring
 
 
 class _Nowhere:
@@ -12,13 +15,16 @@ class _Nowhere:
 
 
 class _Search(pickle.Pickler):
-    def __init__(self) -> None:
+    def __init__(self, is_last: Callable[[Any], bool] | None = None) -> None:
         super().__init__(_Nowhere(), 5)
+        self._is_last = is_last
         self.rows: list[Any] = []
 
     def reducer_override(self, part: Any) -> Any:
         if hasattr(type(part), "_sa_class_manager") and hasattr(part, "_sa_instance_state"):
             self.rows.append(part)
+            if self._is_last and self._is_last(part):
+                raise StopIteration
         return NotImplemented
 
 
@@ -27,3 +33,11 @@ def rows_in(value: Any) -> list[Any]:
     search = _Search()
     search.dump(value)
     return list({id(row): row for row in search.rows}.values())
+
+
+def first_row_in(value: Any, is_wanted: Callable[[Any], bool]) -> Any:
+    """Return the first wanted row that the value holds, or None."""
+    search = _Search(is_wanted)
+    with ignoring(Exception):  # the search has ended early, or the value has no pickle
+        search.dump(value)
+    return next(filter(is_wanted, search.rows[-1:]), None)

@@ -60,11 +60,13 @@ def checked(value: Any, pickled: bytes, function_name: str, pickle_again: Callab
         if flaw := _flaw_of(state, named):
             raise UnstorableError(f"it holds a {state.class_.__name__} {flaw}")
     if saved := [state for state in states if state.key is not None]:
-        from . import hooks, notes
+        from . import edits, hooks, notes
 
         if not hooks.watch():
             raise UnstorableError(UNGUARDED)
-        with notes.noted(saved, None if named else function_name):
+        with notes.noted(saved):
+            if not named:
+                edits.note_sessions(saved, function_name)
             pickled = pickle_again() if named else _pickle_completed(states, pickle_again)
     if states:
         return _check_of({state.class_ for state in states}) + pickled
