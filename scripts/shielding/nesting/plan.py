@@ -105,7 +105,7 @@ class Plan:
         if cache == "users" and (
             SOURCES.get(source) == "tenant" or any(each.reads_database_of_tenant for each in inner)
         ):
-            cache = "both"  # any `vary` declares that it names the tenant
+            cache = "both" if self._fleet.has_older_worker else cache  # 0.14.0 takes any `vary` for the tenant
         if self._fleet.has_older_worker and kinds[-1] == "get_or_load" and source:
             kinds.pop()
         if cache == "plain" and not (self.is_async or source or any(each.has_source for each in inner)):

@@ -110,7 +110,7 @@ def query():
 
 
 aquery = sync_to_async(query)
-varying = peerage.cache("varying", ttl="1h", vary=tenant)
+varying = peerage.cache("varying", ttl="1h", vary=tenant, acknowledge=["database"])
 
 
 @cached(ttl="1h")
