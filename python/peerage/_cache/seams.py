@@ -127,7 +127,7 @@ class SessionOption(Protocol):
 
 
 class Rows(Protocol):
-    """Stores the rows of an ORM in pickled results, and lets them join the session of a hit."""
+    """Stores the rows of an ORM in pickled results."""
 
     def watch(self) -> None:
         """Prepare for results with rows, because the program has passed `pickle=True`."""
@@ -149,13 +149,17 @@ class Rows(Protocol):
         """Return the content to store for a pickled result, or raise if its rows must not be stored."""
         return content
 
-    def bind(self, terms: Terms, value: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-        """Tell the detached rows of an answer which call has got them, unless it has unpickled them at once."""
-        return
-
     def together(self, results: list[Any]) -> Block:
         """Let the block, which packs these results, load what their rows lack in one query."""
         return nullcontext()
+
+
+class Sessions(Protocol):
+    """Lets the rows of a hit join a session: at once with `session=`, and otherwise at their first edit."""
+
+    def bind(self, terms: Terms, value: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        """Tell the detached rows of an answer which call has got them, unless it has unpickled them at once."""
+        return
 
     def session_option(self, named: Any, signature: Signature, terms: Terms, *, at_owner: bool) -> SessionOption:
         """Check the option `session=` of a function."""
@@ -209,7 +213,7 @@ class Frameworks(Protocol):
         return False
 
 
-class _NoDatabases(Databases, Transactions, Rows): ...
+class _NoDatabases(Databases, Transactions, Rows, Sessions): ...
 
 
 class _NoChoice(ChosenDatabases): ...
@@ -221,5 +225,6 @@ class _NoFrameworks(Frameworks): ...
 databases: Seam[Databases] = Seam(_NoDatabases())
 transactions: Seam[Transactions] = Seam(_NoDatabases())
 rows: Seam[Rows] = Seam(_NoDatabases())
+sessions: Seam[Sessions] = Seam(_NoDatabases())
 chosen_databases: Seam[ChosenDatabases] = Seam(_NoChoice())
 frameworks: Seam[Frameworks] = Seam(_NoFrameworks())

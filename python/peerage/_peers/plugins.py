@@ -106,6 +106,13 @@ def _transactions() -> cache.Transactions:
     return Transactions()
 
 
+@cache.sessions.filled_by
+def _sessions() -> cache.Sessions:
+    from .._databases.rows.plugin import Sessions
+
+    return Sessions()
+
+
 @cache.rows.filled_by
 def _rows_of_cache() -> cache.Rows:
     from .._databases.rows.plugin import Rows

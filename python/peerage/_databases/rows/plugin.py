@@ -1,4 +1,4 @@
-"""Fills the seam for rows in results (_cache/seams.py). The code for an ORM is loaded once the program imports that."""
+"""Fills the seams for rows in results (_cache/seams.py). An ORM's code is loaded once the program imports that."""
 
 from __future__ import annotations
 
@@ -17,10 +17,18 @@ if TYPE_CHECKING:
     from ..._cache.terms import Terms
 
 
-class Rows:
+class Sessions:
     session_option = SessionOption
     visit_of_loader = staticmethod(visit_of_loader)
 
+    def bind(self, terms: Terms, value: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        edits = sys.modules.get(f"{__package__}.edits")
+        if terms.function_name in getattr(edits, "functions", ()):
+            users = terms.users_in_key(args, kwargs) if terms.users_in_key else {}
+            edits.bind(value, terms.function_name, users)  # type: ignore[union-attr]
+
+
+class Rows:
     def watch(self) -> None:
         if "sqlalchemy.orm" in sys.modules:
             from . import homes, lost_columns
@@ -48,12 +56,6 @@ class Rows:
         from .storing import checked
 
         return checked(value, content, terms.function_name, lambda: self.pickled(terms, encode)[1])
-
-    def bind(self, terms: Terms, value: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-        edits = sys.modules.get(f"{__package__}.edits")
-        if terms.function_name in getattr(edits, "functions", ()):
-            users = terms.users_in_key(args, kwargs) if terms.users_in_key else {}
-            edits.bind(value, terms.function_name, users)  # type: ignore[union-attr]
 
     def together(self, results: list[Any]) -> contextlib.AbstractContextManager[None]:
         if "sqlalchemy.orm" not in sys.modules:
