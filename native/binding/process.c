@@ -133,7 +133,7 @@ static void end_child(int number)
  * KeyboardInterrupt, so the master would wait until it kills the child. The child has nothing to save yet. */
 static void run_child_hooks(void)
 {
-    static const int stops[] = {SIGINT, SIGHUP};
+    static const int stops[] = {SIGINT, SIGHUP, SIGTERM};
     struct sigaction ending = {.sa_handler = end_child}, before[ARRAY_COUNT(stops)], found;
 
     for (unsigned i = 0; i < ARRAY_COUNT(stops); i++)

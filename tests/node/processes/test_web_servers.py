@@ -137,3 +137,30 @@ def test_uwsgi_stops_while_its_workers_are_starting(stop, moment):
     with serving(KINDS["uWSGI"].command, 1, AT_IMPORT=at_import, STOP_SIGNAL=f"{stop:d}", **SETTINGS) as server:
         server.process.wait(50)
         assert "Traceback" not in (log := server.log.read_text()) and "NO MERCY" not in log
+
+
+RELOAD_ONCE = """
+import os, time
+def stop_master():
+    if not os.path.exists("reloaded"):
+        open("reloaded", "w").close()
+        while "master-start" not in open("log").read():
+            time.sleep(0.05)
+        time.sleep(0.5)
+        os.kill(os.getppid(), int(os.environ["RELOAD_SIGNAL"]))
+        time.sleep(5)
+    return []
+"""
+# The master passes SIGHUP on to its workers. At its brutal reload, it sends them SIGTERM.
+RELOADS = {"graceful": signal.SIGHUP, "brutal": signal.SIGUSR2}
+
+
+@pytest.mark.parametrize("reload", RELOADS)
+@pytest.mark.parametrize("moment", MOMENTS)
+def test_uwsgi_reloads_while_its_workers_are_starting(reload, moment):
+    command = KINDS["uWSGI"].command + f" --hook-master-start 'unix_signal:{signal.SIGUSR2:d} reap_them_all'"
+    settings = {"AT_IMPORT": RELOAD_ONCE + MOMENTS[moment], "RELOAD_SIGNAL": f"{RELOADS[reload]:d}"}
+    with serving(command, 1, **settings, **SETTINGS) as server:
+        until(lambda: server.log.read_text().count("spawned uWSGI worker") == 2)
+        assert server.get("/role") == "worker"
+        assert "Traceback" not in (log := server.log.read_text()) and "NO MERCY" not in log

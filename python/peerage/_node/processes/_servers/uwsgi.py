@@ -223,7 +223,7 @@ def _start_interruptibly(start: Callable[[], None]) -> None:
 
     def handle(handler: Callable[[int, Any], None]) -> None:
         with install("uwsgi.fork"), contextlib.suppress(ValueError):  # not the main interpreter
-            for number in signal.SIGINT, signal.SIGHUP:
+            for number in signal.SIGINT, signal.SIGHUP, signal.SIGTERM:
                 signal.signal(number, handler)
 
     received: dict[int, Any] = {}
