@@ -200,6 +200,18 @@ static void note_lingering_slots(struct throttles *t)
     }
 }
 
+/* Send a leaving partner the exact counts of all buckets, which it saves for its host. */
+static void tell_buckets(struct throttles *t, struct throttle_partner *p)
+{
+    LIST_FOREACH(&t->gates.all, l) {
+        const struct throttle_gate *g = MAP_ELEMENT(l, struct throttle_gate, of_name);
+        if (memo_matters(&g->memo, t->now_ms) && (g->memo.quota.size || g->memo.rate.interval_us)) {
+            struct throttle_record memo = gate_memo_record(g);
+            partners_tell(t, p, &memo);
+        }
+    }
+}
+
 static void dismiss_leavers(struct throttles *t)
 {
     LIST_FOREACH(&t->decider->partners.all, l) {
@@ -210,6 +222,7 @@ static void dismiss_leavers(struct throttles *t)
         keep_slots(t, &p->tickets);
         note_lingering_slots(t);
         free_tickets(t, p);
+        tell_buckets(t, p);
         partners_tell(t, p, &(struct throttle_record){.kind = THROTTLE_DISMISS});
     }
 }

@@ -1,7 +1,9 @@
-/* Saves the memos that must outlast all workers. The Python package stores them as set values.
+/* Saves the memos that must outlast all workers. The Python package stores them as set values, and in a file on each host.
  *
  * A decider that leaves saves its memos, because a reload may end all old workers before a new one has joined. A crash
- * leaves no time for that, so each pause and resume also saves its shard before its call returns. */
+ * leaves no time for that, so each pause and resume also saves its shard before its call returns.
+ *
+ * Set values go to the hosts that stay. So each worker that leaves also exports its own copy for its host. */
 #include "core/throttle/saving.h"
 
 #include "core/base/memory.h"
@@ -17,8 +19,9 @@
 #define SAVED_BYTES_MAX (1u << 20)
 #define SAVED_MS_MIN 250        /* a shorter memo expires before a new worker has started */
 
-/* If not all memos fit, they are saved by their kind, and within a kind in this order. */
-enum saving_rank { RANK_BLOCKED, RANK_BUCKET, RANK_OTHER, RANKS };
+/* If not all memos fit, they are saved in this order, and within a rank by their kind. Pauses come late, because any
+ * number of them may exist, and their shards save them too. */
+enum saving_rank { RANK_QUOTA, RANK_RATE_OR_BREAKER, RANK_PAUSE, RANK_OTHER, RANKS };
 
 static int64_t buckets_full_ms(const struct throttle_memo *m) { return later_of(rate_full_ms(&m->rate), quota_full_ms(&m->quota)); }
 
@@ -32,9 +35,11 @@ static int64_t matters_until_ms(const struct throttle_memo *m)
 
 static enum saving_rank rank_of(const struct throttle_memo *m, int64_t now_ms)
 {
-    if (now_ms < m->pause.until_ms || m->pause.resume_version || breaker_is_open(&m->breaker))
-        return RANK_BLOCKED;
-    return now_ms + SAVED_MS_MIN < buckets_full_ms(m) ? RANK_BUCKET : RANK_OTHER;
+    if (now_ms + SAVED_MS_MIN < quota_full_ms(&m->quota))
+        return RANK_QUOTA;
+    if (now_ms + SAVED_MS_MIN < rate_full_ms(&m->rate) || breaker_is_open(&m->breaker))
+        return RANK_RATE_OR_BREAKER;
+    return now_ms < m->pause.until_ms || m->pause.resume_version ? RANK_PAUSE : RANK_OTHER;
 }
 
 /* Write the memos of one kind and rank, as far as there is room. Returns until when they matter. */
@@ -59,8 +64,8 @@ static int64_t put_all_memos(const struct throttles *t, struct writer *w)
 {
     int64_t until_ms = t->now_ms;
 
-    for (enum gate_kind kind = GATE_DECLARED; kind < GATE_KINDS; kind++) {
-        for (enum saving_rank rank = RANK_BLOCKED; rank < RANKS; rank++)
+    for (enum saving_rank rank = RANK_QUOTA; rank < RANKS; rank++) {
+        for (enum gate_kind kind = GATE_DECLARED; kind < GATE_KINDS; kind++)
             until_ms = later_of(until_ms, put_memos(t, w, kind, rank));
     }
     return until_ms;
@@ -182,4 +187,26 @@ struct blob *throttles_save_shard(struct throttles *t, unsigned shard, uint64_t 
     }
     *ttl_ms = (uint64_t)(until_ms - t->now_ms);
     return encode_and_free(t, room, writer_bytes(&w));
+}
+
+bool throttles_have_lasting_memos(const struct throttles *t, uint64_t now_ms)
+{
+    LIST_FOREACH(&t->gates.all, l) {
+        if (rank_of(&MAP_ELEMENT(l, struct throttle_gate, of_name)->memo, (int64_t)now_ms) != RANK_OTHER)
+            return true;
+    }
+    return false;
+}
+
+/* The first part has the memos that fit into one page. The shards follow, so that no pause is left out. */
+struct blob *throttles_export(struct throttles *t, unsigned part, uint64_t now_ms)
+{
+    uint64_t ttl_ms;
+
+    if (part)
+        return throttles_save_shard(t, part - 1, now_ms, &ttl_ms);
+    t->now_ms = later_of(t->now_ms, (int64_t)now_ms);
+    if (t->role != ROLE_REPORTS)
+        charges_write_all(t, deposit_has_receiver(t));
+    return saving_encode_memos(t);
 }

@@ -1,4 +1,4 @@
-/* The throttles of any number of users and models take no room that a declared one needs. */
+/* No number of pauses, users or models takes the room that another throttle needs, in memory or in what is saved. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -117,12 +117,72 @@ static void a_prefix_counts_and_resumes_only_its_own_pauses(void **state)
     effects_deinit(&fx);
 }
 
+static void no_crowd_of_declared_pauses_displaces_a_quota(void **state)
+{
+    struct throttle_request of_model = whole_quota;
+    uint64_t ttl_ms;
+
+    (void)state;
+    of_model.name = span_text("api#model big");
+    stage_open(1, 0);
+    pause_crowd(" user ");
+    stage_run(0, whole_quota, THROTTLE_SUCCEEDED);
+    stage_run(0, of_model, THROTTLE_SUCCEEDED);
+    struct blob *saved = throttles_save(stage[0].core, stage_clock(0), &ttl_ms);
+    stage_close(NULL);
+    stage_open(1, 0);
+    restore_in(0, saved);
+    assert_int_equal(stage_run(0, whole_quota, THROTTLE_SUCCEEDED), THROTTLE_OVER_RATE);
+    assert_int_equal(stage_run(0, of_model, THROTTLE_SUCCEEDED), THROTTLE_OVER_RATE);
+}
+
+/* Start a new fleet of one node from the copy of this node. */
+static void restart_from(unsigned node)
+{
+    struct blob *parts[THROTTLE_EXPORT_PARTS];
+
+    assert_true(throttles_have_lasting_memos(stage[node].core, stage_clock(node)));
+    for (unsigned i = 0; i < THROTTLE_EXPORT_PARTS; i++)
+        parts[i] = throttles_export(stage[node].core, i, stage_clock(node));
+    stage_close(NULL);
+    stage_open(1, 0);
+    for (unsigned i = 0; i < THROTTLE_EXPORT_PARTS; i++)
+        restore_in(0, parts[i]);
+}
+
+static void the_copy_of_a_host_has_every_declared_pause(void **state)
+{
+    (void)state;
+    stage_open(1, 0);
+    pause_crowd(" user ");
+    stage_run(0, whole_quota, THROTTLE_SUCCEEDED);
+    restart_from(0);
+    assert_int_equal(throttles_stats(stage[0].core).paused, CROWD);
+    assert_int_equal(stage_run(0, whole_quota, THROTTLE_SUCCEEDED), THROTTLE_OVER_RATE);
+}
+
+static void an_idle_worker_leaves_with_the_exact_count(void **state)
+{
+    struct throttle_request one = {.limits = {.quota = 100, .refill_ms = 24 * HOUR_MS}, .cost = 1};
+
+    (void)state;
+    stage_open(2, 0);
+    for (unsigned i = 0; i < 3; i++)        /* less than the tenth of which all members hear */
+        stage_run(0, one, THROTTLE_SUCCEEDED);
+    stage_shut_down(1);
+    restart_from(1);
+    assert_int_equal(stage_use_up(0, one), 97);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         STORY(a_crowd_takes_bounded_room_and_its_latest_pauses_hold),
         STORY(a_declared_throttle_keeps_its_statistics_and_its_saved_quota),
         STORY(a_prefix_counts_and_resumes_only_its_own_pauses),
+        STORY(no_crowd_of_declared_pauses_displaces_a_quota),
+        STORY(the_copy_of_a_host_has_every_declared_pause),
+        STORY(an_idle_worker_leaves_with_the_exact_count),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
