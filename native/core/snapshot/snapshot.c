@@ -81,7 +81,7 @@ static bool is_next_of_snapshot(struct snapshot_cipher *c, const struct chunk_he
     if (c->index == 0)
         memcpy(c->random, h->random, sizeof c->random);
     return h->index == c->index++ && memcmp(h->random, c->random, sizeof c->random) == 0 &&
-           h->kind >= SNAPSHOT_ENTRIES && h->kind <= SNAPSHOT_SPARES && h->kind != SNAPSHOT_JOURNAL;
+           h->kind >= SNAPSHOT_ENTRIES && h->kind <= SNAPSHOT_THROTTLES && h->kind != SNAPSHOT_JOURNAL;
 }
 
 /* Decrypt a chunk into `page` with the secret that its head names. This is not done in place, because two secrets may

@@ -26,6 +26,7 @@ enum snapshot_kind {
     SNAPSHOT_JOURNAL,           /* like ENTRIES, in a file that several processes append to */
     SNAPSHOT_HOSTS,             /* has a page of awaited_hosts_export; only in a file that earlier releases don't open */
     SNAPSHOT_SPARES,            /* has a page of spares_export; likewise */
+    SNAPSHOT_THROTTLES,         /* has a page of throttles_export; likewise */
 };
 
 /* The result of reading a snapshot file. */

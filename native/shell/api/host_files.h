@@ -1,7 +1,7 @@
 /* The files that a worker leaves to its successors in a fleet of several hosts.
  *
- * The list of hosts and the spares (core/replication/restarts.h) have the format of snapshots, and peerage_restore reads
- * them. snapshots.c has the code.
+ * The list of hosts, the spares (core/replication/restarts.h) and the throttles have the format of snapshots, and
+ * peerage_restore reads them. snapshots.c has the code.
  */
 #ifndef PEERAGE_SHELL_API_HOST_FILES_H
 #define PEERAGE_SHELL_API_HOST_FILES_H
@@ -10,12 +10,15 @@
 
 struct peerage;
 
-/* Return whether there is anything to put into each of these two files. */
+/* Return whether there is anything to put into each of these three files. */
 bool host_files_has_hosts(struct peerage *);
 bool host_files_has_spares(struct peerage *);
+bool host_files_has_throttles(struct peerage *);
 /* Write the list of hosts before peerage_drain, and the spares after it. They return as peerage_save does. */
 int host_files_save_hosts(struct peerage *, int fd);
 int host_files_save_spares(struct peerage *, int fd);
+/* Write this node's copy of the throttles. It is exact after peerage_close. */
+int host_files_save_throttles(struct peerage *, int fd);
 
 /* Encode what this node knows of the hosts that PEERS lists. */
 struct span host_files_listed(struct peerage *, uint8_t room[LISTED_HOSTS_BYTES_MAX]);

@@ -1,18 +1,26 @@
-/* Tells whether a node's secrets open a saved file, before the node starts and would replace that file. */
+/* Surveys a fleet's files in a state directory, before a node starts and would replace them or leave them behind.
+ *
+ * python/peerage/_node/processes/_state/snapshot_files.py and journal_folder.py give the files their names.
+ */
 #ifndef PEERAGE_SHELL_API_SAVED_FILES_H
 #define PEERAGE_SHELL_API_SAVED_FILES_H
+
+#include <stdbool.h>
 
 struct peerage;
 
 /* python/peerage/_node/processes/_state/locked_state.py has the same numbers. */
-enum saved_file_verdict {
-    SAVED_FILE_UNKNOWN,         /* it is damaged, incomplete or unreadable */
-    SAVED_FILE_OPENS,
-    SAVED_FILE_OTHER_SECRET,
-    SAVED_FILE_LATER_FORMAT,
+enum saved_finding {
+    SAVED_HIDDEN = 1,           /* this user can't look into the directory */
+    SAVED_CLOSED = 2,           /* it can't read and change all that is saved there, or the directory is hidden */
+    SAVED_OTHER_SECRET = 4,
+    SAVED_LATER_FORMAT = 8,
+    SAVED_OWN_VALUES = 16,      /* the files may hold a value that the application has set (core/journal/own_values.h) */
 };
 
-/* Try the secrets on a snapshot, or on a file of the journal. It reads only the file's ends, and blocks for that. */
-enum saved_file_verdict saved_files_try_secrets(const struct peerage *, int fd);
+/* Return the findings as bits. `fleet` is the first part of the files' names. It blocks, and changes no file.
+ *
+ * Only with `reads_values` does it read more than the ends of each file, and find SAVED_OWN_VALUES. */
+unsigned saved_files_survey(struct peerage *, const char *folder, const char *fleet, bool reads_values);
 
 #endif

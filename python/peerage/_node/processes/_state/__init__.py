@@ -5,6 +5,7 @@
     locked_state.py     the saved caches because of which a start is refused
     links.py            which directory each deployment has last used
     journal_folder.py   the folder of the journal; `snapshot_files.py` has the snapshots
+    saved_throttles.py  the quotas and pauses, as a set value and in each host's own files
     roster.py           the folder in which the processes of one directory find each other
     sites.py            which of two applications gets a directory; `default_site.py` decides for the default one
     custody.py          the engine's status of the entries that this node is responsible for

@@ -56,6 +56,15 @@ def find_below_any_base(settings: Mapping[str, Any]) -> list[Path]:
     return [path.resolve() for path in _paths_below(bases(), settings) if os.path.isdir(path)]
 
 
+def find_closed(settings: Mapping[str, Any]) -> list[Path]:
+    """Return where the directory would be, if peerage's folder above it exists, but this user can't look into it."""
+    return [path for path in _paths(settings) if is_barrier(path.parent)]
+
+
+def is_barrier(folder: Path) -> bool:
+    return os.path.isdir(folder) and not os.access(folder, os.X_OK, effective_ids=True)
+
+
 def path_of(settings: Mapping[str, Any]) -> Path:
     """Return where the directory is, or would be made. Call this only if `bases` has a folder."""
     return Path(find(settings) or _paths(settings)[0])

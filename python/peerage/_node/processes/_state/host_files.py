@@ -82,7 +82,7 @@ class HostFiles:
     def save_hosts(self) -> None:
         """Replace the list of hosts. Call it before the handoff, because a successor may start during that."""
         self._list_ends = None
-        has_hosts, _ = self._native.host_files()
+        has_hosts, _, _ = self._native.host_files()
         if self._seeks_hosts and has_hosts:
             self._save(HOSTS, self._native.save_hosts, "the next start may miss sessions until all hosts have joined")
         else:
@@ -90,7 +90,7 @@ class HostFiles:
 
     def save_spares(self) -> None:
         """Save the spares, if there are any. Call it after the handoff."""
-        _, has_spares = self._native.host_files()
+        _, has_spares, _ = self._native.host_files()
         if has_spares:
             self._save(SPARES, self._native.save_spares, "set values that find no room elsewhere are lost")
 

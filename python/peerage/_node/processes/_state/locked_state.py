@@ -2,11 +2,12 @@
 
 - overwrite a cache that it can't open,
 - take the default directory of another deployment,
-- leave its own cache behind in another directory, or
-- run beside its own cache without being able to change it.
+- leave the application's set values behind in another directory, or
+- run beside its own cache without being able to read and change it.
 
 To go on beside such files is no way out: they would miss the deletes and invalidations of the time in between.
 The last two checks are made only while no worker uses the chosen directory, so that they halt no running server.
+The second and third need an unexpired set value of the application (native/core/journal/own_values.h).
 """
 
 from __future__ import annotations
@@ -23,13 +24,16 @@ from . import default_directory
 from .default_site import DefaultSite, fleet_ports
 from .journal_folder import JournalFolder
 from .links import Links
+from .refusing_nodes import probe_local_nodes
 from .sites import ApplicationSite
-from .snapshot_files import SNAPSHOT, SPARES, SnapshotFiles, is_writable, with_folder
+from .snapshot_files import SnapshotFiles, with_folder
 
-# The verdicts of native/shell/api/saved_files.h.
-UNKNOWN = 0
-OTHER_SECRET = 2
-LATER_FORMAT = 3
+# The findings of native/shell/api/saved_files.h.
+HIDDEN = 1
+CLOSED = 2
+OTHER_SECRET = 4
+LATER_FORMAT = 8
+OWN_VALUES = 16
 
 
 def why_locked(native: _native.Node, settings: Mapping[str, Any]) -> str | None:
@@ -47,46 +51,47 @@ def _why_not_declared(native: _native.Node, settings: Mapping[str, Any]) -> str 
     site = ApplicationSite(settings, is_guest=True)
     if not site.enter():
         return None
-    if not _is_unreadable(chosen):
-        if problem := _why_unopened(native, settings, is_of_other_secret=site.is_of_other_secret):
-            return problem
-        if site.users:
-            return None
-        if _saved_in(chosen, settings) and not is_writable(chosen):
-            return _describe_unwritable(chosen, settings)
-    if is_test_run():
-        return None
+    problem = _why_unopened(native, settings, is_of_other_secret=site.is_of_other_secret)
+    if problem or site.users:
+        return problem
+    if (problem := _why_closed(native, chosen, settings)) or is_test_run():
+        return problem
     links = Links(settings)
     earlier = links.last_directories() + _own_defaults(settings, links)
-    return _why_abandoned(earlier, chosen, settings)
+    return _why_abandoned(native, earlier, chosen, settings)
 
 
 def _why_not_default(native: _native.Node, settings: Mapping[str, Any]) -> str | None:
     links = Links(settings)
     folder = default_directory.find(settings)
     if not folder:
-        return _why_abandoned(links.last_directories() + _own_defaults(settings, links), None, settings)
+        earlier = links.last_directories() + _own_defaults(settings, links) + default_directory.find_closed(settings)
+        return _why_abandoned(native, earlier, None, settings)
     chosen = Path(folder)
     site = DefaultSite(with_folder(settings, chosen), is_guest=True)
     may_use = site.enter()
-    problem = why_taken(chosen, site, settings, may_use=may_use) or _why_unopened(native, with_folder(settings, chosen))
+    problem = why_taken(native, chosen, site, settings, may_use=may_use)
+    problem = problem or _why_unopened(native, with_folder(settings, chosen))
     if problem or site.users:
         return problem
     merged = default_directory.find_all(settings)  # a rotation of the secret makes one directory of these
-    return _why_abandoned([last for last in links.last_directories() if last not in merged], chosen, settings)
+    earlier = [last for last in links.last_directories() if last not in merged]
+    return _why_closed(native, chosen, settings) or _why_abandoned(native, earlier, chosen, settings)
 
 
-def why_taken(folder: Path, site: DefaultSite, settings: Mapping[str, Any], *, may_use: bool) -> str | None:
-    """Return a refusal if a default directory is in use on other ports, or has a cache that was saved on them.
+def why_taken(
+    native: _native.Node, folder: Path, site: DefaultSite, settings: Mapping[str, Any], *, may_use: bool
+) -> str | None:
+    """Return a refusal if a default directory is in use on other ports, or has values that were set on them.
 
     `may_use` is the answer of the site's `enter`. A start beside running workers takes nothing from them, but could
     save nothing either. So it goes on, with a warning, only if it has declined the journal."""
     ports: set[int] = set()
     if site.users and not may_use and settings.get("journal", True):
         ports = site.ports_of_users or Links(settings).ports_of(folder)
-    elif not site.users and _saved_in(folder, settings):
+    elif not site.users:
         ports = Links(settings).ports_of(folder)
-    if not are_foreign(ports, settings):
+    if not are_foreign(ports, settings) or not (site.users or _finds(native, folder, settings, OWN_VALUES)):
         return None
     return (
         f"Workers with PEER_PORT={min(ports)} keep their cache in {folder}. If this is another deployment, give it its "
@@ -106,17 +111,29 @@ def _own_defaults(settings: Mapping[str, Any], links: Links) -> list[Path]:
     return [folder for folder in found if not are_foreign(links.ports_of(folder), settings)]
 
 
-def _why_abandoned(earlier: list[Path], chosen: Path | None, settings: Mapping[str, Any]) -> str | None:
-    """Return a refusal if an earlier directory has a cache, and no running worker that would hand it off."""
-    for folder in earlier:
-        if _is_unreadable(folder):  # so it may have a cache
-            return _describe_unwritable(folder, settings)
-        if (chosen and _is_same(chosen, folder)) or not _saved_in(folder, settings) or _has_users(folder, settings):
-            continue
-        if not is_writable(folder):
-            return _describe_unwritable(folder, settings)
-        return _describe_abandoned(folder, settings)
+def _why_abandoned(
+    native: _native.Node, earlier: list[Path], chosen: Path | None, settings: Mapping[str, Any]
+) -> str | None:
+    """Return a refusal if an earlier directory has the application's values, or results that can't be removed."""
+    for folder in abandoned_of(earlier, chosen, settings):
+        if found := _finds(native, folder, settings, CLOSED | OWN_VALUES):
+            return _why_closed(native, folder, settings) if found & CLOSED else _describe_abandoned(folder, settings)
     return None
+
+
+def abandoned_of(earlier: list[Path], chosen: Path | None, settings: Mapping[str, Any]) -> list[Path]:
+    """Return the earlier directories that have no running worker, which would hand their cache off."""
+    return [
+        folder for folder in earlier if not (chosen and _is_same(chosen, folder)) and not _has_users(folder, settings)
+    ]
+
+
+def discard_results(native: _native.Node, files: SnapshotFiles, settings: Mapping[str, Any]) -> None:
+    """Remove the results of an abandoned directory. They miss invalidations, and a rollback would serve them."""
+    with contextlib.suppress(OSError):
+        results = files.pending() + JournalFolder(files, settings).files_of("results")
+        if results and not _finds(native, files.folder, settings, OWN_VALUES):
+            files.remove(results)
 
 
 def _describe_abandoned(folder: Path, settings: Mapping[str, Any]) -> str:
@@ -131,11 +148,21 @@ def _describe_abandoned(folder: Path, settings: Mapping[str, Any]) -> str:
     )
 
 
-def _describe_unwritable(folder: Path, settings: Mapping[str, Any]) -> str:
+def _why_closed(native: _native.Node, folder: Path, settings: Mapping[str, Any]) -> str | None:
+    """Return a refusal if this user can't read and change what is saved in a directory, and no worker runs.
+
+    The claims of another user's workers are closed too, so their ports are probed."""
+    found = _finds(native, folder, settings, CLOSED | HIDDEN)
+    members = (member for _, answer in probe_local_nodes(settings) for member in answer.seen or ())
+    if not found or any(not member.observer for member in members):
+        return None
+    barriers = list(filter(default_directory.is_barrier, folder.parents))
+    way_in = f", and let this user enter {barriers[0]}" if barriers else ""
     return (
-        f"This process can't write to the state directory {folder}. The cache that is saved there would miss its "
-        "deletes, and bring the deleted values back later. Make that directory writable for this user. To discard the "
-        f"cache instead, delete {folder if _is_unreadable(folder) else _pattern(folder, settings)}"
+        f"This process can't write to the state directory {folder}, or can't read all that is saved there. That cache "
+        "would miss its deletes, and bring the deleted values back later. Make that directory writable for this user, "
+        f"with all its files, as by `chown -R {os.geteuid()} {folder}`{way_in}. To discard the "
+        f"cache instead, delete {folder if found & HIDDEN else _pattern(folder, settings)}"
     )
 
 
@@ -144,15 +171,15 @@ def _why_unopened(native: _native.Node, settings: Mapping[str, Any], *, is_of_ot
 
     With `is_of_other_secret`, such workers run, and will save their cache there if they have not yet."""
     folder = Path(settings["state_dir"])
-    verdicts = {_try_secrets(native, path) for path in _saved_in(folder, settings)}
+    found = _finds(native, folder, settings, OTHER_SECRET | LATER_FORMAT)
     discard = f"To start with an empty cache, stop all processes, and delete {_pattern(folder, settings)}"
-    if is_of_other_secret or OTHER_SECRET in verdicts:
+    if is_of_other_secret or found & OTHER_SECRET:
         return (
             f"PEER_SECRET does not open the cache that is saved in {folder}. Set PEER_SECRET to the secret that "
             f"has saved it, or to NEW,OLD to change the secret. Another application needs its own PEER_STATE_DIR. "
             + discard
         )
-    if LATER_FORMAT in verdicts:
+    if found & LATER_FORMAT:
         return f"A later release of peerage has saved the cache in {folder}. Run that release. {discard}"
     return None
 
@@ -167,37 +194,12 @@ def _is_same(chosen: Path, folder: Path) -> bool:
     return os.path.exists(chosen) and os.path.exists(folder) and chosen.samefile(folder)
 
 
-def _is_unreadable(folder: Path) -> bool:
-    """Return whether a directory, or one above it, is closed to this process."""
-    try:
-        os.listdir(f"{folder}/.")
-    except OSError as error:
-        return isinstance(error, PermissionError)
-    return False
-
-
 def _pattern(folder: Path, settings: Mapping[str, Any]) -> str:
     """Return a shell's pattern for this fleet's files in a directory."""
     return f"{folder / SnapshotFiles(with_folder(settings, folder), 0).fleet}.*"
 
 
-def _saved_in(folder: Path, settings: Mapping[str, Any]) -> list[Path]:
-    """Return the files in a directory that have this fleet's entries."""
-    files = SnapshotFiles(with_folder(settings, folder), 0)
-    saved = [path for suffix in (SNAPSHOT, SPARES) for path in folder.glob(f"{files.fleet}.*{suffix}")]
-    journal = JournalFolder(files, settings)
-    if journal.sentinel(files.master).exists():
-        # If there are set values, they decide. A damaged file of results must not keep them from their workers.
-        saved += journal.files_of("log", "base") or journal.files_of("results")
-    return saved
-
-
-def _try_secrets(native: _native.Node, path: Path) -> int:
-    try:
-        fd = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
-    except OSError:  # a running worker may have removed it
-        return UNKNOWN
-    try:
-        return native.try_secrets(fd)
-    finally:
-        os.close(fd)
+def _finds(native: _native.Node, folder: Path, settings: Mapping[str, Any], wanted: int) -> int:
+    """Return which of the wanted findings hold for this fleet's files in a directory."""
+    fleet = SnapshotFiles(with_folder(settings, folder), 0).fleet
+    return native.survey(os.fsencode(folder), fleet, bool(wanted & OWN_VALUES)) & wanted

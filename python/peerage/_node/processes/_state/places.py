@@ -18,6 +18,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from .... import _native
 from ...._base.warn_once import warn_once
 from ...._native import SettingError
 from .._recognition import is_test_run
@@ -30,7 +31,7 @@ from . import default_directory
 from .default_site import DefaultSite
 from .journal_folder import JournalFolder
 from .links import Links
-from .locked_state import are_foreign, why_taken
+from .locked_state import abandoned_of, are_foreign, discard_results, why_taken
 from .sites import ApplicationSite
 from .snapshot_files import HOSTS, SPARES, SnapshotFiles, is_writable, with_folder
 
@@ -62,6 +63,7 @@ class Places:
     def __init__(self, settings: Mapping[str, Any], role: Role, *, may_use_default: bool) -> None:
         self.settings = settings  # PEER_STATE_DIR is removed from them if it is another application's
         self.site: ApplicationSite | None = None
+        self.abandoned: list[SnapshotFiles] = []  # the directories that this deployment has used until now
         self._role = role
         self._may_use_default = may_use_default
         self._is_chosen = False
@@ -80,7 +82,7 @@ class Places:
             return [temporary, self._files(folder)]
         return [self._files(folder), temporary]
 
-    def choose(self) -> None:
+    def choose(self, native: _native.Node) -> None:
         """Decide which directory this process uses, unless that is done. Raise OSError if descriptors are short.
 
         Raise SettingError if another deployment has taken the default directory since the settings were checked."""
@@ -93,12 +95,17 @@ class Places:
             self._enter_declared()
         elif may_use_default and not default_directory.is_declined():
             try:
-                self._enter_default()
+                self._enter_default(native)
             except OSError as error:
                 if is_shortage(error):
                     raise
                 if not self._role.is_guest:
                     warn_once(NO_DIRECTORY.format(error))
+        if self._links:
+            chosen = self.settings.get("state_dir") or self._default or self._awaited
+            for folder in abandoned_of(self._links.last_directories(), Path(chosen) if chosen else None, self.settings):
+                self.abandoned.append(self._files(str(folder)))
+                discard_results(native, self.abandoned[-1], self.settings)
         if self._serves():
             self._link()
         self._is_chosen = True
@@ -146,14 +153,14 @@ class Places:
             self.settings = with_folder(self.settings, None)
         self.site = site
 
-    def _enter_default(self) -> None:
+    def _enter_default(self, native: _native.Node) -> None:
         if self._serves():
             folder = default_directory.make(self.settings)
         elif not (folder := default_directory.find(self.settings) or ""):
             return
         site = DefaultSite(with_folder(self.settings, folder), self._role.is_guest)
         may_use = site.enter()
-        if problem := why_taken(Path(folder), site, self.settings, may_use=may_use):
+        if problem := why_taken(native, Path(folder), site, self.settings, may_use=may_use):
             site.leave()
             raise SettingError(problem)
         self.site = site

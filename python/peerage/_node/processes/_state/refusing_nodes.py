@@ -6,7 +6,7 @@ Such a guest could not tell otherwise, because a node does not answer the gossip
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from .... import _native
@@ -27,16 +27,20 @@ REFUSED = (
 )
 
 
-def warn_if_refused(native: _native.Node, settings: Mapping[str, Any]) -> None:
-    """Probe the nodes on the fleet's ports, and log the first refusal. It may block for GREETING_S."""
+def probe_local_nodes(settings: Mapping[str, Any], own_port: int = 0) -> Iterator[tuple[str, _probes.Probed]]:
+    """Probe this host's other nodes on the fleet's ports, and yield each address and answer."""
     host = settings.get("listen", "").strip("[]")
     if host in ("", "0.0.0.0", "::"):
         host = "127.0.0.1"
-    own = int(native.address().rpartition(":")[2] or 0)
     used = set(unix_sockets()) if settings.get("unix_sockets", True) else {port for port, _ in udp_sockets()}
-    for port in sorted(used.intersection(ports_of(settings)) - {own}):
+    for port in sorted(used.intersection(ports_of(settings)) - {own_port}):
         address = _probes.join_address(host, port)
-        stage = _probes.probe(settings, address, timeout_ms=int(GREETING_S * 1000)).stage
+        yield address, _probes.probe(settings, address, timeout_ms=int(GREETING_S * 1000))
+
+
+def warn_if_refused(native: _native.Node, settings: Mapping[str, Any]) -> None:
+    """Probe the nodes on the fleet's ports, and log the first refusal. It may block for GREETING_S."""
+    for address, (stage, *_) in probe_local_nodes(settings, int(native.address().rpartition(":")[2] or 0)):
         if stage in CAUSES:
             log.warning(REFUSED, address, CAUSES[stage])
         if stage in CAUSES or stage == _probes.MUTE:  # stalled_nodes.py reports a silent one

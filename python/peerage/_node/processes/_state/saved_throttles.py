@@ -3,18 +3,24 @@
 The deciding worker stores them as one set value before each handoff, so the snapshot or the journal carries them over.
 Each process reads that value before it first uses a throttle. An outdated copy is harmless, since the engine merges it.
 Pauses must outlast a crash too, so they have further keys (_throttles/_saved_pauses.py).
+
+Set values go to the hosts that stay, but any host may start first. So each worker also leaves its copy in a file.
 """
 
 from __future__ import annotations
 
+import contextlib
 import struct
+from pathlib import Path
 
 from .... import _native
 from ...._base import greenlets
-from ...._base.interruptions import ignoring
+from ...._base.interruptions import expected, ignoring
+from ...._base.warn_once import warn_once
 from ...writes import DELETE, SET, Item
 from .._role import Role
 from . import saved_causes
+from .snapshot_files import THROTTLES, SnapshotFiles
 
 # The parentheses in this key turn copies off, and its number is the version of the format.
 KEY = b"(peerage.throttles)=1"
@@ -65,6 +71,37 @@ def restore(native: _native.Node, value: object) -> None:
     if isinstance(value, bytes) and len(value) > SAVED_AT.size:
         age_ms = max(_native.wall_ms() - SAVED_AT.unpack_from(value)[0], 0)
         _native.restore_throttles(native, value[SAVED_AT.size :], age_ms)
+
+
+def read_files(native: _native.Node, places: list[SnapshotFiles]) -> list[Path]:
+    """Give the engine this host's copies, and return the files that it has merged."""
+    merged = []
+    for files in places:
+        with contextlib.suppress(OSError):  # whoever opens the snapshots reports it
+            for path in files.find(THROTTLES):
+                with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+                    if problem := native.restore(file.fileno(), False, False):
+                        warn_once(f"Starting without the quotas and pauses in {path}, which {problem}. Delete it")
+                    else:
+                        merged.append(path)
+    return merged
+
+
+def write_file(native: _native.Node, role: Role, places: list[SnapshotFiles]) -> None:
+    """Replace this host's copies by one that includes them. Workers that do so at the same time leave one each."""
+    if role.is_guest and not (_has_quota or _native.pause_shards(native)[0]):
+        return
+    files = max(places, key=lambda place: place.is_durable)
+    try:
+        merged = read_files(native, places)
+        _, _, has_throttles = native.host_files()
+        if has_throttles:
+            with files.created(THROTTLES) as partial:
+                native.save_throttles(partial.fd)
+                partial.complete()
+        files.remove(merged)
+    except expected(OSError, MemoryError) as error:
+        warn_once(f"This host's copy of the quotas and pauses can't be written to {files.folder}: {error}")
 
 
 def count_held(native: _native.Node) -> int:

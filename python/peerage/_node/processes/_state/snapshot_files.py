@@ -7,6 +7,7 @@
     FLEET.MASTER.RANDOM.rejected    of no use to the last worker that tried; kept until the next snapshot
     FLEET.MASTER.last.hosts         the other hosts at the last stop (host_files.py)
     FLEET.MASTER.last.listed        which hosts of PEERS have had a worker, and how they have gone
+    FLEET.MASTER.RANDOM.throttles   the throttles of the fleet, as a worker knew them when it left (saved_throttles.py)
     FLEET.MASTER.RANDOM.spares      set values that a worker has also handed off
     witness.any.RANDOM.partial      empty; releases up to 0.8.0 remove it as abandoned, which voids those spares
 
@@ -38,8 +39,9 @@ SNAPSHOT = ".snapshot"
 HOSTS = ".hosts"
 LISTED = ".listed"
 SPARES = ".spares"
+THROTTLES = ".throttles"
 WITNESS = "witness."
-SUFFIXES = SNAPSHOT, HOSTS, LISTED, SPARES, ".partial", ".journal", ".rejected"
+SUFFIXES = SNAPSHOT, HOSTS, LISTED, SPARES, THROTTLES, ".partial", ".journal", ".rejected"
 WAIT_S = 20.0  # the longest wait for another process's lock; servers commonly kill a worker after 30 s
 POLL_S = 0.005
 ABANDONED_S = 600.0  # the age at which a partial file counts as abandoned

@@ -26,6 +26,7 @@ from .._masters import vouch_for
 from .._role import Role
 from .._servers.base import Heartbeat
 from .._shortage import as_engine_error, is_shortage
+from . import saved_throttles
 from .custody import JOURNAL_FILLING, JOURNAL_OFF, JOURNAL_WHOLE, Custody
 from .early_leave import EarlyLeave
 from .heartbeat_keeper import HeartbeatKeeper
@@ -200,6 +201,8 @@ class WarmRestart:
             self._native.start(demanded)
         self._state = State.RUNNING
         self._native.caught_up(self._epoch)
+        if not is_guest or self._custody().heir_epoch:  # beside workers, a guest asks them
+            saved_throttles.read_files(self._native, places + self._choice.abandoned)
         self.catch_up()
         if places and is_guest and self._state is State.RUNNING and not self._borrowed:
             # A worker is about to take over. Until then this guest would own keys without their values.
@@ -221,7 +224,7 @@ class WarmRestart:
 
     def _choose_places(self) -> None:
         if self._saves:
-            self._choice.choose()
+            self._choice.choose(self._native)
             self._roster = Roster(self._settings)
 
     def _wait_while_owning(self, seconds: float, goes_on: Callable[[], bool]) -> None:
@@ -405,6 +408,8 @@ class WarmRestart:
         if not self._early_leave:
             self._save_other_state()
             places = self._places()
+            if places:
+                saved_throttles.write_file(self._native, self._role, places)
             volatile = places[0] if self._may_lose(places) else None
             self._early_leave = EarlyLeave(self._native, self._host_files, volatile, self._stop_clock.half_s)
         if self._early_leave.is_needed():
@@ -492,8 +497,10 @@ class WarmRestart:
                     self._save(writable, until)
                 if must_outlast_master:
                     self._save_again(lasting[0])
-                if self._host_files and writable:
+                if writable:
                     self._native.close(0)
+                    saved_throttles.write_file(self._native, self._role, writable)
+                if writable and self._host_files:
                     self._host_files.save_spares()
             self._native.close(0 if is_kept or writable else _ms_left(until))
 
