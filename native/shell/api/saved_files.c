@@ -109,10 +109,21 @@ static bool denies(const char *path, int access)
     return faccessat(AT_FDCWD, path, access, AT_EACCESS) < 0 && (errno == EACCES || errno == EPERM || errno == EROFS);
 }
 
+/* Check that this user can read a file, and void it. Its owner can do that without write access, by its modification time. */
 static void check_access(struct survey *s, const char *path)
 {
-    if (denies(path, R_OK | W_OK))
+    struct stat status;
+
+    if (denies(path, R_OK) || (denies(path, W_OK) && stat(path, &status) == 0 && status.st_uid != geteuid()))
         s->findings |= SAVED_CLOSED;
+}
+
+/* Return whether a folder's count of links proves that it has no subfolder. Each worker makes one in its state directory. */
+static bool is_unused(const char *folder)
+{
+    struct stat status;
+
+    return stat(folder, &status) == 0 && status.st_nlink == 2;
 }
 
 /* Open a file with entries, and try the secrets on it. Returns -1 if that fails, as after its removal by a worker. */
@@ -200,14 +211,14 @@ unsigned saved_files_survey(struct peerage *p, const char *folder, const char *f
     unsigned in_doubt = reads_values ? SAVED_OWN_VALUES : 0;
 
     if (denies(folder, R_OK | X_OK))
-        return SAVED_HIDDEN | SAVED_CLOSED | in_doubt;
+        return is_unused(folder) ? 0 : SAVED_HIDDEN | SAVED_CLOSED | in_doubt;
     DIR *listed = opendir(folder);
     if (!listed)
         return errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == EIO ? in_doubt : 0;
     for (const struct dirent *e; (e = readdir(listed));)
         survey_name(&s, e->d_name);
     closedir(listed);
-    if (s.has_entries)
-        check_access(&s, folder);
+    if (s.has_entries && denies(folder, W_OK))
+        s.findings |= SAVED_CLOSED;
     return s.findings;
 }

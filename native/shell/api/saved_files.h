@@ -11,8 +11,8 @@ struct peerage;
 
 /* python/peerage/_node/processes/_state/locked_state.py has the same numbers. */
 enum saved_finding {
-    SAVED_HIDDEN = 1,           /* this user can't look into the directory */
-    SAVED_CLOSED = 2,           /* it can't read and change all that is saved there, or the directory is hidden */
+    SAVED_HIDDEN = 1,           /* this user can't look into the directory, which may have been used */
+    SAVED_CLOSED = 2,           /* it can't read and void all that is saved there, or the directory is hidden */
     SAVED_OTHER_SECRET = 4,
     SAVED_LATER_FORMAT = 8,
     SAVED_OWN_VALUES = 16,      /* the files may hold a value that the application has set (core/journal/own_values.h) */
