@@ -53,11 +53,36 @@ static bool cast_in_story(struct throttle_run *r, struct throttle_caller *c)
     return c->node != loner(r) && !(r->net.cut_off >> (c->node - r->net.nodes) & 1);
 }
 
+/* Return whether a block that begins now may run in a node that takes no calls. Such a node hears of no failure until
+ * its lease ends, so the block must be reported for the checks to hold. */
+static bool may_miss_counts(const struct throttle_run *r, const struct throttle_caller *c)
+{
+    if (r->fault.kind != FAULT_ONE_WAY)
+        return false;
+    if (r->net.now_ms < FAULT_AT_MS)
+        return r->net.now_ms + BLOCK_MS_MAX >= FAULT_AT_MS;
+    return c->node == r->fault.node && r->net.now_ms < r->fault.ends_ms + REPEATED_MS;
+}
+
+/* Return whether the caller's worker must know by itself that nothing has failed, and has known so since `since_ms`. */
+static bool knows_health(const struct throttle_run *r, const struct throttle_caller *c, uint64_t since_ms)
+{
+    const struct breaker_checks *s = &r->breaker;
+    uint64_t granted_ms = s->granted_ms[c->node - r->net.nodes];
+    bool is_worker = !c->node->member.guest && !c->node->member.joining;
+    bool has_lease = granted_ms > r->net.disturbed_ms + REPEATED_MS && r->net.now_ms < granted_ms + THROTTLE_LEASE_MS / 2;
+
+    return c->request.may_go_unreported && is_worker && has_lease && granted_ms < since_ms && !fault_has_delayed(r, granted_ms) &&
+           !s->most && since_ms > s->cleared_ms + REPEATED_MS;
+}
+
 static bool ask_breaker(struct throttle_run *r, struct throttle_caller *c)
 {
     struct breaker_checks *s = &r->breaker;
 
     c->request.limits = s->limits;
+    c->request.may_go_unreported = run_below(r, 4) && !may_miss_counts(r, c);
+    c->must_be_silent = knows_health(r, c, r->net.now_ms);
     if (c->request.wait_ms < 0)
         c->request.wait_ms = 0;
     if (s->story != STORY_OUTAGES)
@@ -76,6 +101,8 @@ static void enter_breaker(struct throttle_run *r, struct throttle_caller *c)
 {
     struct breaker_checks *s = &r->breaker;
 
+    if (c->entered_ms > c->asked_ms)
+        s->granted_ms[c->node - r->net.nodes] = max_u64(s->granted_ms[c->node - r->net.nodes], c->asked_ms);
     if (s->story != STORY_OUTAGES)
         c->ends_ms = r->net.now_ms + 1 + run_below(r, 100);
     else if (s->most >= s->limits.failures)      /* a long trial may meet a change of the decider */
@@ -135,6 +162,7 @@ static void count_success(struct throttle_run *r, const struct throttle_caller *
 
 static void leave_breaker(struct throttle_run *r, struct throttle_caller *c)
 {
+    c->must_be_silent &= c->node && c->outcome == THROTTLE_SUCCEEDED && knows_health(r, c, c->asked_ms);
     if (c->node && c->outcome == THROTTLE_FAILED)
         count_failure(r, c);
     else if (c->node && c->outcome == THROTTLE_SUCCEEDED)

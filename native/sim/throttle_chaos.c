@@ -18,8 +18,10 @@ static void await_news(struct throttle_run *r, struct throttle_node *node, struc
 static void drop_ticket(struct throttle_run *r, struct throttle_caller *c, enum throttle_outcome outcome)
 {
     list_remove(&c->waiter.link);
-    if (throttles_exit(c->node->core, c->ticket, outcome, throttle_net_clock(&r->net, c->node), &r->net.effects))
+    if (throttles_exit(c->node->core, c->ticket, outcome, throttle_net_clock(&r->net, c->node), &r->net.effects)) {
+        run_require(r, !c->must_be_silent, "silence: an exit waits for the decider");
         await_news(r, c->node, NULL, &c->waiter);
+    }
     list_remove(&c->waiter.link);
     c->ticket = NULL;
     c->node = NULL;
@@ -31,6 +33,7 @@ static void claim_ticket(struct throttle_run *r, struct throttle_caller *c)
     enum throttle_answer answer = throttles_claim(c->node->core, c->ticket, now_ms, &r->net.effects).answer;
 
     if (answer == THROTTLE_PENDING) {
+        run_require(r, !c->must_be_silent, "silence: an entry waits for the decider");
         await_news(r, c->node, c->ticket, &c->waiter);
     } else if (answer == THROTTLE_ENTERED) {
         c->entered_ms = r->net.now_ms;
@@ -90,6 +93,7 @@ static void begin_call(struct throttle_run *r)
     c->outcome = THROTTLE_SUCCEEDED;
     c->asked_ms = r->net.now_ms;
     c->overtaken_ms = 0;
+    c->must_be_silent = false;
     if (fault_holds_caller(r, c) || fault_silences(r, c) || (c->subject->ask && !c->subject->ask(r, c))) {
         c->node = NULL;
         return;

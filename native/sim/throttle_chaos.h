@@ -18,7 +18,8 @@
  *   throttle_pause.c     Nobody enters once a pause has returned, and somebody does after a resume. No pause outlasts
  *                        its end, wherever a message has lain. For a worker, no time on the way is allowed.
  *   throttle_breaker.c   Failures in a row open it, a trial closes it, and no other block does. Of outcomes that were
- *                        counted apart, the later one wins.
+ *                        counted apart, the later one wins. While nothing fails, a worker that has had a grant needs
+ *                        the decider neither for an entry nor for an exit.
  *   throttle_quota.c     The bucket covers each entry, settled costs included, and callers enter in order. Nobody is
  *                        refused while enough is left, or early while refunds could help. A node that starts beside a
  *                        stalled decider does not find the bucket refilled.

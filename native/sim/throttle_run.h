@@ -28,6 +28,7 @@ struct throttle_caller {
     uint64_t ends_ms;               /* when its block ends; 0: no block runs */
     uint64_t overtaken_ms;          /* when a later caller entered; 0: none has */
     enum throttle_outcome outcome;
+    bool must_be_silent;            /* its next step, the entry or the exit, must not need the decider */
 };
 
 /* One throttle of a run, with its checks. Any function may be NULL. */
@@ -118,6 +119,7 @@ struct throttle_run {
         uint64_t closed_ms;         /* the last time at which it can't have been open */
         uint64_t opened_ms;         /* when `least` reached the limit */
         uint64_t rests_from_ms;     /* the earliest time at which the breaker's rest can have begun */
+        uint64_t granted_ms[THROTTLE_NET_NODES];        /* when each node asked for the last grant that it had to wait for */
     } breaker;
 
     struct quota_checks {

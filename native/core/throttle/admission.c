@@ -7,6 +7,7 @@
 #include "core/throttle/partners.h"
 #include "core/throttle/session.h"
 #include "core/throttle/shares.h"
+#include "core/throttle/silence.h"
 #include "core/throttle/tickets.h"
 
 static const struct throttle_rate *rate_of(const struct throttles *t, const struct throttle_gate *g)
@@ -160,19 +161,9 @@ static void decide(struct throttles *t, struct throttle_ticket *ticket)
     refuse_if_hopeless(t, ticket, needs_place ? count_ahead(ticket) : 0);
 }
 
-static bool needs_no_decider(const struct throttles *t, const struct throttle_ticket *ticket)
-{
-    const struct throttle_limits *limits = &ticket->limits;
-
-    if (!ticket->may_go_unreported || limits->concurrency || limits->interval_us || limits->quota || limits->failures || !ticket->gate)
-        return false;
-    const struct throttle_memo *memo = &ticket->gate->memo;
-    return session_has_all_pauses(t) && t->now_ms >= memo->pause.until_ms && !breaker_is_open(&memo->breaker);
-}
-
 void admission_request(struct throttles *t, struct throttle_ticket *ticket)
 {
-    ticket->is_unreported = needs_no_decider(t, ticket);
+    ticket->is_unreported = silence_admits(t, ticket);
     if (ticket->is_unreported) {
         ticket_grant(t, ticket, t->now_ms);
     } else if (!ticket_enqueue(t, ticket)) {
@@ -259,6 +250,7 @@ void admission_count_outcome(struct throttles *t, const struct throttle_ticket *
     if (ticket->state < TICKET_GRANTED)
         return;
     bool was_open = breaker_is_open(&g->memo.breaker);
+    uint32_t former_count = g->memo.breaker.failures;
     if (outcome == THROTTLE_SUCCEEDED && counts_success(t, ticket))
         breaker_count_success(&g->memo.breaker, outcome_version(t, g));
     else if (outcome == THROTTLE_FAILED && ticket->limits.failures)
@@ -266,6 +258,8 @@ void admission_count_outcome(struct throttles *t, const struct throttle_ticket *
     if (was_open || breaker_is_open(&g->memo.breaker)) {
         partners_spread(t, g);
         admission_review(t, g);
+    } else if (g->memo.breaker.failures != former_count && throttles_keep(t, THROTTLE_RULE_COUNTS)) {
+        partners_spread(t, g);
     }
 }
 

@@ -36,7 +36,7 @@ bool breaker_merge(struct throttle_breaker *own, const struct throttle_breaker *
 {
     if (!copy->version || copy->version == own->version)
         return false;
-    bool is_news = breaker_is_open(own) || breaker_is_open(copy);
+    bool is_news = own->failures || copy->failures;
     struct throttle_breaker earlier = *copy;
     if (copy->version > own->version) {
         earlier = *own;

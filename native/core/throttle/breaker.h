@@ -37,7 +37,7 @@ void breaker_begin_trial(struct throttle_breaker *, int64_t now_ms);
 bool breaker_cancel_trial(struct throttle_breaker *, const struct throttle_limits *, int64_t granted_ms, int64_t slack_ms);
 void breaker_count_failure(struct throttle_breaker *, const struct throttle_limits *, int64_t now_ms, uint64_t version);
 void breaker_count_success(struct throttle_breaker *, uint64_t version);
-/* Keep the later outcome. Returns whether the two differed, and one of them was open. */
+/* Keep the later outcome. Returns whether the two differed, and one of them had failures. */
 bool breaker_merge(struct throttle_breaker *, const struct throttle_breaker *copy);
 
 #endif

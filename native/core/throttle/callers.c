@@ -8,6 +8,7 @@
 #include "core/throttle/gates.h"
 #include "core/throttle/reporter.h"
 #include "core/throttle/session.h"
+#include "core/throttle/silence.h"
 #include "core/throttle/tickets.h"
 
 /* Return whether this node is closing, and has left the throttle to the workers that stay. */
@@ -104,13 +105,15 @@ void throttles_correct_cost(struct throttle_ticket *ticket, uint32_t cost)
 
 /* Settle the cost of a block that has ended, and count or report its outcome. A reporter also closes its own copy of
  * the breaker, because a trial's EXIT is lost if the decider changes meanwhile. */
-static void end_block(struct throttles *t, const struct throttle_ticket *ticket, enum throttle_outcome outcome)
+static void end_block(struct throttles *t, struct throttle_ticket *ticket, enum throttle_outcome outcome)
 {
     bool closes_breaker = ticket->is_trial && outcome == THROTTLE_SUCCEEDED && throttles_keep(t, THROTTLE_RULE_TRIALS);
 
     charges_count(t, ticket->gate, &ticket->limits, (struct throttle_charge){.units = (int64_t)ticket->real_cost - ticket->cost});
     if (t->role != ROLE_REPORTS || closes_breaker)
         admission_count_outcome(t, ticket, outcome);
+    else if (ticket->is_unreported)
+        silence_end_block(t, ticket, outcome);
     if (!ticket->is_unreported)
         session_tell(t, &(struct throttle_record){.kind = THROTTLE_EXIT, .ticket_id = ticket->of_id.hash, .outcome = outcome});
 }
@@ -119,13 +122,13 @@ bool throttles_exit(struct throttles *t, struct throttle_ticket *ticket, enum th
                     struct effects *fx)
 {
     bool affects_others = ticket->limits.concurrency || ticket->limits.failures || ticket->real_cost != ticket->cost;
-    bool is_awaited = t->role == ROLE_REPORTS && outcome != THROTTLE_ABANDONED && affects_others;
 
     events_begin(t, now_ms, fx);
     if (ticket->state != TICKET_RUNNING)
         admission_withdraw(t, ticket);
     else
         end_block(t, ticket, outcome);
+    bool is_awaited = t->role == ROLE_REPORTS && outcome != THROTTLE_ABANDONED && affects_others && !ticket->is_unreported;
     ticket_free(t, ticket);
     if (!is_awaited)
         reporter_send(t, NULL);

@@ -7,18 +7,21 @@ void throttles_due_by(struct throttles *t, int64_t due_ms)
         *t->config.due_ms = min_u64(*t->config.due_ms, (uint64_t)due_ms);
 }
 
-static uint64_t present_version(const struct throttles *t) { return ((uint64_t)t->now_ms + t->wall_offset_ms) << VERSION_TIME_SHIFT; }
+uint64_t throttles_present_version(const struct throttles *t)
+{
+    return ((uint64_t)t->now_ms + t->wall_offset_ms) << VERSION_TIME_SHIFT;
+}
 
 uint64_t throttles_next_version(struct throttles *t)
 {
-    t->version = max_u64(t->version + 1, present_version(t));
+    t->version = max_u64(t->version + 1, throttles_present_version(t));
     return t->version;
 }
 
 struct blob *throttles_encode(struct throttles *t, struct throttle_page *page)
 {
     page->members_digest = t->members_digest;
-    page->version = max_u64(t->version, present_version(t));
+    page->version = max_u64(t->version, throttles_present_version(t));
     page->sent_ms = (uint64_t)t->now_ms;
     return throttle_page_encode(page);
 }

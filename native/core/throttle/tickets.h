@@ -35,7 +35,7 @@ struct throttle_ticket {
     uint64_t grant_end;         /* where its GRANT ends in the partner's feed */
     unsigned late_claims;
     bool may_go_unreported;     /* copied from its request */
-    bool is_unreported;         /* it has no limits, and this reporter has granted it by itself */
+    bool is_unreported;         /* this reporter has granted it by itself, and no decider knows of it (silence.h) */
     bool is_probed;             /* its caller has not run since the last probe (claims.c) */
     bool is_trial;              /* the breaker was open at the grant, so its success closes it */
 };

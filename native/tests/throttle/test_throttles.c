@@ -72,7 +72,7 @@ static void the_limits_hold_under_faults(void **state)
 static void the_simulator_notices_each_missing_rule(void **state)
 {
     (void)state;
-    for (unsigned rule = 1; rule <= THROTTLE_RULE_TURNS && BREAKS_RULES; rule *= 2) {
+    for (unsigned rule = 1; rule <= THROTTLE_RULE_COUNTS && BREAKS_RULES; rule *= 2) {
         uint64_t seed = 1;
         while (!throttle_chaos(seed, 1, rule, NULL)) {
             if (++seed > 300)
