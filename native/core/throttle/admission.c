@@ -233,6 +233,14 @@ static bool counts_success(const struct throttles *t, const struct throttle_tick
     return breaker->failures || (ticket->limits.failures && throttles_keep(t, THROTTLE_RULE_SUCCESSES));
 }
 
+/* A failure that is read late does not count if a success has followed it. */
+static bool counts_failure(const struct throttles *t, const struct throttle_ticket *ticket)
+{
+    bool is_outdated = t->late_version && t->late_version < ticket->gate->memo.breaker.success_version;
+
+    return ticket->limits.failures && !is_outdated;
+}
+
 /* Return the version for a block's outcome. An outcome that is read late keeps its own time, so that it does not
  * outdate what sharing nodes have seen since. */
 static uint64_t outcome_version(struct throttles *t, const struct throttle_gate *g)
@@ -253,7 +261,7 @@ void admission_count_outcome(struct throttles *t, const struct throttle_ticket *
     uint32_t former_count = g->memo.breaker.failures;
     if (outcome == THROTTLE_SUCCEEDED && counts_success(t, ticket))
         breaker_count_success(&g->memo.breaker, outcome_version(t, g));
-    else if (outcome == THROTTLE_FAILED && ticket->limits.failures)
+    else if (outcome == THROTTLE_FAILED && counts_failure(t, ticket))
         memo_count_failure(&g->memo, &ticket->limits, t->now_ms, outcome_version(t, g));
     if (was_open || breaker_is_open(&g->memo.breaker)) {
         partners_spread(t, g);
