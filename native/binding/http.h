@@ -1,5 +1,4 @@
-/* Makes the key of an HTTP request, finds its fresh response in one call, and lists the paths that a write invalidates.
- * python/peerage/http has the rules.
+/* Translates between Python and core/http, which has the rules of HTTP.
  *
  * A *header* is a tuple of two `bytes`, its name and its value. Headers come in a list or a tuple.
  */
@@ -7,16 +6,39 @@
 #define PEERAGE_BINDING_HTTP_H
 
 #include "binding.h"
+#include "core/http/rules.h"
+
+static inline struct span span_of_bytes(PyObject *bytes) { return span_of(PyBytes_AS_STRING(bytes), (size_t)PyBytes_GET_SIZE(bytes)); }
+
+/* http_loans.c: the objects and the memory that the core's spans point into. A zeroed loan is empty. */
+struct http_loan {
+    struct arena arena;
+    PyObject *owners;
+};
+
+PyObject *http_loan_keep(struct http_loan *, PyObject *);
+/* Free a loan, and return a result, or MemoryError if the arena has failed. The result may be NULL. */
+PyObject *http_loan_end(struct http_loan *, PyObject *result);
+/* These return false with an exception. The text of a `str` is in UTF-8, and its caller keeps the `str`. */
+bool http_lend_text(struct http_loan *, PyObject *text, struct span *out);
+bool http_lend_headers(struct http_loan *, PyObject *headers, struct http_headers *out);
+bool http_lend_head(struct http_loan *, PyObject *headers, struct http_head *out);
+PyObject *http_text_of(struct span);
+PyObject *http_bytes_of(struct span);
+PyObject *http_list_of(struct http_headers);
+/* Converters for `O&`, to a struct http_ignored and to a struct http_terms. */
+int http_read_ignored(PyObject *, void *out);
+int http_read_terms(PyObject *, void *out);
 
 /* http_headers.c */
 int http_headers_add(PyObject *module);
-/* Return a list of the headers that are part of a key, in the order of their names. `rules[name]` is True for those,
- * False for the others, or a function that returns the part of the value which counts. */
-PyObject *http_headers_keyed(PyObject *headers, PyObject *rules);
+PyObject *http_lowered(struct span name);
 
-static inline struct span span_of_bytes(PyObject *bytes) { return span_of(PyBytes_AS_STRING(bytes), (size_t)PyBytes_GET_SIZE(bytes)); }
-static inline struct span header_name(PyObject *header) { return span_of_bytes(PyTuple_GET_ITEM(header, 0)); }
-static inline struct span header_value(PyObject *header) { return span_of_bytes(PyTuple_GET_ITEM(header, 1)); }
+/* http_rules.c */
+int http_rules_add(PyObject *module);
+
+/* http_storing.c */
+int http_storing_add(PyObject *module);
 
 /* http_hits.c */
 int http_hits_add(PyObject *module);

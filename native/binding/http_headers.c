@@ -30,13 +30,20 @@ static PyObject *encode_text(PyObject *text, struct codec codec)
     return out;
 }
 
+PyObject *http_lowered(struct span name)
+{
+    PyObject *out = PyBytes_FromStringAndSize(NULL, (Py_ssize_t)name.bytes);
+
+    for (size_t i = 0; out && i < name.bytes; i++)
+        PyBytes_AS_STRING(out)[i] = (char)text_lower(name.at[i]);
+    return out;
+}
+
 /* Return a header's name in lower case. This steals the reference to `name`, which may be NULL. */
 static PyObject *lower_name(PyObject *name)
 {
-    PyObject *out = name ? PyBytes_FromStringAndSize(NULL, PyBytes_GET_SIZE(name)) : NULL;
+    PyObject *out = name ? http_lowered(span_of_bytes(name)) : NULL;
 
-    for (Py_ssize_t i = 0; out && i < PyBytes_GET_SIZE(name); i++)
-        PyBytes_AS_STRING(out)[i] = (char)Py_TOLOWER(PyBytes_AS_STRING(name)[i]);
     Py_XDECREF(name);
     return out;
 }
@@ -133,72 +140,10 @@ static PyObject *list_others(PyObject *module, PyObject *args)
     return headers;
 }
 
-static bool comes_before(struct span a, struct span b)
-{
-    int order = memcmp(a.at, b.at, min_size(a.bytes, b.bytes));
-
-    return order ? order < 0 : a.bytes < b.bytes;
-}
-
-/* Insert a header behind those with the same name, because their order may matter to the upstream. */
-static int insert_sorted(PyObject *sorted, PyObject *header)
-{
-    Py_ssize_t low = 0, high = PyList_GET_SIZE(sorted);
-
-    while (low < high) {
-        Py_ssize_t middle = low + (high - low) / 2;
-        if (comes_before(header_name(header), header_name(PyList_GET_ITEM(sorted, middle))))
-            high = middle;
-        else
-            low = middle + 1;
-    }
-    return PyList_Insert(sorted, low, header);
-}
-
-/* Insert the part of a header that a function returns, unless that is empty. */
-static int insert_part(PyObject *keyed, PyObject *header, PyObject *function)
-{
-    PyObject *value = PyObject_CallOneArg(function, PyTuple_GET_ITEM(header, 1));
-    Py_ssize_t bytes = value ? PyBytes_Size(value) : -1;
-    PyObject *part = bytes > 0 ? PyTuple_Pack(2, PyTuple_GET_ITEM(header, 0), value) : NULL;
-    int rc = part ? insert_sorted(keyed, part) : bytes == 0 ? 0 : -1;
-
-    Py_XDECREF(part);
-    Py_XDECREF(value);
-    return rc;
-}
-
-PyObject *http_headers_keyed(PyObject *given, PyObject *rules)
-{
-    PyObject *headers = read_headers(given);
-    PyObject *keyed = headers ? PyList_New(0) : NULL;
-
-    for (Py_ssize_t i = 0; keyed && i < PyList_GET_SIZE(headers); i++) {
-        PyObject *header = PyList_GET_ITEM(headers, i);
-        PyObject *rule = PyObject_GetItem(rules, PyTuple_GET_ITEM(header, 0));
-        int rc = !rule ? -1 : rule == Py_False ? 0 : rule == Py_True ? insert_sorted(keyed, header) : insert_part(keyed, header, rule);
-        Py_XDECREF(rule);
-        if (rc < 0)
-            Py_CLEAR(keyed);
-    }
-    Py_XDECREF(headers);
-    return keyed;
-}
-
-/* keyed_headers(headers, rules) -> [header] */
-static PyObject *list_keyed(PyObject *module, PyObject *args)
-{
-    PyObject *headers, *rules;
-
-    (void)module;
-    return PyArg_ParseTuple(args, "OO", &headers, &rules) ? http_headers_keyed(headers, rules) : NULL;
-}
-
 static PyMethodDef functions[] = {
     {"encode_headers", encode_headers, METH_VARARGS, NULL},
     {"header_value", join_values, METH_VARARGS, NULL},
     {"headers_without", list_others, METH_VARARGS, NULL},
-    {"keyed_headers", list_keyed, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 

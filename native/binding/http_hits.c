@@ -12,12 +12,6 @@
 enum entry_item { ITEM_FORMAT = 0, ITEM_AGE = 6, ITEM_FRESH = 7, ITEM_STORED = 10, ITEM_BASIS = 11, ITEM_COUNT = 13 };
 enum hit_item { HIT_VALUE = 0, HIT_AGE_MS = 2, HIT_TTL_MS = 4 };
 
-/* All objects are borrowed. */
-struct request {
-    PyObject *hasher;           /* a hash object that has already been fed the route and the options */
-    PyObject *method, *url, *body_digest, *tenant, *keyed;
-};
-
 struct place {
     struct span start;          /* the prefix of each entry's key */
     struct span generation_end; /* the suffix that a generation must have; Python handles any other */
@@ -25,72 +19,7 @@ struct place {
     unsigned reading;
 };
 
-static PyObject *text_copy, *text_update, *text_hexdigest;
-
-/* The digest. */
-
-/* Write a part's length and then the part, so that no two requests give the same bytes. Without a writer, only count
- * the bytes. */
-static size_t put_part(struct writer *w, struct span part)
-{
-    if (w) {
-        put_u64(w, part.bytes);
-        put_span(w, part);
-    }
-    return sizeof(uint64_t) + part.bytes;
-}
-
-static size_t put_request(struct writer *w, const struct request *r, PyObject *method, PyObject *url)
-{
-    PyObject *const parts[] = {method, url, r->body_digest, r->tenant};
-    size_t bytes = 0;
-
-    for (size_t i = 0; i < ARRAY_COUNT(parts); i++)
-        bytes += put_part(w, span_of_bytes(parts[i]));
-    for (Py_ssize_t i = 0; i < PyList_GET_SIZE(r->keyed); i++) {
-        bytes += put_part(w, header_name(PyList_GET_ITEM(r->keyed, i)));
-        bytes += put_part(w, header_value(PyList_GET_ITEM(r->keyed, i)));
-    }
-    return bytes;
-}
-
-static PyObject *encode_request(const struct request *r)
-{
-    PyObject *method = PyUnicode_AsEncodedString(r->method, "utf-8", "surrogatepass");
-    PyObject *url = method ? PyUnicode_AsEncodedString(r->url, "utf-8", "surrogatepass") : NULL;
-    PyObject *out = url ? PyBytes_FromStringAndSize(NULL, (Py_ssize_t)put_request(NULL, r, method, url)) : NULL;
-
-    if (out) {
-        struct writer w = writer_of(PyBytes_AS_STRING(out), (size_t)PyBytes_GET_SIZE(out));
-        put_request(&w, r, method, url);
-    }
-    Py_XDECREF(method);
-    Py_XDECREF(url);
-    return out;
-}
-
-/* Return the digest in hex digits, as `bytes`. */
-static PyObject *digest_request(const struct request *r)
-{
-    PyObject *encoded = encode_request(r);
-    PyObject *hasher = encoded ? PyObject_CallMethodNoArgs(r->hasher, text_copy) : NULL;
-    PyObject *fed = hasher ? PyObject_CallMethodOneArg(hasher, text_update, encoded) : NULL;
-    PyObject *hex = fed ? PyObject_CallMethodNoArgs(hasher, text_hexdigest) : NULL;
-    PyObject *digest = hex ? PyUnicode_AsASCIIString(hex) : NULL;
-
-    Py_XDECREF(encoded);
-    Py_XDECREF(hasher);
-    Py_XDECREF(fed);
-    Py_XDECREF(hex);
-    return digest;
-}
-
 /* The key. */
-
-static bool ends_with(struct span text, struct span end)
-{
-    return text.bytes >= end.bytes && span_equal(span_of(text.at + text.bytes - end.bytes, end.bytes), end);
-}
 
 /* Append the generation that this process has stored under `key`. Returns false if it has no usable one, or if an
  * exception is set. */
@@ -103,7 +32,7 @@ static bool put_generation(struct writer *w, struct native_node *native, const s
     if (PyBytes_AsStringAndSize(key, &at, &bytes) < 0)
         return false;
     PyObject *value = answer_here(native, at, (size_t)bytes, place->reading, &answer);
-    bool is_found = value && PyBytes_Check(value) && ends_with(span_of_bytes(value), place->generation_end);
+    bool is_found = value && PyBytes_Check(value) && text_ends(span_of_bytes(value), place->generation_end);
     if (is_found)
         put_span(w, span_of_bytes(value));
     Py_XDECREF(value);
@@ -199,27 +128,35 @@ static PyObject *look_here(struct node_object *node, const struct place *place, 
 }
 
 /* find_response(node or None, (start, generation_end, reading), generation_keys, terms,
- *               (hasher, rules, method, url, headers, body_digest, tenant))
+ *               (secret, context, ignored, method, url, headers, body_digest, tenant))
  * -> (digest, keyed headers, key or None, Hit or None, the age if that is fresh or None) */
 static PyObject *find_response(PyObject *module, PyObject *args)
 {
-    struct request r;
+    struct http_loan loan = {0};
+    struct http_key_parts parts;
+    struct http_ignored ignored;
     struct place place;
-    PyObject *node, *rules, *headers;
+    struct span secret;
+    uint8_t hex[HTTP_DIGEST_BYTES];
+    PyObject *node, *method, *url, *headers;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "O(y#y#I)O!O(OOUUOSS)", &node, &place.start.at, &place.start.bytes, &place.generation_end.at,
+    if (!PyArg_ParseTuple(args, "O(y#y#I)O!O(y#y#O&UUOy#y#)", &node, &place.start.at, &place.start.bytes, &place.generation_end.at,
                           &place.generation_end.bytes, &place.reading, &PyTuple_Type, &place.generation_keys, &place.terms,
-                          &r.hasher, &rules, &r.method, &r.url, &headers, &r.body_digest, &r.tenant))
+                          &secret.at, &secret.bytes, &parts.context.at, &parts.context.bytes, http_read_ignored, &ignored, &method, &url,
+                          &headers, &parts.body_digest.at, &parts.body_digest.bytes, &parts.tenant.at, &parts.tenant.bytes))
         return NULL;
-    if (node != Py_None && !PyObject_TypeCheck(node, state.node))
-        return PyErr_Format(PyExc_TypeError, "the argument has the wrong type; pass a Node");
-    r.keyed = http_headers_keyed(headers, rules);
-    PyObject *digest = r.keyed ? digest_request(&r) : NULL;
-    PyObject *out = digest ? look_here(node == Py_None ? NULL : (struct node_object *)node, &place, digest, r.keyed) : NULL;
-    Py_XDECREF(digest);
-    Py_XDECREF(r.keyed);
-    return out;
+    if ((node != Py_None && !PyObject_TypeCheck(node, state.node)) || secret.bytes != HTTP_SECRET_BYTES)
+        return PyErr_Format(PyExc_TypeError, "an argument has the wrong type; pass a Node and a secret of %u bytes", HTTP_SECRET_BYTES);
+    if (!http_lend_text(&loan, method, &parts.method) || !http_lend_text(&loan, url, &parts.url) ||
+        !http_lend_headers(&loan, headers, &parts.keyed))
+        return http_loan_end(&loan, NULL);
+    parts.secret = secret.at;
+    parts.keyed = http_keyed_headers(&ignored, parts.keyed, &loan.arena);
+    http_digest(&parts, hex);
+    PyObject *keyed = http_loan_keep(&loan, http_list_of(parts.keyed));
+    PyObject *digest = keyed ? http_loan_keep(&loan, http_bytes_of(span_of(hex, sizeof hex))) : NULL;
+    return http_loan_end(&loan, digest ? look_here(node == Py_None ? NULL : (struct node_object *)node, &place, digest, keyed) : NULL);
 }
 
 static PyMethodDef functions[] = {
@@ -230,10 +167,7 @@ static PyMethodDef functions[] = {
 
 int http_hits_add(PyObject *module)
 {
-    text_copy = PyUnicode_InternFromString("copy");
-    text_update = PyUnicode_InternFromString("update");
-    text_hexdigest = PyUnicode_InternFromString("hexdigest");
-    if (!text_copy || !text_update || !text_hexdigest || PyModule_AddFunctions(module, functions) < 0)
+    if (PyModule_AddFunctions(module, functions) < 0)
         return -1;
     return lock_wrap(module, functions);
 }

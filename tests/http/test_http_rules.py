@@ -7,7 +7,6 @@ from types import SimpleNamespace
 import pytest
 from rig.seeds import seeds
 
-from peerage._adapters.http.headers import directives
 from peerage._adapters.http.urls import target_of
 from peerage._cache.terms import new_hit
 from peerage._native import encode_headers, find_response, path_spellings
@@ -94,8 +93,7 @@ def test_what_may_be_stored(status, control, options, has_authorization, expecte
     ],
 )
 def test_the_next_step_of_a_read(stored, asked, step):
-    said = directives(headers_of(f"Cache-Control: {asked}"))
-    assert cache_rules.next_step(stored and Lifetime(*stored), said) is step
+    assert cache_rules.next_step(stored and Lifetime(*stored), asked.encode()) is step
 
 
 def test_only_a_star_is_a_wildcard_and_a_pattern_is_spelled_as_a_path():
@@ -137,7 +135,8 @@ def test_which_hosts_mean_another_machine_on_each_of_ours():
 def test_a_validator_stays_with_the_body_that_it_describes():
     stored = Reply(200, b"", b"", headers_of(f'ETag: "1"|Last-Modified: {DATE}|Date: {DATE}'))
     assert cache_rules.conditions_for(stored) == [(b"If-None-Match", b'"1"')]
-    confirmed = cache_rules.revalidated(stored, Reply(304, b"", b"", headers_of('ETag: "2"')))
+    assert cache_rules.revalidated(stored, Reply(304, b"", b"", headers_of('ETag: "2"'))) is None
+    confirmed = cache_rules.revalidated(stored, Reply(304, b"", b"", headers_of('ETag: W/"1"')))
     assert cache_rules.conditions_for(confirmed)[0] == (b"If-None-Match", b'"1"')
 
 
@@ -237,7 +236,6 @@ PIECES = [
 def test_no_header_raises_or_gives_an_impossible_lifetime(seed):
     draw = random.Random(seed)
     options = Options(stale=5)
-    keys = request_keys.Keys(options, "")
     terms = options.terms_of("/")
     lifetimes = 0
     for _ in range(1500):
@@ -249,16 +247,15 @@ def test_no_header_raises_or_gives_an_impossible_lifetime(seed):
         headers = cache_rules.lowered(raw)
         reply = Reply(200, b"", b"", raw)
         cache_rules.why_unstored(200, headers, terms, has_authorization=False)
-        cache_rules.why_personal(headers, keys.is_unkeyed, options.ignores_cookie)
+        cache_rules.why_personal(headers, options.ignored)
         cache_rules.stated_length(headers)
         cache_rules.is_event_stream(headers)
         cache_rules.revalidated(reply, reply)
         request_keys.written_targets("http://host/", headers)
         lifetime = cache_rules.lifetime_of(200, headers, terms, sent_at=NOW, now=NOW)
-        cache_rules.accepts(directives(headers), lifetime)
+        cache_rules.accepts(raw[-1][1], lifetime)
         assert lifetime.age_s >= 0
         assert 0 <= lifetime.fresh_s <= min(lifetime.loading_s, lifetime.failing_s, 2**31)
-        cache_rules.confirms(headers, reply)
         entry = entries.entry_of(reply, headers, terms, entries.Arrival(NOW, NOW, b"", False, False))
         assert 0 < entry.stored_s() <= entries.STORED_S_MAX
         assert entries.unpack(new_hit(entry.pack(9), "local", 9000), terms._replace(stale_s=7)).token == entry.token

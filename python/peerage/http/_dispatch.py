@@ -5,18 +5,17 @@ from __future__ import annotations
 import contextlib
 from typing import NamedTuple
 
-from .._adapters.http.caching import Directives
-from .._adapters.http.headers import CONDITIONS, directives
+from .._adapters.http.headers import CONDITIONS
 from .._adapters.http.urls import target_of
 from .._base.interruptions import expected
 from .._base.warn_once import warn_once
-from .._native import Error, bypassing
+from .._native import Error, bypassing, directives
 from .._node.node import Node
 from .._node.writes import new_tuple
 from ._caching import contradictions, inflated_bodies
 from ._caching.invalidation import Fleets
 from ._caching.origin_counts import Origin
-from ._caching.reads import Read
+from ._caching.reads import Directives, Read
 from ._caching.resources import Resource
 from ._caching.store import Name, SlowFleetError, found_in, nodes_with_stores
 from ._caching.writes import write

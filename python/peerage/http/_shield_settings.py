@@ -5,17 +5,17 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable
 
-from .._adapters.http.urls import target_of
+from .._adapters.http.urls import Target, target_of
 from .._base import checks
 from .._base.warn_once import warn_once
 from .._cache.cache import Cache
+from .._native import searched_path
 from .._throttles._throttle import Throttle
 from ._caching.origin_counts import Origin, origin_named
 from ._caching.resources import Resource
 from ._caching.store import Store
 from ._keys import hidden_writes
 from ._keys.request_keys import Keys
-from ._model import paths
 from ._model.cache_rules import PathTerms
 from ._model.calls import Call
 from ._model.inference import model_of
@@ -57,7 +57,8 @@ class Shield:
         """Return the resource of a POST that reads. A write to the path above it invalidates it too."""
         resource = self.resource_at(url, is_async)
         [own] = resource.generations.targets
-        return resource._replace(generations=resource.store.generations_of(own, paths.searched_by(own)))
+        searched = Target(own.origin, searched_path(own.path))
+        return resource._replace(generations=resource.store.generations_of(own, searched))
 
     def resource_of(self, call: Call) -> Resource | None:
         """Return the resource of a GET, a HEAD or a POST that reads, or None for any other POST."""

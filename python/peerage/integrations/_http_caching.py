@@ -1,6 +1,7 @@
 """Reads from ASGI headers what a shared cache may store, and for how long.
 
-The rules and the cited sections are those of RFC 9111. _adapters/http/caching.py has those that `peerage.http` shares.
+The rules and the cited sections are those of RFC 9111. native/core/http/rules.h has those that `peerage.http` shares.
+Unlike that, this cache reads no `Expires`: an application opts in with `max-age` or `s-maxage`.
 """
 
 from __future__ import annotations
@@ -10,17 +11,9 @@ import re
 import time
 from collections.abc import Iterable
 
-from .._adapters.http import caching
-from .._adapters.http.headers import (
-    Headers,
-    directives,
-    end_to_end,
-    length_of,
-    names_in,
-    number,
-    time_of,
-    value_of,
-)
+from .. import _native
+from .._adapters.http.headers import Headers, names_in, value_of
+from .._native import content_length, directives, end_to_end, is_storable
 from .asgi import Message
 
 BODY_BYTES_MAX = 8_000_000  # a body is buffered, and stored on the event loop: in one frame, with its headers
@@ -42,12 +35,12 @@ def selected(headers: Headers, names: Iterable[bytes]) -> Headers:
 
 
 def shared_max_age(cache_control: bytes) -> int:
-    return number(directives([(b"cache-control", cache_control)]).get(b"s-maxage", b"")) or 0
+    return directives([(b"cache-control", cache_control)]).get(b"s-maxage") or 0
 
 
 def initial_age(headers: Headers) -> int:
     """Return the age in seconds of a response that the application has just sent, perhaps from a cache (4.2.3)."""
-    return int(caching.initial_age_s(headers, time_of(headers, b"date"), now=int(time.time())))
+    return _native.initial_age(headers, int(time.time()))
 
 
 def with_age(headers: Headers, age: int) -> Headers:
@@ -63,17 +56,13 @@ def is_for_one_visitor(headers: Headers, body: bytes = b"") -> bool:
     )
 
 
-def is_storable(status: int) -> bool:
-    return caching.is_storable(status, stores_refusals=True)
-
-
 def lifetime(start: Message) -> tuple[int, int] | None:
     """Return for how many seconds a response is fresh, and for how many more it may be served stale.
 
     Return None if the response may not be stored.
     """
     headers = headers_of(start)
-    length = length_of(headers)
+    length = content_length(headers)
     # Middleware that compresses a page in parts removes its length.
     is_stream = length is None and not value_of(headers, b"content-encoding")
     if (
@@ -94,13 +83,12 @@ def stated_lifetime(headers: Headers) -> int:
     said = directives(headers)
     if b"private" in said or b"no-store" in said:
         return 0
-    return int(caching.stated_lifetime_s(said) or 0)
+    return _native.stated_lifetime(headers)[0]
 
 
 def stale_s(headers: Headers) -> int:
     """Return the seconds for which `Cache-Control` allows a stale response while a new one is made."""
-    said = directives(headers)
-    return 0 if caching.must_revalidate(said) else caching.while_revalidating_s(said)
+    return _native.stated_lifetime(headers)[1]
 
 
 def etag_of(headers: Headers, body: bytes) -> bytes:

@@ -4,5 +4,5 @@ plugin.py       fills the core's seam for exceptions
 adapters.py     the interface of `of_*.py`, which convert the requests and responses of one client each
 bodies.py       gets the bodies of those responses
 unsendable.py   keeps the copy of a request from being sent without its credentials
-caching.py, headers.py, limits.py and urls.py have the rules of HTTP
+headers.py, limits.py and urls.py read HTTP's headers and URLs
 """

@@ -69,10 +69,10 @@ class ReadFetch(Fetch):
             origin.hints.note_unstored(self._unstored, self._resource.options.patterns)
             return
         if old is not None and conditions and self.reply.status == 304:
-            if not cache_rules.confirms(self.headers, old.reply):
+            self._revalidated = cache_rules.revalidated(old.reply, self.reply)
+            if self._revalidated is None:
                 self.is_unconfirmed = True
                 return
-            self._revalidated = cache_rules.revalidated(old.reply, self.reply)
             headers = cache_rules.lowered(self._revalidated.headers)
             self._unstored = self._why_unstored_head(old.reply.status, headers)
             self._judge(self._revalidated, headers, cache_rules.stated_length(headers))
@@ -146,7 +146,7 @@ class ReadFetch(Fetch):
         why = cache_rules.why_unstored(status, headers, self._terms, has_authorization=self._has_authorization)
         if why is None and self._has_own_conditions and not cache_rules.has_validator(headers):
             return Unstored.CONDITIONAL
-        return why or cache_rules.why_personal(headers, resource.keys.is_unkeyed, resource.options.ignores_cookie)
+        return why or cache_rules.why_personal(headers, resource.options.ignored)
 
     def _why_unstored_body(self, reply: Reply, length: int | None) -> Unstored | None:
         if not cache_rules.has_body(self.call.method, reply.status):
@@ -168,7 +168,7 @@ class ReadFetch(Fetch):
 
     def fits_key(self) -> bool:
         """Return whether the outcome of this fetch is that of any request with its key."""
-        return self._is_as_keyed() and not cache_rules.varies_beyond_key(self.headers, self._resource.keys.is_unkeyed)
+        return self._is_as_keyed() and not cache_rules.varies_beyond_key(self.headers, self._resource.options.ignored)
 
     def answer_as(self, forward: str) -> Answer:
         """Return the caller's response. Its `Cache-Status` says why it was fetched, and why it was not stored."""
@@ -178,7 +178,7 @@ class ReadFetch(Fetch):
         if reply is None or entry is None:
             return self.answer(CacheStatus(forward=forward, is_stored=not detail, detail=detail))
         given = reply.headers
-        reply = entry.reply if entry.reply.status else cache_rules.for_others(reply, cache_rules.lowered(given))
+        reply = entry.reply if entry.reply.status else cache_rules.for_others(reply)
         reply = inflated_bodies.for_caller(reply, self.call, self._resource)
         if value_of(self.headers, b"set-cookie"):
             cookies = [header for header in given if header[0].lower() == b"set-cookie"]

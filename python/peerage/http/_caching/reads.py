@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import math
 
-from ..._adapters.http.caching import Directives
-from ..._adapters.http.headers import is_unmodified
+from ..._adapters.http.headers import value_of
 from ..._base.interruptions import expected, ignoring
-from ..._native import Error, LoadTimeout, headers_without
+from ..._native import Error, LoadTimeout, headers_without, is_unmodified
 from .._model import cache_rules
 from .._model.cache_rules import Reply, Step, Unstored
 from .._model.cache_status import HIT, CacheStatus, bypassed
@@ -29,6 +28,8 @@ from .store import Found, Name
 
 STEPS_MAX = 4  # a miss may find an expired entry, and a revalidation a later one that has expired too
 
+Directives = dict[bytes, int | None]
+
 
 class Read:
     """Finds the response for one caller's read. `asked` has the `Cache-Control` directives of its request."""
@@ -41,6 +42,7 @@ class Read:
         self._name = name
         self._limits = limits
         self._asked = asked
+        self._cache_control = value_of(call.headers, b"cache-control") if asked else b""
         self._offer = Offer(resource, call, name, limits)
 
     async def answer(self, found: Found | None, *, has_conditions: bool) -> Answer:
@@ -73,7 +75,7 @@ class Read:
         return await self._coalesced(found)
 
     def _step_for(self, found: Found | None) -> Step:
-        return cache_rules.next_step(None if found is None else found.entry.lifetime, self._asked)
+        return cache_rules.next_step(None if found is None else found.entry.lifetime, self._cache_control)
 
     def _stored_answer(self, entry: Entry, status: CacheStatus) -> Answer:
         return stored_answer(self._call, entry.reply, *entry.lifetime[:2], status)
@@ -82,7 +84,7 @@ class Read:
         """Return whether the request's directives rule a stored response out."""
         asked = self._asked
         return b"no-cache" in asked or (
-            bool(asked) and entry is not None and not cache_rules.accepts(asked, entry.lifetime)
+            bool(asked) and entry is not None and not cache_rules.accepts(self._cache_control, entry.lifetime)
         )
 
     def _as_conditions_ask(self, entry: Entry, has_conditions: bool) -> Entry | None:
@@ -134,7 +136,7 @@ class Read:
     async def _take_steps(self, found: Found | None) -> Found | None:
         """Return the entry that the caller's steps lead to, or None. It may have fetched on the way."""
         offer = self._offer
-        asked = self._asked
+        asked = self._cache_control
         for _ in range(STEPS_MAX):
             if found is not None and found.entry.goes_early:
                 await offer.keep_longer(found.entry)
@@ -152,7 +154,7 @@ class Read:
             if step is Step.REFRESH:
                 return later._replace(tier="load")
             if step is Step.FETCH:
-                asked = {}
+                asked = b""
             elif later.tier == "load":
                 offer.old = later.entry
                 return later

@@ -81,7 +81,7 @@ def failure_of(fetch: Fetch, *, fits_key: bool) -> Failure:
     reply = fetch.reply
     if reply is not None and _size_of(reply) > SHARED_BYTES_MAX:
         return Failure()
-    fields = None if reply is None else tuple(cache_rules.for_others(reply, fetch.headers))
+    fields = None if reply is None else tuple(cache_rules.for_others(reply))
     if fetch.error is None:
         return Failure(name, fields) if fetch.is_whole else Failure()
     if fetch.fault is not Fault.UPSTREAM:

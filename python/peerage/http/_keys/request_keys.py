@@ -1,9 +1,4 @@
-"""Decides who may get whose response: two requests share one only if their keys are equal.
-
-A key is a keyed digest of all that the upstream can see of a request, except what the options ignore, and of the
-options for storing. So users stay apart wherever their credentials stand, and nobody can test a guessed password
-against a key. native/binding/http_hits.c puts the parts together.
-"""
+"""Collects what the key of a request is made of. native/core/http/keys.h selects its headers, and makes its digest."""
 
 from __future__ import annotations
 
@@ -11,11 +6,10 @@ import functools
 import hashlib
 import os
 import socket
-from collections.abc import Callable
 from typing import Any
 from urllib.parse import urljoin
 
-from ..._adapters.http.headers import CONDITIONS, Headers
+from ..._adapters.http.headers import Headers
 from ..._adapters.http.urls import Target, target_of
 from ..._base.interruptions import ignoring
 from ..._base.warn_once import warn_once
@@ -28,10 +22,9 @@ from .._model.routes import Route, is_local
 from .._options.options import Options
 from . import aws_signatures
 
-FOR_THE_CACHE = {b"cache-control", b"pragma", *CONDITIONS}  # the cache handles these headers itself
 CREDENTIAL_HEADERS = b"authorization", b"x-api-key", b"cookie"
 KEY_FORMAT = 3  # keys of format 1 were made above the transport, and those of format 2 had `ttl` and `stale`
-_NAMES_REMEMBERED = 256
+_ROUTES_REMEMBERED = 256
 
 _process_secret = os.urandom(32)
 
@@ -53,11 +46,8 @@ def written_targets(url: str, response_headers: Headers) -> set[Target]:
 
 def keyed_digest(node: Node, parts: tuple[object, ...]) -> bytes:
     """Return a digest that is keyed with the fleet's secret. Without a secret, no other process shares the keys."""
-    return _hasher_of(node.settings.get("secret"), parts).hexdigest().encode()
-
-
-def _hasher_of(secret: settings.Hidden | None, parts: tuple[object, ...]) -> hashlib.blake2b:
-    return hashlib.blake2b(repr(parts).encode(), key=_secret_key(secret), digest_size=16)
+    secret = _secret_key(node.settings.get("secret"))
+    return hashlib.blake2b(repr(parts).encode(), key=secret, digest_size=16).hexdigest().encode()
 
 
 @functools.lru_cache(16)
@@ -68,38 +58,11 @@ def _secret_key(hidden: settings.Hidden | None) -> bytes:
     return hashlib.blake2b(first.lower().encode(), person=b"peerage.http", digest_size=32).digest()
 
 
-def _keyed_baggage(header: bytes) -> bytes:
-    """Return `baggage` without Sentry's members, which describe a trace. Any other member may name a user."""
-    members = map(bytes.strip, header.split(b","))
-    return b",".join(member for member in members if not member.startswith(b"sentry-"))
-
-
 def digest_of_body(body: bytes, headers: Headers) -> bytes:
     """Return a digest of a request's decoded body, so that no body is kept. gzip's bytes would include the time."""
     with ignoring(ValueError):
         return hashlib.blake2b(content_codings.decoded(body, headers)).digest()
     return hashlib.blake2b(body, person=b"undecoded").digest()
-
-
-class _Rules(dict[bytes, bool | Callable[[bytes], bytes]]):
-    """Maps a header's name to whether it is part of the key, or to a function that returns the part which is."""
-
-    def __init__(self, options: Options) -> None:
-        self._options = options
-        self._parts: dict[bytes, Callable[[bytes], bytes]] = {
-            b"cookie": functools.lru_cache(_NAMES_REMEMBERED)(self._keyed_cookies),
-            b"baggage": _keyed_baggage,
-        }
-
-    def __missing__(self, name: bytes) -> bool | Callable[[bytes], bytes]:
-        if len(self) >= _NAMES_REMEMBERED:
-            self.clear()
-        is_unkeyed = name in FOR_THE_CACHE or self._options.ignores_header(name)
-        return self.setdefault(name, not is_unkeyed and (self._parts.get(name) or True))
-
-    def _keyed_cookies(self, header: bytes) -> bytes:
-        cookies = map(bytes.strip, header.split(b";"))
-        return b";".join(each for each in cookies if not self._options.ignores_cookie(each.partition(b"=")[0]))
 
 
 class Keys:
@@ -108,15 +71,11 @@ class Keys:
     def __init__(self, options: Options, cache_name: str) -> None:
         self._options = options
         self._cache_name = cache_name
-        self._rules = _Rules(options)
-        self._hasher_for = functools.lru_cache(_NAMES_REMEMBERED)(self._begin_digest)
-
-    def is_unkeyed(self, name: bytes) -> bool:
-        return self._rules[name] is False
+        self._context_for = functools.lru_cache(_ROUTES_REMEMBERED)(self._make_context)
 
     def keyed_headers(self, headers: Headers) -> Headers:
         """Return the headers of a request that are part of its key, in the order of their names."""
-        return keyed_headers(headers, self._rules)
+        return keyed_headers(self._options.ignored, headers)
 
     def parts_of(self, node: Node, call: Call, origin: str, tenant: bytes) -> tuple[Any, ...]:
         """Return the parts of a read, as `find_response` takes them. `tenant` is what the cache's `vary` gives."""
@@ -124,12 +83,15 @@ class Keys:
         if call.method == "POST":  # its decoded body is keyed, whatever size the compressed one has
             headers = [header for header in headers if header[0] != b"content-length"]
         route = call.route
-        hasher = self._hasher_for(node.settings.get("secret"), route, origin, os.getpid() if route.token else 0)
+        secret, context = self._context_for(
+            node.settings.get("secret"), route, origin, os.getpid() if route.token else 0
+        )
         body_digest = digest_of_body(call.body, call.headers) if call.body else b""
-        return hasher, self._rules, call.method, call.url, headers, body_digest, tenant
+        return secret, context, self._options.ignored, call.method, call.url, headers, body_digest, tenant
 
-    def _begin_digest(self, secret: settings.Hidden | None, route: Route, origin: str, pid: int) -> hashlib.blake2b:
-        return _hasher_of(secret, (KEY_FORMAT, self.keyed_route(route, origin, pid), self._options.for_storing))
+    def _make_context(self, secret: settings.Hidden | None, route: Route, origin: str, pid: int) -> tuple[bytes, bytes]:
+        context = KEY_FORMAT, self.keyed_route(route, origin, pid), self._options.for_storing
+        return _secret_key(secret), repr(context).encode()
 
     def keyed_route(self, route: Route, origin: str, pid: int) -> tuple[object, ...]:
         identity = self._options.identity

@@ -7,7 +7,6 @@
 - `entries.py`: the format of a stored response
 - `cache_status.py`: the header `Cache-Status`
 - `inference.py`: says to which machine-learning model a request goes
-- `paths.py`: the collection that a search reads
 - `signing_keys.py`: recognizes a set of JSON Web Keys
 - `views.py`: what the user's functions see of a request or response
 - `content_codings.py` and `event_streams.py`: decode a body for those views

@@ -98,7 +98,7 @@ def entry_of(reply: Reply, headers: Headers, terms: PathTerms, arrival: Arrival)
                 return UNSHARED
             lifetime = Lifetime()
     basis = tuple(terms), lifetime.age_s, tuple(arrival)
-    return new_tuple(Entry, (os.urandom(8), cache_rules.for_others(reply, headers), lifetime, basis, False, 0.0, None))
+    return new_tuple(Entry, (os.urandom(8), cache_rules.for_others(reply), lifetime, basis, False, 0.0, None))
 
 
 def unpack(hit: Hit, terms: PathTerms) -> Entry:

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from ..._adapters.http.headers import Headers, directives, value_of
-from ..._native import encode_headers
+from ..._adapters.http.headers import Headers, value_of
+from ..._native import directives, encode_headers
 from .._keys.request_keys import Keys
 from .._options.options import Options
 

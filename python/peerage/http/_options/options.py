@@ -1,14 +1,15 @@
-"""Checks the options of `shield` and `upstream`, and matches names against their patterns."""
+"""Checks the options of `shield` and `upstream`."""
 
 from __future__ import annotations
 
-import fnmatch
+import functools
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import Any
 
 from ..._base import checks, durations
 from ..._cache.cache import Cache
+from ..._native import ignores_cookie
 from ..._throttles._slots import quota_of
 from ..._throttles._throttle import Throttle
 from .._model.cache_rules import PathTerms
@@ -18,55 +19,6 @@ from .ttl_patterns import Patterns
 
 MAX_BODY = 8_000_000
 MAX_BODY_MAX = 100_000_000  # a value in pieces has at most 128 MiB
-
-# These differ in each request, connection or machine, and change no response.
-IGNORED_HEADERS = (
-    "amz-sdk-invocation-id",
-    "amz-sdk-request",
-    "b3",
-    "cf-ray",
-    "client-request-id",
-    "connection",
-    "correlation-id",
-    "elastic-apm-traceparent",
-    "grpc-trace-bin",
-    "keep-alive",
-    "newrelic",
-    "ot-tracer-*",
-    "request-id",
-    "sentry-trace",
-    "sw8",
-    "traceparent",
-    "tracestate",
-    "uber-trace-id",
-    "x-amzn-requestid",
-    "x-amzn-trace-id",
-    "x-appgw-trace-id",
-    "x-azure-ref",
-    "x-b3-*",
-    "x-cloud-trace-context",
-    "x-correlation-id",
-    "x-datadog-*",
-    "x-dynatrace",
-    "x-instana-*",
-    "x-ms-client-request-id",
-    "x-ms-correlation-request-id",
-    "x-ms-request-id",
-    "x-newrelic-transaction",
-    "x-ot-span-context",
-    "x-request-id",
-    "x-request-start",
-    "x-stainless-read-timeout",
-    "x-stainless-retry-count",
-    "x-stripe-client-telemetry",
-    "x-stripe-client-user-agent",
-)
-# A header whose name has one of these words usually says who asks. Only its whole name can make it ignored.
-_CREDENTIAL_WORDS = re.compile(
-    rb"auth|baggage|cookie|credential|jwt|key|passw|secret|session|signature|tenant|token|user(?!-agent)"
-)
-# The cookies of load balancers.
-IGNORED_COOKIES = ("__cf_bm", "__cflb", "_cfuvid", "ARRAffinity*", "AWSALB*", "GCLB")
 
 _NAME_PATTERN = re.compile(r"[!-+\--9<>-~]+")  # printable ASCII, without what separates names from values
 
@@ -115,19 +67,12 @@ class Options:
         self.identity = _identity(identity)
         headers = sorted({pattern.lower() for pattern in _name_patterns("ignore_headers", ignore_headers)})
         cookies = sorted(set(_name_patterns("ignore_cookies", ignore_cookies)))
-        self._ignored_headers = {pattern.encode() for pattern in (*IGNORED_HEADERS, *headers)}
-        self._fits_ignored_header = _matcher([*IGNORED_HEADERS, *headers])
-        self.ignores_cookie = _matcher([*IGNORED_COOKIES, *cookies])
+        self.ignored = ",".join(headers).encode(), ",".join(cookies).encode()  # as native/core/http/keys.h takes them
+        self.ignores_cookie = functools.partial(ignores_cookie, self.ignored)
         self.ignored_headers = headers
         self.ignored_cookies = cookies
         self.obeys_callers = "cache-control" not in headers  # whether the directives of a request count
         self.for_storing = repr((self.force, headers, cookies, self.max_body, failed is not None))
-
-    def ignores_header(self, name: bytes) -> bool:
-        """Return whether a header, whose name is in lower case, stays out of the key."""
-        if name in self._ignored_headers:
-            return True
-        return bool(self._fits_ignored_header(name)) and not _CREDENTIAL_WORDS.search(name)
 
     def may_cache_get(self, path: str) -> bool:
         """Return whether `ttl` may cache the GETs of a path. A function may cache any."""
@@ -203,7 +148,3 @@ def _name_patterns(what: str, given: object) -> list[str]:
         if not _NAME_PATTERN.fullmatch(pattern):
             raise ValueError(f'{what}: each is one name or pattern, such as "x-trace-*", not {checks.shown(pattern)}')
     return patterns
-
-
-def _matcher(patterns: Iterable[str]) -> Callable[[bytes], object]:
-    return re.compile("|".join(map(fnmatch.translate, patterns)).encode()).match

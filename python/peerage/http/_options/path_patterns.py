@@ -1,26 +1,16 @@
-"""Checks and matches the patterns of paths in the options `ttl` and `throttle`.
+"""Checks the patterns of paths in the options `ttl` and `throttle`.
 
 A pattern does what it seems to do, or it is refused. `*` is its only wildcard.
 """
 
 from __future__ import annotations
 
-import fnmatch
 import re
 from urllib.parse import unquote
 
 from ..._base import checks
 
 _PLACEHOLDER = re.compile(r"/(\{[^/]*\}|<[^/]*>|:\w+)(?=/|$)")  # as the routers of web frameworks write them
-
-
-def fits(pattern: str, text: str) -> bool:
-    """Return whether a pattern matches the whole text.
-
-    The text may be another pattern. Only a wildcard then matches that one's `*`, so a match means that this pattern
-    covers all that the other does.
-    """
-    return fnmatch.fnmatchcase(text, pattern.replace("[", "[[]"))
 
 
 def checked_path(option: str, text: str, shown: str) -> str:

@@ -8,8 +8,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ..._base import checks
+from ..._native import path_fits
 from ..._peers.peers import Peers
-from .path_patterns import checked_path, fits
+from .path_patterns import checked_path
 
 LIMIT_DEFAULTS: dict[str, Any] = inspect.unwrap(Peers.throttle).__kwdefaults__
 MODEL_PREFIX = "model "
@@ -32,8 +33,8 @@ class ThrottlePattern(NamedTuple):
 
     def fits(self, path: str | None, model: str | None) -> bool:
         if self.path is not None:
-            return path is not None and any(fits(self.path, each) for each in _spellings(path))
-        return self.model is not None and model is not None and fits(self.model.lower(), model.lower())
+            return path is not None and any(path_fits(self.path, each) for each in _spellings(path))
+        return self.model is not None and model is not None and path_fits(self.model.lower(), model.lower())
 
 
 def split(throttle: Mapping[Any, Any]) -> tuple[dict[str, Any], list[ThrottlePattern]]:

@@ -8,7 +8,8 @@ from typing import NamedTuple
 
 from ..._base import checks, durations
 from ..._base.warn_once import warn_once
-from .path_patterns import checked_path, fits
+from ..._native import path_fits
+from .path_patterns import checked_path
 
 UNCACHED_POSTS_MIN = 20  # this many POSTs that a pattern should perhaps have made reads get a line in the log
 _METHOD = re.compile(r"([A-Za-z]+) +(?=[/*])")
@@ -26,7 +27,7 @@ class Pattern(NamedTuple):
         return checks.shown(f"{self.method} {self.path}")
 
     def fits(self, method: str, path: str) -> bool:
-        return method == self.method and fits(self.path, path)
+        return method == self.method and path_fits(self.path, path)
 
 
 class Patterns:

@@ -10,7 +10,6 @@ import asyncio
 import math
 import time
 
-from ..._adapters.http.caching import is_failure
 from ..._adapters.http.headers import Headers
 from ..._adapters.http.limits import is_limit, windows_of
 from ..._base.interruptions import expected, is_interruption
@@ -19,7 +18,7 @@ from ..._node.writes import new_tuple
 from ..._throttles._slots import FAILED, NEITHER, SUCCEEDED
 from .._model import cache_rules
 from .._model.bodies import PART_BYTES, Progress
-from .._model.cache_rules import Reply
+from .._model.cache_rules import Reply, is_failure
 from .._model.cache_status import CacheStatus
 from .._model.calls import Call, Fault
 from .._model.views import ResponseView

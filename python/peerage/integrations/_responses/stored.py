@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import NamedTuple
 from urllib.parse import quote, unquote
 
-from ..._adapters.http.headers import CONDITIONS, Headers, is_unmodified, length_of, stated_age, value_of
+from ..._adapters.http.headers import CONDITIONS, Headers, value_of
 from ..._cache.cache import Cache
 from ..._keys.keys import Key
-from .._http_caching import is_storable, with_age
+from ..._native import content_length, is_storable, is_unmodified, stated_age
+from .._http_caching import with_age
 from ..asgi import Message, Scope
 
 KEY_STARTS = b"http\n", b"https\n"
@@ -30,7 +31,7 @@ class Response(NamedTuple):
     @property
     def is_whole(self) -> bool:
         length = len(self.body)
-        return (b"content-length", b"%d" % length) in self.headers or length_of(self.headers) in (None, length)
+        return (b"content-length", b"%d" % length) in self.headers or content_length(self.headers) in (None, length)
 
     @property
     def is_usable(self) -> bool:

@@ -1,0 +1,77 @@
+/* The parsers of headers, dates, paths, patterns and bodies. The input is each of those at once; as headers, it has a
+ * line for each. No input gives an impossible lifetime, and what is found in a text is a part of it. */
+#include <stdlib.h>
+
+#include "core/http/dates.h"
+#include "core/http/inference.h"
+#include "core/http/patterns.h"
+#include "core/http/rules.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes);
+
+static void require(bool holds)
+{
+    if (!holds)
+        abort();
+}
+
+static void require_part(struct span part, struct span whole)
+{
+    require(!part.bytes || (part.at >= whole.at && part.at + part.bytes <= whole.at + whole.bytes));
+}
+
+static void check_text(struct span text)
+{
+    struct span rest = text, pattern = text_take(&rest, '\n');
+    int64_t strict = http_strict_date(pattern), lenient = http_date(pattern);
+
+    require(strict == HTTP_NO_DATE || strict == lenient);
+    require(http_path_fits(pattern, pattern));
+    if (text_find(pattern, TEXT("[")) == TEXT_NOWHERE && http_path_fits(pattern, rest))
+        require(http_name_fits(pattern, rest));
+    http_name_fits(pattern, rest);
+    http_is_inference(text);
+    require(http_searched_path(text).bytes > 0);
+    require_part(http_model_in_path(text, true), text);
+    require_part(http_model_in_json(text), text);
+    require_part(http_model_in_form(text), text);
+}
+
+static void check_headers(struct http_headers headers, struct arena *arena)
+{
+    struct http_response response = {.status = 200};
+    struct http_terms terms = {.stale_s = 5};
+    struct http_ignored ignored = {TEXT("x-*"), TEXT("[a-c]?")};
+
+    http_head_init(&response.head, headers, arena);
+    struct http_lifetime l = http_lifetime_of(&response, &terms, (struct http_trip){1e9, 1e9 + 1});
+    require(l.age_s >= 0 && l.fresh_s >= 0 && l.fresh_s <= l.loading_s && l.fresh_s <= l.failing_s && l.fresh_s <= (double)HTTP_NUMBER_MAX);
+    struct http_directives asked = http_directives_in(response.head.value[HTTP_CACHE_CONTROL]);
+    require(http_plan_for(&l, &asked) != HTTP_PLAN_HIT || l.age_s < l.fresh_s);
+    require(http_confirms(&response.head, &response.head));
+    require(http_for_others(&response.head, arena).count <= headers.count);
+    require(http_revalidated(headers, headers, arena).count == headers.count);
+    struct http_headers keyed = http_keyed_headers(&ignored, headers, arena);
+    require(http_keyed_headers(&ignored, keyed, arena).count == keyed.count);
+    http_why_unstored(&response, &terms, false);
+    http_why_personal(&response.head, &ignored, arena);
+    http_conditions_for(&response);
+    http_is_unmodified(&response.head, &response.head);
+    http_is_event_stream(&response.head);
+    http_stated_length(&response.head);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
+{
+    struct arena arena = {0};
+    struct http_headers headers = http_headers_new(bytes, &arena);
+
+    check_text(span_of(in, bytes));
+    for (struct span rest = span_of(in, bytes); rest.bytes;) {
+        struct span value = text_take(&rest, '\n'), name = text_take(&value, ':');
+        http_headers_append(&headers, (struct http_header){name, value, NULL});
+    }
+    check_headers(headers, &arena);
+    arena_deinit(&arena);
+    return 0;
+}
