@@ -9,7 +9,7 @@ from collections.abc import Callable
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
-from .._base.after_import import after_import
+from .._base.after_import import preload_for
 
 if TYPE_CHECKING:
     from .._cache.dependent.runs import Run
@@ -25,7 +25,7 @@ class Frameworks:
     )
 
     def __init__(self) -> None:
-        after_import(self.request_module, _flask)  # not at the first miss, which may find no free descriptor
+        preload_for(self.request_module, _flask)
 
     def watch_request(self, run: Run) -> Callable[[], None] | None:
         reads, templates, _ = _flask()

@@ -26,9 +26,29 @@ def after_import(name: str, callback: Callable[[], object]) -> None:
         if _Finder not in sys.meta_path:
             with install("python.imports"):
                 sys.meta_path.insert(0, _Finder)
+            for earlier in sys.modules.keys() & _callbacks.keys() - {name}:
+                _call_back(earlier)
     if sys.modules.get(name) is not None:
         importlib.import_module(name)  # this waits for another thread that is still importing it
         callback()
+
+
+def preload_for(name: str, load: Callable[[], object]) -> None:
+    """Let `load` import our code for a library before a miss needs it, because a miss may find no free descriptor.
+
+    This is not worth an import hook of its own, so for a later import it relies on that of `after_import`."""
+    if sys.modules.get(name) is None:
+        _callbacks.setdefault(name, []).append(load)
+    else:
+        load()
+
+
+def _call_back(name: str) -> None:
+    for callback in _callbacks.pop(name, ()):
+        try:
+            callback()
+        except expected(Exception) as error:  # the program's import must not fail because of ours
+            note_failure("python.imports", error)
 
 
 class _Finder:
@@ -65,8 +85,4 @@ class _Loader:
             spec.loader = self._loader
             module.__loader__ = self._loader
         self._loader.exec_module(module)
-        for callback in _callbacks.pop(name, ()):
-            try:
-                callback()
-            except expected(Exception) as error:  # the program's import must not fail because of ours
-                note_failure("python.imports", error)
+        _call_back(name)

@@ -206,7 +206,7 @@ print(json.dumps([len(found), [found[key] for key in found.keys() - recorded], _
 def test_each_feature_installs_only_its_own_patches_and_no_function_of_ours_gets_into_a_library_otherwise():
     *steps, (count, unrecorded, failures) = map(json.loads, output_of("-c", FEATURES).splitlines())
     assert [[name for name in step if name != "python.threads"] for step in steps] == [
-        ["celery.refusal", "python.imports"],
+        ["celery.refusal"],
         ["django.transactions", "python.dependent_threads", "sqlalchemy.get", "sqlalchemy.transactions"],
         ["celery.tasks", "django.models", "django.requests", "flask.requests", "sqlalchemy.models"],
         ["django.rows", "sqlalchemy.rows", "sqlalchemy.sessions"],

@@ -11,7 +11,7 @@ import importlib
 import sys
 from typing import TYPE_CHECKING, Any
 
-from ..._base.after_import import after_import
+from ..._base.after_import import preload_for
 from ..._base.seams import Errors, Fields, Packer
 from ..answers import states_a_denial, states_an_answer
 from .bodies import Bodies
@@ -33,7 +33,7 @@ ADAPTED = {
 class ClientErrors(Errors):
     def __init__(self) -> None:
         for library, module in ADAPTED.items():
-            after_import(library, functools.partial(_adapters_in, module))
+            preload_for(library, functools.partial(_adapters_in, module))
 
     def is_answer(self, error: BaseException, /) -> bool:
         return states_an_answer(error)
