@@ -280,6 +280,9 @@ IN_FOLDERS = ["/a", "/a/", "/a/b?page=2", "POST /a/search", "/a/b/c", DEEP, DEEP
         ("/a/*", IN_FOLDERS[:7]),
         ("/%61/b/*", ["/a/b?page=2", "/a/b/c"]),
         (DEEP + "/*", IN_FOLDERS[5:7]),
+        ("/a/*.json", IN_FOLDERS[:7]),
+        ("/a//**", IN_FOLDERS[:7]),
+        ("/*/b/*", IN_FOLDERS),
         ("/c/*", []),
     ],
 )
@@ -314,7 +317,6 @@ def test_drop_disowns_a_running_fetch_and_the_results_of_functions(plain, path):
         ("ftp://example.com", "an origin such as"),
         ("https://example.com:port", "an origin such as"),
         ("https://*.example.com", "wildcard"),
-        ("https://example.com/*/a/*", "wildcard"),
     ],
 )
 def test_drop_refuses_what_is_no_url(url, cause):

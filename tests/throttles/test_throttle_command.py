@@ -76,7 +76,7 @@ def test_an_origin_is_shown_and_resumed_with_its_blocked_models(fleet, command):
     text = command("throttle", "api")
     assert (model in text, "small" in text) == (True, False)
     assert [row["name"] for row in json.loads(command("throttle", "api", "--json"))["blocked_parts"]] == [model]
-    assert command("throttle", "api", "resume") == "api: resumed\n"
+    assert command("throttle", "api/", "resume") == "api: resumed\n"
     assert [worker("hold", name) for name in (model, "other#model small")] == ["entered", "paused"]
 
 

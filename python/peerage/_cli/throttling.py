@@ -129,7 +129,7 @@ def _find_name(typed: str, survey: Survey, *, is_forced: bool) -> str:
     """Return the name that was meant. One with control characters may be typed with the escapes that the list shows."""
     names = sorted({name for row in survey.rows for name in (row["name"], row["parent"], row["part_of"]) if name})
     by_spelling = {printable(name): name for name in names} | {name: name for name in names}
-    for spelling in typed, typed.removesuffix(OTHERS_MARK):  # the log has that mark
+    for spelling in typed, typed.removesuffix(OTHERS_MARK), typed.rstrip("/"):  # the log has that mark
         if spelling in by_spelling:
             return by_spelling[spelling]
     if is_forced:

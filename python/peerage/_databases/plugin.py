@@ -129,7 +129,10 @@ class ChosenDatabases:
             return ""
         choosers = {each.chooser for each in databases}
         chooser = next(each for each in Chooser if each in choosers)
-        cause = f"{chooser.value}, and peerage can't tell whether its key says which. Its vary= must return the tenant"
+        cause = (
+            f"{chooser.value}, and peerage can't tell whether its key says which. It needs both a vary= that returns "
+            "the tenant, and an acknowledgement of that"
+        )
         if all(map(may_be_mirror, databases)):
             cause += ". Django's replicas need the setting TEST: MIRROR instead"
         return cause

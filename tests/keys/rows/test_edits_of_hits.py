@@ -98,7 +98,7 @@ EDITS = {
 
 @pytest.mark.parametrize("kind", EDITS)
 def test_without_a_session_an_edit_raises_at_once_and_changes_nothing(hit, db, kind):
-    with pytest.raises(DetachedInstanceError, match='session="db", or add the row'):
+    with pytest.raises(DetachedInstanceError, match="session=, or add the row"):
         EDITS[kind][0](hit)
     db.add(hit)
     assert read(db, "select name, post.id from author join post on author_id = author.id") == ("old", 1)

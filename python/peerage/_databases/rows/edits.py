@@ -143,5 +143,5 @@ def _join(state: Any, session: Any) -> None:
 def _error_for(state: Any, cause: str, fix: str) -> DetachedInstanceError:
     return DetachedInstanceError(
         f"this {state.class_.__name__} is a cached result of {vars(state)[GUARD].args[1].function_name}, and {cause}, "
-        f'so its edit would not be saved; name the session with session=, as in session="db", or {fix}'
+        f"so its edit would not be saved; name the session with the option session=, or {fix}"
     )

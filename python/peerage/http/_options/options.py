@@ -21,6 +21,7 @@ MAX_BODY = 8_000_000
 MAX_BODY_MAX = 100_000_000  # a value in pieces has at most 128 MiB
 
 _NAME_PATTERN = re.compile(r"[!-+\--9<>-~]+")  # printable ASCII, without what separates names from values
+TIMEOUT_S_MAX = 86_400
 
 
 class Options:
@@ -54,9 +55,9 @@ class Options:
         self.used = callbacks.of_used(used)
         self.is_priced = cost is not None or used is not None
         self.stale_s = durations.duration("stale", stale)
-        self.timeout_s = None if timeout is None else durations.duration("timeout", timeout)
-        if self.timeout_s == 0:
-            raise ValueError('timeout is 0; pass a duration such as "10s", or leave it out')
+        self.timeout_s = None if timeout is None else durations.seconds("timeout", timeout)
+        if self.timeout_s is not None and not 0 < self.timeout_s <= TIMEOUT_S_MAX:
+            raise ValueError(f'timeout: more than 0 and at most a day, such as "10s", not {checks.shown(timeout)}')
         self.background = _flag("background", background)
         self.force = _flag("force", force)
         if self.force and not self.has_ttl:

@@ -122,8 +122,10 @@ def dropped_by(url: object) -> Target:
             'url: an origin such as "https://api.example.com", or a URL such as "https://example.com/items"'
         )
     origin, path = target_of(url.strip())
-    if "*" in host or (path.endswith("/*") and "*" in rest.partition("?")[0][:-1]):
-        raise ValueError('url: its only wildcard can be a final /*, as in "https://example.com/items/*"')
+    if "*" in host:
+        raise ValueError('url: only its path can have a wildcard, as in "https://example.com/items/*"')
+    if "*" in path:  # whether the star is a wildcard or a part of the path, the folder above it has all that is meant
+        path = path.partition("*")[0].rpartition("/")[0].rstrip("/") + "/*"
     return Target(origin, "" if rest in ("", "/") else path)
 
 
