@@ -8,6 +8,7 @@ from carts_checks import check, hits, warm
 from carts_histories import DRIVERS
 from rig import until
 
+from peerage._cache import asking
 from peerage._databases.tables.invalidation import Writes, name_of, send
 
 pytestmark = pytest.mark.timeout(600)
@@ -175,12 +176,13 @@ def ask():
         until(lambda: maker("ask()")[2] == 0)
 
 
-def test_a_commit_sends_the_names_of_whole_tables_after_those_of_rows():
+def test_a_commit_sends_the_names_of_whole_tables_after_those_of_rows(monkeypatch):
     sent = []
 
-    def sender(change):
+    def record(node, change):
         sent.extend(name for name, _ in change.places)
         return SimpleNamespace(report=None)
 
-    send(sender, Writes(frozenset({"line"}), slices={"line": ["line#", "line#id#1"]}))
+    monkeypatch.setattr(asking, "change", record)
+    send(None, Writes(frozenset({"line"}), slices={"line": ["line#", "line#id#1"]}))
     assert sent[:2] == [name_of("line#id#1"), name_of("line#")]

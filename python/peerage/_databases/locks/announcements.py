@@ -8,12 +8,14 @@ import math
 import time
 import weakref
 from collections.abc import Callable, Collection, Iterable
-from typing import Protocol
 
+from ... import _native
+from ..._cache import asking
 from ..._keys.keys import KEY_BYTES_MAX
 from ..._monitoring.diagnosis.rows import TABLE_SOURCE
-from ..._native import Collector, Error, Node
-from ..._node.writes import DELETE, Change, HastyChange
+from ..._native import Collector, Error
+from ..._node.node import Node
+from ..._node.writes import DELETE, HastyChange
 from .witnesses import Ask, Witnesses
 
 RENEW_S = 2.0
@@ -29,15 +31,6 @@ UNNAMED = ""
 Doubt = Callable[[Collection[str]], bool]  # says whether one of these tables is announced
 
 
-class Member(Protocol):
-    native: Node
-    enabled: bool
-    life: int
-
-    @property
-    def is_guest(self) -> bool: ...
-
-
 def _key_of(table: str) -> bytes:
     return (PREFIX + table.encode(errors="replace"))[:KEY_BYTES_MAX]
 
@@ -51,10 +44,9 @@ def _names_of(table: str) -> list[bytes]:
 class Announcements:
     """Holds the announcements of one node. Threads share it without a lock, so two may announce the same table."""
 
-    def __init__(self, node: Member, sender: Callable[[Change], object], owed: Callable[[], Iterable[str]]) -> None:
+    def __init__(self, node: Node, owed: Callable[[], Iterable[str]]) -> None:
         """`owed` returns the tables whose invalidation has failed, or whose write the server may still commit."""
         self._node = node
-        self._sender = sender
         self._owed = owed
         self._reset()
 
@@ -100,7 +92,7 @@ class Announcements:
         """Announce tables, and block until the workers have confirmed it."""
         now = time.monotonic()
         with contextlib.suppress(Error):  # the invalidation will fail too, and logs that
-            self._sender(HastyChange(DELETE, [(_key_of(table), CHANNEL) for table in {UNNAMED, *tables}]))
+            asking.change(self._node, HastyChange(DELETE, [(_key_of(table), CHANNEL) for table in {UNNAMED, *tables}]))
             self._sent.update(dict.fromkeys(tables, now))
 
     def renew(self) -> None:
@@ -165,4 +157,4 @@ class Announcements:
         return moments[0][1]
 
 
-by_node: dict[Node, Announcements] = {}  # for each node for which a database is watched
+by_node: dict[_native.Node, Announcements] = {}  # for each node for which a database is watched

@@ -14,6 +14,7 @@ import weakref
 
 from sqlalchemy.engine import URL, Connection, Dialect
 
+from ..._monitoring.figures import figures_of
 from ..._node.processes._stacks import callers, package_of
 from ..catalog.refresh import Database, without
 from ..catalog.touched_tables import ALL
@@ -84,7 +85,7 @@ class OtherEngine:
         if self._has_reported or sql in self._harmless or connection.get_execution_options().get(OPTION):
             return
         followed = without(self.database.options.skipped, self._written_by(sql))
-        if tables := frozenset(itertools.filterfalse(self.database.site.node.figures.is_polled, followed)):
+        if tables := frozenset(itertools.filterfalse(figures_of(self.database.site.node).is_polled, followed)):
             self._has_reported = True
             unfollowed.note_unwatched_write(tables, unfollowed.calling_code(("peerage.", "sqlalchemy.", "sqlmodel.")))
         else:

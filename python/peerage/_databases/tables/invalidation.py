@@ -11,14 +11,16 @@ from __future__ import annotations
 import contextlib
 import logging
 import time
-from collections.abc import Callable, Collection, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from collections.abc import Collection, Mapping
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ..._base.warn_once import warn_once
+from ..._cache import asking
 from ..._keys.keys import KEY_BYTES_MAX, MARKS
 from ..._monitoring.diagnosis.rows import SCHEMA_SOURCE, TABLE_SOURCE
-from ..._native import ClosedError, Error, Node
-from ..._node.writes import DELETE, Change, HastyChange, Outcome, Report, Verb
+from ..._native import ClosedError, Error
+from ..._node.node import Node
+from ..._node.writes import DELETE, Change, HastyChange, Report, Verb
 from ..catalog.touched_tables import ALL
 from ..locks.announcements import Announcements, by_node
 from ..moments import add_node
@@ -41,25 +43,6 @@ ROWS_SCHEMA = SCHEMA + b".rows"
 UNKNOWN_OUTCOME_S = 300.0
 
 _SCHEMA_PLACES = [(SCHEMA, MARKS)]
-
-
-class Member(Protocol):
-    """Declares what this package needs of the class `Node` in node.py, which it must not import."""
-
-    native: Node
-    settings: dict[str, Any]
-    enabled: bool  # false if the process runs alone, without other workers
-    figures: Any  # the `Figures` of _monitoring/figures.py
-    life: int  # counts how often `native` was restarted, as after a fork
-
-    @property
-    def is_running(self) -> bool: ...
-    @property
-    def is_guest(self) -> bool: ...
-    def ready(self) -> object: ...
-    def note_table_write(self) -> None: ...
-    def on_members(self, function: Callable[[], None], /) -> object: ...
-    def each_second(self, function: Callable[[], None], /) -> object: ...
 
 
 class RowFollower(Protocol):
@@ -88,10 +71,7 @@ class Writes(NamedTuple):
 NO_WRITES = Writes()
 ANY_WRITES = Writes(frozenset({ALL}), redefines=True)
 
-# A sender carries out an invalidation through a node, and blocks until the workers have confirmed it.
-Sender = Callable[[Change], Outcome]
-
-sites: dict[Member, Site] = {}  # one Site for each node for which a database is watched
+sites: dict[Node, Site] = {}  # one Site for each node for which a database is watched
 
 
 def name_of(table: str) -> bytes:
@@ -99,8 +79,8 @@ def name_of(table: str) -> bytes:
     return (PREFIX + table.encode(errors="replace"))[:KEY_BYTES_MAX]
 
 
-def site_of(node: Member, sender: Sender) -> Site:
-    if node not in sites and (made := Site(node, sender)) is sites.setdefault(node, made):
+def site_of(node: Node) -> Site:
+    if node not in sites and (made := Site(node)) is sites.setdefault(node, made):
         add_node(node.native)
         node.on_members(made.catch_up)
         node.each_second(made.catch_up)
@@ -109,10 +89,10 @@ def site_of(node: Member, sender: Sender) -> Site:
     return sites[node]
 
 
-def send(sender: Sender, writes: Writes) -> Report:
+def send(node: Node, writes: Writes) -> Report:
     """Invalidate tables, and block until the workers have confirmed it."""
     if writes.redefines:
-        return sender(Change(Verb.DELETE_CHANNEL, [*_SCHEMA_PLACES, (ROWS_SCHEMA, MARKS)])).report
+        return asking.change(node, Change(Verb.DELETE_CHANNEL, [*_SCHEMA_PLACES, (ROWS_SCHEMA, MARKS)])).report
     if ALL in writes.tables:
         tables = frozenset({ALL})
     else:
@@ -126,16 +106,15 @@ def send(sender: Sender, writes: Writes) -> Report:
         # This write deletes the keys of some rows in place of their table's key. A process that follows only whole
         # tables would miss that. All its results depend on the key SCHEMA, so they are all dropped, to be safe.
         names.append(SCHEMA)
-    return sender(HastyChange(DELETE, [(name, CHANNEL) for name in names])).report
+    return asking.change(node, HastyChange(DELETE, [(name, CHANNEL) for name in names])).report
 
 
 class Site:
     """Invalidates the tables of the databases that are watched for one node."""
 
-    def __init__(self, node: Member, sender: Sender) -> None:
+    def __init__(self, node: Node) -> None:
         self.node = node
-        self.sender = sender
-        self.announcements = Announcements(node, sender, self._owed_tables)
+        self.announcements = Announcements(node, self._owed_tables)
         self.slices: RowFollower | None = None  # set once one of the databases is tracked by row
         self._owed: list[Writes] = []  # the invalidations that `catch_up` has yet to send
         # The server may still commit these writes, although their client has stopped waiting. Each maps to the time
@@ -177,10 +156,10 @@ class Site:
             if self.slices is not None:
                 self.slices.count_wide(writes)
             if writes.has_changes:
-                send(self.sender, writes)
+                send(self.node, writes)
             if writes.known_at is not None and ALL not in writes.tables and self.is_redefined_since(writes.known_at):
                 # The schema has changed since these tables were looked up, so a new trigger may have written any table.
-                send(self.sender, Writes(frozenset({ALL})))
+                send(self.node, Writes(frozenset({ALL})))
             self._is_failing = False
         except Error as error:
             if not isinstance(error, ClosedError):
@@ -199,7 +178,7 @@ class Site:
         writes = self._affordable(writes._replace(redefines=False))
         with contextlib.suppress(Error):  # the invalidation after the commit will fail too, and logs that
             if writes.has_changes:
-                send(self.sender, writes)
+                send(self.node, writes)
 
     def _affordable(self, writes: Writes) -> Writes:
         if writes.slices and self.slices is not None:

@@ -10,11 +10,12 @@ from typing import NamedTuple
 
 from ..._base import checks, greenlets
 from ..._native import Error
+from ..._node.node import Node
 from ..catalog import typed_names
 from ..catalog.refresh import catalogs_of, databases_of
 from ..catalog.touched_tables import ALL, HIDDEN, Catalog
 from ..sql.names import names_for
-from .invalidation import Member, sites
+from .invalidation import sites
 
 QUESTION = "table"
 QUESTION_BYTES_MAX = 1000
@@ -37,7 +38,7 @@ class _Answer(NamedTuple):
     nearest: str | None
 
 
-def find(node: Member, tables: Iterable[str]) -> Named:
+def find(node: Node, tables: Iterable[str]) -> Named:
     """Look names up in this process's catalogs, or else in those of the workers. Raise ValueError for a pattern."""
     given = checks.table_names("tables", tables)
     if patterns := [name for name in given if not set(name).isdisjoint("*?[")]:
@@ -90,7 +91,7 @@ def _look_up(names: Iterable[str], catalogs: Sequence[Catalog]) -> list[_Answer]
     ]
 
 
-def _ask_workers(node: Member, names: Sequence[str], *, one_is_enough: bool) -> list[list[_Answer]]:
+def _ask_workers(node: Node, names: Sequence[str], *, one_is_enough: bool) -> list[list[_Answer]]:
     """Return the answers of the other workers that have read a catalog. It blocks for up to PEER_TIMEOUT."""
     listed = json.dumps(names)
     if len(listed) >= QUESTION_BYTES_MAX:  # no table has such a long name
@@ -105,7 +106,7 @@ def _ask_workers(node: Member, names: Sequence[str], *, one_is_enough: bool) -> 
     return []
 
 
-def answer(node: Member, names: str) -> bytes | None:
+def answer(node: Node, names: str) -> bytes | None:
     """Tell another process what some names stand for here. Return None if no catalog has been read."""
     catalogs = catalogs_of(sites[node]) if node in sites else []
     if not catalogs:
