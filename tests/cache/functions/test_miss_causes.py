@@ -19,6 +19,10 @@ from peerage._monitoring.fleet import Fleet
 pytestmark = pytest.mark.quick
 
 
+def own_rows(peers):
+    return json.loads(peers._node.answer("usage"))
+
+
 def row_of(peers, name="f"):
     [row] = inquiry.ask_fleet(peers._node, name)
     return row
@@ -240,7 +244,7 @@ def test_an_async_function_with_vary_is_timed_too(peers, decorator):
 
     cached = getattr(peers.cache("c", vary=int), decorator)(name="f")(price)
     asyncio.run(main())
-    [row] = [row for row in inquiry.of_worker(peers._node) if row["name"] == "f"]
+    [row] = [row for row in own_rows(peers) if row["name"] == "f"]
     assert row["key_seconds"] > 0 and row["copy_seconds"] > 0
 
 
@@ -357,7 +361,7 @@ def test_counts_outlive_a_function_and_its_copies_share_a_row(peers, cache):
     del cached
     gc.collect()
     for _ in range(2):
-        [row] = [row for row in inquiry.of_worker(peers._node) if row["kind"] == "function"]
+        [row] = [row for row in own_rows(peers) if row["kind"] == "function"]
         assert (row["hits"], row["runs"], row["entries"]) == (3, 3, 3) and row["name"].endswith("<lambda>")
         peers._node.figures._ledger.save([])
 
@@ -366,7 +370,7 @@ def test_thousands_of_names_give_a_short_answer_that_adds_up(peers):
     caches = [peers.cache(f"cache {number}") for number in range(2000)]
     for cache in caches:
         cache.get_or_load("key", int)
-    rows = inquiry.of_worker(peers._node)
+    rows = own_rows(peers)
     # The figures also have a history, which is longer on a busy machine.
     assert len(rows) == 201 and len(peers._node.answer("figures")) < 150_000
     assert len(peers._node.native.tallies()) == 1001

@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import enum
 import sys
-from collections.abc import Callable, Set
-from typing import Any, NamedTuple, Protocol
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..._keys.sources import BETWEEN
 from .databases import REPLICAS_MAX, of_alias, replicas_of
+
+if TYPE_CHECKING:
+    from ..._cache.dependent.runs import Run
 
 DUMMY = "django.db.backends.dummy"  # Django's engine for an empty entry of DATABASES
 
@@ -36,12 +39,6 @@ class Database(NamedTuple):
     @property
     def acknowledged_as(self) -> str:
         return "database"
-
-
-class Run(Protocol):
-    databases: Set[str]  # the addresses that its key names
-
-    def note_input(self, used: object) -> None: ...
 
 
 class Known:

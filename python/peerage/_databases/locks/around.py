@@ -13,12 +13,13 @@ import contextvars
 import sys
 import threading
 from collections.abc import Iterator
-from typing import Any, Protocol
+from typing import Any
 
 from ..._adapters.django.connections import async_job_connections, job_connections
 from ..._base import greenlets
 from ..._base.interruptions import expected, ignoring
 from ..._base.warn_once import warn_once
+from ..._cache.loading.work import Work
 from ..._cache.terms import Terms
 from ..._native import LoadTimeout, chain, collecting
 from ..._node.tracing import trace_here, within_trace
@@ -35,17 +36,7 @@ POOL_TIMEOUTS = {"sqlalchemy.exc": "TimeoutError", "psycopg_pool": "PoolTimeout"
 _tasks: set[asyncio.Task[Any]] = set()  # a cancelled task must live until it has closed its connections
 
 
-class Job(Protocol):
-    """Declares what this module needs of one call of a function."""
-
-    terms: Terms
-    around_timeout_s: float
-
-    def call(self) -> Any: ...
-    async def acall(self) -> Any: ...
-
-
-async def run(job: Job, holders: list[Holder], *, is_async: bool) -> Any:
+async def run(job: Work, holders: list[Holder], *, is_async: bool) -> Any:
     """Run a function with `around` for a caller with these holders, and return its result."""
     if not holders or invalidators(job.terms) or any(each.needs_own_connection for each in holders):
         with noticing_rollback(job.terms, holders):
@@ -95,7 +86,7 @@ def _is_pool_timeout(error: BaseException) -> bool:
 class _SeparateRun:
     """Runs a function with connections of its own. Its context is empty, as at the owner, but it is a holder."""
 
-    def __init__(self, job: Job, *, blocks_hub: bool) -> None:
+    def __init__(self, job: Work, *, blocks_hub: bool) -> None:
         self._job = job
         self.blocks_hub = blocks_hub
         self._trace = trace_here()

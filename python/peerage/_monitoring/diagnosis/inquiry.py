@@ -22,12 +22,6 @@ class AnsweringNode(Protocol):
     def answer(self, question: str) -> bytes | None: ...
 
 
-def of_worker(node: AnsweringNode) -> list[WorkerRow]:
-    """Return the rows of this process, without blocking."""
-    rows: list[WorkerRow] = json.loads(node.answer("usage") or b"[]")
-    return rows
-
-
 def ask_workers(
     node: AnsweringNode, all_hosts: bool = False, name: str = "", *, has_greenlets: bool = True
 ) -> dict[str, list[WorkerRow]]:
