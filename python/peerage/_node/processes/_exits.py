@@ -14,7 +14,6 @@ from typing import Any
 from ._recognition import recognise, server_frames
 from ._servers import SERVERS, checked_servers, embedding_server
 from ._shutdown import shutdown
-from ._stacks import place_of
 from ._stops import stops
 
 _has_jobs = False  # a node of this process, or of its master, has work that a shutdown must wait for
@@ -24,7 +23,7 @@ def close_with_server(close: Callable[[], None], aclose: Callable[[], Awaitable[
     """Make the server close the nodes before it ends this process. Call it in a server's worker."""
     shutdown.close, shutdown.aclose = close, aclose
     shutdown.learn()
-    frames = {place_of(frame): frame for frame in server_frames()}
+    frames = server_frames()
     checked_servers(frames)
     stops.learn(frames)
     for server in SERVERS:
@@ -48,7 +47,7 @@ def expect_jobs() -> None:
 
 
 def _patch_for_jobs() -> None:
-    frames = {place_of(frame): frame for frame in server_frames()}
+    frames = server_frames()
     for server in SERVERS:
         server.patch_for_jobs(frames, shutdown)
 
@@ -61,7 +60,7 @@ def before_loop_stops(end: Callable[[], Any]) -> None:
 
 def why_loop_stops_abruptly() -> str | None:
     """Return why this process's server gives its event loop no time at a stop, and the remedy, or None."""
-    frames = {place_of(frame): frame for frame in server_frames()}
+    frames = server_frames()
     return next(filter(None, (server.why_loop_stops_abruptly(frames) for server in checked_servers(frames))), None)
 
 

@@ -12,7 +12,6 @@ import os
 
 from ._recognition import recognise, server_frames
 from ._servers import SERVERS, embedding_server
-from ._stacks import place_of
 from ._start_times import start_time
 
 
@@ -20,7 +19,7 @@ class ImportTimes:
     """Holds the Unix times before which the present modules were not imported."""
 
     def __init__(self) -> None:
-        frames = {place_of(frame): frame for frame in server_frames()}
+        frames = server_frames()
         answers = (server.inherited_modules(frames) for server in SERVERS)
         self._inherited = next((names for names in answers if names is not None), None)
         self._forked = math.inf

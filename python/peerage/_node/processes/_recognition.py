@@ -13,7 +13,7 @@ from types import FrameType
 
 from ._event_loops import running_loops, task_frames
 from ._servers import SERVERS, checked_servers, embedding_server
-from ._servers.base import Location, Marker
+from ._servers.base import Frames, Location, Marker
 from ._servers.base import ServerProcess as ServerProcess
 from ._stacks import place_of, search
 
@@ -77,13 +77,13 @@ def awaited_server() -> tuple[asyncio.AbstractEventLoop, FrameType] | None:
     return None
 
 
-def server_frames() -> list[FrameType]:
+def server_frames() -> Frames:
     """Return the frames of all servers' functions that run or are awaited in this process."""
     found: list[FrameType] = []
     search(lambda stack: found.extend(frame for frame in stack if place_of(frame) in MARKERS))
     if awaited := awaited_server():
-        return [*found, awaited[1]]
-    return found
+        found.append(awaited[1])
+    return {place_of(frame): frame for frame in found}
 
 
 def _innermost(stack: list[FrameType]) -> ServerProcess | None:

@@ -19,14 +19,14 @@ from ..._native import SettingError
 from ._recognition import is_test_run, recognise, server_frames
 from ._servers import SERVERS
 from ._serving import takes_requests
-from ._stacks import callers, place_of
+from ._stacks import callers
 
 _is_of_start = contextvars.ContextVar("peerage.is_of_start", default=False)
 
 
 def count_workers() -> int:
     """Return how many processes this process's server runs the application in, or 0 if that is not known."""
-    frames = {place_of(frame): frame for frame in server_frames()}
+    frames = server_frames()
     return max(server.count_workers(frames) for server in SERVERS)
 
 
@@ -78,7 +78,7 @@ def _halt_server(error: SettingError) -> None:
         return
     with contextlib.suppress(OSError):  # this is no log record, since the application's logging may drop those
         os.write(2, f"peerage.SettingError: {error}\n".encode(errors="backslashreplace"))
-    frames = {place_of(frame): frame for frame in server_frames()}
+    frames = server_frames()
     for server in SERVERS:
         server.halt(frames, error)
     os._exit(os.EX_CONFIG)

@@ -15,7 +15,6 @@ from ..._base.warn_once import warn_once
 from ._recognition import is_development, server_frames
 from ._servers import SERVERS
 from ._servers.base import SHORT_S, UNSTATED_S, Grace
-from ._stacks import place_of
 
 PHASE_GAP_S = 5.0  # if nobody has waited for so long, the process has outlived its server
 
@@ -55,7 +54,7 @@ class Shutdown:
 
     def learn(self) -> None:
         """Read the server's graceful timeout. Call it in a server's worker, while the server runs."""
-        frames = {place_of(frame): frame for frame in server_frames()}
+        frames = server_frames()
         stated = filter(None, (server.grace(frames) for server in SERVERS))
         if is_development():
             self.grace = Grace(SHORT_S)

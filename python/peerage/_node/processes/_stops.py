@@ -42,10 +42,7 @@ class Stops:
         with contextlib.suppress(TypeError):  # this kind of loop has no weak references
             self._loop = weakref.ref(loop)
         self._has_asked_loop = False
-        self._look_for_servers()
-
-    def _look_for_servers(self) -> None:
-        self.learn({place_of(frame): frame for frame in server_frames()})
+        self.learn(server_frames())
 
     def is_final(self) -> bool:
         """Return whether this worker has been told to end its process."""
@@ -60,7 +57,7 @@ class Stops:
         if not (self._checks or self._has_begun):
             return False
         self._has_begun = True
-        self._look_for_servers()
+        self.learn(server_frames())
         if self._checks:
             return self._is_server_stopping()
         return bool(search(lambda stack: any(place_of(frame) in JOINING for frame in stack)))
