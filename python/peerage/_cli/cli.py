@@ -31,12 +31,13 @@ fault); 2 wrong usage or a wrong setting.
 from __future__ import annotations
 
 import argparse
+import contextlib
 import logging
 import os
 import secrets
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -94,6 +95,17 @@ def join_or_stand_in(env: Mapping[str, str]) -> Peers:
     guest = Peers.from_env(env, role="guest", coordinate=False, enable_peers=True)
     guest._node.ready()
     return guest
+
+
+@contextlib.contextmanager
+def leaving(peers: Peers, *wrong: type[Exception]) -> Iterator[Peers]:
+    """Close the node after the block. The exceptions in `wrong` mean wrong usage."""
+    try:
+        yield peers
+    except wrong as error:
+        raise Wrong(str(error)) from None
+    finally:
+        peers.close(0)
 
 
 def others(peers: Peers) -> list[Any]:
@@ -214,8 +226,7 @@ def row(told: Mapping[str, Any]) -> list[str]:
 
 def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     given = environment.checked(env)
-    observer = join_fleet(env)
-    try:
+    with leaving(join_fleet(env)) as observer:
         of_other_release = incompatible(env, [m.address for m in observer.members()])
         if not others(observer) and not of_other_release:
             return nobody(options.json)
@@ -234,8 +245,6 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         schedules = schedule_status.merge(schedule_status.ask(observer._node))
         answers = observer._node.native.inquire("counters", b"", True)
         replication = replica_health.total([told_stats.read(said)[1] for _, said in answers if said])
-    finally:
-        observer.close(0)
     told = [describe(address, tables, differences) | {"role": roles[address]} for address in members]
     others_there = not_joined(env, tables) + of_other_release
     well = agree(tables, differences) and not others_there
@@ -262,11 +271,8 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 
 def owner(options: argparse.Namespace, env: Mapping[str, str]) -> int:
-    peers = join_fleet(env)
-    try:
+    with leaving(join_fleet(env)) as peers:
         ranks = peers._node.native.owner(options.channel.encode()) if others(peers) else []
-    finally:
-        peers.close(0)
     if not ranks:
         return nobody(options.json)
     roles = ("owner", "backup", "third")
@@ -279,23 +285,11 @@ def owner(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     return WELL
 
 
-def find_key(options: argparse.Namespace, peers: Peers) -> list[explaining.Place]:
-    try:
-        return patterns.find(peers, options)
-    except (Unknown, ValueError) as error:
-        raise Wrong(str(error)) from None
-
-
 def explain(options: argparse.Namespace, env: Mapping[str, str]) -> int:
-    peers = join_fleet(env)
-    try:
+    with leaving(join_fleet(env), Unknown, ValueError) as peers:
         if not others(peers):
             return nobody(options.json)
         explanation = explain_command.ask(peers, options)
-    except (Unknown, ValueError) as error:
-        raise Wrong(str(error)) from None
-    finally:
-        peers.close(0)
     if options.json:
         print_json(explanation.described())
     else:
@@ -304,19 +298,14 @@ def explain(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 
 def delete(options: argparse.Namespace, env: Mapping[str, str]) -> int:
-    peers = join_or_stand_in(env)
-    try:
+    with leaving(join_or_stand_in(env), Unknown, ValueError) as peers:
         if peers._node.works_on_snapshots and ("=" in options.key or not others(peers)):
             patterns.delete_stored(peers, options)
             return WELL
         if not others(peers):
             return nobody(options.json)
-        found, *_ = places = find_key(options, peers)
+        found, *_ = places = patterns.find(peers, options)
         report = Report.merged(explaining.delete(peers._node, place, options.channel) for place in places)
-    except (Unknown, ValueError) as error:
-        raise Wrong(str(error)) from None
-    finally:
-        peers.close(0)
     if options.json:
         print_json({"key": str(found.key), **report._asdict()})
     else:
@@ -330,16 +319,11 @@ def delete(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 
 def clear(options: argparse.Namespace, env: Mapping[str, str]) -> int:
-    peers = join_or_stand_in(env)
-    try:
+    with leaving(join_or_stand_in(env), Unknown, ValueError) as peers:
         in_files = peers._node.works_on_snapshots
         if not others(peers) and not in_files:
             return nobody(options.json)
         kind, report = clearing.clear(peers._node, options.name, with_set_values=options.all)
-    except (Unknown, ValueError) as error:
-        raise Wrong(str(error)) from None
-    finally:
-        peers.close(0)
     if options.json:
         print_json({"name": options.name, "kind": kind, "acknowledged": report.acknowledged, "unreached": report.unreached})
     else:
@@ -355,30 +339,20 @@ def clear(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 
 def by_pattern(options: argparse.Namespace, env: Mapping[str, str]) -> int:
-    peers = join_or_stand_in(env)
-    try:
+    with leaving(join_or_stand_in(env), Unknown, ValueError) as peers:
         if not others(peers) and not peers._node.works_on_snapshots:
             return nobody(options.json)
         (patterns.list_keys if options.command == "keys" else patterns.delete_keys)(peers, options)
-    except (Unknown, ValueError) as error:
-        raise Wrong(str(error)) from None
-    finally:
-        peers.close(0)
     return WELL
 
 
 def invalidate_tables(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     from . import tables as tables_command
 
-    peers = join_or_stand_in(env)
-    try:
+    with leaving(join_or_stand_in(env), ValueError) as peers:
         if not others(peers) and not peers._node.works_on_snapshots:
             return nobody(options.json)
         return WELL if tables_command.invalidate(peers._node, options) else NOT_WELL
-    except ValueError as error:
-        raise Wrong(str(error)) from None
-    finally:
-        peers.close(0)
 
 
 def throttle(options: argparse.Namespace, env: Mapping[str, str]) -> int:
@@ -386,27 +360,19 @@ def throttle(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         order = throttling.read_order(options)
     except ValueError as error:
         raise Wrong(str(error)) from None
-    peers = join_or_stand_in(env)
-    try:
+    with leaving(join_or_stand_in(env), Unknown) as peers:
         if not others(peers) and not peers._node.works_on_snapshots:
             return nobody(options.json)
         return WELL if throttling.carry_out(peers, order) else NOT_WELL
-    except Unknown as error:
-        raise Wrong(str(error)) from None
-    finally:
-        peers.close(0)
 
 
 def upstreams(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     from . import upstreams as upstreams_command
 
-    peers = join_or_stand_in(env)
-    try:
+    with leaving(join_or_stand_in(env)) as peers:
         if not others(peers) and not peers._node.works_on_snapshots:
             return nobody(options.json, upstreams_command.IF_ENDED)
         upstreams_command.show(peers._node, options)
-    finally:
-        peers.close(0)
     return WELL
 
 
@@ -418,8 +384,7 @@ def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
             raise Wrong(f"top needs Textual, which can't be imported ({error}): pip install textual") from None
     if not options.json and not (sys.stdin.isatty() and sys.stderr.isatty()):      # Textual draws on standard error
         raise Wrong("top needs a terminal, but its input or output is redirected; use top --json")
-    peers = join_fleet(env)
-    try:
+    with leaving(join_fleet(env)) as peers:
         if not others(peers):
             return nobody(options.json)
         fleet = Fleet(peers._node)
@@ -427,8 +392,6 @@ def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
             print_json(fleet.snapshot())
         else:
             Top(fleet).run()
-    finally:
-        peers.close(0)
     return WELL
 
 
