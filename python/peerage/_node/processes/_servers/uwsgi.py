@@ -11,7 +11,6 @@ import atexit
 import contextlib
 import functools
 import importlib
-import logging
 import os
 import signal
 import sys
@@ -22,10 +21,9 @@ from typing import Any
 from .... import _native
 from ...._base import greenlets
 from ...._base.patches import install
+from ...._base.warn_once import warn_once
 from .base import EmbeddingAdapter, Frames, Grace, ServerProcess, ShutdownListener, grace_before_kill, kill_master
 from .names import attribute
-
-log = logging.getLogger("peerage")
 
 NO_THREADS = (
     "uWSGI runs Python threads only during requests, so schedules, leases and messages would stall: "
@@ -76,7 +74,7 @@ class Uwsgi(EmbeddingAdapter):
         if not self.has_threads():
             if are_needed:
                 raise _native.UnsupportedError(NO_THREADS)
-            _warn_of_no_threads()
+            warn_once(NO_THREADS)
 
     def grace(self, frames: Frames) -> Grace | None:
         if not self.is_running():
@@ -138,11 +136,6 @@ def _is_master() -> bool:
 
 def _has_option(name: str) -> bool:
     return _module().opt.get(name, b"0") not in (b"0", b"false", b"off", b"no")
-
-
-@functools.cache
-def _warn_of_no_threads() -> None:
-    log.warning(NO_THREADS)
 
 
 class Harakiri:
