@@ -36,7 +36,7 @@ struct party {
     struct node *node;
     struct windows windows;
     struct window_head window;
-    _Atomic uint64_t bell;
+    struct bell bell;
     struct posts_memory memory;
 };
 

@@ -10,7 +10,8 @@ struct station_posts {
     struct station_posts *earlier;
     const struct posts *core;
     struct posts_memory memory;
-    _Atomic uint64_t bell;
+    struct bell bell;
+    uint64_t turn_ms;           /* when its next idle turn is due */
     uint64_t board[];
 };
 
@@ -51,6 +52,20 @@ void fleet_posts_read(struct fleet *f, unsigned i)
     effects_deinit(&fx);
 }
 
+uint64_t fleet_posts_idle(struct fleet *f, unsigned i)
+{
+    struct station *at = &f->stations[i];
+
+    if (!at->posts || !f->config.has_idle_turns)
+        return NEVER_MS;
+    if (f->now_ms >= at->posts->turn_ms) {
+        at->posts->turn_ms = (f->now_ms / f->config.timeout_ms + 1) * f->config.timeout_ms;
+        fleet_posts_read(f, i);
+        fleet_windows_follow(f, i);
+    }
+    return at->posts->turn_ms;
+}
+
 void fleet_posts_sweep(struct fleet *f, unsigned i)
 {
     fleet_posts_read(f, i);
@@ -89,5 +104,5 @@ struct post_counts fleet_post_counts(const struct fleet *f)
 
 void fleet_silence_bell(struct fleet *f, unsigned i)
 {
-    f->stations[i].posts->bell = f->stations[i].windows->posts.answered;
+    f->stations[i].posts->bell.rung = f->stations[i].windows->posts.answered;
 }

@@ -60,16 +60,13 @@ static bool tells_replicas(struct cache *s, const struct post *post)
     return post->to[0];
 }
 
-/* Post a result, and return the post's position. Returns 0 if a replica needs a PUSH instead. */
-static uint64_t post_result(struct cache *s, const struct message *push, struct span value)
+/* Post a result for one or two nodes, and return the post's position. Returns 0 if one of them needs a PUSH instead. */
+static uint64_t post_result(struct cache *s, const struct message *push, struct span value, const uint64_t to[2])
 {
     struct posts *posts = windows_posts(s);
-    struct post post = {.kind = POST_RESULT, .clock = push->clock};
-    unsigned at[RANKS_MAX], count = member_list_rank(s->view.list, push->channel_hash, s->config.backup ? 2 : 1, at);
+    struct post post = {.kind = POST_RESULT, .clock = push->clock, .to = {to[0], to[1]}};
     struct writer w = writer_of(posts->payload + 2, sizeof posts->payload - 2), length = writer_of(posts->payload, 2);
 
-    for (unsigned i = 0; i < count; i++)
-        post.to[i] = s->view.list->members[at[i]].node_id;
     if (push->flags || message_encode(push, &w) != 0)
         return 0;
     put_u16(&length, (uint16_t)writer_bytes(&w));
@@ -78,7 +75,6 @@ static uint64_t post_result(struct cache *s, const struct message *push, struct 
     uint64_t position = board_end(&posts->own), spare = board_room(&posts->own, posts_oldest_unread(posts));
     if (w.failed || payload.bytes + posts->own.ring_bytes / RESERVED_PART > spare || !tells_replicas(s, &post))
         return 0;
-    /* NOLINTNEXTLINE(clang-analyzer-core.CallAndMessage): the analyzer does not know that `count` is at most 2 */
     return posts_add(posts, post, payload) && tells_replicas(s, &post) ? position : 0;
 }
 
@@ -86,10 +82,20 @@ bool claims_post_result(struct cache *s, const struct message *push, struct span
 {
     if (!windows_posts(s) || !mirror_is_claimable(push->key) || push->channel_hash != cache_channel_hash(s, push->key))
         return false;
-    uint64_t position = post_result(s, push, value);
+    unsigned at[RANKS_MAX], count = member_list_rank(s->view.list, push->channel_hash, s->config.backup ? 2 : 1, at);
+    uint64_t replicas[RANKS_MAX] = {0};
+    for (unsigned i = 0; i < count; i++)
+        replicas[i] = s->view.list->members[at[i]].node_id;
+    uint64_t position = post_result(s, push, value, replicas);
     bool awaits_push = !position && !owns(s, push->channel_hash);
     enter_claim(s, push->channel_hash, (struct claim){awaits_push ? clock_ms(s, now_ms) + s->config.timeout_ms : 0, position}, now_ms);
     return position;
+}
+
+bool claims_post_for_backup(struct cache *s, const struct message *push, struct span value,
+                            const struct listed_member *backup, uint64_t now_ms)
+{
+    return windows_show_running(s, backup, now_ms) && post_result(s, push, value, (uint64_t[]){backup->node_id, 0});
 }
 
 static uint64_t age_ms_of(const struct cache *s, const struct post *post, uint64_t now_ms)
@@ -105,7 +111,7 @@ bool claims_decode_result(const struct cache *s, const struct post *post, struct
 
     *push = (struct message){.kind = MESSAGE_PUSH};
     *value = take_span(&in, reader_left(&in));
-    if (in.failed || !message_decode(fields, false, push) || push->flags || !push->ttl_ms || !mirror_is_claimable(push->key))
+    if (in.failed || !message_decode(fields, false, push) || push->flags || !push->ttl_ms)
         return false;
     message_age(push, (uint32_t)min_u64(age_ms_of(s, post, now_ms), UINT32_MAX));
     if (push->ttl_ms <= CLOCK_ERROR_MS && !push->ttl_more_s)

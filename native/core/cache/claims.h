@@ -46,6 +46,9 @@
 
 /* Post a result for its replicas, and note it in the key's claim. Returns false if they need the PUSH. */
 bool claims_post_result(struct cache *, const struct message *push, struct span value, uint64_t now_ms);
+/* Post any result for its backup alone, without a claim. Returns false if the backup needs the PUSH. */
+bool claims_post_for_backup(struct cache *, const struct message *push, struct span value,
+                            const struct listed_member *backup, uint64_t now_ms);
 /* Read the PUSH that a POST_RESULT stands for, with times that count from now. `push` and `value` borrow from the
  * payload. Its ttl is 0 if the result has expired. Returns false if the payload is malformed. */
 bool claims_decode_result(const struct cache *, const struct post *, struct span payload, uint64_t now_ms,

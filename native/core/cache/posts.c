@@ -3,12 +3,16 @@
 
 #include "core/base/memory.h"
 
+#define RING_PARTS 8u           /* the eighths of rule 4 */
+
 /* The board and the bell of another node. */
 struct neighbour_board {
     struct map_link of_node;
     const struct window_head *window;
     struct board board;
-    _Atomic uint64_t *bell;
+    struct bell *bell;
+    uint64_t woken_for;                 /* the number of the ring for which it was last woken, or is to be */
+    bool is_sleeper;                    /* it is to be woken */
     struct board_slot *ours;            /* on this node's board */
     const struct board_slot *theirs;    /* on the neighbour's board; NULL: it has not been found there yet */
 };
@@ -17,7 +21,6 @@ struct neighbour_board {
 
 static uint64_t load_relaxed(const _Atomic uint64_t *word) { return atomic_load_explicit(word, memory_order_relaxed); }
 static uint64_t load_acquire(const _Atomic uint64_t *word) { return atomic_load_explicit(word, memory_order_acquire); }
-static void ring(_Atomic uint64_t *bell) { atomic_fetch_add_explicit(bell, 1, memory_order_seq_cst); }
 
 static bool has_ended(const struct neighbour_board *n)
 {
@@ -35,7 +38,7 @@ static bool is_mutual(const struct posts *all, struct neighbour_board *n)
 void posts_init(struct posts *all)
 {
     *all = (struct posts){.own.head = NULL};
-    atomic_init(&all->bell, &all->answered);
+    atomic_init(&all->rung, &all->answered);
     map_init(&all->neighbours);
 }
 
@@ -54,14 +57,15 @@ void posts_create_own(struct posts *all, const struct posts_memory *memory, uint
     assert(!all->own.head && !all->neighbours.count);
     board_create(&all->own, memory->board, memory->board_bytes, board_id);
     all->node_id = memory->window->node_id;
-    atomic_store_explicit(&all->bell, memory->bell, memory_order_release);
+    all->bell = memory->bell;
+    atomic_store_explicit(&all->rung, &all->bell->rung, memory_order_release);
 }
 
 /* A neighbour may still ring, and nobody would answer. */
 void posts_end_own(struct posts *all)
 {
     all->own.head = NULL;
-    atomic_store_explicit(&all->bell, &all->answered, memory_order_release);
+    atomic_store_explicit(&all->rung, &all->answered, memory_order_release);
 }
 
 uint64_t posts_accord(const struct posts *all) { return all->own.head ? load_relaxed(&all->own.head->accord) : 0; }
@@ -78,6 +82,12 @@ void posts_show_version(struct posts *all, uint64_t version)
 {
     if (all->own.head && version > load_relaxed(&all->own.head->version))
         atomic_store_explicit(&all->own.head->version, version, memory_order_seq_cst);
+}
+
+void posts_show_ahead(struct posts *all, bool is_ahead)
+{
+    if (all->own.head && is_ahead != load_relaxed(&all->own.head->is_ahead))
+        atomic_store_explicit(&all->own.head->is_ahead, is_ahead, memory_order_seq_cst);
 }
 
 /* The neighbours. */
@@ -127,17 +137,17 @@ static bool may_forget(struct posts *all, struct neighbour_board *n)
     uint64_t end = board_end(&n->board);
     if (first_unread(all, n) >= end)
         return true;
-    ring(atomic_load_explicit(&all->bell, memory_order_relaxed));
+    bell_ring(all->bell);
     return false;
 }
 
-_Atomic uint64_t *posts_detach_next(struct posts *all)
+struct bell *posts_detach_next(struct posts *all)
 {
     LIST_FOREACH(&all->neighbours.all, l) {
         struct neighbour_board *n = neighbour_at(l);
         if (all->own.head && !may_forget(all, n))
             continue;
-        _Atomic uint64_t *bell = n->bell;
+        struct bell *bell = n->bell;
         if (all->own.head)
             board_free_slot(n->ours);
         map_remove(&all->neighbours, &n->of_node);
@@ -147,9 +157,49 @@ _Atomic uint64_t *posts_detach_next(struct posts *all)
     return NULL;
 }
 
+/* Waking. */
+
+static void want_awake(struct posts *all, struct neighbour_board *n)
+{
+    uint64_t rung = load_relaxed(&n->bell->rung);
+
+    if (bell_has_answered(n->bell, rung) || !bell_has_answered(n->bell, n->woken_for))
+        return;
+    n->woken_for = rung;
+    n->is_sleeper = all->has_sleepers = true;
+}
+
+void posts_want_awake(struct posts *all, uint64_t node_id)
+{
+    struct map_link *link = map_find(&all->neighbours, node_id);
+
+    if (link)
+        want_awake(all, neighbour_at(&link->of));
+}
+
+uint64_t posts_next_sleeper(struct posts *all)
+{
+    if (!all->has_sleepers)
+        return 0;
+    LIST_FOREACH(&all->neighbours.all, l) {
+        struct neighbour_board *n = neighbour_at(l);
+        if (n->is_sleeper) {
+            n->is_sleeper = false;
+            return n->of_node.hash;
+        }
+    }
+    all->has_sleepers = false;
+    return 0;
+}
+
 /* Writing. */
 
 static bool is_reader(const struct neighbour_board *n) { return load_relaxed(&n->ours->kept_from) && !has_ended(n); }
+
+static uint64_t read_by(const struct neighbour_board *n)
+{
+    return max_u64(load_relaxed(&n->ours->kept_from), load_acquire(&n->theirs->read));
+}
 
 /* This also makes each neighbour a reader that has mapped this node's board since the last call (rule 4). */
 uint64_t posts_oldest_unread(struct posts *all)
@@ -161,7 +211,7 @@ uint64_t posts_oldest_unread(struct posts *all)
         if (!load_relaxed(&n->ours->kept_from) && is_mutual(all, n))
             atomic_store_explicit(&n->ours->kept_from, end, memory_order_release);
         if (is_reader(n))
-            oldest = min_u64(oldest, max_u64(load_relaxed(&n->ours->kept_from), load_acquire(&n->theirs->read)));
+            oldest = min_u64(oldest, read_by(n));
     }
     return posts_apply_rule(all, POSTS_RULE_ROOM) ? oldest : end;
 }
@@ -172,19 +222,55 @@ bool posts_have_room(struct posts *all, size_t payload_bytes)
            sizeof(struct post) + payload_bytes <= board_room(&all->own, posts_oldest_unread(all));
 }
 
+uint64_t posts_room_for_replicas(struct posts *all)
+{
+    uint64_t room = board_room(&all->own, posts_oldest_unread(all));
+
+    return room - min_u64(all->own.ring_bytes / RING_PARTS, room);
+}
+
+static bool is_addressed(const struct post *post, uint64_t node_id)
+{
+    return !post->to[0] || post->to[0] == node_id || post->to[1] == node_id;
+}
+
+/* Keep idle readers from blocking the ring, now that the posts from `position` on have been added (rule 4). */
+static void urge_readers(struct posts *all, uint64_t position)
+{
+    uint64_t end = board_end(&all->own), part = all->own.ring_bytes / RING_PARTS;
+
+    if (position / part == end / part)
+        return;
+    bool waking_pays = all->posts_in_part >= all->neighbours.count;
+    all->posts_in_part = 0;
+    LIST_FOREACH(&all->neighbours.all, l) {
+        struct neighbour_board *n = neighbour_at(l);
+        if (!is_reader(n) || !posts_apply_rule(all, POSTS_RULE_BELL))
+            continue;
+        bell_ring(n->bell);
+        if (waking_pays && read_by(n) + all->own.ring_bytes / 2 <= end)
+            want_awake(all, n);
+    }
+}
+
 bool posts_add(struct posts *all, struct post post, struct span payload)
 {
     if (!posts_have_room(all, payload.bytes)) {
         all->refused++;
         return false;
     }
+    uint64_t position = board_end(&all->own);
     post.placement = all->placement;
+    post.writer = all->node_id;
+    all->posts_in_part++;
     board_append(&all->own, post, payload);
     all->added++;
     LIST_FOREACH(&all->neighbours.all, l) {
-        if (is_reader(neighbour_at(l)) && posts_apply_rule(all, POSTS_RULE_BELL))
-            ring(neighbour_at(l)->bell);
+        struct neighbour_board *n = neighbour_at(l);
+        if (is_addressed(&post, n->of_node.hash) && is_reader(n) && posts_apply_rule(all, POSTS_RULE_BELL))
+            bell_ring(n->bell);
     }
+    urge_readers(all, position);
     return true;
 }
 
@@ -199,6 +285,11 @@ bool posts_reach(const struct posts *all, uint64_t node_id, uint64_t accord)
     struct map_link *link = all->own.head && accord ? map_find(&all->neighbours, node_id) : NULL;
 
     return link && is_reader(neighbour_at(&link->of)) && shows_accord(all, neighbour_at(&link->of), accord);
+}
+
+bool posts_is_ahead(const struct posts *all, uint64_t node_id)
+{
+    return atomic_load_explicit(&neighbour_at(&map_find(&all->neighbours, node_id)->of)->board.head->is_ahead, memory_order_seq_cst);
 }
 
 /* Every board counts, because a neighbour may withdraw its accord for just the moment at which this node looks. */
@@ -229,8 +320,7 @@ uint64_t posts_least_version(const struct posts *all)
 /* Return whether a post was made under this node's member list (rule 3), and is addressed to this node or to all. */
 static bool is_for_this_node(const struct posts *all, const struct post *post)
 {
-    return post->placement == all->placement &&
-           (!post->to[0] || post->to[0] == all->node_id || post->to[1] == all->node_id);
+    return post->placement == all->placement && is_addressed(post, all->node_id);
 }
 
 static bool read_posts(struct posts *all, const struct board *board, uint64_t position, uint64_t end, posts_reader *apply,
@@ -261,11 +351,12 @@ static bool read_board(struct posts *all, struct neighbour_board *n, posts_reade
 
 bool posts_read(struct posts *all, posts_reader *apply, void *context)
 {
-    uint64_t rung = atomic_load_explicit(atomic_load_explicit(&all->bell, memory_order_relaxed), memory_order_seq_cst);
+    uint64_t rung = atomic_load_explicit(&all->bell->rung, memory_order_seq_cst);
     bool is_intact = true;
 
     LIST_FOREACH(&all->neighbours.all, l)
         is_intact &= read_board(all, neighbour_at(l), apply, context);
     atomic_store_explicit(&all->answered, rung, memory_order_release);
+    atomic_store_explicit(&all->bell->answered, rung, memory_order_release);
     return is_intact;
 }

@@ -31,8 +31,19 @@
  *    readers take their locks. So a stalled worker loses nothing, and applies all when it resumes. A node unmaps a
  *    board only once it has read it. If a board is malformed, its reader acts as if it had missed writes.
  *
- * 5. A replica takes a post only if that is the whole write: a mark, or a delete of keys with copies. It gets a message
- *    for a value, for receipts, for anything that its window may show, and if it must repeat the write in Redis.
+ *    A post for a key's replicas rings only their bells, and leaves the last eighth of the ring to other posts. After
+ *    each eighth of the ring, the writer rings all bells. It also wakes the readers that are half a ring behind, unless
+ *    that eighth had fewer posts than there are readers. Messages are cheaper than such large posts.
+ *
+ * 5. A replica takes a post only if that is the whole write, and Redis is not in use. A post for all has only marks, or
+ *    deletes of keys with copies. Any other write is posted for the backup alone, once the owner has stored it:
+ *
+ *      a. The backup's window lags until it has applied the post. That is safe, because the owner's has changed
+ *         (windows.h, rule 1b). A reader whom the lag sends to the owner wakes the backup.
+ *      b. The backup must have run within two PEER_TIMEOUTs. So a stalled one gets a stand-in, as without posts.
+ *      c. The backup can't refuse a posted atomic write. The accord shows that it agrees on the owner. Its board must
+ *         also show that it is not *ahead*: it has no write that has gone around the owner, and has yet to arrive there.
+ *      d. A value's ttl counts from its post, so both nodes must have one clock.
  *
  * 6. A mark, or a delete that needs no report, may skip its owner if all workers are told. Each board shows the
  *    greatest version that its node knows of, before the node acts on it. So the caller can choose a version above
@@ -41,7 +52,7 @@
  *
  * Rules 2 and 3 race as in Dekker's algorithm. The writer stores `end` and the bells, and then loads the accords. The
  * reader stores its accord, and then loads its bell or `end`. All these accesses are sequentially consistent, so one of
- * the two sees the other's store. Nobody waits for anybody, and nothing here rests on a timeout.
+ * the two sees the other's store. Nobody waits for anybody.
  *
  * This file has the delivery, and replication/posting.c says what is posted. Call these functions under the node's lock.
  */
@@ -49,15 +60,17 @@
 #define PEERAGE_CACHE_POSTS_H
 
 #include "core/base/map.h"
+#include "core/store/bell.h"
 #include "core/store/board.h"
 #include "core/store/window.h"
 
-/* What a post's payload means. That of a write is a page of notices (replication/replica.h). */
+/* What a post's payload means. That of a write is a page of replica records (replication/replica.h). */
 enum post_kind {
     POST_NONE,
     POST_NOTICES,               /* only notices; a key's replicas get a message, and ignore its notice */
     POST_DELETES,               /* deletes, for which the replicas keep a tombstone (rule 5) */
     POST_RESULT,                /* a result, in place of its PUSH (claims.h) */
+    POST_REPLICAS,              /* whole writes, for their replicas (rule 5) */
 };
 
 /* The tests take these rules out, one at a time, to show that each is needed. */
@@ -80,18 +93,21 @@ struct posts_memory {
     const struct window_head *window;       /* it has the node's id, and says whether the node has ended */
     void *board;
     size_t board_bytes;
-    _Atomic uint64_t *bell;
+    struct bell *bell;
 };
 
 /* One node's own board and bell, and those of its neighbours. The caller owns this struct and all shared memory. */
 struct posts {
-    _Atomic(_Atomic uint64_t *) bell;       /* points to `answered` while this node has no bell */
+    _Atomic(_Atomic uint64_t *) rung;       /* points into the bell, or to `answered` while this node has none */
     _Atomic uint64_t answered;
+    struct bell *bell;
     struct board own;           /* own.head is NULL while this node has none */
     struct map neighbours;      /* by node id */
     uint64_t node_id;
     uint64_t placement;         /* of this node's member list */
     uint64_t accord_since_ms;   /* when its accord last changed */
+    bool has_sleepers;          /* posts_next_sleeper may return a neighbour */
+    unsigned posts_in_part;     /* how many posts this node has written into the current eighth of its ring */
     unsigned broken_rules;      /* enum posts_rule */
     uint64_t added, refused;    /* how many posts this node has made, and for how many it had no room */
     /* How many loads this node has claimed, and how many results it has copied (claims.h). */
@@ -102,8 +118,8 @@ struct posts {
 /* Return whether a neighbour may have posted something that this node has yet to apply. This needs no lock. */
 static inline bool posts_are_due(const struct posts *all)
 {
-    _Atomic uint64_t *bell = atomic_load_explicit(&all->bell, memory_order_acquire);
-    uint64_t rung = atomic_load_explicit(bell, memory_order_seq_cst);
+    _Atomic uint64_t *counter = atomic_load_explicit(&all->rung, memory_order_acquire);
+    uint64_t rung = atomic_load_explicit(counter, memory_order_seq_cst);
 
     return rung != atomic_load_explicit(&all->answered, memory_order_acquire);
 }
@@ -123,6 +139,8 @@ void posts_show_accord(struct posts *, uint64_t accord, uint64_t now_ms);
 uint64_t posts_accord(const struct posts *);
 /* Raise the version that this node's board shows. */
 void posts_show_version(struct posts *, uint64_t version);
+/* Show whether this node is ahead of an owner (rule 5c). */
+void posts_show_ahead(struct posts *, bool is_ahead);
 
 /* Exchange posts with this node from now on. Returns false if it has no board, or this node has no board or no room. */
 bool posts_attach(struct posts *, const struct posts_memory *, uint64_t node_id);
@@ -131,20 +149,29 @@ bool posts_has_neighbour(const struct posts *, uint64_t node_id);
 const struct board *posts_board_of(const struct posts *, uint64_t node_id);
 /* Forget a neighbour that has ended and whose posts are read, or any neighbour once this node's own board has ended.
  * Returns its bell for the caller to unmap, or NULL if there is no such neighbour. */
-_Atomic uint64_t *posts_detach_next(struct posts *);
+struct bell *posts_detach_next(struct posts *);
 
 /* Return the position of the first post that a reader has yet to apply. */
 uint64_t posts_oldest_unread(struct posts *);
 /* Return whether a post with so many bytes of payload would overwrite nothing that is unread. */
 bool posts_have_room(struct posts *, size_t payload_bytes);
-/* Append a post with this node's `placement`, and ring the bells. Returns false if there is no room. */
+/* Return how many bytes of posts for replicas, with their heads, the ring can take (rule 4). */
+uint64_t posts_room_for_replicas(struct posts *);
+/* Append a post with this node's id and `placement`, and ring the bells. Returns false if there is no room. */
 bool posts_add(struct posts *, struct post, struct span payload);
 /* Return whether the last post has told that node, or, before a post, whether the next one would (rule 2). */
 bool posts_reach(const struct posts *, uint64_t node_id, uint64_t accord);
+/* Return whether a node that posts_reach has accepted is ahead of an owner (rule 5c). */
+bool posts_is_ahead(const struct posts *, uint64_t node_id);
 /* Return the greatest version that a neighbour shows. */
 uint64_t posts_greatest_version(const struct posts *);
 /* Return the lowest version that the board of this node or of a living neighbour shows. */
 uint64_t posts_least_version(const struct posts *);
+
+/* Note that a neighbour should be woken if it has posts to apply. That happens once, until it has answered its bell. */
+void posts_want_awake(struct posts *, uint64_t node_id);
+/* Return the id of a neighbour that should be woken, and forget that. Returns 0 if there is none. */
+uint64_t posts_next_sleeper(struct posts *);
 
 /* Apply a post, and return false if its payload is malformed. */
 typedef bool posts_reader(void *context, const struct post *, struct span payload);

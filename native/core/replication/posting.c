@@ -17,6 +17,8 @@ void posting_note_members(struct replication *r)
 {
     const struct member_list *list = r->view->list;
 
+    if (list && list->placement != r->placement)
+        r->stray_until_ms = 0;
     r->members_digest = list ? list->placement : 0;
     for (unsigned i = 0; list && i < list->count; i++)
         r->members_digest += list->members[i].observer ? 0 : siphash_span(&(struct siphash_key){0}, span_of(&list->members[i].node_id, 8));
@@ -46,6 +48,22 @@ static void show_version(const struct replication *r, struct posts *posts)
     posts_show_version(posts, max_u64(max_u64(r->last_version, r->greatest_version), store_marks(r->store)->last_id));
 }
 
+/* A joiner may act as an owner before this node has heard of that, and go around the owner that this node knows. */
+void posting_note_sender(struct replication *r, const struct message *m)
+{
+    const struct partner *p = m->placement != r->placement ? partners_find(r, m->sender_id) : NULL;
+
+    if (m->placement != r->placement && (!p || p->member->joining))
+        r->stray_until_ms = r->now_ms + r->config.patience_ms;
+}
+
+/* Return whether this node may have a write that its owner lacks (rule 5c). Floors are kept for ever while any partner
+ * is owed a write. */
+static bool is_ahead(const struct replication *r, uint64_t now_ms)
+{
+    return r->floors_until_ms == NEVER_MS || now_ms < r->stray_until_ms;
+}
+
 void posting_follow(struct replication *r, uint64_t now_ms)
 {
     struct posts *posts = posts_of(r);
@@ -53,6 +71,7 @@ void posting_follow(struct replication *r, uint64_t now_ms)
     if (!posts)
         return;
     show_version(r, posts);
+    posts_show_ahead(posts, is_ahead(r, now_ms));
     posts->placement = r->view->list ? r->view->list->placement : 0;
     posts_show_accord(posts, accord_at(r, now_ms), now_ms);
 }
@@ -163,7 +182,51 @@ void posting_post_notices(struct replication *r, struct run *w)
         post(r, w, POST_NOTICES, bytes);
 }
 
+static bool confirms_by_post(const struct replication *r, const struct listed_member *backup, bool is_atomic)
+{
+    return posting_has_told(r, backup) && !(is_atomic && posts_is_ahead(posts_of(r), backup->node_id));
+}
+
+bool posting_tell_backup(struct replication *r, const struct listed_member *backup, struct span records, bool is_atomic)
+{
+    struct post head = {.clock = versions_now(r), .made_ms = r->now_ms, .to = {backup->node_id}, .kind = POST_REPLICAS};
+    struct posts *posts = posts_of(r);
+
+    if (!records.bytes || records.bytes > POST_BYTES_MAX || *r->config.has_tier || backup->self ||
+        !windows_show_running(r->config.cache, backup, r->now_ms))
+        return false;
+    if (sizeof head + records.bytes > posts_room_for_replicas(posts) || !confirms_by_post(r, backup, is_atomic))
+        return false;
+    return posts_add(posts, head, records) && confirms_by_post(r, backup, is_atomic);
+}
+
 /* Reading. */
+
+/* Boards are read in any order, so a later set or delete may have come first. The receipts of the earlier write must
+ * still be kept, because its poster has counted on that. */
+static void merge_write(struct replication *r, const struct replica *e)
+{
+    if (!replica_merge(r, e, FROM_WRITE) && e->receipts.bytes && receipts_cover(e->receipts, receipts_of(r, e->item.key)))
+        receipts_keep(r, e->item.key, e->receipts, false);
+    r->stats.writes_applied++;
+}
+
+/* Merge whole writes. The poster may die before it has appended them, so this node notes when it wrote (durability.h). */
+static bool apply_replicas(struct replication *r, const struct post *post, struct reader in)
+{
+    uint64_t made_ms = min_u64(post->made_ms, r->now_ms);
+    struct partner *poster = partners_find(r, post->writer);
+    struct replica e;
+
+    if (poster)
+        poster->wrote_ms = max_u64(poster->wrote_ms, made_ms);
+    while (replica_decode(&in, r->now_ms, r->now_ms - made_ms, &e)) {
+        if (!e.has_value)
+            e.item.stored_ms = r->now_ms;
+        merge_write(r, &e);
+    }
+    return !in.failed;
+}
 
 /* The post's placement is this node's, so both agree on who is a replica (rule 3).
  *
@@ -175,6 +238,8 @@ bool posting_apply(struct replication *r, const struct post *post, struct span p
     struct replica e;
 
     versions_hear_clock(r, post->clock);
+    if (post->kind == POST_REPLICAS)
+        return apply_replicas(r, post, in);
     while (replica_decode(&in, r->now_ms, 0, &e)) {
         bool is_replica = view_keeps(r->view, e.item.channel_hash, true);
         if (e.has_value || e.receipts.bytes)
@@ -182,8 +247,7 @@ bool posting_apply(struct replication *r, const struct post *post, struct span p
         if (is_replica && post->kind != POST_DELETES)
             continue;
         e.item.is_copy = e.is_mark || !is_replica;
-        replica_merge(r, &e, FROM_WRITE);
-        r->stats.writes_applied++;
+        merge_write(r, &e);
     }
     return !in.failed;
 }

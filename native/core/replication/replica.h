@@ -47,6 +47,8 @@ void page_put(struct page *, struct span);
 void page_put_u64(struct page *, uint64_t);
 /* Append a replica, with its times counted from now_ms. */
 void page_put_replica(struct page *, const struct replica *, uint64_t now_ms);
+/* Return the page's bytes, borrowed. They are empty if memory ran out. */
+static inline struct span page_span(const struct page *p) { return p->blob ? span_of(p->blob->at, p->bytes) : SPAN_NONE; }
 /* Take the page's bytes as a blob, and leave it empty. Returns NULL if it was empty, or memory ran out. */
 struct blob *page_take(struct page *);
 

@@ -3,7 +3,7 @@
 
 #define WAYS 4u                 /* how many claims a key's hash selects */
 
-static_assert(sizeof(struct board_head) == 48 + 24 * (BOARD_SLOTS + BOARD_CLAIMS) && sizeof(struct post) == 40,
+static_assert(sizeof(struct board_head) == 56 + 24 * (BOARD_SLOTS + BOARD_CLAIMS) && sizeof(struct post) == 56,
               "the format has no padding");
 
 static void lay_out(struct board *board, uint8_t *memory, size_t bytes)

@@ -31,7 +31,7 @@
 
 #include "core/base/base.h"
 
-#define BOARD_FORMAT UINT64_C(0x5047424f41524401)       /* "PGBOARD" and the version, 1 */
+#define BOARD_FORMAT UINT64_C(0x5047424f41524402)       /* "PGBOARD" and the version, 2 */
 #define BOARD_SLOTS 128u
 #define BOARD_CLAIMS 2048u
 #define POST_BYTES_MAX (32u << 10)      /* the largest payload */
@@ -55,7 +55,7 @@ struct board_claim {
     _Atomic uint64_t key_hash, until_ms, position;
 };
 
-/* The head of a board. The first two fields are constant, and cache/posts.c keeps `accord` and `version` up to date. */
+/* The head of a board. The first two fields are constant, and cache/posts.c keeps the last three words up to date. */
 struct board_head {
     uint64_t format, id;
     _Atomic uint64_t end;           /* the position of the next post */
@@ -63,6 +63,7 @@ struct board_head {
     /* A digest of the state that a writer must share with this node; 0: it takes no posts. */
     _Atomic uint64_t accord;
     _Atomic uint64_t version;       /* the greatest version that the board's node knows of */
+    _Atomic uint64_t is_ahead;      /* 1: the node may have a write that the key's owner lacks */
     struct board_slot slots[BOARD_SLOTS];
     struct board_claim claims[BOARD_CLAIMS];
 };
@@ -71,6 +72,8 @@ struct board_head {
 struct post {
     uint64_t placement;             /* the writer's member_list.placement */
     uint64_t clock;                 /* the writer's version clock */
+    uint64_t writer;                /* the writer's node id */
+    uint64_t made_ms;               /* on the clock that the writer's window names. Only posts of replicas have it */
     uint64_t to[2];                 /* the ids of the only nodes that apply it; both 0: all do */
     uint32_t bytes;                 /* the length of the payload */
     uint32_t kind;                  /* enum post_kind (cache/posts.h) */

@@ -178,6 +178,7 @@ void locked_end(struct peerage *p, struct locked *t)
 {
     window_sharing_follow(&p->windows, t->on_loop ? t->now_ms : 0);
     posting_follow(node_replication(p->node), t->now_ms);
+    windows_wake_sleepers(node_cache(p->node), &t->effects);
     bool wake_loop = deliver(p, t);
 
     if (p->journal)

@@ -25,7 +25,7 @@ struct window_sharing {
     uint64_t time_namespace;    /* under the node's lock. 0: this node uses no windows now */
     /* The descriptors of this node's window and bell, for the loop thread; -1: it has none. */
     int fds[2];
-    _Atomic uint64_t *bell;     /* it stays mapped after a stop, because some hits read it without the lock */
+    struct bell *bell;          /* it stays mapped after a stop, because some hits read it without the lock */
     uint64_t starts;            /* how often the loop thread has started; each start makes a new board */
 };
 

@@ -82,14 +82,17 @@ static void a_reader_applies_a_post_although_it_lists_other_guests(void **state)
     fleet_free(s.fleet);
 }
 
+/* The value does not fit into the ring, so the backup gets a message. */
 static void posted_notices_wait_for_the_backup_also_with_the_journal(void **state)
 {
     struct scene s = with_copies(RING_BYTES);
+    char value[RING_BYTES + 1] = {0};
 
     (void)state;
-    fleet_set(s.fleet, s.writer, KEY, "new", TTL_MS);
+    memset(value, 'n', RING_BYTES);
+    fleet_set(s.fleet, s.writer, KEY, value, TTL_MS);
     await_post(&s);
-    assert_true(fleet_holds_value(s.fleet, s.backup, KEY, "new"));
+    assert_true(fleet_holds_value(s.fleet, s.backup, KEY, value));
     fleet_free(s.fleet);
 }
 
