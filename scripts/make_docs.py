@@ -202,7 +202,7 @@ OF_THE_ENGINE = re.compile("|".join((
     "flights|rebalancing|tombstones|counter_keys",
     "throttles_(calls|names|deciding|running|waiting|pauses|breakers_open|entered|refused)",
     "connections_(in|idle|accepted|cut|broken|refused_full|without_exchange)|waits_stretched|hosts_returned",
-    "(hits|misses|adds)_window|writes_posted|loads_(finished|claimed)|asks_by_.*|calls|served_(hits|misses|loads|not_me)",
+    "(hits|misses|adds)_window|writes_(posted|latched)|loads_(finished|claimed)|asks_by_.*|calls|served_(hits|misses|loads|not_me)",
     "permits_.*|peeks.*|pushes.*|handoff_pages|stored_refused|evicted_copies|deletes_applied|entries_repaired",
     "journal_(durable|recovery_percent|recoveries|compactions)|joins_challenged|gossip_refused|updates_refused",
     "counter_(rounds|pages_.*|refused)|dials|dials_unix|redials|replaced_peers|busy_polls.*|frames_.*|datagrams_.*",

@@ -4,9 +4,9 @@
  *
  *     the part of the board 1 | the offset in that 2 | how many bytes 1 | the byte to write there 1
  *
- * Before each edit, the neighbour posts a delete, a mark and a result, which makes its ring wrap. After each, the node reads
- * the board, deletes a key of its own, and asks for the result. The board is a heap block, so the sanitizer sees any read
- * beyond it.
+ * Before each edit, the neighbour posts a delete, a mark, a result and two values, which makes its ring wrap. After each, the
+ * node runs a write that reads the board within its step. It then reads the board as usual, deletes a key of its own, and asks
+ * for the result. The board is a heap block, so the sanitizer sees any read beyond it. An edit may also hit the bells.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,14 +21,15 @@
 #define START_MS 1000000u
 #define NOW_MS (START_MS + 100u)
 #define WALL_MS 1700000000000u
-#define RING_BYTES 1024u
+#define RING_BYTES 2048u
 #define BOARD_BYTES (sizeof(struct board_head) + RING_BYTES)
+#define SESSION "(sessions=ann"
 #define EDIT_BYTES 5u
 #define EDITS_MAX 64u
 #define CLEAN_ROUNDS 4u         /* without an edit. In some of them, the node is not the owner of the result */
 
 enum { READER, WRITER, NODES };
-enum part { PART_HEAD, PART_CLAIM, PART_RING, PARTS };
+enum part { PART_HEAD, PART_CLAIM, PART_RING, PART_GATE, PART_LATCHES, PARTS };
 
 int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes);
 
@@ -93,8 +94,27 @@ static void delete(struct party *p, const char *key, struct span channel, struct
     node_change_leave(p->node, &waiter, NOW_MS, fx);
 }
 
+/* Post a value with a receipt for a replica, and commit it as a latched write does. */
+static void post_value(struct party *writer, enum post_kind kind)
+{
+    struct posts *posts = &writer->windows.posts;
+    struct replica e = {.has_value = true, .receipts = span_text("a receipt of 25 bytes ...")};
+    struct page page = {.blob = NULL};
+
+    e.item = (struct store_item){.key = span_text(SESSION), .bytes = span_text("in"), .is_set = true, .alone = true,
+                                 .channel_hash = cache_channel_hash(node_cache(writer->node), span_text(SESSION)),
+                                 .version = cache_clock(node_cache(writer->node), NOW_MS), .stored_ms = NOW_MS,
+                                 .expires_ms = NEVER_MS, .stale_until_ms = NEVER_MS};
+    page_put_replica(&page, &e, NOW_MS);
+    posts_open_gate(posts);
+    if (page.bytes && sizeof(struct post) + page.bytes <= posts_room_for_replicas(posts))
+        posts_stage(posts, (struct post){.made_ms = NOW_MS, .to = {READER + 1}, .kind = kind}, page_span(&page));
+    posts_commit(posts);
+    blob_unref(page_take(&page));
+}
+
 /* Only the board's writer may trust it. So the neighbour writes a board of its own, and the node maps a copy. */
-static void post_three(struct party *writer, struct span key, uint8_t *copy, struct effects *fx)
+static void post_all(struct party *writer, struct span key, uint8_t *copy, struct effects *fx)
 {
     struct cache *cache = node_cache(writer->node);
     struct message push = {.kind = MESSAGE_PUSH, .key = key, .channel_hash = cache_channel_hash(cache, key), .ttl_ms = 60000};
@@ -105,6 +125,8 @@ static void post_three(struct party *writer, struct span key, uint8_t *copy, str
     delete(writer, "pages:news", MARKS_CHANNEL, fx);
     push.clock = push.delete_id = cache_clock(cache, NOW_MS);
     claims_post_result(cache, &push, span_text("a result"), NOW_MS);
+    post_value(writer, POST_REPLICAS);
+    post_value(writer, POST_LATCHED);
     memcpy(copy, writer->memory.board, BOARD_BYTES);
 }
 
@@ -122,8 +144,20 @@ static void ask(struct party *p, struct span key, struct effects *fx)
         cache_leave(node_cache(p->node), &waiter, fx);
 }
 
+/* Delete keys without copies, of which this node owns some, while their latches say that posts are due. */
+static void write_as_owner(struct party *p, struct effects *fx)
+{
+    char key[] = "(sessions=0";
+
+    for (char *digit = &key[sizeof key - 2]; *digit < '4'; ++*digit) {
+        p->bell.latches[cache_channel_hash(node_cache(p->node), span_text(key)) % BELL_LATCHES] |= UINT32_MAX;
+        delete(p, key, SPAN_NONE, fx);
+    }
+}
+
 static void read_and_write(struct party *reader, struct span key, struct effects *fx)
 {
+    write_as_owner(reader, fx);
     node_read_posts(reader->node, NOW_MS, fx);
     settle(reader);
     delete(reader, "pages=other", SPAN_NONE, fx);
@@ -131,12 +165,16 @@ static void read_and_write(struct party *reader, struct span key, struct effects
     posts_detach_next(&reader->windows.posts);
 }
 
-static void edit(struct board_head *board, uint64_t key_hash, struct reader *edits)
+static void edit(struct party *parties, struct board_head *board, uint64_t key_hash, struct reader *edits)
 {
     enum part part = take_u8(edits) % PARTS;
     uint8_t *at = part == PART_RING ? (uint8_t *)(board + 1) : (uint8_t *)board;
     size_t bytes = part == PART_RING ? RING_BYTES : offsetof(struct board_head, slots[2]);
 
+    if (part == PART_GATE || part == PART_LATCHES) {
+        at = part == PART_GATE ? (uint8_t *)&parties[WRITER].bell : (uint8_t *)parties[READER].bell.latches;
+        bytes = part == PART_GATE ? offsetof(struct bell, latches) : sizeof parties->bell.latches;
+    }
     for (unsigned i = 0; part == PART_CLAIM && i < BOARD_CLAIMS; i++) {
         if (board->claims[i].key_hash == key_hash) {
             at = (uint8_t *)&board->claims[i];
@@ -150,16 +188,19 @@ static void edit(struct board_head *board, uint64_t key_hash, struct reader *edi
 static void run_rounds(struct party *parties, void *copy, struct reader edits, struct effects *fx)
 {
     const struct posts *of_reader = &parties[READER].windows.posts;
+    bool has_session = false;
+    struct store_hit hit;
     char text[32];
 
     for (unsigned round = 0; round < CLEAN_ROUNDS || reader_left(&edits) >= EDIT_BYTES; round++) {
         struct span key = span_of(text, (size_t)snprintf(text, sizeof text, "pages:peerage.http:=%u", round));
-        post_three(&parties[WRITER], key, copy, fx);
+        post_all(&parties[WRITER], key, copy, fx);
         if (round >= CLEAN_ROUNDS)
-            edit(copy, cache_channel_hash(node_cache(parties[READER].node), key), &edits);
+            edit(parties, copy, cache_channel_hash(node_cache(parties[READER].node), key), &edits);
         read_and_write(&parties[READER], key, fx);
+        has_session |= store_peek(cache_store(node_cache(parties[READER].node)), span_text(SESSION), NOW_MS, &hit);
     }
-    if (!of_reader->results_taken || !store_marks(cache_store(node_cache(parties[READER].node)))->last_id)
+    if (!has_session || !of_reader->results_taken || !store_marks(cache_store(node_cache(parties[READER].node)))->last_id)
         abort();        /* the target would prove nothing */
 }
 

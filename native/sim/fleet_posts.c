@@ -80,6 +80,76 @@ void fleet_posts_end(struct fleet *f, unsigned i)
         posts_end_own(&f->stations[i].windows->posts);
 }
 
+/* Replace `latest` by any later write of the key in a post. */
+static void find_in_post(const struct board *board, uint64_t position, const struct post *post, struct span key,
+                         struct replica *latest)
+{
+    static uint8_t payload[POST_BYTES_MAX], value[POST_BYTES_MAX];
+    struct reader in = reader_of(span_of(payload, post->bytes));
+
+    board_copy_payload(board, position, post, payload);
+    for (struct replica e; replica_decode(&in, post->made_ms, 0, &e);) {
+        if (span_equal(e.item.key, key) && e.item.version > latest->item.version) {
+            uint8_t *to = value;
+            *latest = e;
+            latest->item.bytes = span_copy(e.item.bytes, &to);
+        }
+    }
+}
+
+bool fleet_posts_find(struct fleet *f, unsigned i, const char *key, struct replica *out)
+{
+    const struct station_posts *reader = f->stations[i].posts;
+    uint64_t id = f->stations[i].node_id;
+
+    *out = (struct replica){.has_value = false};
+    for (const struct station_posts *start = f->latest_posts; reader && start; start = start->earlier) {
+        struct board board;
+        struct post post;
+        board_open(&board, start->board, start->memory.board_bytes);
+        const struct board_slot *ours = board_find_slot(&reader->core->own, board.head->id), *theirs = board_find_slot(&board, id);
+        if (!ours || !theirs || !theirs->kept_from)
+            continue;
+        uint64_t end = board_end(&board);
+        for (uint64_t at = max_u64(ours->read, theirs->kept_from); at < end && board_copy_post(&board, at, end, &post);
+             at += sizeof post + post.bytes) {
+            if (post.kind == POST_LATCHED && (post.to[0] == id || post.to[1] == id))
+                find_in_post(&board, at, &post, span_text(key), out);
+        }
+    }
+    return out->item.version;
+}
+
+static size_t shared_bytes(const struct station_posts *start) { return sizeof start->bell + start->memory.board_bytes; }
+
+void *fleet_posts_save(const struct fleet *f)
+{
+    size_t bytes = 0;
+
+    for (const struct station_posts *start = f->latest_posts; start; start = start->earlier)
+        bytes += shared_bytes(start);
+    uint8_t *saved = malloc(bytes + 1), *to = saved;
+    if (!saved)
+        abort();
+    for (const struct station_posts *start = f->latest_posts; start; start = start->earlier) {
+        span_copy(span_of(&start->bell, sizeof start->bell), &to);
+        span_copy(span_of(start->board, start->memory.board_bytes), &to);
+    }
+    return saved;
+}
+
+void fleet_posts_restore(struct fleet *f, void *saved)
+{
+    const uint8_t *from = saved;
+
+    for (struct station_posts *start = f->latest_posts; start; start = start->earlier) {
+        memcpy(&start->bell, from, sizeof start->bell);
+        memcpy(start->board, from + sizeof start->bell, start->memory.board_bytes);
+        from += shared_bytes(start);
+    }
+    free(saved);
+}
+
 void fleet_posts_free(struct fleet *f)
 {
     while (f->latest_posts) {
@@ -91,11 +161,13 @@ void fleet_posts_free(struct fleet *f)
 
 struct post_counts fleet_post_counts(const struct fleet *f)
 {
-    struct post_counts sum = {0};
+    struct post_counts sum = {.stalled_steps = f->interruptions.stalled_steps, .killed_steps = f->interruptions.killed_steps};
 
     for (const struct station_posts *start = f->latest_posts; start; start = start->earlier) {
         sum.added += start->core->added;
         sum.refused += start->core->refused;
+        sum.latched += start->core->latched;
+        sum.revoked += start->core->revoked;
         sum.loads_claimed += start->core->loads_claimed;
         sum.results_taken += start->core->results_taken;
     }

@@ -23,6 +23,13 @@ bool fleet_trap_awaits(struct fleet *f, const struct event *e)
     return f->trap.key ? fleet_holds(f, e->node, f->trap.key) : f->trap.steps-- == 0;
 }
 
+static void hold_effects(struct step_trap *trap, struct effects *fx)
+{
+    trap->effects = *fx;
+    list_init(&trap->effects.completed);
+    list_move_all(&trap->effects.completed, &fx->completed);
+}
+
 bool fleet_trap_catches(struct fleet *f, struct effects *fx)
 {
     struct step_trap *trap = &f->trap;
@@ -31,9 +38,7 @@ bool fleet_trap_catches(struct fleet *f, struct effects *fx)
         return false;
     trap->is_set = false;
     trap->has_caught = true;
-    trap->effects = *fx;
-    list_init(&trap->effects.completed);
-    list_move_all(&trap->effects.completed, &fx->completed);
+    hold_effects(trap, fx);
     fleet_stall(f, 1u << trap->node, trap->stall_ms);
     return true;
 }
@@ -50,4 +55,60 @@ void fleet_trap_release(struct fleet *f, unsigned i, bool goes_on)
     while (!list_empty(&fx->completed))
         list_remove(fx->completed.next);
     effects_deinit(fx);
+}
+
+/* Stopping a writer within a latched write. The rest of the fleet runs inside the core's hook, so the writer's code is
+ * the same as in a real process. */
+
+struct stop {
+    struct fleet *fleet;
+    const struct fleet_interruption *how;
+    unsigned node, steps;
+    void *saved;                /* the shared memory as the writer has left it at its death */
+};
+
+static void at_step(void *context)
+{
+    struct stop *stop = context;
+    struct fleet *f = stop->fleet;
+
+    if (stop->steps++ != stop->how->step)
+        return;
+    *(stop->how->dies ? &f->interruptions.killed_steps : &f->interruptions.stalled_steps) |= UINT64_C(1) << stop->how->step;
+    f->trap = (struct step_trap){.has_caught = true, .node = stop->node};
+    fleet_stall(f, 1u << stop->node, stop->how->stall_ms);
+    stop->how->meanwhile(stop->how->context);
+    assert(fleet_is_mid_step(f, stop->node));
+    stop->saved = stop->how->dies ? fleet_posts_save(f) : NULL;
+}
+
+void fleet_hold_next_write(struct fleet *f) { f->interruptions.holds_next = true; }
+
+/* A writer that dies still has to return from the core. What it then writes to shared memory is undone. */
+bool fleet_interrupt_write(struct fleet *f, const struct fleet_interruption *how)
+{
+    struct changer *c = f->changers[f->changer_count - 1];
+    struct windows *windows = f->stations[c->node].windows;
+    struct stop stop = {.fleet = f, .how = how, .node = c->node};
+    struct effects fx;
+
+    assert(f->interruptions.holds_next && !f->trap.has_caught && how->step < 64);
+    f->interruptions.holds_next = false;
+    effects_init(&fx);
+    if (windows) {
+        windows->posts.at_step = at_step;
+        windows->posts.step_context = &stop;
+    }
+    fleet_begin_write(f, c, &fx);
+    if (windows)
+        windows->posts.at_step = NULL;
+    if (stop.saved)
+        fleet_posts_restore(f, stop.saved);
+    if (stop.steps > how->step) {
+        hold_effects(&f->trap, &fx);
+        return true;
+    }
+    fleet_apply(f, c->node, &fx);
+    effects_deinit(&fx);
+    return false;
 }

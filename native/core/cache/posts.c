@@ -11,8 +11,8 @@ struct neighbour_board {
     const struct window_head *window;
     struct board board;
     struct bell *bell;
+    uint64_t writes_read;               /* this node has applied its posts of writes up to this position */
     uint64_t woken_for;                 /* the number of the ring for which it was last woken, or is to be */
-    bool is_sleeper;                    /* it is to be woken */
     struct board_slot *ours;            /* on this node's board */
     const struct board_slot *theirs;    /* on the neighbour's board; NULL: it has not been found there yet */
 };
@@ -22,9 +22,25 @@ struct neighbour_board {
 static uint64_t load_relaxed(const _Atomic uint64_t *word) { return atomic_load_explicit(word, memory_order_relaxed); }
 static uint64_t load_acquire(const _Atomic uint64_t *word) { return atomic_load_explicit(word, memory_order_acquire); }
 
+static struct neighbour_board *find_neighbour(const struct posts *all, uint64_t node_id)
+{
+    struct map_link *link = map_find(&all->neighbours, node_id);
+
+    return link ? neighbour_at(&link->of) : NULL;
+}
+
 static bool has_ended(const struct neighbour_board *n)
 {
     return atomic_load_explicit(&n->window->life, memory_order_seq_cst) & WINDOW_ENDED;
+}
+
+/* Return the position after the neighbour's last post. That may be one which it has committed, and yet to publish. */
+static uint64_t end_of(const struct neighbour_board *n)
+{
+    uint64_t prepared = atomic_load_explicit(&n->board.head->prepared, memory_order_seq_cst);
+    bool is_committed = prepared > board_end(&n->board) && prepared == atomic_load_explicit(&n->bell->gate, memory_order_seq_cst);
+
+    return is_committed ? prepared : board_end(&n->board);
 }
 
 /* Return whether the neighbour has mapped this node's board too. */
@@ -70,12 +86,18 @@ void posts_end_own(struct posts *all)
 
 uint64_t posts_accord(const struct posts *all) { return all->own.head ? load_relaxed(&all->own.head->accord) : 0; }
 
-void posts_show_accord(struct posts *all, uint64_t accord, uint64_t now_ms)
+void posts_show_accord(struct posts *all, uint64_t accord, bool is_ahead, uint64_t now_ms)
 {
-    if (!all->own.head || accord == posts_accord(all))
+    uint64_t former = posts_accord(all);
+
+    if (all->own.head && is_ahead != load_relaxed(&all->own.head->is_ahead))
+        atomic_store_explicit(&all->own.head->is_ahead, is_ahead, memory_order_seq_cst);
+    if (!all->own.head || accord == former)
         return;
     atomic_store_explicit(&all->own.head->accord, accord, memory_order_seq_cst);
     all->accord_since_ms = now_ms;
+    if (former)
+        posts_revoke(all, 0);
 }
 
 void posts_show_version(struct posts *all, uint64_t version)
@@ -84,21 +106,22 @@ void posts_show_version(struct posts *all, uint64_t version)
         atomic_store_explicit(&all->own.head->version, version, memory_order_seq_cst);
 }
 
-void posts_show_ahead(struct posts *all, bool is_ahead)
-{
-    if (all->own.head && is_ahead != load_relaxed(&all->own.head->is_ahead))
-        atomic_store_explicit(&all->own.head->is_ahead, is_ahead, memory_order_seq_cst);
-}
-
 /* The neighbours. */
 
 bool posts_has_neighbour(const struct posts *all, uint64_t node_id) { return map_find(&all->neighbours, node_id); }
 
 const struct board *posts_board_of(const struct posts *all, uint64_t node_id)
 {
-    struct map_link *link = map_find(&all->neighbours, node_id);
+    const struct neighbour_board *n = find_neighbour(all, node_id);
 
-    return link && !has_ended(neighbour_at(&link->of)) ? &neighbour_at(&link->of)->board : NULL;
+    return n && !has_ended(n) ? &n->board : NULL;
+}
+
+struct bell *posts_bell_of(const struct posts *all, uint64_t node_id)
+{
+    const struct neighbour_board *n = find_neighbour(all, node_id);
+
+    return n ? n->bell : NULL;
 }
 
 bool posts_attach(struct posts *all, const struct posts_memory *memory, uint64_t node_id)
@@ -134,62 +157,37 @@ static bool may_forget(struct posts *all, struct neighbour_board *n)
 {
     if (!has_ended(n))
         return false;
-    uint64_t end = board_end(&n->board);
+    uint64_t end = end_of(n);
     if (first_unread(all, n) >= end)
         return true;
     bell_ring(all->bell);
     return false;
 }
 
-struct bell *posts_detach_next(struct posts *all)
+bool posts_detach_next(struct posts *all)
 {
     LIST_FOREACH(&all->neighbours.all, l) {
         struct neighbour_board *n = neighbour_at(l);
         if (all->own.head && !may_forget(all, n))
             continue;
-        struct bell *bell = n->bell;
         if (all->own.head)
             board_free_slot(n->ours);
         map_remove(&all->neighbours, &n->of_node);
         mem_free(n);
-        return bell;
+        return true;
     }
-    return NULL;
-}
-
-/* Waking. */
-
-static void want_awake(struct posts *all, struct neighbour_board *n)
-{
-    uint64_t rung = load_relaxed(&n->bell->rung);
-
-    if (bell_has_answered(n->bell, rung) || !bell_has_answered(n->bell, n->woken_for))
-        return;
-    n->woken_for = rung;
-    n->is_sleeper = all->has_sleepers = true;
+    return false;
 }
 
 void posts_want_awake(struct posts *all, uint64_t node_id)
 {
-    struct map_link *link = map_find(&all->neighbours, node_id);
+    struct neighbour_board *n = all->sleeper_count < BOARD_SLOTS ? find_neighbour(all, node_id) : NULL;
+    uint64_t rung = n ? load_relaxed(&n->bell->rung) : 0;
 
-    if (link)
-        want_awake(all, neighbour_at(&link->of));
-}
-
-uint64_t posts_next_sleeper(struct posts *all)
-{
-    if (!all->has_sleepers)
-        return 0;
-    LIST_FOREACH(&all->neighbours.all, l) {
-        struct neighbour_board *n = neighbour_at(l);
-        if (n->is_sleeper) {
-            n->is_sleeper = false;
-            return n->of_node.hash;
-        }
-    }
-    all->has_sleepers = false;
-    return 0;
+    if (!n || bell_has_answered(n->bell, rung) || !bell_has_answered(n->bell, n->woken_for))
+        return;
+    n->woken_for = rung;
+    all->sleepers[all->sleeper_count++] = node_id;
 }
 
 /* Writing. */
@@ -249,8 +247,16 @@ static void urge_readers(struct posts *all, uint64_t position)
             continue;
         bell_ring(n->bell);
         if (waking_pays && read_by(n) + all->own.ring_bytes / 2 <= end)
-            want_awake(all, n);
+            posts_want_awake(all, n->of_node.hash);
     }
+}
+
+static uint64_t write_post(struct posts *all, uint64_t position, struct post post, struct span payload)
+{
+    post.placement = all->placement;
+    post.writer = all->node_id;
+    all->posts_in_part++;
+    return board_write(&all->own, position, post, payload);
 }
 
 bool posts_add(struct posts *all, struct post post, struct span payload)
@@ -260,10 +266,7 @@ bool posts_add(struct posts *all, struct post post, struct span payload)
         return false;
     }
     uint64_t position = board_end(&all->own);
-    post.placement = all->placement;
-    post.writer = all->node_id;
-    all->posts_in_part++;
-    board_append(&all->own, post, payload);
+    board_publish(&all->own, write_post(all, position, post, payload));
     all->added++;
     LIST_FOREACH(&all->neighbours.all, l) {
         struct neighbour_board *n = neighbour_at(l);
@@ -282,14 +285,9 @@ static bool shows_accord(const struct posts *all, const struct neighbour_board *
 
 bool posts_reach(const struct posts *all, uint64_t node_id, uint64_t accord)
 {
-    struct map_link *link = all->own.head && accord ? map_find(&all->neighbours, node_id) : NULL;
+    const struct neighbour_board *n = all->own.head && accord ? find_neighbour(all, node_id) : NULL;
 
-    return link && is_reader(neighbour_at(&link->of)) && shows_accord(all, neighbour_at(&link->of), accord);
-}
-
-bool posts_is_ahead(const struct posts *all, uint64_t node_id)
-{
-    return atomic_load_explicit(&neighbour_at(&map_find(&all->neighbours, node_id)->of)->board.head->is_ahead, memory_order_seq_cst);
+    return n && is_reader(n) && shows_accord(all, n, accord);
 }
 
 /* Every board counts, because a neighbour may withdraw its accord for just the moment at which this node looks. */
@@ -315,6 +313,54 @@ uint64_t posts_least_version(const struct posts *all)
     return least;
 }
 
+/* The gate (latches.h). */
+
+void posts_open_gate(struct posts *all)
+{
+    all->staged_end = board_end(&all->own);
+    atomic_store_explicit(&all->bell->gate, GATE_OPEN, memory_order_seq_cst);
+    posts_step(all);
+}
+
+void posts_stage(struct posts *all, struct post post, struct span payload)
+{
+    all->staged_end = write_post(all, all->staged_end, post, payload);
+    posts_step(all);
+}
+
+bool posts_commit(struct posts *all)
+{
+    uint64_t position = board_end(&all->own), open = GATE_OPEN;
+
+    if (all->staged_end == position)
+        return false;
+    atomic_store_explicit(&all->own.head->prepared, all->staged_end, memory_order_seq_cst);
+    posts_step(all);
+    if (!atomic_compare_exchange_strong(&all->bell->gate, &open, all->staged_end)) {
+        atomic_store_explicit(&all->own.head->prepared, 0, memory_order_seq_cst);
+        all->revoked++;
+        return false;
+    }
+    posts_step(all);
+    board_publish(&all->own, all->staged_end);
+    posts_step(all);
+    urge_readers(all, position);
+    return true;
+}
+
+/* A writer that has committed may have yet to ring the replicas, so this rings all bells in its place. */
+void posts_revoke(struct posts *all, uint64_t latch)
+{
+    LIST_FOREACH(&all->neighbours.all, l) {
+        struct neighbour_board *n = neighbour_at(l);
+        if ((!latch || latch == (LATCH_HELD | n->board.head->id)) && posts_apply_rule(all, LATCHES_RULE_REVOKE))
+            atomic_compare_exchange_strong(&n->bell->gate, &(uint64_t){GATE_OPEN}, GATE_SHUT);
+    }
+    LIST_FOREACH(&all->neighbours.all, l)
+        bell_ring(neighbour_at(l)->bell);
+    bell_ring(all->bell);
+}
+
 /* Reading. */
 
 /* Return whether a post was made under this node's member list (rule 3), and is addressed to this node or to all. */
@@ -323,16 +369,24 @@ static bool is_for_this_node(const struct posts *all, const struct post *post)
     return post->placement == all->placement && is_addressed(post, all->node_id);
 }
 
-static bool read_posts(struct posts *all, const struct board *board, uint64_t position, uint64_t end, posts_reader *apply,
-                       void *context)
+/* What to do with the new posts of a board. */
+struct reading {
+    posts_reader *apply;
+    void *context;
+    bool skips_results;
+};
+
+static bool read_posts(struct posts *all, struct neighbour_board *n, uint64_t position, uint64_t end, struct reading how)
 {
     for (struct post post; position < end; position += sizeof post + post.bytes) {
-        if (!board_copy_post(board, position, end, &post))
+        if (!board_copy_post(&n->board, position, end, &post))
             return false;
-        if (!is_for_this_node(all, &post))
+        bool is_skipped = post.kind == POST_RESULT ? how.skips_results : position < n->writes_read;
+        n->writes_read = max_u64(n->writes_read, position + sizeof post + post.bytes);
+        if (is_skipped || !is_for_this_node(all, &post))
             continue;
-        board_copy_payload(board, position, &post, all->payload);
-        if (!apply(context, &post, span_of(all->payload, post.bytes)))
+        board_copy_payload(&n->board, position, &post, all->payload);
+        if (!how.apply(how.context, &post, span_of(all->payload, post.bytes)))
             return false;
     }
     return true;
@@ -340,13 +394,24 @@ static bool read_posts(struct posts *all, const struct board *board, uint64_t po
 
 static bool read_board(struct posts *all, struct neighbour_board *n, posts_reader *apply, void *context)
 {
-    uint64_t end = board_end(&n->board), position = first_unread(all, n);
+    uint64_t end = end_of(n), position = first_unread(all, n);
 
     if (position >= end)
         return true;
-    bool is_intact = read_posts(all, &n->board, position, end, apply, context);
+    bool is_intact = read_posts(all, n, position, end, (struct reading){apply, context, false});
     atomic_store_explicit(&n->ours->read, end, memory_order_release);
     return is_intact;
+}
+
+/* A malformed post is left for posts_read to report. */
+void posts_read_writes(struct posts *all, posts_reader *apply, void *context)
+{
+    LIST_FOREACH(&all->neighbours.all, l) {
+        struct neighbour_board *n = neighbour_at(l);
+        uint64_t end = end_of(n), position = max_u64(first_unread(all, n), n->writes_read);
+        if (!read_posts(all, n, position, end, (struct reading){apply, context, true}))
+            n->writes_read = position;
+    }
 }
 
 bool posts_read(struct posts *all, posts_reader *apply, void *context)

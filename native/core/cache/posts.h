@@ -45,6 +45,8 @@
  *         also show that it is not *ahead*: it has no write that has gone around the owner, and has yet to arrive there.
  *      d. A value's ttl counts from its post, so both nodes must have one clock.
  *
+ *    A write under a latch is posted for both replicas. latches.h has its further rules.
+ *
  * 6. A mark, or a delete that needs no report, may skip its owner if all workers are told. Each board shows the
  *    greatest version that its node knows of, before the node acts on it. So the caller can choose a version above
  *    those of all writes that have returned, and of all loads that have begun. If a worker then turns out not to be
@@ -71,6 +73,7 @@ enum post_kind {
     POST_DELETES,               /* deletes, for which the replicas keep a tombstone (rule 5) */
     POST_RESULT,                /* a result, in place of its PUSH (claims.h) */
     POST_REPLICAS,              /* whole writes, for their replicas (rule 5) */
+    POST_LATCHED,               /* a write that its caller has made under a latch (latches.h) */
 };
 
 /* The tests take these rules out, one at a time, to show that each is needed. */
@@ -86,6 +89,10 @@ enum posts_rule {
     CLAIMS_RULE_PENDING = 256,  /* rule 4 of claims.h */
     CLAIMS_RULE_VERSION = 512,  /* rule 5 of claims.h */
     CLAIMS_RULE_MEMORY = 1024,  /* rule 6 of claims.h */
+    LATCHES_RULE_READERS = 2048,    /* rule 1 of latches.h */
+    LATCHES_RULE_WRITERS = 4096,    /* rule 2 of latches.h */
+    LATCHES_RULE_OWNER = 8192,      /* rule 3 of latches.h */
+    LATCHES_RULE_REVOKE = 16384,    /* rules 3 and 4 of latches.h */
 };
 
 /* The shared memory of one node, as this process has mapped it. */
@@ -106,10 +113,17 @@ struct posts {
     uint64_t node_id;
     uint64_t placement;         /* of this node's member list */
     uint64_t accord_since_ms;   /* when its accord last changed */
-    bool has_sleepers;          /* posts_next_sleeper may return a neighbour */
+    uint64_t sleepers[BOARD_SLOTS];         /* the ids of the neighbours that are to be woken (windows_wake_sleepers) */
+    uint16_t seized[BELL_LATCHES];          /* the latches at its own bell that it has seized in this step (latches.h) */
+    unsigned sleeper_count, seized_count;
     unsigned posts_in_part;     /* how many posts this node has written into the current eighth of its ring */
     unsigned broken_rules;      /* enum posts_rule */
     uint64_t added, refused;    /* how many posts this node has made, and for how many it had no room */
+    uint64_t latched, revoked;  /* how many keys it has written under a latch, and how many of its commits have failed */
+    uint64_t staged_end;        /* the position after the posts that wait for their commit */
+    /* The simulator's hook, which stops this node between two steps of a latched write; else NULL. */
+    void (*at_step)(void *context);
+    void *step_context;
     /* How many loads this node has claimed, and how many results it has copied (claims.h). */
     uint64_t loads_claimed, results_taken;
     uint8_t payload[POST_BYTES_MAX];        /* room for the post that is being made or applied */
@@ -126,6 +140,12 @@ static inline bool posts_are_due(const struct posts *all)
 
 static inline bool posts_apply_rule(const struct posts *all, enum posts_rule rule) { return !(all->broken_rules & rule); }
 
+static inline void posts_step(const struct posts *all)
+{
+    if (all->at_step)
+        all->at_step(all->step_context);
+}
+
 /* Begin without a board or neighbours. Don't move the struct afterwards. */
 void posts_init(struct posts *);
 void posts_deinit(struct posts *);
@@ -134,22 +154,22 @@ void posts_deinit(struct posts *);
 void posts_create_own(struct posts *, const struct posts_memory *, uint64_t board_id);
 /* Stop writing this node's board. Call it once the node has read all posts without an accord, and its window has ended. */
 void posts_end_own(struct posts *);
-/* Show this node's accord, or withdraw it with 0. */
-void posts_show_accord(struct posts *, uint64_t accord, uint64_t now_ms);
+/* Show this node's accord, or withdraw it with 0, and whether it is ahead (rule 5c). An accord's end revokes all writers. */
+void posts_show_accord(struct posts *, uint64_t accord, bool is_ahead, uint64_t now_ms);
 uint64_t posts_accord(const struct posts *);
 /* Raise the version that this node's board shows. */
 void posts_show_version(struct posts *, uint64_t version);
-/* Show whether this node is ahead of an owner (rule 5c). */
-void posts_show_ahead(struct posts *, bool is_ahead);
 
 /* Exchange posts with this node from now on. Returns false if it has no board, or this node has no board or no room. */
 bool posts_attach(struct posts *, const struct posts_memory *, uint64_t node_id);
 bool posts_has_neighbour(const struct posts *, uint64_t node_id);
 /* Return the board of a neighbour that has not ended, or NULL. */
 const struct board *posts_board_of(const struct posts *, uint64_t node_id);
+/* Return the bell of a neighbour, or NULL. */
+struct bell *posts_bell_of(const struct posts *, uint64_t node_id);
 /* Forget a neighbour that has ended and whose posts are read, or any neighbour once this node's own board has ended.
- * Returns its bell for the caller to unmap, or NULL if there is no such neighbour. */
-struct bell *posts_detach_next(struct posts *);
+ * Returns false if there is no such neighbour. */
+bool posts_detach_next(struct posts *);
 
 /* Return the position of the first post that a reader has yet to apply. */
 uint64_t posts_oldest_unread(struct posts *);
@@ -161,22 +181,29 @@ uint64_t posts_room_for_replicas(struct posts *);
 bool posts_add(struct posts *, struct post, struct span payload);
 /* Return whether the last post has told that node, or, before a post, whether the next one would (rule 2). */
 bool posts_reach(const struct posts *, uint64_t node_id, uint64_t accord);
-/* Return whether a node that posts_reach has accepted is ahead of an owner (rule 5c). */
-bool posts_is_ahead(const struct posts *, uint64_t node_id);
 /* Return the greatest version that a neighbour shows. */
 uint64_t posts_greatest_version(const struct posts *);
 /* Return the lowest version that the board of this node or of a living neighbour shows. */
 uint64_t posts_least_version(const struct posts *);
 
+/* The posts of a latched write (latches.h). Open the gate, stage posts that fit into posts_room_for_replicas, and commit
+ * them in the same locked section. The commit returns false if nothing is staged, or the write was revoked. The caller
+ * rings the replicas. */
+void posts_open_gate(struct posts *);
+void posts_stage(struct posts *, struct post, struct span payload);
+bool posts_commit(struct posts *);
+/* Revoke the write of the neighbour that `latch` names as its holder, or those of all neighbours if `latch` is 0. */
+void posts_revoke(struct posts *, uint64_t latch);
+
 /* Note that a neighbour should be woken if it has posts to apply. That happens once, until it has answered its bell. */
 void posts_want_awake(struct posts *, uint64_t node_id);
-/* Return the id of a neighbour that should be woken, and forget that. Returns 0 if there is none. */
-uint64_t posts_next_sleeper(struct posts *);
 
 /* Apply a post, and return false if its payload is malformed. */
 typedef bool posts_reader(void *context, const struct post *, struct span payload);
 /* Pass each new post that is for this node to `apply`, and answer the bell. Returns false if a board was malformed, so
  * that posts may be lost. */
 bool posts_read(struct posts *, posts_reader *apply, void *context);
+/* Pass only the new posts of writes to `apply`, in the middle of a step. The next posts_read does the rest. */
+void posts_read_writes(struct posts *, posts_reader *apply, void *context);
 
 #endif

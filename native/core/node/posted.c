@@ -51,6 +51,7 @@ void node_withdraw_accord(struct node *n, uint64_t now_ms, struct effects *fx)
 
     if (!posts || !posts_apply_rule(posts, POSTS_RULE_READ_FIRST))
         return;
-    posts_show_accord(posts, 0, now_ms);
+    posts_show_accord(posts, 0, true, now_ms);
+    latches_seize_held(posts);
     node_read_posts(n, now_ms, fx);
 }

@@ -11,6 +11,8 @@
  * write wakes its owner once instead of twice. And the caller appends to the journal once for all other owners,
  * while the backups work.
  *
+ * Within a host, a post usually takes the place of the REPLICATE and its DONE (cache/posts.h).
+ *
  * The owner stays responsible, and keeps its state of the write (the *run*). If anything fails or takes long, or the
  * members change, the caller sends a HANDBACK without DELEGATE, and the owner replicates the write as usual. The
  * owner also does so if the caller stops being a member or stays silent. An owner may decline to delegate.
@@ -26,11 +28,11 @@
 /* delegation_owner.c */
 /* Return whether the owner may leave the replication of this write to its caller. */
 bool delegation_is_possible(const struct replication *, const struct run *);
-/* Return whether the write with this version is certainly in the journal's files.
+/* Return whether the write that has left this state is certainly in the journal's files.
  *
  * Only then may a caller append an atomic write that builds on that write. Otherwise the earlier write could be lost
  * with both replicas, and the caller's late record would replace values that the new replicas have confirmed. */
-bool delegation_is_recorded(const struct replication *, uint64_t version);
+bool delegation_is_recorded(const struct replication *, const struct store_item *);
 /* Answer the caller that it must send the write to the backups, and keep the run until the caller reports back. A
  * delegated write calls this function instead of spread_confirm. */
 void delegation_offer(struct replication *, struct run *);
@@ -55,9 +57,6 @@ struct write_call;
 void delegation_begin(struct replication *, struct write_call *, bool caller_blocks);
 /* Read the value of a WRITTEN that has the flag DELEGATE. Returns false if it is malformed. */
 bool delegation_accept(struct write_call *, struct blob *, uint64_t *run_id, int64_t *existed);
-/* Continue a call whose append to the journal has ended. `counts` is false if the append can't be relied on. The
- * call then stops delegating, so that the owners append instead. */
-void delegation_recorded(struct replication *, struct wal_waiter *, bool counts);
 /* Give up the call's delegation. Its delegated items go back to their owners at the next delegation_go_on. */
 void delegation_stop(struct replication *, struct write_call *);
 /* Advance the call's delegation. Once all owners have answered, send the items to the other nodes. Once those have

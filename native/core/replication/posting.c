@@ -71,9 +71,9 @@ void posting_follow(struct replication *r, uint64_t now_ms)
     if (!posts)
         return;
     show_version(r, posts);
-    posts_show_ahead(posts, is_ahead(r, now_ms));
     posts->placement = r->view->list ? r->view->list->placement : 0;
-    posts_show_accord(posts, accord_at(r, now_ms), now_ms);
+    posts_show_accord(posts, accord_at(r, now_ms), is_ahead(r, now_ms), now_ms);
+    latches_free_seized(posts);
 }
 
 /* Who is told. */
@@ -184,20 +184,20 @@ void posting_post_notices(struct replication *r, struct run *w)
 
 static bool confirms_by_post(const struct replication *r, const struct listed_member *backup, bool is_atomic)
 {
-    return posting_has_told(r, backup) && !(is_atomic && posts_is_ahead(posts_of(r), backup->node_id));
+    const struct board *board = posts_board_of(posts_of(r), backup->node_id);
+
+    return board && posting_has_told(r, backup) && !(is_atomic && atomic_load(&board->head->is_ahead));
 }
 
 bool posting_tell_backup(struct replication *r, const struct listed_member *backup, struct span records, bool is_atomic)
 {
     struct post head = {.clock = versions_now(r), .made_ms = r->now_ms, .to = {backup->node_id}, .kind = POST_REPLICAS};
-    struct posts *posts = posts_of(r);
+    bool may_post = records.bytes && records.bytes <= POST_BYTES_MAX && !*r->config.has_tier && !backup->self &&
+                    windows_show_running(r->config.cache, backup, r->now_ms);
 
-    if (!records.bytes || records.bytes > POST_BYTES_MAX || *r->config.has_tier || backup->self ||
-        !windows_show_running(r->config.cache, backup, r->now_ms))
+    if (!may_post || sizeof head + records.bytes > posts_room_for_replicas(posts_of(r)) || !confirms_by_post(r, backup, is_atomic))
         return false;
-    if (sizeof head + records.bytes > posts_room_for_replicas(posts) || !confirms_by_post(r, backup, is_atomic))
-        return false;
-    return posts_add(posts, head, records) && confirms_by_post(r, backup, is_atomic);
+    return posts_add(posts_of(r), head, records) && confirms_by_post(r, backup, is_atomic);
 }
 
 /* Reading. */
@@ -206,9 +206,21 @@ bool posting_tell_backup(struct replication *r, const struct listed_member *back
  * still be kept, because its poster has counted on that. */
 static void merge_write(struct replication *r, const struct replica *e)
 {
-    if (!replica_merge(r, e, FROM_WRITE) && e->receipts.bytes && receipts_cover(e->receipts, receipts_of(r, e->item.key)))
-        receipts_keep(r, e->item.key, e->receipts, false);
+    if (!replica_merge(r, e, FROM_WRITE))
+        receipts_adopt(r, e->item.key, e->receipts);
     r->stats.writes_applied++;
+}
+
+/* The writer knows neither the key's earlier receipts, nor whether a load has stored other entries in its channel. */
+void posting_merge_latched(struct replication *r, const struct replica *e)
+{
+    struct replica write = *e;
+
+    write.receipts = SPAN_NONE;
+    write.of_channel = bundled_has(r->store, e->item.channel_hash, r->now_ms);
+    r->latched_version = max_u64(r->latched_version, e->item.version);
+    merge_write(r, &write);
+    receipts_adopt(r, e->item.key, e->receipts);
 }
 
 /* Merge whole writes. The poster may die before it has appended them, so this node notes when it wrote (durability.h). */
@@ -223,7 +235,10 @@ static bool apply_replicas(struct replication *r, const struct post *post, struc
     while (replica_decode(&in, r->now_ms, r->now_ms - made_ms, &e)) {
         if (!e.has_value)
             e.item.stored_ms = r->now_ms;
-        merge_write(r, &e);
+        if (post->kind == POST_LATCHED)
+            posting_merge_latched(r, &e);
+        else
+            merge_write(r, &e);
     }
     return !in.failed;
 }
@@ -238,7 +253,7 @@ bool posting_apply(struct replication *r, const struct post *post, struct span p
     struct replica e;
 
     versions_hear_clock(r, post->clock);
-    if (post->kind == POST_REPLICAS)
+    if (post->kind == POST_REPLICAS || post->kind == POST_LATCHED)
         return apply_replicas(r, post, in);
     while (replica_decode(&in, r->now_ms, 0, &e)) {
         bool is_replica = view_keeps(r->view, e.item.channel_hash, true);

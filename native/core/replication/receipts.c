@@ -118,6 +118,22 @@ bool receipts_cover(struct span receipts, struct span others)
     return true;
 }
 
+void receipts_adopt(struct replication *r, struct span key, struct span others)
+{
+    struct report result = {.said = WRITE_NO};
+
+    for (size_t at = 0; at + RECEIPT_BYTES <= others.bytes; at += RECEIPT_BYTES) {
+        struct span receipt = span_of(others.at + at, RECEIPT_BYTES), kept = receipts_of(r, key);
+        struct write_command c = receipts_latest(receipt);
+        if (receipts_find(kept, &c, &result) || !receipts_find(receipt, &c, &result))
+            continue;
+        struct blob *more = receipts_with(r, kept, &c, &result);
+        if (more)
+            receipts_keep(r, key, blob_span(more), true);
+        blob_unref(more);
+    }
+}
+
 struct blob *receipts_with(const struct replication *r, struct span receipts, const struct write_command *c,
                            const struct report *result)
 {

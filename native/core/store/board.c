@@ -3,7 +3,7 @@
 
 #define WAYS 4u                 /* how many claims a key's hash selects */
 
-static_assert(sizeof(struct board_head) == 56 + 24 * (BOARD_SLOTS + BOARD_CLAIMS) && sizeof(struct post) == 56,
+static_assert(sizeof(struct board_head) == 64 + 24 * (BOARD_SLOTS + BOARD_CLAIMS) && sizeof(struct post) == 56,
               "the format has no padding");
 
 static void lay_out(struct board *board, uint8_t *memory, size_t bytes)
@@ -78,18 +78,21 @@ static void write_ring(struct board *board, uint64_t position, struct span from)
     memcpy(board->ring, from.at + first, from.bytes - first);
 }
 
-void board_append(struct board *board, struct post post, struct span payload)
+uint64_t board_write(struct board *board, uint64_t position, struct post post, struct span payload)
 {
-    uint64_t position = board_end(board), end = position + sizeof post + payload.bytes;
+    uint64_t end = position + sizeof post + payload.bytes;
 
-    assert(payload.bytes && payload.bytes <= POST_BYTES_MAX && end - position <= board->ring_bytes);
+    assert(payload.bytes && payload.bytes <= POST_BYTES_MAX && end - board_end(board) <= board->ring_bytes);
     post.bytes = (uint32_t)payload.bytes;
-    atomic_store_explicit(&board->head->reserved, end, memory_order_relaxed);
+    if (end > atomic_load_explicit(&board->head->reserved, memory_order_relaxed))       /* a revoked post went further */
+        atomic_store_explicit(&board->head->reserved, end, memory_order_relaxed);
     atomic_thread_fence(memory_order_release);      /* a reader who sees a byte of this post sees `reserved` too */
     write_ring(board, position, span_of(&post, sizeof post));
     write_ring(board, position + sizeof post, payload);
-    atomic_store_explicit(&board->head->end, end, memory_order_seq_cst);
+    return end;
 }
+
+void board_publish(struct board *board, uint64_t end) { atomic_store_explicit(&board->head->end, end, memory_order_seq_cst); }
 
 /* Return the claim with the oldest post among those that may be replaced, or NULL. */
 static struct board_claim *oldest_claim(struct board *board, uint64_t key_hash, uint64_t unread, uint64_t now_ms)

@@ -7,7 +7,8 @@
  *
  * A post's *position* is the number of bytes that came before it, so positions only grow, and the post stands at its
  * position modulo the ring's size. It may wrap around the end of the ring. The writer raises the head's `end` after it
- * has written a post, so a writer that is stopped or killed at any instruction leaves a valid board.
+ * has written a post, so a writer that is stopped or killed at any instruction leaves a valid board. The posts of
+ * a latched write are published earlier, when the writer's gate takes the value of `prepared` (cache/latches.h).
  *
  * No process can write another's board. So two neighbours tell each other how far they are by their slots:
  *
@@ -60,6 +61,7 @@ struct board_head {
     uint64_t format, id;
     _Atomic uint64_t end;           /* the position of the next post */
     _Atomic uint64_t reserved;      /* the position after the post that is being written */
+    _Atomic uint64_t prepared;      /* the position after the posts that are being committed */
     /* A digest of the state that a writer must share with this node; 0: it takes no posts. */
     _Atomic uint64_t accord;
     _Atomic uint64_t version;       /* the greatest version that the board's node knows of */
@@ -95,8 +97,11 @@ struct board_slot *board_take_slot(struct board *, uint64_t board_id);
 void board_free_slot(struct board_slot *);
 /* Return how many bytes of posts can be appended without overwriting the posts from `position` on. */
 uint64_t board_room(const struct board *, uint64_t position);
-/* Append a post, whose `bytes` this function sets. */
-void board_append(struct board *, struct post, struct span payload);
+/* Write a post, whose `bytes` this function sets, at the board's end or behind other unpublished posts. Returns the
+ * position after it. */
+uint64_t board_write(struct board *, uint64_t position, struct post, struct span payload);
+/* Publish the posts that stand before this position. */
+void board_publish(struct board *, uint64_t end);
 /* Enter a claim for the key. It replaces the key's earlier claim, or else a claim that has ended by `now_ms` and whose
  * post is below `unread`. Returns false if there is neither. */
 bool board_put_claim(struct board *, uint64_t key_hash, struct claim, uint64_t unread, uint64_t now_ms);

@@ -1,4 +1,4 @@
-/* Posts and claims between real nodes: threads keep reading while all nodes write or load, so that the sanitizers see the
+/* Posts, claims and latches between real nodes: threads keep reading while all nodes write or load, so that the sanitizers see the
  * whole path. */
 #include <pthread.h>
 #include <setjmp.h>
@@ -17,13 +17,14 @@
 #define COUNT 4
 #define WRITES 1500u
 #define COLD_KEYS 1000u
+#define TOKENS 1000u
 #define CLAIMABLE "pages:peerage.http:="
 
 static peerage *nodes[COUNT];
 static const char *key;
 static atomic_uint_fast64_t source;         /* what a load returns. It rises before each write */
 static atomic_uint_fast64_t confirmed;      /* the source at the last write that has returned */
-static atomic_uint wrong_reads, hits_again, loads_of[COLD_KEYS];
+static atomic_uint wrong_reads, hits_again, loads_of[COLD_KEYS], adds_of[TOKENS], deletes_of[TOKENS];
 
 /* The last local hit of one reader. */
 struct last_hit {
@@ -196,12 +197,77 @@ static void nodes_that_race_for_cold_keys_load_each_once(void **state)
     free_fleet();
 }
 
+/* Add or delete a token, and return whether that has changed it. */
+static bool change_token(peerage *node, int verb, const char *name, unsigned number)
+{
+    char token[64];
+    struct peerage_ask ask = {.key = token, .key_bytes = (size_t)snprintf(token, sizeof token, "(tokens=%s%u", name, number)};
+    struct peerage_item item = {.at = &number, .bytes = sizeof number, .ttl_ms = 600000};
+    struct peerage_change change = {.verb = verb, .item = verb == PEERAGE_ADD ? &item : NULL};
+    struct peerage_report report;
+
+    wrong_reads += peerage_change(node, &ask, &change, &report, NULL, NULL) != 0;
+    bool has_changed = verb == PEERAGE_ADD ? report.changed : report.existed;
+    peerage_report_free(&report);
+    struct peerage_answer answer = nodes_ask(node, token, 0);
+    wrong_reads += (answer.kind == PEERAGE_VALUE) != (verb == PEERAGE_ADD);
+    peerage_blob_free(answer.blob);
+    return has_changed;
+}
+
+static bool has_latched(void)
+{
+    static unsigned tries;
+
+    change_token(nodes[0], PEERAGE_ADD, "first", tries++);
+    return nodes_stats_of(nodes, COUNT, "writes_latched") > 0;
+}
+
+static void *add_tokens(void *node)
+{
+    for (unsigned n = 0; n < TOKENS; n++)
+        adds_of[n] += change_token(node, PEERAGE_ADD, "", n);
+    return NULL;
+}
+
+static void *delete_tokens(void *node)
+{
+    for (unsigned n = 0; n < TOKENS; n++)
+        deletes_of[n] += change_token(node, PEERAGE_DELETE, "", n);
+    return NULL;
+}
+
+static void race(void *(*work)(void *))
+{
+    pthread_t threads[2 * COUNT];
+
+    for (int i = 0; i < 2 * COUNT; i++)
+        assert_int_equal(pthread_create(&threads[i], NULL, work, nodes[i % COUNT]), 0);
+    for (int i = 0; i < 2 * COUNT; i++)
+        pthread_join(threads[i], NULL);
+}
+
+static void of_the_nodes_that_race_for_a_token_one_adds_and_one_deletes_it(void **state)
+{
+    (void)state;
+    start_fleet("pages=home");
+    NODES_UNTIL(has_latched());
+    race(add_tokens);
+    race(delete_tokens);
+    assert_int_equal(wrong_reads, 0);
+    for (unsigned n = 0; n < TOKENS; n++)
+        assert_true(adds_of[n] == 1 && deletes_of[n] == 1);
+    assert_true(nodes_stats_of(nodes, COUNT, "writes_latched") > TOKENS / 10.0);
+    free_fleet();
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_hit_is_older_than_a_write_that_has_returned),
         cmocka_unit_test(nor_is_a_claimed_result),
         cmocka_unit_test(nodes_that_race_for_cold_keys_load_each_once),
+        cmocka_unit_test(of_the_nodes_that_race_for_a_token_one_adds_and_one_deletes_it),
     };
 
     nodes_child_main(argc, argv);

@@ -61,6 +61,7 @@ TEXTS = {
     "evicted_sets": "Values that were set and are lost because memory was full. Above 0, raise PEER_CACHE_BYTES",
     "deletes_applied": "Writes of any kind applied here",
     "writes_posted": "Writes and results that this worker has told its host through shared memory, without a request",
+    "writes_latched": "Keys that this worker has set, deleted or added through shared memory, without asking their owner",
     "loads_claimed": "Loads of shielded clients that this worker has begun without asking the key's owner",
     "writes_unconfirmed": "Writes that a replica did not acknowledge. It gets them when it answers again",
     "repairs": "Times that another worker told this one that it may have missed writes",

@@ -475,10 +475,25 @@ def test_a_disk_that_hangs_costs_no_request(start, command, bad_disk):
     assert worker(STATE) == FAILING
 
 
+def test_a_disk_that_hangs_costs_no_write_under_a_latch(start, bad_disk):
+    caller, *_ = start(3, PEER_LOAD_TIMEOUT=2, **bad_disk)
+    key = caller(f"next(key for key in {KEYS} if not peers.owner(sessions.key(key)).self)")
+    latched = "peers.stats()['writes_latched']"
+    until(lambda: caller(f"sessions.set({key!r}, 1); {latched}"))
+    before = caller(latched)
+    bad_disk["SLOW_DISK"].touch()
+    assert caller(f"import asyncio; len(asyncio.run(sessions.aset({key!r}, 2)).acknowledged)") == 2
+    assert caller(f"sessions.get({key!r}), {latched}") == (2, before + 1)
+    until(lambda: "the disk does not answer" in caller.log.read_text())
+
+
+@pytest.mark.parametrize("value_bytes", [20_000, 100_000], ids=["latched", "delegated"])
 @pytest.mark.parametrize("caller_dies", [False, True])
-def test_a_write_that_others_have_read_lasts_although_the_disk_blocks_its_caller(start, bad_disk, state, caller_dies):
+def test_a_write_that_others_have_read_lasts_although_the_disk_blocks_its_caller(
+    start, bad_disk, state, caller_dies, value_bytes
+):
     caller, *others = start(3, PEER_LOAD_TIMEOUT=3600, **bad_disk)
-    gate, value_bytes = bad_disk["SLOW_DISK"], 100_000
+    gate = bad_disk["SLOW_DISK"]
     for worker in others:
         worker("del os.environ['SLOW_DISK']; 0")
     key = caller(f"next(key for key in {KEYS} if not peers.owner(sessions.key(key)).self)")

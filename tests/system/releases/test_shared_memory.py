@@ -26,3 +26,4 @@ def test_each_release_reads_only_its_own_windows_and_sees_the_writes_of_the_othe
         assert [one("call", "pages", "get", "home") for one in fleet * 2] == ["old"] * 2 * len(fleet)
         writer("call", "pages", "invalidate_tag", "news")
         assert [one("call", "pages", "get", "home") for one in fleet] == [None] * len(fleet)
+    assert [one("stats")["writes_latched"] for one in news] == [0] * len(news)
