@@ -6,9 +6,12 @@
 #define PEERAGE_BINDING_HTTP_H
 
 #include "binding.h"
-#include "core/http/rules.h"
+#include "core/http/exchange.h"
 
 static inline struct span span_of_bytes(PyObject *bytes) { return span_of(PyBytes_AS_STRING(bytes), (size_t)PyBytes_GET_SIZE(bytes)); }
+
+static inline PyObject *http_flag(bool is_set) { return is_set ? Py_True : Py_False; }      /* borrowed */
+static inline PyObject *http_number_or_none(int64_t n) { return n == HTTP_NO_NUMBER ? Py_NewRef(Py_None) : PyLong_FromLongLong(n); }
 
 /* http_loans.c: the objects and the memory that the core's spans point into. A zeroed loan is empty. */
 struct http_loan {
@@ -37,8 +40,15 @@ PyObject *http_lowered(struct span name);
 /* http_rules.c */
 int http_rules_add(PyObject *module);
 
-/* http_storing.c */
-int http_storing_add(PyObject *module);
+/* http_entries.c. A reply is a tuple with the fields of a Reply, and an entry comes in a Hit. */
+bool http_lend_body(struct http_loan *, PyObject *body, struct http_reply *out);
+bool http_lend_reply(struct http_loan *, PyObject *reply, struct http_reply *out);
+bool http_lend_found(struct http_loan *, PyObject *hit_or_none, const struct http_terms *, struct http_found *out);
+PyObject *http_tuple_of_reply(const struct http_reply *);
+PyObject *http_tuple_of_entry(const struct http_entry *, double stored_s, struct span token);
+
+/* http_exchange.c */
+int http_exchange_add(PyObject *module);
 
 /* http_hits.c */
 int http_hits_add(PyObject *module);

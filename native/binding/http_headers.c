@@ -107,43 +107,9 @@ static PyObject *join_values(PyObject *module, PyObject *args)
     return out;
 }
 
-/* Return a private list of the headers, which no other thread can change. Returns NULL if any item is no header. */
-static PyObject *read_headers(PyObject *pairs)
-{
-    PyObject *out = PySequence_List(pairs);
-
-    for (Py_ssize_t i = 0; out && i < PyList_GET_SIZE(out); i++) {
-        PyObject *pair = PyList_GET_ITEM(out, i);
-        if (PyTuple_Check(pair) && PyTuple_GET_SIZE(pair) == 2 && PyBytes_Check(PyTuple_GET_ITEM(pair, 0)) &&
-            PyBytes_Check(PyTuple_GET_ITEM(pair, 1)))
-            continue;
-        PyErr_SetString(PyExc_TypeError, "a header has the wrong type; pass a tuple of two bytes");
-        Py_CLEAR(out);
-    }
-    return out;
-}
-
-/* headers_without(headers, names) -> [header], without those whose name in lower case is among the names */
-static PyObject *list_others(PyObject *module, PyObject *args)
-{
-    PyObject *given, *names;
-
-    (void)module;
-    PyObject *headers = PyArg_ParseTuple(args, "OO", &given, &names) ? read_headers(given) : NULL;
-    for (Py_ssize_t i = headers ? PyList_GET_SIZE(headers) - 1 : -1; headers && i >= 0; i--) {
-        PyObject *name = lower_name(Py_NewRef(PyTuple_GET_ITEM(PyList_GET_ITEM(headers, i), 0)));
-        int is_named = name ? PySequence_Contains(names, name) : -1;
-        Py_XDECREF(name);
-        if (is_named < 0 || (is_named && PyList_SetSlice(headers, i, i + 1, NULL) < 0))
-            Py_CLEAR(headers);
-    }
-    return headers;
-}
-
 static PyMethodDef functions[] = {
     {"encode_headers", encode_headers, METH_VARARGS, NULL},
     {"header_value", join_values, METH_VARARGS, NULL},
-    {"headers_without", list_others, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 

@@ -1,21 +1,15 @@
 /* Looks up an HTTP request in this process's store (see http.h). It computes the request's digest, reads the
- * generations of its paths, finds its entry, and checks that entry's age.
+ * generations of its paths, and finds its entry.
  *
- * docs/dev/HTTP.md has the formats. If this process lacks a generation or the entry, Python asks the fleet for it. */
+ * docs/dev/HTTP.md has the keys. If this process lacks a generation or the entry, Python asks the fleet for it. */
 #include "http.h"
 
 #include "core/base/bytes.h"
 
-#define ENTRY_FORMAT 2
-
-/* The indexes of an entry's fields, as python/peerage/http/_model/entries.py packs them. */
-enum entry_item { ITEM_FORMAT = 0, ITEM_AGE = 6, ITEM_FRESH = 7, ITEM_STORED = 10, ITEM_BASIS = 11, ITEM_COUNT = 13 };
-enum hit_item { HIT_VALUE = 0, HIT_AGE_MS = 2, HIT_TTL_MS = 4 };
-
 struct place {
     struct span start;          /* the prefix of each entry's key */
     struct span generation_end; /* the suffix that a generation must have; Python handles any other */
-    PyObject *generation_keys, *terms;
+    PyObject *generation_keys;
     unsigned reading;
 };
 
@@ -54,59 +48,6 @@ static PyObject *make_key(struct native_node *native, const struct place *place,
     return w.failed ? NULL : PyBytes_FromStringAndSize(room, (Py_ssize_t)writer_bytes(&w));
 }
 
-/* The age. */
-
-/* Return whether a value is an entry whose lifetime comes from these terms, or -1. */
-static int is_entry_of(PyObject *value, PyObject *terms)
-{
-    if (!PyTuple_Check(value) || PyTuple_GET_SIZE(value) != ITEM_COUNT)
-        return false;
-    PyObject *format = PyTuple_GET_ITEM(value, ITEM_FORMAT), *basis = PyTuple_GET_ITEM(value, ITEM_BASIS);
-    if (!PyLong_Check(format) || PyLong_AsUnsignedLongMask(format) != ENTRY_FORMAT || !PyTuple_Check(basis) || !PyTuple_GET_SIZE(basis))
-        return false;
-    return PyObject_RichCompareBool(PyTuple_GET_ITEM(basis, 0), terms, Py_EQ);
-}
-
-/* Return the present age of a hit's entry, in seconds. The last step of a refresh resets the engine's age, but keeps
- * the time of expiry. So the age is also derived from the remaining lifetime, and the greater one counts. */
-static double age_s_of(PyObject *hit)
-{
-    PyObject *entry = PyStructSequence_GetItem(hit, HIT_VALUE), *left_ms = PyStructSequence_GetItem(hit, HIT_TTL_MS);
-    double counted_s = PyFloat_AsDouble(PyStructSequence_GetItem(hit, HIT_AGE_MS)) / 1000;
-    double spent_s = PyFloat_AsDouble(PyTuple_GET_ITEM(entry, ITEM_STORED)) - (left_ms == Py_None ? 0 : PyFloat_AsDouble(left_ms) / 1000);
-
-    return PyFloat_AsDouble(PyTuple_GET_ITEM(entry, ITEM_AGE)) + (counted_s > spent_s ? counted_s : spent_s);
-}
-
-/* Return the age of an entry that is fresh under these terms, or else None. */
-static PyObject *judge_age(PyObject *hit, PyObject *terms)
-{
-    PyObject *entry = PyStructSequence_GetItem(hit, HIT_VALUE);
-    int fits = is_entry_of(entry, terms);
-
-    if (fits <= 0)
-        return fits < 0 ? NULL : Py_NewRef(Py_None);
-    double age_s = age_s_of(hit), fresh_s = PyFloat_AsDouble(PyTuple_GET_ITEM(entry, ITEM_FRESH));
-    if (PyErr_Occurred())
-        return NULL;
-    return age_s < fresh_s ? PyFloat_FromDouble(age_s) : Py_NewRef(Py_None);
-}
-
-/* entry_age(hit) -> the present age of its entry, in seconds */
-static PyObject *read_age(PyObject *module, PyObject *args)
-{
-    PyObject *hit;
-
-    (void)module;
-    if (!PyArg_ParseTuple(args, "O!", state.hit, &hit))
-        return NULL;
-    PyObject *entry = PyStructSequence_GetItem(hit, HIT_VALUE);
-    if (!PyTuple_Check(entry) || PyTuple_GET_SIZE(entry) != ITEM_COUNT)
-        return PyErr_Format(PyExc_TypeError, "the value is no entry; pass a tuple of %d", ITEM_COUNT);
-    double age_s = age_s_of(hit);
-    return PyErr_Occurred() ? NULL : PyFloat_FromDouble(age_s);
-}
-
 /* The whole lookup. */
 
 static PyObject *look_here(struct node_object *node, const struct place *place, PyObject *digest, PyObject *keyed)
@@ -115,21 +56,18 @@ static PyObject *look_here(struct node_object *node, const struct place *place, 
     PyObject *key = native ? make_key(native, place, digest) : NULL;
     PyObject *hit = key ? answer_peek(native, span_of_bytes(key), place->reading) : NULL;
     bool is_found = hit && hit != state.miss;
-    PyObject *age_s = is_found ? judge_age(hit, place->terms) : NULL;
 
     if (native)
         node_leave(native);
-    PyObject *out = PyErr_Occurred() ? NULL
-                                     : PyTuple_Pack(5, digest, keyed, key ? key : Py_None, is_found ? hit : Py_None, age_s ? age_s : Py_None);
+    PyObject *out = PyErr_Occurred() ? NULL : PyTuple_Pack(4, digest, keyed, key ? key : Py_None, is_found ? hit : Py_None);
     Py_XDECREF(key);
     Py_XDECREF(hit);
-    Py_XDECREF(age_s);
     return out;
 }
 
-/* find_response(node or None, (start, generation_end, reading), generation_keys, terms,
+/* find_response(node or None, (start, generation_end, reading), generation_keys,
  *               (secret, context, ignored, method, url, headers, body_digest, tenant))
- * -> (digest, keyed headers, key or None, Hit or None, the age if that is fresh or None) */
+ * -> (digest, keyed headers, key or None, Hit or None) */
 static PyObject *find_response(PyObject *module, PyObject *args)
 {
     struct http_loan loan = {0};
@@ -141,8 +79,8 @@ static PyObject *find_response(PyObject *module, PyObject *args)
     PyObject *node, *method, *url, *headers;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "O(y#y#I)O!O(y#y#O&UUOy#y#)", &node, &place.start.at, &place.start.bytes, &place.generation_end.at,
-                          &place.generation_end.bytes, &place.reading, &PyTuple_Type, &place.generation_keys, &place.terms,
+    if (!PyArg_ParseTuple(args, "O(y#y#I)O!(y#y#O&UUOy#y#)", &node, &place.start.at, &place.start.bytes, &place.generation_end.at,
+                          &place.generation_end.bytes, &place.reading, &PyTuple_Type, &place.generation_keys,
                           &secret.at, &secret.bytes, &parts.context.at, &parts.context.bytes, http_read_ignored, &ignored, &method, &url,
                           &headers, &parts.body_digest.at, &parts.body_digest.bytes, &parts.tenant.at, &parts.tenant.bytes))
         return NULL;
@@ -161,7 +99,6 @@ static PyObject *find_response(PyObject *module, PyObject *args)
 
 static PyMethodDef functions[] = {
     {"find_response", find_response, METH_VARARGS, NULL},
-    {"entry_age", read_age, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 

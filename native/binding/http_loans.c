@@ -41,14 +41,15 @@ static bool is_header(PyObject *pair)
            PyBytes_Check(PyTuple_GET_ITEM(pair, 1));
 }
 
-/* ASGI also allows a list for a pair. */
+/* ASGI also allows a list for a pair, and a mock may give any text. */
 static PyObject *convert_pair(PyObject *given)
 {
     PyObject *pair = PySequence_Tuple(given), *name, *value;
     PyObject *header = pair && PyArg_UnpackTuple(pair, "header", 2, 2, &name, &value) ? PyTuple_New(2) : NULL;
 
     for (Py_ssize_t i = 0; header && i < 2; i++) {
-        PyObject *bytes = PyBytes_FromObject(i ? value : name);
+        PyObject *text = i ? value : name;
+        PyObject *bytes = PyUnicode_Check(text) ? PyUnicode_AsEncodedString(text, "latin-1", "backslashreplace") : PyBytes_FromObject(text);
         if (bytes)
             PyTuple_SET_ITEM(header, i, bytes);
         else

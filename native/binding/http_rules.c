@@ -5,8 +5,6 @@
 #include "core/http/inference.h"
 #include "core/http/patterns.h"
 
-static PyObject *number_or_none(int64_t number) { return number == HTTP_NO_NUMBER ? Py_NewRef(Py_None) : PyLong_FromLongLong(number); }
-
 /* Headers. */
 
 /* header_names(value) -> the sorted words of a list such as `Vary`, in lower case */
@@ -50,7 +48,7 @@ static PyObject *apply(PyObject *headers, PyObject *(*function)(const struct htt
     static PyObject *name##_of_head(const struct http_head *head, __attribute__((unused)) struct arena *arena)
 
 OF_HEAD(end_to_end) { return http_list_of(http_end_to_end(head, arena)); }
-OF_HEAD(content_length) { return number_or_none(http_number(head->value[HTTP_CONTENT_LENGTH])); }
+OF_HEAD(content_length) { return http_number_or_none(http_number(head->value[HTTP_CONTENT_LENGTH])); }
 OF_HEAD(stated_age) { return PyLong_FromLongLong(http_stated_age_s(head)); }
 OF_HEAD(is_event_stream) { return PyBool_FromLong(http_is_event_stream(head)); }
 
@@ -63,7 +61,7 @@ OF_HEAD(directives)
     for (enum http_directive which = 0; found && which < HTTP_DIRECTIVE_COUNT; which++) {
         if (!http_says(&said, which))
             continue;
-        PyObject *name = http_bytes_of(http_directive_name(which)), *number = name ? number_or_none(http_seconds(&said, which)) : NULL;
+        PyObject *name = http_bytes_of(http_directive_name(which)), *number = name ? http_number_or_none(http_seconds(&said, which)) : NULL;
         if (!number || PyDict_SetItem(found, name, number) < 0)
             Py_CLEAR(found);
         Py_XDECREF(name);

@@ -17,9 +17,9 @@ import peerage.http
 from peerage import metrics
 from peerage._monitoring import usage_text
 from peerage._monitoring.diagnosis import inquiry, origins, traffic
+from peerage._native import HTTP_DETAILS
 from peerage.http._caching import origin_counts
 from peerage.http._caching.miss_hints import PASSED_MIN
-from peerage.http._model.cache_rules import PASSING_HEADERS
 from peerage.http._options.ttl_patterns import UNCACHED_POSTS_MIN
 
 httpx = pytest.importorskip("httpx")
@@ -186,7 +186,8 @@ def test_a_named_origin_keeps_its_counts_beside_any_number_of_others(process, pe
 
 @pytest.mark.quick
 def test_each_header_that_passes_the_cache_by_has_its_sentence():
-    assert {name.decode() for name in PASSING_HEADERS} <= origins.UNCACHED.keys()
+    passing = HTTP_DETAILS[HTTP_DETAILS.index("if-match") : HTTP_DETAILS.index("login")]
+    assert len(passing) == 5 and set(passing) <= origins.UNCACHED.keys()
 
 
 def test_the_log_and_explain_name_a_callers_directive_and_the_advice_brings_hits(process, peers, caplog):

@@ -1,4 +1,4 @@
-"""The rules of HTTP, without I/O."""
+"""The rules of HTTP, without I/O. native/tests/http has those of the engine."""
 
 import gzip
 import random
@@ -9,11 +9,10 @@ from rig.seeds import seeds
 
 from peerage._adapters.http.urls import target_of
 from peerage._cache.terms import new_hit
-from peerage._native import encode_headers, find_response, path_spellings
-from peerage.http._caching import s3_deletes
+from peerage._native import Exchange, encode_headers, find_response, path_spellings
+from peerage.http._caching import s3_deletes, steps
 from peerage.http._keys import request_keys
-from peerage.http._model import cache_rules, entries, routes, signing_keys
-from peerage.http._model.cache_rules import Lifetime, Reply, Step, Unstored
+from peerage.http._model import routes, signing_keys
 from peerage.http._options.options import Options
 from peerage.http._paths.generations import Paths
 
@@ -24,76 +23,7 @@ DATE = "Fri, 01 Jan 2027 00:00:00 GMT"
 
 
 def headers_of(lines):
-    return cache_rules.lowered(line.encode().split(b": ", 1) for line in lines.split("|") if line)
-
-
-@pytest.mark.parametrize(
-    ("lines", "options", "expected"),
-    [
-        ("", {"stale": 9}, ()),
-        ("Cache-Control: max-age=60", {}, (0, 60, 60, 60)),
-        ("Cache-Control: max-age=60, s-maxage=5", {}, (0, 5, 5, 5)),
-        ("Cache-Control: max-age=60|Age: 20", {"stale": 9}, (20, 60, 69, 69)),
-        ("Cache-Control: max-age=60, stale-while-revalidate=5, stale-if-error=30", {"stale": 9}, (0, 60, 69, 90)),
-        ("Cache-Control: max-age=60, must-revalidate, stale-if-error=30", {"stale": 9}, (0, 60, 60, 60)),
-        ("Cache-Control: max-age=60, no-cache", {}, ()),
-        ("Cache-Control: max-age=0, stale-while-revalidate=5", {"stale": 9}, ()),
-        ("Cache-Control: max-age=0, stale-if-error=30", {"stale": 90}, (0, 0, 0, 30)),
-        ("Cache-Control: max-age=0, stale-if-error=30, must-revalidate", {}, ()),
-        ("Cache-Control: max-age=-1", {}, ()),
-        (f"Date: {DATE}|Expires: Fri, 01 Jan 2027 00:01:00 GMT", {}, (0, 60, 60, 60)),
-        ("Expires: Fri, 01 Jan 2027 00:01:00 UTC", {}, ()),
-        ("Date: Thu, 31 Dec 2026 23:59:29 GMT|Cache-Control: max-age=60", {}, (30, 60, 60, 60)),
-        ("Cache-Control: no-cache, must-revalidate|Age: 500", {"ttl": 7, "stale": 9}, (0, 7, 16, 16)),
-        ("Cache-Control: max-age=60", {"ttl": {"/other": 7}}, (0, 60, 60, 60)),
-        ("Cache-Control: max-age=60", {"ttl": {"/a/*": None, "*": 7}}, (0, 60, 60, 60)),
-    ],
-)
-def test_the_lifetime_of_a_response(lines, options, expected):
-    terms = Options(**options).terms_of("/a/b")
-    assert cache_rules.lifetime_of(200, headers_of(lines), terms, sent_at=NOW, now=NOW) == Lifetime(*expected)
-
-
-@pytest.mark.parametrize(
-    ("status", "control", "options", "has_authorization", "expected"),
-    [
-        (200, "no-store", {"ttl": 5}, True, Unstored.NO_STORE),
-        (200, "no-store", {"ttl": 5, "force": True}, False, None),
-        (302, "no-store", {"ttl": 5, "force": True}, False, Unstored.NO_STORE),
-        (200, "no-store", {"ttl": {"/other": 5}, "force": True}, False, Unstored.NO_STORE),
-        (200, "no-store, must-understand", {}, False, None),
-        (299, "must-understand", {}, False, Unstored.STATUS),
-        (200, "private", {}, True, None),
-        (200, "private; max-age=60", {}, False, Unstored.PRIVATE),
-        (200, "max-age=60;no-store", {}, False, Unstored.NO_STORE),
-        (200, "private", {"ttl": {"/a/*": 5}}, False, Unstored.PRIVATE),
-        (200, "private", {"ttl": 5, "force": True}, False, Unstored.PRIVATE),
-        (200, "private", {"ttl": {"*": 5}, "force": True}, False, Unstored.PRIVATE),
-        (200, "private", {"ttl": {"/a/*": 5}, "force": True}, False, None),
-        *((status, "max-age=9", {"ttl": 5}, True, Unstored.STATUS) for status in (206, 304, 401, 429, 500, 503)),
-    ],
-)
-def test_what_may_be_stored(status, control, options, has_authorization, expected):
-    headers = headers_of(f"Cache-Control: {control}")
-    terms = Options(**options).terms_of("/a/b")
-    assert cache_rules.why_unstored(status, headers, terms, has_authorization=has_authorization) is expected
-
-
-@pytest.mark.parametrize(
-    ("stored", "asked", "step"),
-    [
-        (None, "", Step.FETCH),
-        (None, "no-cache", Step.REFRESH),
-        ((5, 10, 20, 30), "", Step.HIT),
-        ((5, 10, 20, 30), "max-age=0", Step.REFRESH),
-        ((5, 10, 20, 30), "min-fresh=9", Step.REVALIDATE),
-        ((15, 10, 20, 30), "", Step.SERVE_STALE),
-        ((25, 10, 20, 30), "", Step.REVALIDATE),
-        ((5, 0, 0, 30), "", Step.FETCH_ALONE),
-    ],
-)
-def test_the_next_step_of_a_read(stored, asked, step):
-    assert cache_rules.next_step(stored and Lifetime(*stored), asked.encode()) is step
+    return encode_headers(line.encode().split(b": ", 1) for line in lines.split("|") if line)
 
 
 def test_only_a_star_is_a_wildcard_and_a_pattern_is_spelled_as_a_path():
@@ -132,53 +62,64 @@ def test_which_hosts_mean_another_machine_on_each_of_ours():
     assert [host for host in (*local, *others) if routes.is_local(host)] == list(local)
 
 
-def test_a_validator_stays_with_the_body_that_it_describes():
-    stored = Reply(200, b"", b"", headers_of(f'ETag: "1"|Last-Modified: {DATE}|Date: {DATE}'))
-    assert cache_rules.conditions_for(stored) == [(b"If-None-Match", b'"1"')]
-    assert cache_rules.revalidated(stored, Reply(304, b"", b"", headers_of('ETag: "2"'))) is None
-    confirmed = cache_rules.revalidated(stored, Reply(304, b"", b"", headers_of('ETag: W/"1"')))
-    assert cache_rules.conditions_for(confirmed)[0] == (b"If-None-Match", b'"1"')
+def exchange_of(options, found, headers=()):
+    """Return the exchange of a read, and its step after it has found this Hit."""
+    read = headers, options.terms_of("/"), options.for_exchange, False, False, ""
+    exchange = Exchange(steps.READ, "GET", False, read)
+    name, *_ = exchange.resume(None)
+    assert name == "look"
+    return exchange, exchange.resume((found, True, False, False))
+
+
+def fetched(options, reply):
+    """Return the arguments of each step of a miss with this response."""
+    exchange, (name, arguments, _) = exchange_of(options, None)
+    results = {
+        "ask": (None, True, False, False),
+        "send": ((*reply[:4], b""), None, "", NOW, NOW, True),
+        "read": (True, reply[4], len(reply[4]), None),
+        "check": (True, False, NOW),
+    }
+    seen = {}
+    while name is not None:
+        seen[name] = arguments
+        name, arguments, _ = exchange.resume(results.get(name))
+    return seen
+
+
+REPLY = 200, b"OK", b"HTTP/1.1", ((b"ETag", b'"1"'),), b"body"
+BASIS = (60, 10, False, False), 0.0, (NOW, NOW, b"", False, False)
 
 
 def test_an_entry_of_format_2_is_read_and_any_other_value_is_a_miss():
-    terms = Options(ttl=60, stale=10).terms_of("/")
-    basis = (60, 10, False, False), 0.0, (NOW, NOW, b"", False, False)
-    packed = 2, 200, b"OK", b"HTTP/1.1", ((b"ETag", b'"1"'),), b"body", 2.0, 60, 70, 80, 100, basis, b"token"
-    entry = entries.unpack(new_hit(packed, "local", 97_000), terms)
-    assert entry[:3] == (b"token", (200, b"OK", b"HTTP/1.1", [(b"ETag", b'"1"')], b"body"), (5.0, 60, 70, 80))
-    assert entries.unpack(new_hit(packed, "local", 100_000), terms).pack(100) == packed
+    options = Options(ttl=60, stale=10)
+    packed = 2, *REPLY, 2.0, 60, 70, 80, 100, BASIS, b"token"
+    _, (_, (reply, *_), _) = exchange_of(options, new_hit(packed, "local", 97_000))
+    ours = (b"Age", b"5"), (b"Cache-Status", b"peerage; hit; ttl=55")
+    assert reply == (*REPLY[:3], [*REPLY[3], *ours], b"body")
     for other in (1, *packed[1:-1]), (3, *packed[1:]), (), b"", None:
-        assert not entries.unpack(new_hit(other, "local", 1), terms).is_servable
+        _, (name, *_) = exchange_of(options, new_hit(other, "local", 1))
+        assert name == "send"
 
 
-@pytest.mark.parametrize(
-    ("said", "before", "after", "lifetime", "goes_early"),
-    [
-        ("", {"ttl": 60}, {"ttl": 20, "stale": 5}, (30, 20, 25, 25), False),
-        ("", {"ttl": 60}, {"ttl": 60, "stale": 600}, (30, 60, 660, 660), True),
-        ("", {"ttl": 60}, {}, (30, 0, 0, 0), False),
-        ("Cache-Control: max-age=100|Age: 50", {"ttl": 600}, {}, (80, 100, 100, 100), False),
-        ("Cache-Control: max-age=100|Age: 50", {}, {"ttl": 40}, (30, 40, 40, 40), False),
-        ('ETag: "1"', {}, {"ttl": 60}, (30, 60, 60, 60), False),
-        ("Cache-Control: no-store", {"ttl": 60, "force": True}, {"ttl": {"/a": 60}, "force": True}, (0,) * 4, False),
-    ],
-)
-def test_other_terms_judge_an_entry_as_if_it_had_arrived_under_them(said, before, after, lifetime, goes_early):
-    headers = headers_of(said or "Server: a")
-    arrival = entries.Arrival(NOW, NOW, dict(headers).get(b"age", b""), False, False)
-    entry = entries.entry_of(Reply(200, b"", b"", headers), headers, Options(**before).terms_of("/"), arrival)
-    hit = new_hit(entry.pack(entry.stored_s()), "local", int(entry.stored_s() - 30) * 1000)
-    judged = entries.unpack(hit, Options(**after).terms_of("/"))
-    assert (judged.token, judged.lifetime, judged.goes_early) == (entry.token, lifetime, goes_early)
+def test_an_entry_is_written_in_format_2_with_a_random_token():
+    first, second = (fetched(Options(ttl=60, stale=10), REPLY)["finish"][0] for _ in range(2))
+    assert first[:-1] == (2, *REPLY, 0, 60, 70, 70, 3660, BASIS)
+    assert len(first[-1]) == 8 and first[-1] != second[-1]
+    unshared = fetched(Options(), (*REPLY[:3], [], b""))["finish"][0]
+    assert unshared == (2, 0, b"", b"", (), b"", 0, 0, 0, 0, 3600, (), b"")
 
 
-@pytest.mark.parametrize(
-    ("status", "ttl", "lifetime"),
-    [(404, 600, (0, 10, 10, 70)), (404, 4, (0, 4, 10, 64)), (410, 600, (0, 600, 660, 660))],
-)
-def test_ttl_gives_a_404_at_most_ten_seconds(status, ttl, lifetime):
-    terms = Options(ttl=ttl, stale=60).terms_of("/")
-    assert cache_rules.lifetime_of(status, [], terms, sent_at=NOW, now=NOW) == lifetime
+def test_an_exchange_refuses_a_malformed_result_and_still_cleans_up():
+    exchange, _ = exchange_of(Options(), None)
+    exchange.resume((None, True, False, False))
+    for malformed in None, (None, None, ""), ((200,), None, ""), ((200, b"", b"", [(1, 2)], b""), None, ""):
+        with pytest.raises(TypeError):
+            exchange.resume(malformed)
+    names = [exchange.fail(2, True)[0]]
+    while names[-1] is not None:
+        names.append(exchange.resume(None)[0])
+    assert {"close", "leave", "count_fetch", "release"} <= set(names)
 
 
 @pytest.mark.parametrize(
@@ -236,7 +177,6 @@ PIECES = [
 def test_no_header_raises_or_gives_an_impossible_lifetime(seed):
     draw = random.Random(seed)
     options = Options(stale=5)
-    terms = options.terms_of("/")
     lifetimes = 0
     for _ in range(1500):
         raw = [
@@ -244,22 +184,14 @@ def test_no_header_raises_or_gives_an_impossible_lifetime(seed):
             for name in draw.choices(NAMES, k=draw.randrange(6))
         ]
         raw.append((b"Cache-Control", b"max-age=" + draw.choice(PIECES)))
-        headers = cache_rules.lowered(raw)
-        reply = Reply(200, b"", b"", raw)
-        cache_rules.why_unstored(200, headers, terms, has_authorization=False)
-        cache_rules.why_personal(headers, options.ignored)
-        cache_rules.stated_length(headers)
-        cache_rules.is_event_stream(headers)
-        cache_rules.revalidated(reply, reply)
-        request_keys.written_targets("http://host/", headers)
-        lifetime = cache_rules.lifetime_of(200, headers, terms, sent_at=NOW, now=NOW)
-        cache_rules.accepts(raw[-1][1], lifetime)
-        assert lifetime.age_s >= 0
-        assert 0 <= lifetime.fresh_s <= min(lifetime.loading_s, lifetime.failing_s, 2**31)
-        entry = entries.entry_of(reply, headers, terms, entries.Arrival(NOW, NOW, b"", False, False))
-        assert 0 < entry.stored_s() <= entries.STORED_S_MAX
-        assert entries.unpack(new_hit(entry.pack(9), "local", 9000), terms._replace(stale_s=7)).token == entry.token
-        lifetimes += lifetime.fresh_s > 0
+        request_keys.written_targets("http://host/", encode_headers(raw))
+        entry, stored_s, _ = fetched(options, (200, b"", b"", raw, b""))["finish"]
+        age_s, fresh_s, loading_s, failing_s = entry[6:10]
+        assert age_s >= 0 and 0 < stored_s <= 30 * 86400
+        assert 0 <= fresh_s <= min(loading_s, failing_s, 2**31)
+        _, (name, *_) = exchange_of(Options(stale=3), new_hit(entry, "local", int(stored_s * 1000)))
+        assert (name is None) == (age_s < fresh_s)
+        lifetimes += fresh_s > 0
     assert lifetimes > 50
 
 
@@ -281,7 +213,7 @@ def test_only_a_batch_of_deletes_lists_further_paths(target, body, paths):
 def digest_of(keys, method="GET", url="http://a/", headers=(), body=b"", tenant=b""):
     call = SimpleNamespace(method=method, url=url, headers=list(headers), body=body, route=routes.Route(()))
     parts = keys.parts_of(SimpleNamespace(settings={}), call, "http://a", tenant)
-    return find_response(None, (b"", b"", 0), (), (), parts)[0]
+    return find_response(None, (b"", b"", 0), (), parts)[0]
 
 
 @pytest.mark.parametrize("seed", seeds(3))

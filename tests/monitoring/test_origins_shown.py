@@ -19,9 +19,9 @@ from peerage import metrics
 from peerage._monitoring.diagnosis import failures, inquiry, origins
 from peerage._monitoring.diagnosis.verdicts import MISSES_MIN, NEW_MISSES_MIN
 from peerage._monitoring.fleet import Fleet
+from peerage._native import HTTP_DETAILS
 from peerage.dashboard.answers import Answers
 from peerage.http._caching.origin_counts import ORIGINS_MAX
-from peerage.http._model.cache_rules import Unstored
 
 httpx = pytest.importorskip("httpx")
 
@@ -105,7 +105,8 @@ def command(peer_env):
 
 @pytest.mark.quick
 def test_each_reason_has_its_advice():
-    assert origins.UNSTORED.keys() == {why.value for why in Unstored} | {origins.FAILURE}
+    unstored = HTTP_DETAILS[1 : HTTP_DETAILS.index("uncached")]
+    assert origins.UNSTORED.keys() == {*unstored, origins.FAILURE}
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,6 @@
 #define DIGITS_MAX 9u
 #define YEAR_MAX 9999
 #define WEEKDAY_BYTES_MIN 6u    /* of a whole name, as RFC 850 has it */
-#define WEEKDAY_BYTES_MAX 9u
 
 static const char *const months[] = {"january", "february", "march",     "april",   "may",      "june",
                                      "july",    "august",   "september", "october", "november", "december"};
@@ -146,7 +145,7 @@ static bool is_of_rfc_850(struct span text)
 {
     struct span weekday = text_take(&text, ',');
 
-    return weekday.bytes >= WEEKDAY_BYTES_MIN && has_form(weekday, text_until(TEXT("wwwwwwwww"), min_size(weekday.bytes, WEEKDAY_BYTES_MAX))) &&
+    return weekday.bytes >= WEEKDAY_BYTES_MIN && has_form(weekday, text_until(TEXT("wwwwwwwww"), weekday.bytes)) &&
            has_form(text, TEXT(" 99-www-99 99:99:99 gmt"));
 }
 

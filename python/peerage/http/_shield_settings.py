@@ -16,9 +16,9 @@ from ._caching.resources import Resource
 from ._caching.store import Store
 from ._keys import hidden_writes
 from ._keys.request_keys import Keys
-from ._model.cache_rules import PathTerms
 from ._model.calls import Call
 from ._model.inference import model_of
+from ._model.records import PathTerms
 from ._model.views import RequestView
 from ._options.options import Options
 

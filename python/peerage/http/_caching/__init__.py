@@ -1,8 +1,8 @@
-"""Answers reads from the fleet's cache, and invalidates after writes.
+"""Drives the exchange of a request, and carries out its steps in the fleet's cache.
 
-- `reads.py`: chooses between a hit, a fetch, a revalidation and a stale response
-- `coalescing.py`: lets one caller in the fleet fetch for all
-- `read_fetch.py`: judges whether a fetched response may be stored
+- `steps.py`: the loop that asks the exchange for each step, and the steps of any request
+- `reads.py`: the steps of a read
+- `coalescing.py`: waits for another caller's fetch
 - `shared_failures.py`: passes a failed fetch on to its waiters
 - `background.py`: runs the revalidations that no caller waits for
 - `writes.py`, `s3_deletes.py` and `s3_addresses.py`: find the paths that a write changes

@@ -16,23 +16,23 @@ import os
 import time
 
 from ..._adapters.http.headers import value_of
+from ..._cache.terms import new_hit
 from ..._native import Hit
 from .._keys.request_keys import digest_of_body, keyed_digest
-from .._model import cache_rules, signing_keys
-from .._model.cache_rules import Lifetime, Reply
+from .._model import signing_keys
 from .._model.calls import Call
-from .._model.entries import Arrival, Entry, judged_again
+from .._model.records import lowered
 from .._paths import directory
 from .resources import Resource
-from .store import GENERATION_FORMAT, Found, Name
+from .store import GENERATION_FORMAT, Name
 
 KEY_FORMAT = 2
 ENTRY_FORMAT = 1
 _KEYED_THEN = "x-stripe-client-user-agent"
 
 
-async def find(resource: Resource, name: Name, call: Call) -> Found | None:
-    """Return the entry that 0.13.0 has stored for a read, converted, or None if there is none that is of use."""
+async def find(resource: Resource, name: Name, call: Call) -> Hit | None:
+    """Return the entry that 0.13.0 has stored for a read, converted, or None."""
     store = resource.store
     own_keys = resource.generations.own_keys
     generation = await store.find_text(own_keys[0], call) if own_keys else name.former_generation
@@ -44,8 +44,7 @@ async def find(resource: Resource, name: Name, call: Call) -> Found | None:
     origin = resource.origin_name
     if not await store.read_list(origin, call) or directory.has_changed(store.node, origin):
         return None
-    entry = _converted(hit, name)
-    return Found(entry, hit.tier) if entry.reply.status and entry.stored_s() > 0 else None
+    return _converted(hit, name)
 
 
 def _digest_of(resource: Resource, name: Name, call: Call) -> bytes:
@@ -63,14 +62,14 @@ def _digest_of(resource: Resource, name: Name, call: Call) -> bytes:
     return keyed_digest(resource.store.node, (KEY_FORMAT, request, route, for_storing))
 
 
-def _converted(hit: Hit, name: Name) -> Entry:
+def _converted(hit: Hit, name: Name) -> Hit:
+    """Return the entry in format 2 without terms, so that the exchange judges it under its own."""
     _, token, status, reason, version, headers, body, first_age_s, _, _, _, stored_s = hit.value
     left_s = (hit.ttl_ms or 0) / 1000
     resident_s = max(hit.age_ms / 1000, stored_s - left_s)
     arrived_at = time.time() - resident_s
     has_authorization = bool(value_of(name.headers, b"authorization"))
-    has_signing_keys = signing_keys.are_in(body, cache_rules.lowered(headers))
-    arrival = Arrival(arrived_at, arrived_at, b"%d" % math.ceil(first_age_s), has_authorization, has_signing_keys)
-    reply = Reply(status, reason, version, list(headers), body)
-    former = Entry(token, reply, Lifetime(resident_s), ((), 0.0, tuple(arrival)))
-    return judged_again(former, name.terms, left_s)
+    has_signing_keys = signing_keys.are_in(body, lowered(headers))
+    arrival = arrived_at, arrived_at, b"%d" % math.ceil(first_age_s), has_authorization, has_signing_keys
+    entry = 2, status, reason, version, headers, body, resident_s, 0, 0, 0, 0, ((), 0.0, arrival), token
+    return new_hit(entry, hit.tier, hit.ttl_ms or 0)

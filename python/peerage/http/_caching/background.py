@@ -17,11 +17,11 @@ from ..._base.interruptions import expected, ignoring
 RUNNING_MAX = 64  # beyond this, a stale response is served without a revalidation, and a later caller tries again
 TEST_WAIT_S = 5.0
 
-Job = Callable[[], Coroutine[Any, Any, None]]
+Job = Callable[[], Coroutine[Any, Any, object]]
 
 
 class _Running(NamedTuple):
-    end: threading.Event | asyncio.Task[None]
+    end: threading.Event | asyncio.Task[object]
     owners: tuple[object, ...]
 
 
@@ -110,7 +110,7 @@ def aclosing_later(close: Callable[..., Any]) -> Callable[..., Any]:
     return functools.wraps(close)(close_after_revalidations)
 
 
-def _ends_of(owner: object) -> list[threading.Event | asyncio.Task[None]]:
+def _ends_of(owner: object) -> list[threading.Event | asyncio.Task[object]]:
     return [running.end for running in _running.copy().values() if any(each is owner for each in running.owners)]
 
 

@@ -7,59 +7,41 @@ also noted under its URL.
 
 from __future__ import annotations
 
-from ..._adapters.http.headers import Headers, value_of
 from ..._adapters.http.urls import target_of
 from ..._base.interruptions import ignoring
 from ..._native import Error
 from .._keys.request_keys import keyed_digest
-from .._model import cache_rules
 from .._model.calls import Call
-from .._model.entries import Entry
 from .._paths.generations import Paths
 from .._sending import waits
-from .._sending.answers import Answer
 from . import s3_addresses
 from .invalidation import Fleets, invalidate
 from .resources import Resource
 from .store import Name
 
-STATUSES = 206, 412
 _FIRST = b"1"  # the note of the first ETag that was stored for a URL
 _OTHER = b"2"  # the note of the first ETag that has differed from that one
 
 
-async def note_etag(resource: Resource, read: Name, call: Call, entry: Entry) -> None:
-    """Note the ETag of an entry that is about to be stored, if it may be served without asking the upstream."""
-    if entry.reply.status != 200 or call.method == "POST" or not entry.lifetime.failing_s:
-        return
-    if etag := _strong_etag(cache_rules.lowered(entry.reply.headers)):
-        store = resource.store
-        name = keyed_digest(store.node, (call.url,)) + store.generation_in(read)
-        with ignoring(Error):
-            if await store.add_note(name + _FIRST, etag) != etag:
-                await store.add_note(name + _OTHER, etag)
+async def note_etag(resource: Resource, read: Name, call: Call, etag: bytes) -> None:
+    """Note the ETag of an entry that is about to be stored."""
+    store = resource.store
+    name = keyed_digest(store.node, (call.url,)) + store.generation_in(read)
+    with ignoring(Error):
+        if await store.add_note(name + _FIRST, etag) != etag:
+            await store.add_note(name + _OTHER, etag)
 
 
-async def heed(answer: Answer, resource: Resource, call: Call, fleets: Fleets) -> None:
-    """Invalidate the path of a read if its answer, which has one of STATUSES, contradicts what is stored."""
-    try:
-        if answer.reply.status == 412 or await _has_other_etag(answer, resource, call):
-            own = {target_of(call.url)}
-            paths = Paths(own, s3_addresses.other_addresses(call, own, with_bucket=False))
-            await invalidate(fleets, paths, waits.news_s(call), is_async=call.is_async)
-    except GeneratorExit:
-        raise
-    except BaseException:  # its caller will not get the response
-        try:
-            await call.close()
-        finally:
-            await call.incoming.end()
-        raise
+async def heed(etag: bytes, resource: Resource, call: Call, fleets: Fleets) -> None:
+    """Invalidate the path of a read whose range has another ETag than what is stored. A 412 passes none."""
+    if not etag or await _has_other_etag(etag, resource, call):
+        own = {target_of(call.url)}
+        paths = Paths(own, s3_addresses.other_addresses(call, own, with_bucket=False))
+        await invalidate(fleets, paths, waits.news_s(call), is_async=call.is_async)
 
 
-async def _has_other_etag(answer: Answer, resource: Resource, call: Call) -> bool:
-    etag = _strong_etag(cache_rules.lowered(answer.reply.headers))
-    name = etag and resource.store.is_ready and await _name_of_notes(resource, call)
+async def _has_other_etag(etag: bytes, resource: Resource, call: Call) -> bool:
+    name = resource.store.is_ready and await _name_of_notes(resource, call)
     first = name and await resource.store.find_note(name + _FIRST, call)
     if not name or not first:
         return False
@@ -70,8 +52,3 @@ async def _name_of_notes(resource: Resource, call: Call) -> bytes:
     """Return the name of a URL's notes in the present generation of its path, or b"" if it has none."""
     generation = await resource.store.find_generation(resource.generations, call)
     return generation and keyed_digest(resource.store.node, (call.url,)) + generation
-
-
-def _strong_etag(headers: Headers) -> bytes:
-    etag = value_of(headers, b"etag").strip()
-    return b"" if etag.startswith(b"W/") else etag.strip(b'"')

@@ -10,17 +10,13 @@ import collections
 import zlib
 from typing import NamedTuple
 
-from ..._adapters.http.headers import value_of
 from ..._base import between_tests
 from ..._base.interruptions import expected, ignoring
-from .._model.cache_rules import Reply, lowered
-from .._model.calls import Call
+from .._model.records import Reply
 from .resources import Resource
 
-PACKED_BYTES_MIN = 2048  # a smaller body inflates in a few microseconds
 SHARE_OF_CACHE = 1 / 8
 BODIES_MAX = 256
-_GZIP_MAGIC = b"\x1f\x8b"
 _GZIP_BITS = 31
 _TRAILER_BYTES = 8  # the checksum and the size of the inflated body
 _OF_PACKED_BODY = b"content-encoding", b"content-length"
@@ -35,15 +31,11 @@ _bodies: collections.OrderedDict[bytes, _Body] = collections.OrderedDict()  # by
 between_tests.resets.append(_bodies.clear)
 
 
-def for_caller(reply: Reply, call: Call, resource: Resource) -> Reply:
-    """Return a stored response with its body inflated and its headers to match, or as it is."""
-    if len(reply.body) < PACKED_BYTES_MIN or not reply.body.startswith(_GZIP_MAGIC) or not call.inflates_all():
-        return reply
-    if value_of(lowered(reply.headers), b"content-encoding") != b"gzip":
-        return reply
+def for_caller(reply: Reply, resource: Resource) -> Reply | None:
+    """Return a stored gzip response with its body inflated and its headers to match, or None if that can't be done."""
     body = _inflated(reply.body, resource)
     if body is None:
-        return reply
+        return None
     headers = [header for header in reply.headers if header[0].lower() not in _OF_PACKED_BODY]
     headers.append((b"Content-Length", b"%d" % len(body)))
     return Reply(*reply[:3], headers, body)

@@ -10,7 +10,6 @@ from ..._monitoring.diagnosis import origins
 from ..._monitoring.diagnosis.rows import OTHER_ORIGINS
 from ..._monitoring.diagnosis.traffic import Traffic
 from .._keys.request_keys import CREDENTIAL_HEADERS
-from .._model.cache_rules import Unstored
 from .._options.ttl_patterns import Patterns
 
 LIFELESS_MIN = 5  # this many responses without a lifetime, and none with one, get a line in the log
@@ -47,14 +46,15 @@ class Hints:
     def note_stored(self) -> None:
         self._has_stated_lifetime = True
 
-    def note_unstored(self, why: Unstored, patterns: Patterns) -> None:
-        self.usage.note(origins.DETAIL + why.value)
+    def note_unstored(self, why: str, patterns: Patterns) -> None:
+        """Note the `detail` of a response that is not stored."""
+        self.usage.note(origins.DETAIL + why)
         if self.name == OTHER_ORIGINS:
             return
         if not patterns.listed:
-            if why is Unstored.NO_LIFETIME and not self._has_stated_lifetime:
+            if why == "no-lifetime" and not self._has_stated_lifetime:
                 self._note_lifeless()
-        elif not patterns.has_fitted and why in (Unstored.NO_LIFETIME, Unstored.NO_STORE, Unstored.PRIVATE):
+        elif not patterns.has_fitted and why in ("no-lifetime", "no-store", "private"):
             self._note_unfitted()
 
     def _note_unfitted(self) -> None:

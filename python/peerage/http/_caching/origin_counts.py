@@ -1,7 +1,7 @@
 """Counts the requests to each origin for the monitors, in this process alone and without a lock.
 
-Each request passes either `count_hit` or `counted`, exactly once. Each fetch runs inside `sending`, also one that no
-caller waits for. Nothing here keeps or shows a path, a query or the value of a header.
+Each request passes `count` exactly once, with the outcome that its exchange gives. Each fetch has a `Sending`,
+also one that no caller waits for. Nothing here keeps or shows a path, a query or the value of a header.
 """
 
 from __future__ import annotations
@@ -11,8 +11,6 @@ import logging
 import os
 import time
 import weakref
-from collections.abc import Awaitable
-from typing import Any
 
 from ..._base.interruptions import is_interruption
 from ..._keys.key_values import escaped
@@ -23,9 +21,7 @@ from ..._monitoring.diagnosis.traffic import Traffic
 from ..._node.node import Node
 from ..._node.tracing import trace_run
 from ..._node.usage import LABEL_BYTES_MAX, shown
-from .._model.cache_status import CacheStatus
-from .._model.calls import Call, Errors, Fault
-from .._sending.answers import Answer
+from .._model.calls import Errors, Fault
 from .._sending.fetch import Fetch
 from .miss_hints import Hints
 
@@ -36,6 +32,9 @@ LEAST_S = 1e-6  # an unanswered request has waited at least so long, whatever th
 # The reasons whose `detail` has another meaning for a request that bypasses the cache than for a response.
 _OF_BYPASS = {"no-store": origins.CACHE_CONTROL, "stream": origins.UPLOAD}
 _OF_FORWARD = {"request": origins.CACHE_CONTROL, "uri-miss": origins.MISS, "stale": origins.STALE}
+# `enum http_outcome`. The monitors count all but the first three with a reason.
+_UNCOUNTED, _HIT, _WAITED = range(3)
+_OUTCOMES = "", "", "", traffic.ANSWERED, traffic.FAILED, traffic.HIDDEN, traffic.REFUSED, traffic.CANCELLED
 
 log = logging.getLogger("peerage")
 
@@ -57,48 +56,18 @@ class Origin:
         node.figures.watch(self.usage)
         self._stale_logged_at = -STALE_LOG_EVERY_S
 
-    def count_hit(self) -> None:
-        """Count a request that a stored response has answered."""
-        self.usage.answers["local"] += 1
-
-    async def counted(self, call: Call, answering: Awaitable[Answer], bypass: CacheStatus | None = None) -> Answer:
-        """Await the answer to a request, and count it. `bypass` says why the request bypasses the cache, if it does."""
-        try:
-            answer = await answering
-        except BaseException as error:
-            if not call.has_reached_hook:
-                has_failed = isinstance(error, Exception) and not is_interruption(error)
-                outcome = traffic.FAILED if has_failed else traffic.CANCELLED
-                reason = _reason_of(bypass) if bypass else origins.FAILURE if has_failed else origins.MISS
-                self.usage.count_request(outcome, reason, has_raised=True)
-            raise
-        if not call.has_reached_hook:
-            self._count_answer(answer)
-        return answer
-
-    def _count_answer(self, answer: Answer) -> None:
-        status = answer.status
-        if status.is_hit:
-            self.count_hit()
-        elif not status.forward:
-            self.usage.count_request(traffic.REFUSED, status.detail)
-        elif status.detail == "stale-if-error":
-            self.usage.count_request(traffic.HIDDEN, origins.FAILURE)
-        elif answer.has_failed:
-            is_passed = status.forward in ("bypass", "method")
-            self.usage.count_request(traffic.FAILED, _reason_of(status) if is_passed else origins.FAILURE)
-        elif status.is_collapsed:
+    def count(self, outcome: int, forward: str, detail: str, *, has_raised: bool) -> None:
+        """Count a request as its exchange has ended. `forward` and `detail` give its reason."""
+        if outcome == _HIT:
+            self.usage.answers["local"] += 1
+        elif outcome == _WAITED:
             self.usage.count_wait()
-        else:
-            reason = _reason_of(status)
-            self.usage.count_request(traffic.ANSWERED, reason)
-            self.hints.note_reason(reason)
-
-    def sending(self, fetch: Fetch, *, is_traced: bool = False) -> Sending:
-        """Return the block in which a fetch runs. At its end, the fetch must know whether it has failed.
-
-        `is_traced`: it is a fetch for the cache, which has a span as a function's run does."""
-        return Sending(self.usage, fetch, is_for_cache=is_traced)
+        elif outcome != _UNCOUNTED:
+            name = _OUTCOMES[outcome]
+            reason = _reason_of(forward, detail) or (origins.MISS if name == traffic.CANCELLED else origins.FAILURE)
+            self.usage.count_request(name, reason, has_raised=has_raised)
+            if name == traffic.ANSWERED:
+                self.hints.note_reason(reason)
 
     def note_hidden_failure(self, key: bytes, age_s: float, failure: str) -> None:
         """Note that a caller gets a stale response, because a fetch has failed in this way."""
@@ -110,7 +79,9 @@ class Origin:
 
 
 class Sending:
-    """One fetch, for `with`. The monitors look at those that run, so that a hang shows before its timeout."""
+    """One fetch. The monitors look at those that run, so that a hang shows before its timeout.
+
+    One that `is_for_cache` has a span, as a function's run does."""
 
     __slots__ = ("_fetch", "_is_for_cache", "_span", "_usage", "since")
 
@@ -120,6 +91,7 @@ class Sending:
         self._is_for_cache = is_for_cache
         self._span = trace_run(usage) if is_for_cache else None
         self.since = time.monotonic()
+        usage.fetches.add(self)
 
     @property
     def unanswered_s(self) -> float:
@@ -134,10 +106,8 @@ class Sending:
         fetch = self._fetch
         return self in self._usage.fetches and fetch.is_flowing and not fetch.call.incoming.bytes_ahead
 
-    def __enter__(self) -> None:
-        self._usage.fetches.add(self)
-
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: Any) -> None:
+    def end(self, error: BaseException | None) -> None:
+        """Count the fetch, which must know by now whether it has failed. With an `error`, it was abandoned."""
         self._usage.fetches.discard(self)
         fetch = self._fetch
         if not fetch.call.has_reached_hook:
@@ -146,7 +116,7 @@ class Sending:
             elif fetch.sent_at is not None:
                 self._count(is_abandoned=error is not None)
         if self._span is not None:
-            self._span.__exit__(kind, error, trace)
+            self._span.__exit__(error and type(error), error, error and error.__traceback__)
 
     def _count(self, *, is_abandoned: bool) -> None:
         usage = self._usage
@@ -173,11 +143,11 @@ def _failure_of(fetch: Fetch) -> type[BaseException] | str:
     return origins.name_of_limit(fetch.failure_name()) if fetch.is_limited else fetch.failure_name()
 
 
-def _reason_of(status: CacheStatus) -> str:
-    """Return why a request was sent to the upstream, by the name that the monitors show."""
-    if status.forward == "bypass":
-        return _OF_BYPASS.get(status.detail, status.detail)
-    return status.detail or _OF_FORWARD[status.forward]
+def _reason_of(forward: str, detail: str) -> str:
+    """Return the parameters of a `Cache-Status` as the reason that the monitors show."""
+    if forward == "bypass":
+        return _OF_BYPASS.get(detail, detail)
+    return detail or _OF_FORWARD.get(forward, "")
 
 
 def origin_named(node: Node, names: Names, name: str) -> Origin:

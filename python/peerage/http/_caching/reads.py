@@ -1,216 +1,254 @@
-"""Answers a read that this process has no fresh response for.
-
-`cache_rules.next_step` says what the caller does, and `Offer.take` does it. A caller who has fetched gets the
-upstream's own response. After a failure, a stale response may take its place.
-"""
+"""Carries out the steps of an exchange that concern the store. native/core/http/exchange.h describes each."""
 
 from __future__ import annotations
 
 import math
+import time
+from collections.abc import Callable
+from typing import Any
 
-from ..._adapters.http.headers import value_of
+from ..._adapters.http.headers import Headers, value_of
 from ..._base.interruptions import expected, ignoring
-from ..._native import Error, LoadTimeout, headers_without, is_unmodified
-from .._model import cache_rules
-from .._model.cache_rules import Reply, Step, Unstored
-from .._model.cache_status import HIT, CacheStatus, bypassed
-from .._model.calls import READ_TIMEOUT, WAITED_TOO_LONG, Call, Fault
-from .._model.entries import Entry
-from .._sending.answers import Answer, not_cached_answer, stored_answer
-from .._sending.fetch import Fetch
-from .._sending.throttling import Limits
-from . import background, inflated_bodies
-from .coalescing import Offer
-from .read_fetch import ReadFetch
+from ..._base.warn_once import warn_once
+from ..._cache.loading.steps import UNCOUNTED
+from ..._native import Error, Exchange, Hit, LoadTimeout
+from ..._node.writes import new_tuple
+from .._keys import unshared_origins
+from .._model import signing_keys
+from .._model.calls import READ_TIMEOUT, WAITED_TOO_LONG, Call, once
+from .._model.records import Reply, lowered
+from .._paths.results import Loading
+from . import adoption, background, contradictions, inflated_bodies
+from .coalescing import REFRESH, REVALIDATE, SERVE_STALE, Waiter
 from .resources import Resource
-from .shared_failures import Failure, FetchError
-from .store import Found, Name
+from .shared_failures import Failure, FetchError, failure_of
+from .steps import READ, UNSEEN, Covering, Steps
+from .store import Name, SlowFleetError
 
-STEPS_MAX = 4  # a miss may find an expired entry, and a revalidation a later one that has expired too
+_FOR_FETCH, _FOR_KEEPING, _FOR_SUCCESSOR = range(3)  # `enum http_purpose`
+_CAUSES = "", "expired", "not_shared"  # by `enum http_cause`
 
-Directives = dict[bytes, int | None]
 
+class Read(Steps):
+    """One caller's read. `cap_s` is the option `timeout`."""
 
-class Read:
-    """Finds the response for one caller's read. `asked` has the `Cache-Control` directives of its request."""
+    _name: Name  # after `look`; its key may be empty until `name`
+    _loadings: tuple[Loading, ...] = ()  # the open loads, with the innermost last
+    _asked_at = 0.0  # when this caller last asked for the entry's load
+    _failure = Failure()  # that of another caller's fetch
+    _is_for_cache = False
+    _keep_cookies: Callable[[Headers], None]  # only in the background
 
-    def __init__(self, resource: Resource, call: Call, name: Name, limits: Limits, asked: Directives) -> None:
+    def __init__(self, cover: Covering, call: Call, resource: Resource, cap_s: float | None) -> None:
+        self.cover = cover
+        self.call = call
+        self.origin = resource.origin
         self._resource = resource
-        self._store = resource.store
-        self._origin = resource.origin
-        self._call = call
-        self._name = name
-        self._limits = limits
-        self._asked = asked
-        self._cache_control = value_of(call.headers, b"cache-control") if asked else b""
-        self._offer = Offer(resource, call, name, limits)
+        self._cap_s = cap_s
 
-    async def answer(self, found: Found | None, *, has_conditions: bool) -> Answer:
-        """Return the caller's answer, or raise its library's error. `found` is the entry that this process has."""
+    def exchange(self, role: int = READ) -> Exchange:
+        call = self.call
+        options = self._resource.options
+        is_hidden = call.route.hidden_by and options.identity is None
+        unshared = unshared_origins.why(self._resource.origin_name, options)
+        request = call.headers, self._resource.terms, options.for_exchange, call.body is None, is_hidden, unshared
+        return Exchange(role, call.method, False, request)
+
+    @once
+    def _waiter(self) -> Waiter:
+        return Waiter(self._resource, self.call, self._name, self.limits)
+
+    # Lookups.
+
+    async def look(self) -> tuple[Any, ...]:
+        resource = self._resource
+        store = resource.store
+        tenant = b"" if store.names.variation is None else await store.tenant()
+        parts = resource.keys.parts_of(store.node, self.call, resource.origin_name, tenant)
+        digest, keyed, key, hit = store.find_here(resource.generations, parts)
+        self._name = new_tuple(Name, (key or b"", digest, keyed, resource.terms, tenant, b""))
+        self.call.cap_s = self._cap_s
+        return hit, key, value_of(keyed, b"authorization"), not store.node.enabled and store.node.has_redis
+
+    async def name(self) -> None:
+        resource = self._resource
         try:
-            if self._asked or has_conditions:
-                return await self._as_asked(found, has_conditions=has_conditions)
-            return await self._coalesced(found)
-        except GeneratorExit:
+            key, former = await resource.store.entry_key(resource.generations, self._name.digest, self.call)
+        except expected(SlowFleetError) as error:
+            warn_once(f"A shielded client has sent a request uncached, because {error}")
             raise
-        except BaseException:
-            await self._offer.close()
+        except expected(Error) as error:
+            warn_once(f"Shielded clients send their requests uncached, because the cache fails: {error}")
             raise
+        self._name = new_tuple(Name, (key, *self._name[1:-1], former))
 
-    async def _as_asked(self, found: Found | None, *, has_conditions: bool) -> Answer:
-        """Return the answer to a request with directives or conditions of its own."""
-        found = found or await self._store.find(self._name, self._call)
-        if found is not None and found.tier == "local" and self._step_for(found) in (Step.REVALIDATE, Step.SERVE_STALE):
-            found = await self._store.find(self._name, self._call, found.entry.token) or found
-        step = self._step_for(found)
-        if found is not None and step is Step.HIT and (entry := self._as_conditions_ask(found.entry, has_conditions)):
-            return self._stored_answer(entry, HIT)
-        if b"only-if-cached" in self._asked:
-            return not_cached_answer(self._call)
-        if has_conditions and not self._refuses(found and found.entry):
-            fetch = Fetch(self._call, self._limits)  # the caller keeps a copy of its own, so its 304 is for it alone
-            with self._origin.sending(fetch):
-                await fetch.run([])
-            return fetch.answer(bypassed("conditional"))
-        return await self._coalesced(found)
+    async def find(self, refused_token: bytes) -> Hit | None:
+        return await self._resource.store.find(self._name.key, self.call, refused_token)
 
-    def _step_for(self, found: Found | None) -> Step:
-        return cache_rules.next_step(None if found is None else found.entry.lifetime, self._cache_control)
-
-    def _stored_answer(self, entry: Entry, status: CacheStatus) -> Answer:
-        return stored_answer(self._call, entry.reply, *entry.lifetime[:2], status)
-
-    def _refuses(self, entry: Entry | None) -> bool:
-        """Return whether the request's directives rule a stored response out."""
-        asked = self._asked
-        return b"no-cache" in asked or (
-            bool(asked) and entry is not None and not cache_rules.accepts(self._cache_control, entry.lifetime)
-        )
-
-    def _as_conditions_ask(self, entry: Entry, has_conditions: bool) -> Entry | None:
-        """Return a fresh entry as the caller gets it, or None if it can't tell what the caller's conditions mean."""
-        reply = entry.reply
-        if not has_conditions or reply.status != 200:
-            return entry
-        lowered = cache_rules.lowered(reply.headers)
-        if not is_unmodified(self._call.headers, lowered):
-            return entry if cache_rules.has_validator(lowered) else None
-        headers = headers_without(reply.headers, {b"content-length"})
-        return entry._replace(reply=Reply(304, b"Not Modified", reply.version, headers))
-
-    async def _coalesced(self, found: Found | None, *, is_repeat: bool = False) -> Answer:
-        """Return the best answer that one fetch for all callers can give.
-
-        The waiters who outlast a timeout share one further fetch. After that, each fetches for itself.
-        """
-        failure = None
-        try:
-            found = await self._take_steps(found)
-        except FetchError as error:
-            failure = error.failure
-        except expected(LoadTimeout):
-            failure = Failure(READ_TIMEOUT, read_timeout_s=math.inf, text=WAITED_TOO_LONG)
-        except expected(Error):  # no trouble of the cache may fail a request
-            failure = Failure()
-        if self._offer.fetch is not None:
-            return await self._own_answer(self._offer.fetch)
-        if failure is None and found is not None and found.entry.is_servable:
-            status = CacheStatus(forward=self._why_forwarded(), is_collapsed=True) if found.tier == "load" else HIT
-            entry = found.entry
-            if found.tier == "local" and entry.is_fresh:
-                entry = entry._replace(reply=inflated_bodies.for_caller(entry.reply, self._call, self._resource))
-            return self._stored_answer(entry, status)
-        if failure is not None and await self._is_concerned_by(failure):
-            return await self._shared_failure(failure)
-        if failure is not None and failure.read_timeout_s is not None and not is_repeat:
-            await self._offer.give_way()
-            return await self._coalesced(found, is_repeat=True)
-        return await self._own_answer(await self._offer.fetch_alone())
-
-    async def _is_concerned_by(self, failure: Failure) -> bool:
-        if failure.read_timeout_s is not None:
-            with ignoring(Error):
-                await self._offer.note_wait()
-        return failure.concerns(self._call, self._limits)
-
-    async def _take_steps(self, found: Found | None) -> Found | None:
-        """Return the entry that the caller's steps lead to, or None. It may have fetched on the way."""
-        offer = self._offer
-        asked = self._cache_control
-        for _ in range(STEPS_MAX):
-            if found is not None and found.entry.goes_early:
-                await offer.keep_longer(found.entry)
-            step = cache_rules.next_step(None if found is None else found.entry.lifetime, asked)
-            if step is Step.HIT:
-                return found
-            offer.old = None if found is None else found.entry
-            if step is Step.FETCH_ALONE:
-                return None
-            if step is Step.SERVE_STALE and self._resource.options.background and self._revalidate_in_background():
-                return found
-            later = await offer.take(step)
-            if later is None:
-                return found if step is Step.SERVE_STALE else None
-            if step is Step.REFRESH:
-                return later._replace(tier="load")
-            if step is Step.FETCH:
-                asked = b""
-            elif later.tier == "load":
-                offer.old = later.entry
-                return later
-            found = later
+    async def find_anew(self) -> Hit | None:
+        store = self._resource.store
+        with ignoring(Error):
+            key, _ = await store.entry_key(self._resource.generations, self._name.digest, self.call)
+            return await store.find(key, self.call)
         return None
 
-    def _revalidate_in_background(self) -> bool:
+    async def adopt(self) -> Hit | None:
+        return await adoption.find(self._resource, self._name, self.call)
+
+    async def prefer_redis(self) -> None:
+        generations = self._resource.generations
+        for key in *generations.keys, *generations.own_keys, self._name.key:
+            await self._resource.store.prefer_redis(key)
+
+    # Loads.
+
+    async def ask(self, plan: int, token: bytes, purpose: int) -> tuple[Any, ...]:
+        resource = self._resource
+        waiter = self._waiter
+        if plan in (SERVE_STALE, REVALIDATE):
+            await waiter.note_wait()
+        if purpose == _FOR_SUCCESSOR:
+            loading = resource.store.loading(resource.store.successor_key(self._name, token))
+            token = b""
+        else:
+            loading = resource.store.loading(self._name.key)
+            self._asked_at = time.monotonic()
+        self._loadings += (loading,)
+        hit = await waiter.ask(loading, plan, resource.origin.label if purpose == _FOR_FETCH else UNCOUNTED, token)
+        if purpose == _FOR_FETCH:
+            self.call.is_repeat = loading.is_ours and plan != REFRESH and waiter.follows_late(loading, self._asked_at)
+        if not loading.is_ours:
+            self._end_load()
+        return hit, loading.is_ours, self.call.is_repeat, self._name.former_generation or resource.generations.own_keys
+
+    async def await_late(self, old_token: bytes) -> Hit | None:
+        return await self._waiter.await_late_fetch(old_token)
+
+    async def finish(self, entry: tuple[Any, ...], stored_s: float, etag: bytes) -> None:
+        if etag:
+            await contradictions.note_etag(self._resource, self._name, self.call, etag)
+        await self._loadings[-1].finish(entry, stored_s)
+        self._end_load()
+
+    def fail(self, reply: tuple[Any, ...] | None, is_shareable: bool) -> None:
+        failure = failure_of(self, reply, is_shareable=self._is_as_keyed() and is_shareable)
+        self._loadings[-1].fail(FetchError(failure))
+        self._end_load()
+
+    def release(self) -> None:
+        while self._loadings:
+            self._end_load()
+
+    def _end_load(self) -> None:
+        loading = self._loadings[-1]
+        self._loadings = self._loadings[:-1]
+        loading.__exit__()
+
+    async def drop_copies(self) -> None:
+        await self._resource.store.drop_copies(self._name, self.call, self._asked_at)
+
+    def detach(self, hit: Hit) -> bool:
         """Start a revalidation in the background if there is room for one, and return True.
 
-        Return False if this caller must revalidate, because its library can't send the request later.
-        """
-        key = self._name.key
-        if not background.has_room_for(key):
+        Return False if this caller must revalidate, because its library can't send the request later."""
+        name = self._name
+        if not background.has_room_for(name.key):
             return True
-        detached = self._call.detach()
+        detached = self.call.detach()
         if detached is None:
             return False
-        detached.call.cap_s = self._call.cap_s
-        offer = Offer(self._resource, detached.call, self._name, self._limits, self._offer.old)
-        start = background.start_task if self._call.is_async else background.start_thread
-        start(key, lambda: offer.revalidate_unseen(detached.keep_cookies), detached.owners)
+        detached.call.cap_s = self._cap_s
+        unseen = Read(self.cover, detached.call, self._resource, self._cap_s)
+        unseen.limits = self.limits
+        unseen._name = name
+        unseen._keep_cookies = detached.keep_cookies
+        node = self._resource.store.node
+        looked = hit, True, value_of(name.headers, b"authorization"), not node.enabled and node.has_redis
+        start = background.start_task if self.call.is_async else background.start_thread
+        start(name.key, lambda: unseen.run(unseen.exchange(UNSEEN), looked), detached.owners)
         return True
 
-    def _why_forwarded(self) -> str:
-        """Return why the upstream was asked, for `Cache-Status`."""
-        old = self._offer.old
-        if self._refuses(old):
-            return "request"
-        return "stale" if old is not None and old.reply.status else "uri-miss"
+    # The failures of other callers.
 
-    async def _own_answer(self, fetch: ReadFetch) -> Answer:
-        answer = None
-        if fetch.has_failed and fetch.fault is not Fault.OTHER:
-            answer = await self._stale_answer(fetch.failure_name())
-        if answer is None:
-            answer = fetch.answer_as(self._why_forwarded())
-        return answer
+    async def judge_failure(self) -> tuple[Any, ...]:
+        if isinstance(self.trouble, FetchError):
+            failure = self.trouble.failure
+        elif isinstance(self.trouble, LoadTimeout):
+            failure = Failure(READ_TIMEOUT, read_timeout_s=math.inf, text=WAITED_TOO_LONG)
+        else:
+            failure = Failure()
+        self._failure = failure
+        is_timed = failure.read_timeout_s is not None
+        if is_timed:
+            with ignoring(Error):
+                await self._waiter.note_wait()
+        return failure.concerns(self.call, self.limits), is_timed, failure.reply, failure.reason
 
-    async def _shared_failure(self, failure: Failure) -> Answer:
-        answer = await self._stale_answer(failure.name)
-        if answer is None:
-            status = CacheStatus(forward=self._why_forwarded(), is_collapsed=True, detail=Unstored.STATUS.value)
-            answer = failure.answer(self._call, status)
-        return answer
+    async def give_way(self) -> None:
+        await self._waiter.give_way()
 
-    async def _stale_answer(self, failure: str) -> Answer | None:
-        """Return the stored response if it may hide a failure. It is looked up again, since a write may have come."""
-        old = self._offer.old
-        if old is None or self._refuses(old) or not old.hides_failure:
-            return None
-        found = None
-        with ignoring(Error):
-            key, _ = await self._store.entry_key(self._resource.generations, self._name.digest, self._call)
-            found = await self._store.find(self._name._replace(key=key), self._call)
-        if found is None or not found.entry.hides_failure:
-            return None
-        await self._offer.close()
-        self._origin.note_hidden_failure(self._name.key, found.entry.lifetime.age_s, failure)
-        return self._stored_answer(found.entry, CacheStatus(forward="stale", detail="stale-if-error"))
+    def shared_error(self) -> Exception | None:
+        return self._failure.error_for(self.call)
+
+    # This caller's own fetch.
+
+    async def send(self, conditions: Headers, cause: int, is_for_cache: bool, is_awaited: bool) -> Any:
+        if cause:
+            self._resource.origin.usage.note(_CAUSES[cause])
+        if self.sent_at is not None:
+            self.forget_fetch()
+        elif is_for_cache:
+            await self._waiter.note_wait()
+        self._is_for_cache = self.call.may_be_stored = is_for_cache
+        self.on_progress = self._waiter.note_progress if is_awaited else None
+        if is_awaited:
+            self._waiter.progress_at = time.monotonic()
+        return await super().send(conditions, cause, is_for_cache, is_awaited)
+
+    def ask_failed(self) -> bool | None:
+        """Return whether the option `failed` takes the response for a failure, or None if its function has raised."""
+        assert self._resource.options.failed is not None
+        verdict = self._resource.options.failed.ask(self.view(), None)
+        self.is_declared = bool(verdict)
+        return verdict
+
+    def check(self, reply: tuple[Any, ...] | None) -> tuple[bool, bool, float]:
+        has_signing_keys = reply is not None and signing_keys.are_in(reply[4], lowered(reply[3]))
+        return self._is_as_keyed(), has_signing_keys, time.time()
+
+    def _is_as_keyed(self) -> bool:
+        """Return whether the upstream has got the request that the key describes."""
+        resource = self._resource
+        if (added := self.call.added_headers()) and resource.keys.keyed_headers(added):
+            unshared_origins.note_added_headers(resource.origin_name)
+        return self.call.is_as_keyed() and not unshared_origins.why(resource.origin_name, resource.options)
+
+    async def contradict(self, etag: bytes) -> None:
+        await contradictions.heed(etag, self._resource, self.call, self.cover.fleets_of(self.call.url))
+
+    def inflate(self, reply: tuple[Any, ...]) -> Reply | None:
+        return inflated_bodies.for_caller(Reply(*reply), self._resource) if self.call.inflates_all() else None
+
+    def keep_cookies(self) -> None:
+        self._keep_cookies(self.headers)
+
+    # The monitors and the log.
+
+    def count_fetch(self, is_abandoned: bool, has_failed: bool, is_stored: bool, is_new: bool, why: str) -> None:
+        super().count_fetch(is_abandoned, has_failed, is_stored, is_new, why)
+        if self._is_for_cache and self.sent_at is not None and not (is_abandoned or has_failed):
+            self._waiter.note_duration(time.time() - self.sent_at)
+        hints = self._resource.origin.hints
+        if why:
+            hints.note_unstored(why, self._resource.options.patterns)
+        elif is_stored:
+            hints.note_stored()
+            if is_new:
+                hints.note_new_key(self.call.url, self._name.headers)
+
+    def note_hidden(self) -> None:
+        self.call.note_hidden()
+
+    def note_stale(self, age_s: float, is_shared: bool) -> None:
+        failure = self._failure.name if is_shared else self.failure_name()
+        self._resource.origin.note_hidden_failure(self._name.key, age_s, failure)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from .._keys.request_keys import Keys
-from .._model.cache_rules import PathTerms
+from .._model.records import PathTerms
 from .._options.options import Options
 from .origin_counts import Origin
 from .store import Generations, Store

@@ -6,11 +6,8 @@ import math
 import time
 from typing import Any, NamedTuple
 
-from .._model import cache_rules
-from .._model.cache_rules import Reply
-from .._model.cache_status import CacheStatus
-from .._model.calls import SHARED_ERROR, Call, Fault
-from .._sending.answers import Answer, made_answer, refused_answer
+from .._model.calls import SHARED_ERROR, Call
+from .._model.records import Reply
 from .._sending.fetch import Fetch
 from .._sending.refusals import refusal_of
 from .._sending.throttling import Limits
@@ -55,20 +52,14 @@ class Failure(NamedTuple):
             return self.reply is not None
         return call.is_time_over or self.read_timeout_s >= (call.capped_s(call.read_timeout_s) or math.inf)
 
-    def answer(self, call: Call, status: CacheStatus) -> Answer:
-        """Return a waiter's answer, or raise its library's error."""
-        if self.reply is None:
-            raise call.errors.make(call, self.name, self.text)
-        if self.reason:
-            return refused_answer(call, Reply(*self.reply), self.reason)
-        answer = made_answer(call, Reply(*self.reply), status)._replace(has_failed=True)
-        if self.read_timeout_s is None:
-            return answer
-        return answer._replace(error=call.errors.make(call, self.name, self.text))
+    def error_for(self, call: Call) -> Exception | None:
+        """Return the library's error that a waiter gets in place of the response or of its body, if there is one."""
+        is_whole = self.reply is not None and self.read_timeout_s is None
+        return None if is_whole else call.errors.make(call, self.name, self.text)
 
 
-def failure_of(fetch: Fetch, *, fits_key: bool) -> Failure:
-    """Return what the waiters learn of a failed fetch. Unless it `fits_key`, they learn only of a refusal."""
+def failure_of(fetch: Fetch, reply: tuple[Any, ...] | None, *, is_shareable: bool) -> Failure:
+    """Return what the waiters learn of a failed fetch. Unless it `is_shareable`, they learn only of a refusal."""
     name = fetch.failure_name()
     if fetch.refusal is not None:
         refusal = refusal_of(fetch.refusal, fetch.call)
@@ -76,17 +67,11 @@ def failure_of(fetch: Fetch, *, fits_key: bool) -> Failure:
         is_cut_short = timeout_s and timeout_s * QUEUE_SHARE < fetch.limits.wait_s
         reason = fetch.refusal.reason
         return Failure(name, tuple(refusal), fetch.limits.refused_by, reason, timeout_s if is_cut_short else None)
-    if not fits_key or not fetch.has_failed:
+    if not is_shareable or (fetch.reply is not None and _size_of(fetch.reply) > SHARED_BYTES_MAX):
         return Failure()
-    reply = fetch.reply
-    if reply is not None and _size_of(reply) > SHARED_BYTES_MAX:
-        return Failure()
-    fields = None if reply is None else tuple(cache_rules.for_others(reply))
     if fetch.error is None:
-        return Failure(name, fields) if fetch.is_whole else Failure()
-    if fetch.fault is not Fault.UPSTREAM:
-        return Failure()
-    return Failure(name, fields, read_timeout_s=float(_deciding_timeout_s(fetch) or math.inf))
+        return Failure(name, reply)
+    return Failure(name, reply, read_timeout_s=float(_deciding_timeout_s(fetch) or math.inf))
 
 
 def _deciding_timeout_s(fetch: Fetch) -> float | None:

@@ -3,7 +3,7 @@
 It has five kinds of keys. All their values are results of ordinary loads, so they may be evicted:
 
     generation   a random text for each path, which is part of the keys of that path's entries (http/_paths)
-    entry        an `Entry`. For the engine it is fresh for as long as it is of any use, and we judge its age ourselves.
+    entry        a response. For the store it is fresh for as long as it is of any use, and the exchange judges its age.
                  Each fetch is this key's load
     successor    the load of this key is the right to revalidate one entry, where a conditional load can't give that
     progress     says when a slow fetch has last received something, so that its waiters' timeouts begin anew
@@ -27,14 +27,14 @@ from ..._cache.integration_api import is_ready
 from ..._native import FRESH, LOADS, ClosedError, Error, Hit, LoadTimeout, collecting, find_response
 from ..._node.node import Node
 from ..._node.writes import new_tuple
-from .._model.cache_rules import PathTerms
 from .._model.calls import Call
-from .._model.entries import STORED_S_MAX, Entry, unpack
+from .._model.records import PathTerms
 from .._paths import directory, generations
 from .._paths.callers import TimedCaller
 from .._paths.results import Loading, Results
 from .._sending import waits
 
+STORED_S_MAX = 30 * 86400  # as for an entry
 UNLISTED_S = 10.0  # the lifetime of a generation that the writes of 0.14.0 may miss, because it could not be listed
 GENERATION_FORMAT = b".2"  # ends a generation that has tags. Those of 0.13.0 have none
 GENERATION_BYTES = 18
@@ -65,13 +65,6 @@ class Name(NamedTuple):
     former_generation: bytes  # the generation of its path if 0.13.0 has made that, and otherwise empty
 
 
-class Found(NamedTuple):
-    """An entry, and the tier that it has come from. That is "load" if it was fetched just now."""
-
-    entry: Entry
-    tier: str
-
-
 class Store:
     """The responses in one cache, for sync or for async callers."""
 
@@ -96,27 +89,25 @@ class Store:
         return is_ready(self.node)
 
     def find_here(
-        self, of_paths: Generations, terms: PathTerms, parts: tuple[Any, ...]
-    ) -> tuple[bytes, Headers, bytes | None, Hit | None, float | None]:
-        """Return what this process knows of a request with these parts, without waiting.
-
-        That is its digest, its keyed headers, its key, its entry, and that entry's age if it is fresh."""
+        self, of_paths: Generations, parts: tuple[Any, ...]
+    ) -> tuple[bytes, Headers, bytes | None, Hit | None]:
+        """Return a request's digest and keyed headers, and its key and entry if this process has them."""
         if collecting.get() is not None:
             tags = generations.tags_of(self.node, of_paths.targets[0])
             for key in *of_paths.keys, *of_paths.own_keys:  # clearing a named cache reaches only the latter
                 self._results.depend_on(key, tags)
         node = self.node
         is_usable = is_ready(node)
-        found = find_response(node.native if is_usable else None, self._layout, of_paths.keys, terms, parts)
+        found = find_response(node.native if is_usable else None, self._layout, of_paths.keys, parts)
         if found[3] is not None or not of_paths.own_keys or not is_usable:
             return found
         with ignoring(ClosedError):
             listed = directory.peek(node, of_paths.targets[0].origin)
             if self.cache_name in listed:
-                return find_response(node.native, self._layout, of_paths.own_keys, terms, parts)
+                return find_response(node.native, self._layout, of_paths.own_keys, parts)
             if listed:
                 return found
-        return *found[:2], None, None, None  # `entry_key` must ask for the list
+        return *found[:2], None, None  # `entry_key` must ask for the list
 
     # Generations.
 
@@ -193,15 +184,14 @@ class Store:
 
     # Entries.
 
-    async def find(self, name: Name, call: Call, refused_token: bytes = b"") -> Found | None:
+    async def find(self, key: bytes, call: Call, refused_token: bytes = b"") -> Hit | None:
         """Return the entry that any worker has, unless it has this token. It waits for nobody's fetch."""
         with waits.counted(call):
-            return found_in(await self._results.find(name.key, waits.fleet_s(call), refused_token), name)
+            return await self._results.find(key, waits.fleet_s(call), refused_token)
 
     async def find_former(self, key_end: bytes, call: Call) -> Hit | None:
         """Return the entry that 0.13.0 has stored for a digest and a generation."""
-        with waits.counted(call):
-            return await self._results.find(self._start_of_entries + key_end, waits.fleet_s(call))
+        return await self.find(self._start_of_entries + key_end, call)
 
     async def drop_copies(self, name: Name, call: Call, began: float) -> None:
         """Drop the other workers' copies of an entry that a load has replaced. `began` is when that load began."""
@@ -209,8 +199,8 @@ class Store:
             with ignoring(Error):
                 await waits.tell(self._results.drop_copies(name.key, began), waits.news_s(call), is_async=call.is_async)
 
-    def successor_key(self, name: Name, entry: Entry) -> bytes:
-        return b"%ss%s%s" % (self._start_without_copies, name.key.removeprefix(self._start), entry.token.hex().encode())
+    def successor_key(self, name: Name, token: bytes) -> bytes:
+        return b"%ss%s%s" % (self._start_without_copies, name.key.removeprefix(self._start), token.hex().encode())
 
     # Progress.
 
@@ -264,7 +254,3 @@ class Store:
 def nodes_with_stores() -> set[Node]:
     """Return the nodes in which this process keeps responses."""
     return {store.node for store in _stores.copy()}
-
-
-def found_in(hit: Hit | None, name: Name) -> Found | None:
-    return None if hit is None else new_tuple(Found, (unpack(hit, name.terms), hit.tier))

@@ -19,14 +19,14 @@ from ..._adapters.http.headers import Headers
 from ..._adapters.http.urls import origin_of
 from ..._base.interruptions import expected, ignoring
 from ..._base.patches import Changes
-from ..._native import encode_headers
+from ..._native import encode_headers, has_body
 from ..._node.writes import new_tuple
 from .. import _registry
 from .._caching import background
 from .._dispatch import Cover
 from .._keys import tls
-from .._model.cache_rules import Reply, has_body
 from .._model.calls import READ_TIMEOUT, Call, Detached, Errors, Total
+from .._model.records import Reply
 from .._model.routes import Route, foreign_name, is_local
 from .._sending.waits import FLEET_SHARE
 from .aiohttp_bodies import ReaderBody

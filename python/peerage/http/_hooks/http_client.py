@@ -7,9 +7,9 @@ from typing import Any
 
 from ..._adapters.http.headers import Headers
 from ..._base.warn_once import warn_once
-from ..._native import encode_headers
-from .._model.cache_rules import Reply, has_body
+from ..._native import encode_headers, has_body
 from .._model.calls import Call, encoded
+from .._model.records import Reply
 from .._model.routes import foreign_name
 from .._sending.answers import Answer
 from .http_client_bodies import BrokenFile, MadeFile, SocketBody

@@ -7,8 +7,8 @@ from collections.abc import Callable
 from typing import Any
 
 from ..._adapters.http.headers import Headers
-from .._model.cache_rules import Reply
 from .._model.calls import Call, Errors
+from .._model.records import Reply
 from . import senders
 from .httpx_bodies import StreamBody
 from .sockets import NO_SOCKET

@@ -23,8 +23,8 @@ from .._caching import background
 from .._dispatch import Cover
 from .._keys import tls
 from .._model.bodies import PART_BYTES, parts_of
-from .._model.cache_rules import lowered
 from .._model.calls import Detached, Errors
+from .._model.records import lowered
 from .._model.routes import Route, foreign_name, is_local
 from .._sending.answers import Answer
 from . import senders

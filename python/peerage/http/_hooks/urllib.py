@@ -17,8 +17,8 @@ from ..._base.patches import Changes
 from ..._native import encode_headers
 from .. import _registry
 from .._keys import tls
-from .._model.cache_rules import Reply
 from .._model.calls import READ_TIMEOUT, Detached, Errors, whole_body
+from .._model.records import Reply
 from .._model.routes import Route, foreign_name, is_local
 from .._sending.answers import Answer
 from . import senders

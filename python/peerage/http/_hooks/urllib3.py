@@ -21,8 +21,8 @@ from ..._base.interruptions import expected
 from ..._base.patches import Changes
 from ..._native import encode_headers
 from .. import _registry
-from .._model.cache_rules import Reply
 from .._model.calls import READ_TIMEOUT, Detached, Errors, whole_body
+from .._model.records import Reply
 from .._sending.answers import Answer
 from . import senders, urllib3_routes
 from .http_client import ClientCall

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ..._adapters.http.headers import Headers
 from ..._base.warn_once import warn_once
 from .bodies import Body
-from .cache_rules import Reply
+from .records import Reply
 from .routes import Route
 
 SHARED_ERROR = "another caller's request for the same response has failed"
@@ -47,7 +47,7 @@ else:
 
 
 class Fault(enum.Enum):
-    """Whose fault an exception of the library is."""
+    """Whose fault an exception of the library is. The values are those of `enum http_fault`."""
 
     UPSTREAM = enum.auto()  # a transport error, which the circuit breaker counts
     LOCAL = enum.auto()  # a transport error of this process, such as a full pool

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ..._adapters.http.headers import Headers, value_of
-from . import cache_rules, content_codings
+from ..._native import is_event_stream
+from . import content_codings
 from .calls import Call
 from .event_streams import Events
 
@@ -78,6 +79,6 @@ class ResponseView(_View):
     def events(self) -> list[Any]:
         if self._events is None:
             self._events = Events()
-            if cache_rules.is_event_stream(self._headers):
+            if is_event_stream(self._headers):
                 self._events.feed(self.content)
         return self._events.parsed()

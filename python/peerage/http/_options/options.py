@@ -12,7 +12,7 @@ from ..._cache.cache import Cache
 from ..._native import ignores_cookie
 from ..._throttles._slots import quota_of
 from ..._throttles._throttle import Throttle
-from .._model.cache_rules import PathTerms
+from .._model.records import PathTerms
 from . import callbacks
 from .throttle_patterns import ThrottlePattern
 from .ttl_patterns import Patterns
@@ -73,6 +73,7 @@ class Options:
         self.ignored_headers = headers
         self.ignored_cookies = cookies
         self.obeys_callers = "cache-control" not in headers  # whether the directives of a request count
+        self.for_exchange = self.ignored, self.max_body, self.obeys_callers, self.background, failed is not None
         self.for_storing = repr((self.force, headers, cookies, self.max_body, failed is not None))
 
     def may_cache_get(self, path: str) -> bool:

@@ -18,8 +18,8 @@ from .. import _hooks
 from .._hooks.httpx_bodies import MadeStream, OwnStream, bytes_of
 from .._hooks.httpx_calls import StreamCall, errors_of, extensions_of
 from .._model.bodies import parts_of
-from .._model.cache_rules import lowered
 from .._model.calls import Errors
+from .._model.records import lowered
 from .._sending.answers import Answer
 from .._shield_settings import Shield
 from .transports import Transport, TransportCall

@@ -16,8 +16,8 @@ from .. import _hooks
 from .._caching import background
 from .._hooks.http_client_bodies import MadeFile
 from .._model.bodies import Body
-from .._model.cache_rules import Reply
 from .._model.calls import READ_TIMEOUT, Errors, encoded, whole_body
+from .._model.records import Reply
 from .._sending.answers import Answer
 from .._shield_settings import Shield
 from .environment import RememberedSettings

@@ -1,6 +1,6 @@
 """Sends one request to the upstream. Nothing here uses a cache.
 
-- `fetch.py`: sends the request, and reports its outcome to the circuit breaker
+- `fetch.py`: the steps that send the request, read its body and report its outcome
 - `throttling.py`: enters and leaves the request's throttles
 - `waits.py`: decides how much of the caller's timeout each wait of ours may take
 - `throttle_parts.py`: derives the throttles of its model and its path

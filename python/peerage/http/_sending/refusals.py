@@ -9,8 +9,8 @@ import json
 import math
 
 from ..._errors.throttled import ThrottledError
-from .._model.cache_rules import Reply
 from .._model.calls import Call
+from .._model.records import Reply
 from . import aws_errors
 
 

@@ -20,8 +20,8 @@ import weakref
 from ..._adapters.http.headers import Headers
 from ..._base import greenlets
 from ..._base.interruptions import expected, is_interruption
+from ..._native import is_event_stream
 from ..._throttles._slots import FAILED, NEITHER, SUCCEEDED
-from .._model import cache_rules
 from .._model.bodies import Body, Watcher
 from .._model.calls import Call, Fault
 from .._model.content_codings import Decoder
@@ -44,7 +44,7 @@ class Stream(Watcher):
         self._limits = limits
         self._status = status
         self._headers = headers
-        self._events = Events() if cache_rules.is_event_stream(headers) else None
+        self._events = Events() if is_event_stream(headers) else None
         self._decoder = Decoder(headers)
         self._kept = bytearray()
         self._keeps = limits.settles  # it turns false once the body is of no use for `used`
