@@ -1,6 +1,8 @@
 /* Lists the paths that a write invalidates: its own and those above it, each with and without a final slash. */
 #include "http.h"
 
+#include "core/http/paths.h"
+
 #define ABOVE_MAX 32u           /* a visitor may have chosen a path of thousands of segments */
 
 /* The first characters of a path. */
@@ -81,8 +83,54 @@ static PyObject *list_spellings(PyObject *module, PyObject *args)
     return l.found;
 }
 
+/* target_key(start, (origin, path)) -> `start` and the digest of that target */
+static PyObject *make_key(PyObject *module, PyObject *args)
+{
+    struct span start;
+    Py_ssize_t bytes;
+    PyObject *origin, *path;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "y#(UU)", &start.at, &start.bytes, &origin, &path))
+        return NULL;
+    PyObject *text = PyUnicode_FromFormat("(%R, %R)", origin, path);
+    const char *spelled = text ? PyUnicode_AsUTF8AndSize(text, &bytes) : NULL;
+    PyObject *key = spelled ? PyBytes_FromStringAndSize(NULL, (Py_ssize_t)(start.bytes + HTTP_DIGEST_BYTES)) : NULL;
+    if (key) {
+        uint8_t *at = (uint8_t *)PyBytes_AS_STRING(key);
+        span_copy(start, &at);
+        http_target_digest(span_of(spelled, (size_t)bytes), at);
+    }
+    Py_XDECREF(text);
+    return key;
+}
+
+/* folder_tags(the tag of an origin, a path in UTF-8) -> [the tag of each folder, from the root down] */
+static PyObject *list_tags(PyObject *module, PyObject *args)
+{
+    unsigned numbers[HTTP_FOLDERS_MAX];
+    const char *of_origin;
+    struct span path;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "yy#", &of_origin, &path.at, &path.bytes))
+        return NULL;
+    size_t count = http_folder_numbers(path, numbers);
+    PyObject *tags = PyList_New((Py_ssize_t)count);
+    for (size_t depth = 0; tags && depth < count; depth++) {
+        PyObject *tag = PyBytes_FromFormat("%s.%zu.%u", of_origin, depth, numbers[depth]);
+        if (tag)
+            PyList_SET_ITEM(tags, (Py_ssize_t)depth, tag);
+        else
+            Py_CLEAR(tags);
+    }
+    return tags;
+}
+
 static PyMethodDef functions[] = {
     {"path_spellings", list_spellings, METH_VARARGS, NULL},
+    {"target_key", make_key, METH_VARARGS, NULL},
+    {"folder_tags", list_tags, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 

@@ -4,6 +4,7 @@
 
 #include "core/http/dates.h"
 #include "core/http/inference.h"
+#include "core/http/paths.h"
 #include "core/http/patterns.h"
 #include "core/http/rules.h"
 
@@ -31,6 +32,7 @@ static void check_text(struct span text)
         require(http_name_fits(pattern, rest));
     http_name_fits(pattern, rest);
     http_is_inference(text);
+    require(http_folder_numbers(text, (unsigned[HTTP_FOLDERS_MAX]){0}) > 0);
     require(http_searched_path(text).bytes > 0);
     require_part(http_model_in_path(text, true), text);
     require_part(http_model_in_json(text), text);

@@ -199,8 +199,5 @@ void http_digest(const struct http_key_parts *parts, uint8_t out[HTTP_DIGEST_BYT
         feed_part(&hash, parts->keyed.at[i].value);
     }
     crypto_generichash_final(&hash, digest, sizeof digest);
-    for (size_t i = 0; i < sizeof digest; i++) {
-        out[2 * i] = (uint8_t)"0123456789abcdef"[digest[i] >> 4];
-        out[2 * i + 1] = (uint8_t)"0123456789abcdef"[digest[i] & 15];
-    }
+    text_write_hex(span_of(digest, sizeof digest), out);
 }

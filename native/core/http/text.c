@@ -59,6 +59,14 @@ size_t text_find_last(struct span s, uint8_t c)
     return TEXT_NOWHERE;
 }
 
+void text_write_hex(struct span s, uint8_t *out)
+{
+    for (size_t i = 0; i < s.bytes; i++) {
+        out[2 * i] = (uint8_t)"0123456789abcdef"[s.at[i] >> 4];
+        out[2 * i + 1] = (uint8_t)"0123456789abcdef"[s.at[i] & 15];
+    }
+}
+
 int text_compare(struct span a, struct span b)
 {
     for (size_t i = 0; i < a.bytes && i < b.bytes; i++) {

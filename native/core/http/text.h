@@ -39,6 +39,9 @@ struct span text_unquote(struct span);          /* without double quotes at its 
 size_t text_find(struct span, struct span part);        /* or TEXT_NOWHERE */
 size_t text_find_last(struct span, uint8_t);            /* or TEXT_NOWHERE */
 
+/* Write two digits in lower case for each byte. */
+void text_write_hex(struct span, uint8_t *out);
+
 /* These three ignore case. */
 int text_compare(struct span a, struct span b);
 static inline bool text_is(struct span a, struct span b) { return a.bytes == b.bytes && text_compare(a, b) == 0; }

@@ -1,6 +1,7 @@
 /* Which response is stored, for how long, under which key, and which request it answers. */
 #include "heads.h"
 
+#include "core/http/paths.h"
 #include "core/http/rules.h"
 
 #define TTL(seconds) .has_ttl = true, .ttl_s = (seconds)
@@ -157,6 +158,20 @@ static void the_digest_is_that_of_earlier_releases(void **state)
     assert_memory_equal(digest, "1aa73f2be59a7425703b80d4be087763", sizeof digest);
 }
 
+/* Python's hashlib and zlib have made the expected values. */
+static void a_path_has_the_names_that_other_workers_give_it(void **state)
+{
+    unsigned numbers[HTTP_FOLDERS_MAX];
+    uint8_t digest[HTTP_DIGEST_BYTES];
+
+    (void)state;
+    http_target_digest(TEXT("('http://a', '/b')"), digest);
+    assert_memory_equal(digest, "b50bf63d46b5375782e953cdffee76ff", sizeof digest);
+    assert_int_equal(http_folder_numbers(TEXT("/a/bc"), numbers), 3);
+    assert_true(numbers[0] == 0 && numbers[1] == 2908 && numbers[2] == 1972);
+    assert_int_equal(http_folder_numbers(TEXT("/1/2/3/4/5/6/7"), numbers), HTTP_FOLDERS_MAX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -168,6 +183,7 @@ int main(void)
         cmocka_unit_test(an_etag_goes_before_a_date_and_an_empty_one_matches_nothing),
         cmocka_unit_test(a_wildcard_drops_no_credentials_from_a_key),
         cmocka_unit_test(the_digest_is_that_of_earlier_releases),
+        cmocka_unit_test(a_path_has_the_names_that_other_workers_give_it),
     };
 
     return cmocka_run_group_tests(tests, NULL, free_arena);

@@ -77,5 +77,7 @@ class Cover(NamedTuple):
 
     def _only_asks_model(self, call: Call) -> bool:
         """Return whether a request goes to a model, and changes nothing. A site's /api/messages may look the same."""
+        if model_of(call) is None:
+            return False
         path = target_of(call.url).path
-        return not any(shield.options.may_cache_get(path) for shield in self.shields) and model_of(call) is not None
+        return not any(shield.options.may_cache_get(path) for shield in self.shields)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import hashlib
 import re
 from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
@@ -18,10 +17,6 @@ class Target(NamedTuple):
 
     origin: str
     path: str
-
-    def digest(self) -> bytes:
-        """Return a digest of the target. It needs no secret, so that a write reaches all workers during a rotation."""
-        return hashlib.blake2b(repr(tuple(self)).encode(), digest_size=16).hexdigest().encode()
 
 
 @functools.lru_cache(16)  # each step of a request asks for the same URL

@@ -24,7 +24,7 @@ from ..._adapters.http.urls import Target
 from ..._base.interruptions import expected, ignoring
 from ..._cache.cache import Cache
 from ..._cache.integration_api import is_ready
-from ..._native import FRESH, LOADS, ClosedError, Error, Hit, LoadTimeout, collecting, find_response
+from ..._native import FRESH, LOADS, ClosedError, Error, Hit, LoadTimeout, collecting, find_response, target_key
 from ..._node.node import Node
 from ..._node.writes import new_tuple
 from .._model.calls import Call
@@ -38,6 +38,7 @@ STORED_S_MAX = 30 * 86400  # as for an entry
 UNLISTED_S = 10.0  # the lifetime of a generation that the writes of 0.14.0 may miss, because it could not be listed
 GENERATION_FORMAT = b".2"  # ends a generation that has tags. Those of 0.13.0 have none
 GENERATION_BYTES = 18
+_START_OF_GENERATIONS = generations.start_of_keys(directory.DEFAULT)
 
 _stores: weakref.WeakSet[Store] = weakref.WeakSet()
 
@@ -77,6 +78,7 @@ class Store:
         self.prefer_redis = self._results.prefer_redis
         self.loading = functools.partial(Loading, self._results)
         self.cache_name = generations.cache_of(self.names)
+        self._start_of_own = generations.start_of_keys(self.cache_name)
         self._start = b"%s:%s:" % (self.names.prefix, generations.NAME)
         self._start_without_copies = b"(" + self._start.removeprefix(b"(")
         self._start_of_entries = self._start + b"e"
@@ -112,16 +114,18 @@ class Store:
     # Generations.
 
     def generations_of(self, *targets: Target) -> Generations:
-        keys = tuple([generations.key_of(directory.DEFAULT, target) for target in targets])
-        own_keys = tuple([generations.key_of(self.cache_name, target) for target in targets])
-        return new_tuple(Generations, (keys, targets, () if own_keys == keys else own_keys))
+        keys = tuple([target_key(_START_OF_GENERATIONS, target) for target in targets])
+        is_named = self.cache_name != directory.DEFAULT
+        own_keys = tuple([target_key(self._start_of_own, target) for target in targets]) if is_named else ()
+        return new_tuple(Generations, (keys, targets, own_keys))
 
     async def entry_key(self, of_paths: Generations, digest: bytes, call: Call) -> tuple[bytes, bytes]:
         """Return the key of a request's entry in the present generations of its paths, or raise SlowFleetError.
 
         Also return the `former_generation` of its Name."""
-        values = [await self._generation_of(directory.DEFAULT, target, call) for target in of_paths.targets]
-        values = await self._find_own(of_paths, call) or values
+        values = await self._generations_at(of_paths.keys, of_paths.targets, call, is_default=True)
+        if of_paths.own_keys:
+            values = await self._find_own(of_paths, call) or values
         return self._start_of_entries + digest + b"".join(values), values[0][:-GENERATION_BYTES]
 
     async def _find_own(self, of_paths: Generations, call: Call) -> list[bytes]:
@@ -129,18 +133,23 @@ class Store:
         with waits.counted(call):
             if not of_paths.own_keys or self.cache_name not in await self.read_list(of_paths.targets[0].origin, call):
                 return []
-        values = [await self._generation_of(self.cache_name, target, call) for target in of_paths.targets]
+        values = await self._generations_at(of_paths.own_keys, of_paths.targets, call, is_default=False)
         return values if all(value.endswith(GENERATION_FORMAT) for value in values) else []
 
-    async def _generation_of(self, cache: bytes, target: Target, call: Call, path: str | None = None) -> bytes:
-        """Return a path's generation in a cache. Only the default cache makes a missing one."""
-        key = generations.key_of(cache, target if path is None else Target(target.origin, path))
-        is_default = cache == directory.DEFAULT
-        value = await (self._load_generation(key, target, call) if is_default else self.find_text(key, call))
-        if value and not value.endswith(GENERATION_FORMAT):
-            # Replacing one that 0.13.0 has made would disown running fetches, so it gets a second one.
-            value += await self._generation_of(cache, target, call, value.hex())
-        return value
+    async def _generations_at(
+        self, keys: tuple[bytes, ...], targets: tuple[Target, ...], call: Call, *, is_default: bool
+    ) -> list[bytes]:
+        """Return the generations of paths in the default cache or in this one. Only the former makes a missing one."""
+        values = []
+        for key, target in zip(keys, targets, strict=True):
+            value = await (self._load_generation(key, target, call) if is_default else self.find_text(key, call))
+            if value and not value.endswith(GENERATION_FORMAT):
+                # Replacing one that 0.13.0 has made would disown running fetches, so it gets a second one.
+                start = _START_OF_GENERATIONS if is_default else self._start_of_own
+                second = target_key(start, (target.origin, value.hex()))
+                value += (await self._generations_at((second,), (target,), call, is_default=is_default))[0]
+            values.append(value)
+        return values
 
     def generation_in(self, name: Name) -> bytes:
         """Return the generation in the key of a GET or a HEAD, without a supplement."""

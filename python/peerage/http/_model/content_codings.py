@@ -64,6 +64,8 @@ class Decoder:
 
 def decoded(body: bytes, headers: Headers) -> bytes:
     """Return a whole body without its coding, or raise ValueError."""
+    if not value_of(headers, b"content-encoding"):
+        return body
     decoder = Decoder(headers)
     plain = decoder.decode(body)
     if not decoder.is_at_end:

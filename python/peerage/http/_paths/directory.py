@@ -49,6 +49,7 @@ Words = dict[bytes, int]
 _seen: weakref.WeakKeyDictionary[Node, dict[bytes, Words]] = weakref.WeakKeyDictionary()
 
 
+@functools.lru_cache(ORIGINS_REMEMBERED)
 def bit_of(origin: str) -> int:
     """Return the bit of an origin under CHANGED. Few other origins of its list share it."""
     return 1 << (_hash_of(origin) // LISTS % ORIGIN_BITS)
@@ -73,15 +74,18 @@ async def read(caller: TimedCaller, origin: str, *, is_changed: bool = False) ->
     """Return an origin's list, once it has the default cache, and perhaps that origin under CHANGED.
 
     Raise an Error, or return no words, if that fails."""
-    wanted = {DEFAULT: ALL_PATHS, CHANGED: bit_of(origin)} if is_changed else {DEFAULT: ALL_PATHS}
     listed = peek(caller.node, origin)
-    if _merged(listed, wanted) != listed:
+    changed = bit_of(origin) if is_changed else 0
+    if listed.get(DEFAULT) != ALL_PATHS or changed & ~listed.get(CHANGED, 0):
+        wanted = {DEFAULT: ALL_PATHS, CHANGED: changed} if is_changed else {DEFAULT: ALL_PATHS}
         token = collecting.set(None)  # the result of a cached function does not depend on a list
         try:
             listed = await _extend(caller, _key_of(origin), wanted)
         finally:
             restore(token)
-    _seen.setdefault(caller.node, {})[_key_of(origin)] = _merged(seen(caller.node, origin), listed)
+    known = seen(caller.node, origin)
+    if known != listed:
+        _seen.setdefault(caller.node, {})[_key_of(origin)] = _merged(known, listed)
     return listed
 
 

@@ -11,18 +11,17 @@ origin, so each drop of a folder takes all of those.
 from __future__ import annotations
 
 import functools
-import zlib
 from collections.abc import Collection, Set
 from typing import NamedTuple
 
 from ..._adapters.http.urls import Target, split_url, target_of
 from ..._base import checks
 from ..._base.greenlets import run_to_end
-from ..._base.interruptions import ignoring
+from ..._base.interruptions import expected, ignoring
 from ..._cache import asking
 from ..._cache.integration_api import is_ready
 from ..._keys.keys import FullTag, Names, without_versions
-from ..._native import ClosedError, Error, has_former_release, path_spellings
+from ..._native import ClosedError, Error, folder_tags, has_former_release, path_spellings, target_key
 from ..._node.node import Node
 from ..._node.writes import DELETE, Change, HastyChange, new_tuple
 from . import directory
@@ -30,8 +29,6 @@ from .callers import TimedCaller
 
 DEFAULT_CACHE = directory.DEFAULT.decode()
 NAME = b"peerage.http"  # it stands where a function's name stands in its keys
-FOLDERS_MAX = 5  # a value has at most seven tags
-TAGS_PER_DEPTH = 4096
 
 
 class Paths(NamedTuple):
@@ -55,31 +52,29 @@ def cache_of(names: Names) -> bytes:
     return without_versions(names.prefix)
 
 
-def key_of(cache: bytes, target: Target) -> bytes:
-    return b"%s:%s:g%s" % (cache, NAME, target.digest())
+def start_of_keys(cache: bytes) -> bytes:
+    """Return what `target_key` takes to make the key of a generation in this cache."""
+    return b"%s:%s:g" % (cache, NAME)
 
 
 def is_mixed(node: Node) -> bool:
     """Return whether the fleet may have a worker of 0.14.0."""
-    with ignoring(ClosedError):
+    try:
         return not is_ready(node) or has_former_release(node.native)
-    return False
+    except expected(ClosedError):
+        return False
 
 
 def tags_of(node: Node, target: Target) -> FullTag:
     """Return the tags of a path's generation. In a mixed fleet they include the one that 0.14.0 drops."""
-    former, *of_folders = _all_tags(target)
-    return FullTag(b",".join([former, *of_folders] if is_mixed(node) else of_folders), "latin-1")
+    former = _former_tag(target.origin)
+    tags = folder_tags(former, target.path.encode("utf-8", "replace"))
+    return FullTag(b",".join([former, *tags] if is_mixed(node) else tags), "latin-1")
 
 
 @functools.lru_cache(directory.ORIGINS_REMEMBERED)
-def _all_tags(target: Target) -> list[bytes]:
-    """Return the former tag, and those of the folders from the root down. A path counts as a folder itself."""
-    origin = Target(target.origin, "").digest().decode()
-    names = target.path.encode("utf-8", "replace").split(b"/")[: FOLDERS_MAX + 1]
-    hashes = (zlib.crc32(b"/".join(names[: depth + 1])) % TAGS_PER_DEPTH for depth in range(len(names)))
-    tags = origin, *(f"{origin}.{depth}.{each}" for depth, each in enumerate(hashes))
-    return [directory.NAMES.tag(tag) for tag in tags]
+def _former_tag(origin: str) -> bytes:
+    return directory.NAMES.tag(target_key(b"", (origin, "")).decode())
 
 
 async def delete(caller: TimedCaller, caches: Collection[bytes], paths: Paths) -> None:
@@ -96,19 +91,20 @@ async def _changes_for(
     `is_changed` ends the adoption of the responses of 0.13.0, whose generations in other caches nobody can name.
     """
     node = caller.node
-    targets = [new_tuple(Target, each) for each in paths.spellings()]
-    keys = {key_of(cache, target) for cache in caches for target in paths.named}
+    targets = paths.spellings()
+    keys = {target_key(start_of_keys(cache), target) for cache in caches for target in paths.named}
     marks = []
-    for origin in {target.origin for target in targets}:
+    for origin in {origin for origin, _ in targets}:
         listed = {}
         with ignoring(Error):
             listed = await directory.read(caller, origin, is_changed=is_changed)
         seen = directory.seen(node, origin)
         if not seen:  # any cache may have generations of 0.14.0
-            marks.append(Change.mark(_all_tags(Target(origin, ""))[0]))
+            marks.append(Change.mark(_former_tag(origin)))
         is_sure = listed and node.enabled and not is_mixed(node)  # a list from Redis may be outdated
         for cache in {directory.DEFAULT, *seen, *(() if is_sure else caches)} - {directory.CHANGED}:
-            keys.update(key_of(cache, target) for target in targets if target.origin == origin)
+            start = start_of_keys(cache)
+            keys.update([target_key(start, target) for target in targets if target[0] == origin])
     return [new_tuple(HastyChange, (DELETE, [(key, b"") for key in keys], [], 0)), *marks]
 
 
@@ -136,6 +132,7 @@ def drop(node: Node, target: Target) -> asking.Report:
         changes = run_to_end(_changes_for(caller, (), Paths({target}), is_changed=True))
     else:
         run_to_end(directory.read(caller, target.origin, is_changed=True))
-        tags = _all_tags(Target(target.origin, target.path.removesuffix("/*")))
-        changes = [Change.mark(tags[0]), Change.mark(tags[-1])]
+        former = _former_tag(target.origin)
+        tags = folder_tags(former, target.path.removesuffix("/*").encode("utf-8", "replace"))
+        changes = [Change.mark(former), Change.mark(tags[-1])]
     return asking.change(node, *changes).report
