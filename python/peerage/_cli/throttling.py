@@ -176,6 +176,8 @@ def _steer(peers: Peers, order: Order, name: str, before: Survey) -> bool:
         say(f"{name}: {_describe_change(order, before, survey.row(name))}")
         _show_narrower_blocks(survey, name)
         _note_silent(survey)
+    if peers._node.works_on_snapshots:
+        peers.close()  # only a graceful close updates this host's file of throttles
     return not survey.silent
 
 
