@@ -166,7 +166,7 @@ def test_all_monitors_show_the_hit_rate_and_the_reason(worker_here, origin, comm
     report = command("explain", f"{origin.upper()}/hidden")
     assert report.startswith(f"{origin}, an origin in the cache feeds requests 10 hits 6 (60.0 %)")
     assert "not stored no-store (3)" in report
-    assert "3 not stored: no-store" in command("explain", "feeds")
+    assert "not stored no-store (3)" in command("explain", "feeds")
     assert f"among the origins there is {origin}" in command("explain", "http://127.0.0.1", code=2)
 
     text = metrics.text(worker_here)
@@ -266,7 +266,7 @@ def test_an_operator_sees_and_ends_the_pause_of_one_set_of_credentials(worker_he
 
     assert [status("no-store", f"user-{number}") for number in range(5)] == [200] * 5
     assert labels() == {"api"}
-    assert status("limited", "hidden") == status("no-store", "hidden") == 429
+    assert [status("limited", "hidden") for _ in range(2)] == [429, 429]
     paused, parent = json.loads(command("throttle", "--json"))["throttles"]
     assert (paused["parent"], paused["paused_by"], parent["name"]) == ("api", "Retry-After", "api")
     assert labels() == {"api", "api#*"}

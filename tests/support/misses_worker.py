@@ -11,11 +11,10 @@ import peer_worker
 from django.conf import settings
 from django.http import HttpResponse
 from django.test import RequestFactory
+from rig.internals import internal
 
 import peerage
-from peerage._monitoring.diagnosis import inquiry
 from peerage._monitoring.fleet import Fleet
-from peerage._node import usage as usage_module
 from peerage.integrations.responses import ResponseCache
 
 settings.configure(ALLOWED_HOSTS=["*"], SECRET_KEY="for tests")
@@ -213,11 +212,11 @@ def ask(*calls):
 
 def time_runs_by_cpu():
     """Leave the waits for the CPU out of the time of runs. One such wait would outweigh the keys of a few runs."""
-    usage_module.time = types.SimpleNamespace(monotonic=time.thread_time, time=time.time)
+    internal("_node.usage").time = types.SimpleNamespace(monotonic=time.thread_time, time=time.time)
 
 
 def usage(name=""):
-    return inquiry.ask_fleet(peers._node, name)
+    return internal("_monitoring.diagnosis.inquiry").ask_fleet(peers._node, name)
 
 
 def snapshot():
