@@ -217,7 +217,7 @@ def test_a_page_warns_only_if_it_is_stored_for_long(site):
 def test_explain_and_the_dashboard_show_it_and_it_hides_no_other_report(site):
     site.shop.define(
         "made = function(lambda: where(timezone.now()), 'offers')\nmade()\n"
-        "from peerage._cache import explain\nfrom peerage.dashboard.answers import Answers"
+        "from peerage._monitoring import explain\nfrom peerage.dashboard.answers import Answers"
     )
     [line] = site.do("peers.explain(made).unfollowed")
     assert line in site.shop.log
