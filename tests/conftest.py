@@ -170,7 +170,11 @@ def keeps_the_clock(request):
 
 @pytest.fixture(autouse=True)
 def forgets_the_databases():
-    """The engines of earlier tests would count as the databases of other tenants."""
+    """The engines and schemas of earlier tests would count as the databases of other tenants."""
+    connections = getattr(sys.modules.get("django.db"), "connections", None)
+    if connections is not None and "settings" in vars(connections):
+        for connection in connections.all(initialized_only=True):
+            vars(connection).pop("schema_name", None)
     if chosen := sys.modules.get("peerage._databases.keys.chosen_databases"):
         chosen.known.forget()
 

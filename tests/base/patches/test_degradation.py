@@ -290,6 +290,24 @@ print(*[product.lookup().tier for _ in range(2)])
     ) == (["load", "load"], [patch])
 
 
+SCOPES = [
+    ("sqlalchemy.scopes", SQLALCHEMY, "orm.scoped_session.__init__ = property(orm.scoped_session.__init__.__get__)")
+]
+
+
+@cases(SCOPES)
+def test_without_the_patch_for_scoped_sessions_a_row_is_still_stored(patch, setting, change):
+    assert run(
+        setting
+        + change
+        + """
+import peerage
+product = peerage.cache().cached(name="row", pickle=True)(lambda: load())
+print(*[product.lookup().tier for _ in range(2)])
+"""
+    ) == (["load", "local"], [patch])
+
+
 EXPIRY = [("sqlalchemy.expiry", SQLALCHEMY, "orm.loading._new_runid = object")]
 
 
@@ -538,7 +556,7 @@ def test_a_program_goes_on_without_a_patch(patch, setting, change):
 
 @pytest.mark.quick
 def test_each_patch_is_broken_by_a_case_of_this_file():
-    tables = TRANSACTIONS + TABLES + SLICES + ANNOTATIONS + ROWS + RENEWAL + EXPIRY + EDITS
+    tables = TRANSACTIONS + TABLES + SLICES + ANNOTATIONS + ROWS + RENEWAL + EXPIRY + EDITS + SCOPES
     tables += REQUESTS + TEMPLATES + SERVERS + OTHERS
     of_names = {name for name in CATALOG if name.endswith(".names")}  # tests/node/processes/test_server_names.py
     assert {case[0] for case in tables} == set(CATALOG) - of_names
