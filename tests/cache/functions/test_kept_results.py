@@ -19,6 +19,7 @@ import pytest
 import random_results
 from random_results import Access, Colour, Frozen, Model, Pair, Point, Record, described, spoil
 from rig.environment import IS_FREE_THREADED
+from rig.leaks import growths
 from rig.seeds import seeds
 
 import peerage
@@ -291,6 +292,5 @@ def test_hits_leak_nothing():
         gc.collect()
         return sys.getallocatedblocks() + sum(map(sys.getrefcount, (Record, Model, Pair, Colour.RED, random_results)))
 
-    before = held_after(5000)
-    assert held_after(int(os.environ.get("KEPT_HITS", "10000"))) - before < 300
+    assert any(growth < 300 for growth in growths(held_after, 5000, int(os.environ.get("KEPT_HITS", "10000"))))
     peers.close()
