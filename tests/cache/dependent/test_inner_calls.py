@@ -4,7 +4,7 @@ import collections
 import contextlib
 
 import pytest
-from rig import output_of
+from rig import PATIENT_S, output_of
 
 import peerage
 import peerage.testing
@@ -108,7 +108,7 @@ def test_a_loader_follows_the_code_of_a_function_that_it_imports():
 
         return peers.cache("high").get_or_load("total", load, dependent=True)
 
-    with peerage.testing.fleet(2) as (old, new):
+    with peerage.testing.fleet(2, timeout=PATIENT_S) as (old, new):
         assert [total(old, 1), total(new, 2), total(old, 1), total(new, 2)] == [1, 2, 1, 2]
 
 

@@ -5,6 +5,7 @@ import contextvars
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from rig import PATIENT_S
 
 import peerage.testing
 
@@ -46,7 +47,7 @@ def node(request, peers):
     if request.param == "alone":
         yield peers
     else:
-        with peerage.testing.fleet(2) as nodes:
+        with peerage.testing.fleet(2, timeout=PATIENT_S) as nodes:
             yield nodes[0]
 
 

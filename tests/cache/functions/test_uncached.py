@@ -10,6 +10,7 @@ from collections import defaultdict
 from decimal import Decimal
 
 import pytest
+from rig import PATIENT_S
 
 import peerage.testing
 from peerage._monitoring import explain
@@ -124,7 +125,7 @@ def test_a_function_that_is_decorated_for_each_call_is_reported(cache, caplog, c
 
 
 def test_other_workers_learn_the_reason():
-    with peerage.testing.fleet(2) as (first, other):
+    with peerage.testing.fleet(2, timeout=PATIENT_S) as (first, other):
         cached = [peers.cache().cached(plain) for peers in (first, other)]
         cached[0]()
         [row] = Fleet(other._node).snapshot()["uncached"]

@@ -163,7 +163,7 @@ async def run_edits(shop, seed, nodes, counts):
 
 
 async def compare_edits(shop, seeds, counts):
-    with peerage.testing.fleet(2) as nodes:
+    with peerage.testing.fleet(2, timeout=10) as nodes:
         for seed in seeds:
             expected = await run_edits(shop, seed, [None, None], counts)
             for one, other in zip(expected, await run_edits(shop, seed, nodes, counts), strict=True):

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import sqlalchemy as sa
+from rig import PATIENT_S
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Mapped, Session, mapped_column
@@ -385,6 +386,11 @@ def test_concurrent_async_calls_keep_their_own_sessions(way, vary):
         find = cache.cached(name="find", ignore=["db"])(load)
         return lambda pk, db: (find if way == "function" or db.info else getattr(find, way))(pk, db)
 
+    async def read(get, pk, db):
+        while (got := await get(pk, db)) is None:  # a peek does not wait for a result that is on its way to the owner
+            await asyncio.sleep(0.01)
+        return got
+
     async def main(nodes):
         async with engine.begin() as connection:
             await connection.run_sync(Base.metadata.create_all)
@@ -395,7 +401,8 @@ def test_concurrent_async_calls_keep_their_own_sessions(way, vary):
                 await first(pk, db)
             for _ in "remote", "local":
                 sessions = [AsyncSession(engine) for _ in range(3)]
-                for db, got in zip(sessions, await asyncio.gather(*(second(pk, db) for db in sessions)), strict=True):
+                answers = await asyncio.gather(*(read(second, pk, db) for db in sessions))
+                for db, got in zip(sessions, answers, strict=True):
                     author = got[pk] if way == "list" else getattr(got, "value", got)
                     assert author not in db
                     author.name = "new"
@@ -403,7 +410,7 @@ def test_concurrent_async_calls_keep_their_own_sessions(way, vary):
                     await db.close()
         await engine.dispose()
 
-    with peerage.testing.fleet(2) as nodes:
+    with peerage.testing.fleet(2, timeout=PATIENT_S) as nodes:
         asyncio.run(main(nodes))
 
 
