@@ -42,6 +42,7 @@ def test_many_stars_do_not_backtrack():
     assert not Glob(b"a*" * 50 + b"b").matches(b"a" * 1000)
 
 
+@pytest.mark.slow
 def test_the_memory_of_a_delete_does_not_grow_with_its_keys(peers, monkeypatch):
     cache = peers.cache("c", transactions=False)  # for a later commit, an aware cache keeps its last invalidations
 

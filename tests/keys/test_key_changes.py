@@ -93,6 +93,7 @@ def test_a_cached_property_may_make_a_tool(key, load):
     assert key(used(make())) == key(used(make()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "load",
     [
@@ -109,6 +110,7 @@ def test_much_data_in_a_cached_property_counts(key, load):
     assert key(used(make())) == key(used(make())) != key(changed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("load", [lambda: [0] * (1 << 25), lambda: [bytes(1 << 20)] * 5000, lambda: (n for n in "a")])
 def test_a_cached_property_that_can_not_be_read_shares_no_key(key, load):
     record = used(record_with(lambda self: load())())

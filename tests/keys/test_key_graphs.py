@@ -328,6 +328,7 @@ print(peerage.cache().cached(name="f")(lambda record: 1).key(make(1)))
 """
 
 
+@pytest.mark.slow
 def test_processes_agree_on_the_key_of_a_record_with_tools():
     keys = {
         subprocess.check_output([sys.executable, "-c", OTHER_PROCESS], env=os.environ | {"PYTHONHASHSEED": seed})

@@ -429,6 +429,7 @@ def test_what_a_record_holds_is_read_once_and_within_the_limit(cache, caplog):
     assert "a Search keeps too much beside its fields" in caplog.text
 
 
+@pytest.mark.slow
 def test_a_record_that_holds_too_much_runs_each_call_and_still_invalidates(cache):
     size, huge = cache.cached(lambda search: len(search.filters)), searching([bytes(1 << 20)] * 300)
     assert [size(Search()), size(huge), size.lookup(huge).tier] == [0, 1, "load"]

@@ -18,9 +18,9 @@ THREADED = [
     for name in PROGRAMS
     if re.search(r'"(shell/|tests/support/shell_|peerage\.h)', (NATIVE / "tests" / f"{name}.c").read_text())
 ]
-# These also break each rule in turn, to prove that their checker notices it.
+# In a whole run, these have all their seeds, and break each rule in turn to prove that their checker notices it.
 BREAKING = [
-    name for name in PROGRAMS if re.search("BREAKS_RULES|needed_rules.h", (NATIVE / "tests" / f"{name}.c").read_text())
+    name for name in PROGRAMS if re.search(r"seeds\.h|needed_rules\.h", (NATIVE / "tests" / f"{name}.c").read_text())
 ]
 SANITIZER_OPTIONS = {
     "ASAN_OPTIONS": "detect_leaks=1:strict_string_checks=1",
@@ -80,6 +80,7 @@ def test_native_tests_have_no_data_race(native_build, name):
     assert cases(run(native_build("tsan") / "tests" / name)) > 0
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(not list((NATIVE / "sim").glob("*.c")), reason="no simulator")
 def test_the_simulator_repeats_a_run_from_its_seed(native_build):

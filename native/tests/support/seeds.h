@@ -1,5 +1,5 @@
 /* A simulation takes several times as long with sanitizers. So that build runs a quarter of the seeds, and leaves it to
- * the plain build to prove that the checkers notice a broken rule. PEERAGE_TEST_BRIEF leaves that proof out too. */
+ * the plain build to prove that the checkers notice a broken rule. PEERAGE_TEST_BRIEF does the same to the plain build. */
 #ifndef PEERAGE_TESTS_SUPPORT_SEEDS_H
 #define PEERAGE_TESTS_SUPPORT_SEEDS_H
 
@@ -11,7 +11,8 @@
 #define IS_SANITIZED 0
 #endif
 
-#define BREAKS_RULES (!IS_SANITIZED && !getenv("PEERAGE_TEST_BRIEF"))
-#define SEEDS_OF(all) (IS_SANITIZED ? (all) / 4 : (all))
+#define IS_BRIEF (IS_SANITIZED || getenv("PEERAGE_TEST_BRIEF"))
+#define BREAKS_RULES (!IS_BRIEF)
+#define SEEDS_OF(all) (IS_BRIEF ? (all) / 4 : (all))
 
 #endif

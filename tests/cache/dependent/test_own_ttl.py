@@ -8,7 +8,7 @@ import pytest
 import peerage
 import peerage.testing
 
-pytestmark = [pytest.mark.quick, pytest.mark.moves_clock]
+pytestmark = pytest.mark.moves_clock
 
 DAY_S = 86_400
 

@@ -338,6 +338,7 @@ def test_recovery_a_hung_run_does_not_keep_a_stale_result_for_good(new_key, at_o
     until(lambda: key.values() == {"new"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at_owner, keys", [(False, 1), (True, 1), (True, 10)])
 def test_recovery_an_hour_of_hanging_takes_few_threads(at_owner, keys):
     program = f"""

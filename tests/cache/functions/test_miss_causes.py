@@ -366,6 +366,7 @@ def test_counts_outlive_a_function_and_its_copies_share_a_row(peers, cache):
         peers._node.figures._ledger.save([])
 
 
+@pytest.mark.slow
 def test_thousands_of_names_give_a_short_answer_that_adds_up(peers):
     caches = [peers.cache(f"cache {number}") for number in range(2000)]
     for cache in caches:

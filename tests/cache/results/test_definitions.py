@@ -155,6 +155,7 @@ def test_a_value_under_a_calls_key_takes_the_functions_stamp_and_tags(load, writ
     assert shop.f(1) == "body"
 
 
+@pytest.mark.slow
 def test_an_overflow_of_marks_neither_drops_stamped_results_nor_revives_cleared_ones(cache):
     kept, cleared = (cache.cached(name=name)(lambda: 1) for name in ("kept", "cleared"))
     kept(), cleared(), cleared.invalidate_all()

@@ -204,6 +204,7 @@ def recovers(seed, **change):
     return world.recover(TTL + AGAIN_S + 4) == set(NAMES)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("habit", HABITS)
 def test_each_lease_is_granted_again_when_the_faults_end(habit):
     assert [seed for seed in SEEDS[:max(1, len(SEEDS) // 5)] if not recovers(seed, habit=habit)] == []
@@ -350,6 +351,7 @@ class GrantsAtOnceAfterItsStart(SimpleArbiter):
         return super().ask(round._replace(known_epoch=0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", [
     {"session": CountsFromAnswer}, {"session": WorksForWholeTtl}, {"session": BelievesLateAnswers},
     {"session": IgnoresTheList}, {"session": TakesEarly}, {"session": CountsEpochsFromOne},

@@ -253,6 +253,7 @@ def test_drawn_texts_raise_nothing_and_keep_their_length_and_their_first_write()
             assert set(filter(str.isalpha, words_of(code))) <= set(words_of(code_of(text))), text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "filler",
     [

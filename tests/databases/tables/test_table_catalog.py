@@ -263,7 +263,6 @@ def chain_of(count):
     ]
 
 
-@pytest.mark.quick
 def test_the_work_for_a_catalog_grows_with_its_size():
     def look_up(count):
         catalog = Catalog(chain_of(count))
