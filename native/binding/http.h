@@ -37,7 +37,8 @@ int http_read_terms(PyObject *, void *out);
 int http_headers_add(PyObject *module);
 PyObject *http_lowered(struct span name);
 
-/* http_rules.c */
+/* http_rules.c. The first function gives a read its address and the served HEADs of this process. Its caller keeps both `str`. */
+bool http_lend_address(struct http_loan *, PyObject *origin, PyObject *url, struct http_request *out);
 int http_rules_add(PyObject *module);
 
 /* http_entries.c. A reply is a tuple with the fields of a Reply, and an entry comes in a Hit. */

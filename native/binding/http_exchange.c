@@ -304,18 +304,19 @@ static enum http_method method_of(PyObject *text)
 }
 
 /* `given` is (headers, terms, (ignored, max_body, obeys_callers, background, has_failed_function), is_streamed, is_hidden,
- * why its origin shares nothing). */
+ * why its origin shares nothing, origin, URL). */
 static bool read_read(struct exchange_object *self, PyObject *given)
 {
     struct http_request *request = &self->request;
     struct http_options *options = &request->options;
-    PyObject *headers, *unshared, *bypassing;
+    PyObject *headers, *unshared, *origin, *url, *bypassing;
     long long max_body;
 
     if (!http_loan_keep(&self->loan, Py_NewRef(given)) ||
-        !PyArg_ParseTuple(given, "OO&(O&LO&O&O&)O&O&U", &headers, http_read_terms, &request->terms, http_read_ignored, &options->ignored,
+        !PyArg_ParseTuple(given, "OO&(O&LO&O&O&)O&O&UUU", &headers, http_read_terms, &request->terms, http_read_ignored, &options->ignored,
                           &max_body, FLAG(options->obeys_callers), FLAG(options->background), FLAG(options->has_failed_function),
-                          FLAG(request->is_streamed), FLAG(request->is_hidden), &unshared) ||
+                          FLAG(request->is_streamed), FLAG(request->is_hidden), &unshared, &origin, &url) ||
+        !http_lend_address(&self->loan, origin, url, request) ||
         PyContextVar_Get(state.bypassing, NULL, &bypassing) < 0)
         return false;
     request->is_bypassing = bypassing == Py_True;

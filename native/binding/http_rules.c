@@ -160,6 +160,25 @@ static PyObject *ignores_cookie(PyObject *module, PyObject *args)
     return PyBool_FromLong(http_ignores_cookie(&ignored, name));
 }
 
+/* HEADs. Python forks only while no other thread runs in here, also without the GIL. */
+
+static struct http_served_heads served_heads;
+
+bool http_lend_address(struct http_loan *loan, PyObject *origin, PyObject *url, struct http_request *out)
+{
+    out->served_heads = &served_heads;
+    return http_lend_text(loan, origin, &out->address.origin) && http_lend_text(loan, url, &out->address.url);
+}
+
+/* forget_served_heads(), between tests */
+static PyObject *forget_served_heads(PyObject *module, PyObject *unused)
+{
+    (void)module;
+    (void)unused;
+    http_served_heads_clear(&served_heads);
+    Py_RETURN_NONE;
+}
+
 /* Paths and models. */
 
 /* path_fits(pattern, path) */
@@ -226,6 +245,7 @@ static PyMethodDef functions[] = {
     {"has_body", has_body, METH_VARARGS, NULL},
     {"keyed_headers", keyed_headers, METH_VARARGS, NULL},
     {"ignores_cookie", ignores_cookie, METH_VARARGS, NULL},
+    {"forget_served_heads", forget_served_heads, METH_NOARGS, NULL},
     {"path_fits", path_fits, METH_VARARGS, NULL},
     {"searched_path", searched_path, METH_O, NULL},
     {"model_in_path", model_in_path, METH_VARARGS, NULL},
@@ -233,5 +253,5 @@ static PyMethodDef functions[] = {
     {NULL, NULL, 0, NULL},
 };
 
-/* These functions touch no state of the binding, so they need no lock. */
+/* These functions need no lock of the binding. The served HEADs have their own. */
 int http_rules_add(PyObject *module) { return PyModule_AddFunctions(module, functions); }

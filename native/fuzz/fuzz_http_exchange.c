@@ -1,5 +1,5 @@
 /* The exchange. The input chooses a request, and for each step any result or any trouble, and when memory runs out.
- * So the steps come in every order that a caller can bring about. The four promises of exchange.h must hold. */
+ * So the steps come in every order that a caller can bring about. The five promises of exchange.h must hold. */
 #include <stdlib.h>
 
 #include "core/base/bytes.h"
@@ -7,6 +7,7 @@
 #include "core/http/exchange.h"
 
 #define STEPS_MAX 200u
+#define EXCHANGES 4u
 
 int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes);
 
@@ -15,13 +16,19 @@ static const char *const lines[] = {
     "cache-control:no-cache",   "cache-control:only-if-cached", "cache-control:min-fresh=30", "etag:a", "etag:b", "if-none-match:a",
     "set-cookie:a=1",           "set-cookie:GCLB=1", "vary:*", "content-length:4", "content-type:text/event-stream", "range:1", "age:70",
 };
+/* The headers of a reader of ranges, and of its responses. */
+static const char *const of_ranges[] = {
+    "range:bytes=0-3", "if-match:a", "if-range:a", "etag:a", "etag:b", "content-range:bytes 0-3/4", "content-range:bytes 0-3/9", "content-length:4",
+};
 static const int statuses[] = {200, 200, 200, 304, 304, 206, 401, 403, 404, 412, 429, 503};
+static const int statuses_of_ranges[] = {206, 206, 206, 200, 304, 412, 416, 503};
 
 /* What the caller has been told so far. */
 struct world {
     struct reader choices;
     struct arena arena;         /* its own, which never fails */
     struct http_request request;
+    bool reads_ranges;
     unsigned sends, open_loads;
     bool holds_slots, is_uncounted, must_invalidate, has_had_error;
 };
@@ -47,7 +54,8 @@ static void draw_head(struct world *w, struct http_head *head)
     struct http_headers headers = {take_room(w, 3 * sizeof(struct http_header)), 0};
 
     for (unsigned left = choose(w, 4); left > 0; left--) {
-        struct span value = span_text(lines[choose(w, ARRAY_COUNT(lines))]), name = text_take(&value, ':');
+        const char *line = w->reads_ranges ? of_ranges[choose(w, ARRAY_COUNT(of_ranges))] : lines[choose(w, ARRAY_COUNT(lines))];
+        struct span value = span_text(line), name = text_take(&value, ':');
         http_headers_append(&headers, (struct http_header){name, value, NULL});
     }
     http_head_init(head, headers, &w->arena);
@@ -57,7 +65,8 @@ static const struct http_reply *draw_reply(struct world *w)
 {
     struct http_reply *reply = take_room(w, sizeof *reply);
 
-    reply->response.status = statuses[choose(w, ARRAY_COUNT(statuses))];
+    reply->response.status = w->reads_ranges ? statuses_of_ranges[choose(w, ARRAY_COUNT(statuses_of_ranges))]
+                                             : statuses[choose(w, ARRAY_COUNT(statuses))];
     reply->body = TEXT("body");
     draw_head(w, &reply->response.head);
     return reply;
@@ -71,6 +80,7 @@ static struct http_found draw_entry(struct world *w)
 
     http_entry_make(entry, draw_reply(w), &terms, &(struct http_arrival){0}, &w->arena);
     entry->token = span_of(&"123"[choose(w, 3)], 1);
+    entry->needs_token = false;
     http_entry_update(entry, &residence, &w->request.terms, &w->arena);
     return (struct http_found){entry, (enum http_tier)choose(w, 3)};
 }
@@ -110,10 +120,25 @@ static struct http_result draw_result(struct world *w, const struct http_step *s
     return r;
 }
 
+/* Check an entry that the exchange has made of the upstream's response. */
+static void check_stored(const struct world *w, const struct http_entry *entry)
+{
+    const struct http_response *response = &entry->reply.response;
+    struct span pin = http_pin_of(&w->request.head);
+
+    if (entry->needs_token && (response->status == 206 || (pin.bytes && w->request.role == HTTP_ROLE_READ)))
+        require(response->status == 206 && pin.bytes && span_equal(pin, http_strong_etag(&response->head)));
+}
+
 /* Check a step, and note what it and its result oblige the exchange to do. A step that has had trouble counts as tried. */
 static void check(struct world *w, const struct http_step *step, const struct http_result *r)
 {
+    if (step->kind == HTTP_STEP_FINISH)
+        check_stored(w, step->entry);
     switch (step->kind) {
+    case HTTP_STEP_LOOK:
+        require(!http_has(&w->request.head, HTTP_RANGE) || (http_pin_of(&w->request.head).bytes && w->request.terms.has_ttl));
+        break;
     case HTTP_STEP_SEND:
         require(!w->holds_slots && !w->is_uncounted && !w->has_had_error);
         require(++w->sends == 1 || step->is_for_cache);
@@ -151,29 +176,32 @@ static void check(struct world *w, const struct http_step *step, const struct ht
     w->has_had_error |= r->trouble > HTTP_TROUBLE_OF_CACHE;
 }
 
-static void draw_request(struct world *w)
+static void draw_request(struct world *w, struct http_served_heads *served_heads)
 {
     unsigned role = choose(w, 8), flags = choose(w, 256);
 
+    w->reads_ranges = flags & 64;
     w->request = (struct http_request){
         .role = role < 4 ? HTTP_ROLE_READ : (enum http_role)(role - 4),
         .method = (enum http_method)choose(w, 3),
         .options = {.max_body = flags & 1 ? 2 : 100, .obeys_callers = true, .background = flags & 2, .has_failed_function = flags & 4},
         .terms = {.has_ttl = flags & 8, .ttl_s = 50, .stale_s = flags & 16 ? 300 : 0},
         .is_hidden = flags > 250,
+        .address = {TEXT("http://a"), TEXT("http://a/file")},
+        .served_heads = served_heads,
     };
     w->request.invalidates = w->request.role <= HTTP_ROLE_OTHER && !(flags & 32);
     draw_head(w, &w->request.head);
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
+static void run_exchange(struct reader *choices, struct http_served_heads *served_heads)
 {
-    struct world w = {.choices = reader_of(span_of(in, bytes))};
+    struct world w = {.choices = *choices};
     struct arena arena = {0};
     struct http_result result = {0};
     const struct http_step *step;
 
-    draw_request(&w);
+    draw_request(&w, served_heads);
     if (w.request.role == HTTP_ROLE_UNSEEN)
         result.found = draw_entry(&w);
     struct http_exchange *exchange = http_exchange_new(&w.request, &arena);
@@ -194,5 +222,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
     require((step->reply != NULL) == (step->ending.source != HTTP_FROM_TROUBLE && w.request.role != HTTP_ROLE_UNSEEN));
     arena_deinit(&arena);
     arena_deinit(&w.arena);
+    *choices = w.choices;
+}
+
+/* The exchanges of one process meet in its served HEADs. */
+int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
+{
+    struct reader choices = reader_of(span_of(in, bytes));
+    struct http_served_heads served_heads = {0};
+
+    for (unsigned number = 0; number < EXCHANGES; number++)
+        run_exchange(&choices, &served_heads);
+    http_served_heads_clear(&served_heads);
     return 0;
 }

@@ -6,7 +6,7 @@
 #include "core/http/inference.h"
 #include "core/http/paths.h"
 #include "core/http/patterns.h"
-#include "core/http/rules.h"
+#include "core/http/ranges.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes);
 
@@ -39,6 +39,20 @@ static void check_text(struct span text)
     require_part(http_model_in_form(text), text);
 }
 
+static void check_ranges(struct span text)
+{
+    struct http_head head = {0};
+
+    head.value[HTTP_RANGE] = head.value[HTTP_CONTENT_RANGE] = head.value[HTTP_IF_MATCH] = head.value[HTTP_ETAG] = text;
+    struct http_range asked = http_asked_range(&head), sent = http_sent_range(&head);
+    require(asked.last == HTTP_NO_NUMBER || (asked.first >= 0 && asked.first <= asked.last));
+    require(sent.last == HTTP_NO_NUMBER || http_fills_range(&head, (size_t)(sent.last - sent.first) + 1));
+    require_part(http_pin_of(&head), text);
+    struct http_response response = {206, head};
+    require(http_compare_versions(http_version_of(&response), http_version_of(&response)) != HTTP_OTHER_VERSION);
+    http_why_range_unstored(&response, http_pin_of(&head), 1000);
+}
+
 static void check_headers(struct http_headers headers, struct arena *arena)
 {
     struct http_response response = {.status = 200};
@@ -69,6 +83,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
     struct http_headers headers = http_headers_new(bytes, &arena);
 
     check_text(span_of(in, bytes));
+    check_ranges(span_of(in, bytes));
     for (struct span rest = span_of(in, bytes); rest.bytes;) {
         struct span value = text_take(&rest, '\n'), name = text_take(&value, ':');
         http_headers_append(&headers, (struct http_header){name, value, NULL});

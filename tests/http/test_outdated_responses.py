@@ -196,7 +196,7 @@ def test_a_range_contradicts_any_of_the_stored_versions(plain):
     client.get(upstream.url)
     client.request("HEAD", upstream.url)
     client.get(upstream.url, headers={"Range": "bytes=1-"})
-    assert status_of(client.request("HEAD", upstream.url)).endswith("stored")
+    assert status_of(client.get(upstream.url)).endswith("stored")
 
 
 @pytest.mark.parametrize(

@@ -50,4 +50,9 @@ peerage.http.upstream(
 peerage.http.upstream("https://api.github.com", stale="1h", throttle={"concurrency": 8, "rate": "10/s", "burst": 50})
 
 # --- s3
-peerage.http.upstream("https://photos.s3.eu-west-1.amazonaws.com", ttl={"/thumbnails/*": "10m"}, stale="1d")
+peerage.http.upstream(
+    "https://photos.s3.eu-west-1.amazonaws.com",
+    ttl={"/": "1m", "/thumbnails/*": "10m", "/models/*": "1h"},  # "/" has the listings
+    stale="1d",
+    max_body=25_000_000,
+)

@@ -41,19 +41,24 @@ void answers_made(struct http_exchange *x, const struct http_reply *reply, enum 
     complete(x, source, NULL);
 }
 
-/* Answer `only-if-cached` without a stored response (RFC 9111, 5.2.1.7). */
-void answers_not_cached(struct http_exchange *x)
+void answers_empty(struct http_exchange *x, int status)
 {
     struct http_header length = {TEXT("Content-Length"), TEXT("0"), NULL};
 
+    answers_made(x, &(struct http_reply){.response = {.status = status, .head.headers = {&length, 1}}}, HTTP_FROM_CACHE);
+}
+
+/* Answer `only-if-cached` without a stored response (RFC 9111, 5.2.1.7). */
+void answers_not_cached(struct http_exchange *x)
+{
     x->status = (struct http_cache_status){.detail = HTTP_DETAIL_ONLY_IF_CACHED};
-    answers_made(x, &(struct http_reply){.response = {.status = 504, .head.headers = {&length, 1}}}, HTTP_FROM_CACHE);
+    answers_empty(x, 504);
 }
 
 /* Inflating is most of the time of such a hit, so the caller may remember the result. */
 static bool is_worth_inflating(const struct http_reply *reply)
 {
-    return reply->body.bytes >= PACKED_BYTES_MIN && text_starts(reply->body, TEXT("\x1f\x8b")) &&
+    return reply->body.bytes >= PACKED_BYTES_MIN && reply->response.status != 206 && text_starts(reply->body, TEXT("\x1f\x8b")) &&
            span_equal(reply->response.head.value[HTTP_CONTENT_ENCODING], TEXT("gzip"));
 }
 
@@ -142,19 +147,12 @@ bool answers_own(struct http_exchange *x)
         RETURN;
     x->status = (struct http_cache_status){
         .forward = answers_why_forwarded(x),
-        .detail = f->unstored,
+        .detail = !f->unstored && x->prefers_upstream ? HTTP_DETAIL_RANGE : f->unstored,
         .is_stored = !f->unstored,
         .is_confirmed = f->is_confirmed,
     };
     CALL(f->is_confirmed ? answers_stored(x, &f->entry, true) : answers_fetched(x));
     END;
-}
-
-struct span answers_strong_etag(const struct http_reply *reply)
-{
-    struct span etag = text_trim(reply->response.head.value[HTTP_ETAG]);
-
-    return text_starts(etag, TEXT("W/")) ? SPAN_NONE : text_unquote(etag);
 }
 
 static enum http_outcome outcome_of(const struct http_exchange *x)

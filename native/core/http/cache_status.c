@@ -39,6 +39,7 @@ static const char *const details[HTTP_DETAIL_COUNT] = {
     [HTTP_DETAIL_UNAVAILABLE] = "unavailable",
     [HTTP_DETAIL_ONLY_IF_CACHED] = "only-if-cached",
     [HTTP_DETAIL_STALE_IF_ERROR] = "stale-if-error",
+    [HTTP_DETAIL_OTHER_VERSION] = "other-version",
 };
 
 static const char *const forwards[HTTP_FORWARD_COUNT] = {

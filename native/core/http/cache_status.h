@@ -41,6 +41,7 @@ enum http_detail {
     /* Why a caller gets nothing from the upstream. */
     HTTP_DETAIL_ONLY_IF_CACHED,
     HTTP_DETAIL_STALE_IF_ERROR,
+    HTTP_DETAIL_OTHER_VERSION,
 
     HTTP_DETAIL_COUNT
 };

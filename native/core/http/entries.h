@@ -20,7 +20,10 @@ struct http_reply {
 };
 
 /* Return the reason of a response that peerage makes itself. */
-static inline const char *http_made_reason(int status) { return status == 304 ? "Not Modified" : status == 504 ? "Gateway Timeout" : ""; }
+static inline const char *http_made_reason(int status)
+{
+    return status == 304 ? "Not Modified" : status == 412 ? "Precondition Failed" : status == 504 ? "Gateway Timeout" : "";
+}
 
 /* What a lifetime depends on besides the options and the stored headers, so that other options can judge it. */
 struct http_arrival {

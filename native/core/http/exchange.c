@@ -28,10 +28,10 @@ static enum http_detail why_passed(const struct http_exchange *x)
         enum http_field field;
         enum http_detail detail;
     } passing[] = {
+        {HTTP_RANGE, HTTP_DETAIL_RANGE},
         {HTTP_IF_MATCH, HTTP_DETAIL_IF_MATCH},
         {HTTP_IF_RANGE, HTTP_DETAIL_IF_RANGE},
         {HTTP_IF_UNMODIFIED_SINCE, HTTP_DETAIL_IF_UNMODIFIED_SINCE},
-        {HTTP_RANGE, HTTP_DETAIL_RANGE},
         {HTTP_UPGRADE, HTTP_DETAIL_UPGRADE},
     };
     const struct http_request *request = x->request;
@@ -46,6 +46,8 @@ static enum http_detail why_passed(const struct http_exchange *x)
         return HTTP_DETAIL_STREAM;
     if (request->is_hidden)
         return HTTP_DETAIL_TRANSPORT;
+    if (exchange_asks_range(request) && http_caches_range(&request->head, &request->terms, &request->options.ignored))
+        return request->unshared;
     for (size_t i = 0; i < ARRAY_COUNT(passing); i++) {
         if (http_has(&request->head, passing[i].field))
             return passing[i].detail;
@@ -62,22 +64,13 @@ static void note_lookup(struct http_exchange *x)
     x->has_only_redis = x->result->has_only_redis;
 }
 
-/* Return whether the answer to a read may show that the stored responses of its path are outdated. A client of S3 reads
- * a large object by a HEAD, which is cached, and by ranges, which are not. After another program's write, those ranges
- * get a 412, or come with another ETag. */
-static bool may_contradict(const struct http_exchange *x)
-{
-    int status = x->answer.response.status;
-
-    return x->source == HTTP_FROM_UPSTREAM && (status == 412 || (status == 206 && answers_strong_etag(&x->answer).bytes));
-}
-
 static bool decide_read(struct http_exchange *x)
 {
     BEGIN(IN_READ);
     if (x->request->options.obeys_callers)
         x->asked = http_directives_in(x->request->head.value[HTTP_CACHE_CONTROL]);
     x->passed = why_passed(x);
+    versions_note_request(x);
     if (x->passed == HTTP_DETAIL_TRANSPORT)
         STEP(HTTP_STEP_NOTE_HIDDEN);
     if (!x->passed) {
@@ -94,16 +87,14 @@ static bool decide_read(struct http_exchange *x)
     }
     x->is_counted = true;
     if (!x->passed)
-        CALL(reads_answer(x));
+        TRY(reads_answer(x));
     else if (http_says(&x->asked, HTTP_ONLY_IF_CACHED))
         answers_not_cached(x);
     else
-        CALL(exchange_pass(x, HTTP_FORWARD_BYPASS, x->passed));
-    if (may_contradict(x)) {
-        TRY_STEP(HTTP_STEP_CONTRADICT, .etag = x->answer.response.status == 206 ? answers_strong_etag(&x->answer) : SPAN_NONE);
-        if (x->trouble)
-            TRY_STEP(HTTP_STEP_CLOSE);
-    }
+        TRY(exchange_pass(x, HTTP_FORWARD_BYPASS, x->passed));
+    versions_note_answer(x);
+    if (!x->trouble)
+        CALL(versions_heed_answer(x));
     END;
 }
 

@@ -26,11 +26,13 @@
  *   2. Each load that is ours ends with FINISH, FAIL or RELEASE.
  *   3. A write is sent once. If it may have been applied, INVALIDATE comes before the END.
  *   4. The END comes after a bounded number of steps.
+ *   5. A 206 is stored only for a request that has pinned its ETag, and a range is answered from the store only then.
  */
 #ifndef PEERAGE_HTTP_EXCHANGE_H
 #define PEERAGE_HTTP_EXCHANGE_H
 
 #include "core/http/entries.h"
+#include "core/http/served_heads.h"
 
 /* The request. */
 
@@ -64,6 +66,8 @@ struct http_request {
     bool is_streamed;           /* its body is a stream */
     bool is_hidden;             /* foreign code sends it, and may add credentials */
     enum http_detail unshared;  /* why its origin shares nothing */
+    struct http_address address;
+    struct http_served_heads *served_heads;     /* those of the process */
 };
 
 /* The steps. Each names the fields of `struct http_step` that it has, and behind an arrow those of its result. */

@@ -14,6 +14,7 @@
 
 enum routine {
     IN_DECIDE, IN_PASS, IN_READ, IN_ANSWER_READ, IN_AS_ASKED, IN_COALESCE, IN_UNSEEN,   /* exchange.c and reads.c */
+    IN_PREFER_UPSTREAM, IN_HEED_VERSION,                                        /* reads.c and versions.c */
     IN_FOLLOW_PLANS, IN_TAKE, IN_LOAD, IN_LOAD_SUCCESSOR, IN_KEEP_LONGER, IN_FETCH_ALONE, IN_RECOVER,   /* loads.c */
     IN_FETCH_ENTRY, IN_MAKE_ENTRY, IN_JUDGE,                                    /* storing.c */
     IN_FETCH, IN_RECEIVE, IN_TAKE_BODY,                                         /* fetch.c */
@@ -104,6 +105,7 @@ struct http_exchange {
     struct http_directives asked;
     enum http_detail passed;            /* why it bypasses the cache */
     bool is_counted, has_authorization, has_only_redis;
+    bool prefers_upstream;              /* it is a HEAD whose stored response only hides failures (served_heads.h) */
     struct http_found first, found;     /* the entry with which it has begun, and the best one so far */
     const struct http_entry *old;       /* the stored entry that has expired or was refused, or NULL */
     bool has_outlasted_failure;
@@ -126,6 +128,8 @@ struct http_exchange {
     enum http_source source;
     bool is_failure;                    /* it is a failure of the upstream, which no stale response hides */
 };
+
+static inline bool exchange_asks_range(const struct http_request *r) { return r->method == HTTP_GET && http_has(&r->head, HTTP_RANGE); }
 
 static inline bool exchange_has_conditions(const struct http_exchange *x)
 {
@@ -162,15 +166,20 @@ bool fetch_run(struct http_exchange *);
 bool fetch_is_flowing(const struct fetch *);
 bool fetch_may_have_written(const struct fetch *);
 
+/* versions.c */
+void versions_note_request(struct http_exchange *);
+void versions_note_answer(struct http_exchange *);      /* also after trouble */
+bool versions_heed_answer(struct http_exchange *);
+
 /* answers.c */
 bool answers_stored(struct http_exchange *, const struct http_entry *, bool may_inflate);
 bool answers_fetched(struct http_exchange *);
 bool answers_own(struct http_exchange *);
 bool answers_stale(struct http_exchange *);
 void answers_made(struct http_exchange *, const struct http_reply *, enum http_source);
+void answers_empty(struct http_exchange *, int status);
 void answers_not_cached(struct http_exchange *);
 enum http_forward answers_why_forwarded(const struct http_exchange *);
 struct http_ending answers_ending(const struct http_exchange *);
-struct span answers_strong_etag(const struct http_reply *);
 
 #endif

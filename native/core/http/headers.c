@@ -12,6 +12,7 @@ static const struct span field_names[HTTP_FIELD_COUNT] = {
     [HTTP_CONNECTION] = TEXT_ITEM("connection"),
     [HTTP_CONTENT_ENCODING] = TEXT_ITEM("content-encoding"),
     [HTTP_CONTENT_LENGTH] = TEXT_ITEM("content-length"),
+    [HTTP_CONTENT_RANGE] = TEXT_ITEM("content-range"),
     [HTTP_CONTENT_TYPE] = TEXT_ITEM("content-type"),
     [HTTP_DATE] = TEXT_ITEM("date"),
     [HTTP_ETAG] = TEXT_ITEM("etag"),

@@ -19,7 +19,7 @@ static struct span etag_to_note(const struct http_exchange *x, const struct http
 {
     bool is_noted = entry->reply.response.status == 200 && x->request->method != HTTP_POST && entry->lifetime.failing_s > 0;
 
-    return is_noted ? answers_strong_etag(&entry->reply) : SPAN_NONE;
+    return is_noted ? http_strong_etag(&entry->reply.response.head) : SPAN_NONE;
 }
 
 #define STORE(stored) STEP(HTTP_STEP_FINISH, .entry = (stored), .seconds = http_entry_stored_s(stored), .etag = etag_to_note(x, stored))
@@ -216,6 +216,8 @@ bool loads_fetch_alone(struct http_exchange *x)
     x->cause = HTTP_CAUSE_NOT_SHARED;
     CALL(storing_fetch_entry(x, false));
     if (!x->fetch.has_entry || !http_entry_replaces(&x->fetch.entry, x->old))
+        RETURN;
+    if (x->prefers_upstream && x->fetch.is_confirmed && !x->fetch.unstored && http_entry_is_fresh(x->old))
         RETURN;
     STEP(HTTP_STEP_FIND);
     if (successor_in(x, x->result->found).entry)

@@ -108,10 +108,31 @@ static bool answer_as_asked(struct http_exchange *x)
     END;
 }
 
+/* Ask the upstream however fresh the stored response is, and keep that for failures. */
+static bool prefer_upstream(struct http_exchange *x)
+{
+    BEGIN(IN_PREFER_UPSTREAM);
+    if (exchange_has_conditions(x)) {
+        CALL(exchange_pass(x, HTTP_FORWARD_BYPASS, HTTP_DETAIL_CONDITIONAL));
+        RETURN;
+    }
+    if (!x->found.entry) {
+        STEP(HTTP_STEP_FIND);
+        x->found = x->result->found;
+    }
+    x->old = x->found.entry;
+    CALL(loads_fetch_alone(x));
+    CALL(answers_own(x));
+    END;
+}
+
 bool reads_answer(struct http_exchange *x)
 {
     BEGIN(IN_ANSWER_READ);
-    TRY(x->asked.present || exchange_has_conditions(x) ? answer_as_asked(x) : coalesce(x));
+    if (x->prefers_upstream && !http_says(&x->asked, HTTP_ONLY_IF_CACHED))
+        TRY(prefer_upstream(x));
+    else
+        TRY(x->asked.present || exchange_has_conditions(x) ? answer_as_asked(x) : coalesce(x));
     if (x->trouble) {
         TRY_STEP(HTTP_STEP_RELEASE);
         TRY_STEP(HTTP_STEP_CLOSE);

@@ -15,7 +15,10 @@ static bool is_for_one_request(int status) { return status == 206 || status == 3
 /* A server ignores the conditions of a request that would get any other status. */
 static bool can_be_validated(int status) { return status == 200 || status == 203 || status == 204; }
 
-static bool takes_ttl(int status) { return can_be_validated(status) || status == 301 || status == 308 || status == 404 || status == 410; }
+static bool takes_ttl(int status)
+{
+    return can_be_validated(status) || status == 206 || status == 301 || status == 308 || status == 404 || status == 410;
+}
 
 /* For `must-understand` (5.2.2.3). */
 static bool is_understood(int status)
@@ -42,7 +45,7 @@ bool http_is_event_stream(const struct http_head *head) { return text_mentions(h
 
 enum http_detail http_why_unstored(const struct http_response *response, const struct http_terms *terms, bool has_authorization)
 {
-    if (!http_is_storable(response->status, false))
+    if (response->status == 206 ? !terms->has_ttl : !http_is_storable(response->status, false))
         return HTTP_DETAIL_STATUS;
     struct http_directives said = http_directives_in(response->head.value[HTTP_CACHE_CONTROL]);
     bool is_forced = terms->force && terms->has_ttl && takes_ttl(response->status);

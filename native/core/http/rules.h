@@ -77,7 +77,7 @@ bool http_is_event_stream(const struct http_head *);
 
 /* Storing. The first two return HTTP_DETAIL_NONE if they have no objection. */
 
-/* Return why the status or the `Cache-Control` of a response forbids storing it (3). */
+/* Return why the status or the `Cache-Control` of a response forbids storing it (3). A 206 must also pass ranges.h. */
 enum http_detail http_why_unstored(const struct http_response *, const struct http_terms *, bool has_authorization);
 
 /* Return why a response may not fit another request with the same key. */

@@ -8,11 +8,14 @@ bool storing_has_stale(const struct http_exchange *x) { return x->old && http_en
 
 static enum http_detail why_unstored_head(const struct http_exchange *x, const struct http_response *response)
 {
+    const struct http_request *request = x->request;
     enum http_detail why = http_why_unstored(response, &x->fetch.terms, x->has_authorization);
 
+    if (!why && (response->status == 206 || exchange_asks_range(request)))
+        why = http_why_range_unstored(response, http_pin_of(&request->head), request->options.max_body);
     if (!why && exchange_has_conditions(x) && !http_has_validator(&response->head))
         return HTTP_DETAIL_CONDITIONAL;
-    return why ? why : http_why_personal(&response->head, &x->request->options.ignored, x->arena);
+    return why ? why : http_why_personal(&response->head, &request->options.ignored, x->arena);
 }
 
 /* Decide from the head whether the response is worth reading for the store. */
@@ -39,6 +42,8 @@ static enum http_detail why_unstored_body(const struct http_exchange *x, const s
         return HTTP_DETAIL_TOO_LARGE;
     if (!f->is_whole)
         return HTTP_DETAIL_STREAM;
+    if (reply->response.status == 206 && !http_fills_range(&reply->response.head, reply->body.bytes))
+        return HTTP_DETAIL_INCOMPLETE;
     return length != HTTP_NO_NUMBER && length != bytes ? HTTP_DETAIL_INCOMPLETE : HTTP_DETAIL_NONE;
 }
 
@@ -144,7 +149,7 @@ static struct http_fetched report(const struct http_exchange *x)
         .is_abandoned = x->trouble,
         .has_failed = f->has_failed,
         .is_stored = is_judged && !f->unstored,
-        .is_new = !x->old,
+        .is_new = !x->old && !exchange_asks_range(x->request),      /* or the log would advise to ignore `Range` */
         .unstored = is_judged ? f->unstored : HTTP_DETAIL_NONE,
     };
 }

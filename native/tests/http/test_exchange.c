@@ -1,61 +1,7 @@
-/* The ways of an exchange. Each test names the steps that it expects, and gives their results. */
-#include "heads.h"
-
-#include "core/http/exchange.h"
+/* The ways of an exchange. */
+#include "steps.h"
 
 #define FRESH "Cache-Control: max-age=60"
-
-static struct http_request request;
-static struct http_exchange *exchange;
-static const struct http_step *step;
-
-/* Check the present step, and give it a result. */
-#define AT(kind_, ...)                                                              \
-    do {                                                                            \
-        assert_int_equal(step->kind, HTTP_STEP_##kind_);                            \
-        step = http_exchange_next(exchange, &(struct http_result){__VA_ARGS__});    \
-    } while (0)
-#define PASS(kind) AT(kind, .yes = false)
-#define REPLY(status, lines) (&(struct http_reply){.response = {status, head_of(lines)}})
-#define SENT(status, lines) AT(SEND, .reply = REPLY(status, lines), .trip = {NOW, NOW}, .sending = {.can_read_ahead = true})
-#define READ_WHOLE() AT(READ, .yes = true, .reply = &(struct http_reply){.body = TEXT("body")})
-
-static void begin(enum http_role role, enum http_method method, const char *lines)
-{
-    request = (struct http_request){
-        .role = role,
-        .method = method,
-        .invalidates = role == HTTP_ROLE_OTHER,
-        .head = head_of(lines),
-        .options = {.max_body = 1000, .obeys_callers = true},
-    };
-    exchange = http_exchange_new(&request, &arena);
-    step = http_exchange_next(exchange, &(struct http_result){0});
-}
-
-static struct http_found stored(const char *lines, double age_s, const char *token, enum http_tier tier)
-{
-    struct http_entry *entry = arena_take(&arena, 1, sizeof *entry);
-
-    http_entry_make(entry, REPLY(200, lines), &request.terms, &(struct http_arrival){.trip = {NOW, NOW}}, &arena);
-    entry->lifetime.age_s = age_s;
-    entry->token = span_text(token);
-    return (struct http_found){entry, tier};
-}
-
-static void ends_with(int status, const char *lines, enum http_outcome outcome)
-{
-    assert_int_equal(step->kind, HTTP_STEP_END);
-    assert_int_equal(step->reply->response.status, status);
-    assert_string_equal(lines_of(step->reply->response.head.headers), lines);
-    assert_int_equal(step->ending.outcome, outcome);
-}
-
-static void ends_in_trouble(enum http_outcome outcome)
-{
-    assert_true(step->kind == HTTP_STEP_END && !step->reply && step->ending.source == HTTP_FROM_TROUBLE);
-    assert_int_equal(step->ending.outcome, outcome);
-}
 
 static void a_hit_takes_one_step(void **state)
 {
@@ -223,18 +169,6 @@ static void a_refused_write_costs_nothing_and_invalidates_nothing(void **state)
     ends_with(429, "Cache-Status: peerage; detail=paused", HTTP_OUTCOME_REFUSED);
 }
 
-static void a_range_bypasses_the_cache_and_its_etag_is_compared(void **state)
-{
-    (void)state;
-    begin(HTTP_ROLE_READ, HTTP_GET, "range: bytes=0-1");
-    SENT(206, "ETag: \"b\"");
-    PASS(LEAVE);
-    PASS(COUNT_FETCH);
-    assert_string_equal(string_of(step->etag), "b");
-    PASS(CONTRADICT);
-    ends_with(206, "ETag: \"b\"|Cache-Status: peerage; fwd=bypass; detail=range", HTTP_OUTCOME_ANSWERED);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -249,7 +183,6 @@ int main(void)
         cmocka_unit_test(a_cancelled_write_invalidates_only_if_it_was_sent),
         cmocka_unit_test(a_streamed_write_keeps_its_slots_and_invalidates_again),
         cmocka_unit_test(a_refused_write_costs_nothing_and_invalidates_nothing),
-        cmocka_unit_test(a_range_bypasses_the_cache_and_its_etag_is_compared),
     };
 
     return cmocka_run_group_tests(tests, NULL, free_arena);

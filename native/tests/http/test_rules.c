@@ -53,9 +53,10 @@ static void what_may_be_stored(void **state)
 {
     struct http_terms none = {0}, timed = {TTL(5), .is_named = true}, forced = {TTL(5), .force = true};
     struct http_terms named = {TTL(5), .force = true, .is_named = true};
-    static const int never[] = {101, 206, 304, 401, 429, 500, 503};
+    static const int never[] = {101, 304, 401, 429, 500, 503};
 
     (void)state;
+    assert_int_equal(why_unstored(206, "Cache-Control: max-age=60", none, true), HTTP_DETAIL_STATUS);
     assert_int_equal(why_unstored(200, "Cache-Control: no-store", timed, true), HTTP_DETAIL_NO_STORE);
     assert_int_equal(why_unstored(200, "Cache-Control: no-store", forced, false), HTTP_DETAIL_NONE);
     assert_int_equal(why_unstored(302, "Cache-Control: no-store", forced, false), HTTP_DETAIL_NO_STORE);

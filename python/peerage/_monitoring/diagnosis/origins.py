@@ -63,10 +63,9 @@ UNCACHED = {
     "login": "use a connection that NTLM or Negotiate has authenticated. For one user, pass `identity=` to `shield`.",
     "conditional": "have an `If-Modified-Since` or `If-None-Match` of their caller's own.",
     "changed-request": "get a header after their key was made. Set all headers on the client.",
-    **{
-        header.lower(): _WITH_HEADER.format(header)
-        for header in ("Range", "If-Range", "If-Match", "If-Unmodified-Since", "Upgrade")
-    },
+    "range": "ask for a range that is not cached, or are HEADs beside such ranges. A range needs a `ttl`, and "
+    "`If-Match` with one strong ETag.",
+    **{each.lower(): _WITH_HEADER.format(each) for each in ("If-Range", "If-Match", "If-Unmodified-Since", "Upgrade")},
 }
 
 # The other causes of misses. Each text continues the words "Most fetches".

@@ -1,15 +1,15 @@
 """Invalidates a path when the answer to a read shows that its stored responses are outdated.
 
-A client of S3 reads a large object by a HEAD, which is cached, and by ranges, which are not. After another program's
-write, those ranges get a 412, or come with another ETag. They have other keys than the HEAD, so each stored ETag is
-also noted under its URL.
+native/core/http/versions.c says which answers may. A range has another key than the HEAD that it contradicts, so each
+stored ETag is also noted under its URL.
 """
 
 from __future__ import annotations
 
 from ..._adapters.http.urls import target_of
+from ..._base import between_tests
 from ..._base.interruptions import ignoring
-from ..._native import Error
+from ..._native import Error, forget_served_heads
 from .._keys.request_keys import keyed_digest
 from .._model.calls import Call
 from .._paths.generations import Paths
@@ -21,6 +21,8 @@ from .store import Name
 
 _FIRST = b"1"  # the note of the first ETag that was stored for a URL
 _OTHER = b"2"  # the note of the first ETag that has differed from that one
+
+between_tests.resets.append(forget_served_heads)
 
 
 async def note_etag(resource: Resource, read: Name, call: Call, etag: bytes) -> None:

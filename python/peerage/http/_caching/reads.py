@@ -52,7 +52,7 @@ class Read(Steps):
         is_hidden = call.route.hidden_by and options.identity is None
         unshared = unshared_origins.why(self._resource.origin_name, options)
         request = call.headers, self._resource.terms, options.for_exchange, call.body is None, is_hidden, unshared
-        return Exchange(role, call.method, False, request)
+        return Exchange(role, call.method, False, (*request, self._resource.origin_name, call.url))
 
     @once
     def _waiter(self) -> Waiter:
