@@ -9,7 +9,7 @@ import threading
 
 import pytest
 from every_client import LIBRARIES, Process
-from rig import DEADLINE_S, releases, until
+from rig import DEADLINE_S, releases, run_python, until
 from rig.shielded import FRESH, MAIN_LIBRARIES, begin, outcome
 
 import peerage
@@ -18,6 +18,7 @@ from peerage import metrics
 from peerage._monitoring import usage_text
 from peerage._monitoring.diagnosis import inquiry, origins, traffic
 from peerage._native import HTTP_DETAILS
+from peerage._node import tracing
 from peerage.http._caching import origin_counts
 from peerage.http._caching.miss_hints import PASSED_MIN
 from peerage.http._options.ttl_patterns import UNCACHED_POSTS_MIN
@@ -143,7 +144,6 @@ def test_a_request_hangs_until_its_response_begins(process, peers, monkeypatch, 
 
 
 def test_callers_who_leave_a_hanging_upstream_do_not_hide_it(process, peers, monkeypatch):
-    monkeypatch.setattr(traffic, "GIVEN_UP_S", 1e-9)
     monkeypatch.setattr(traffic, "HANG_S", 1e-9)
     released = threading.Event()
     server = process.named(lambda _: released.wait(DEADLINE_S) and None)
@@ -154,6 +154,7 @@ def test_callers_who_leave_a_hanging_upstream_do_not_hide_it(process, peers, mon
             for number in range(traffic.SEVERAL):
                 task = asyncio.create_task(client.post(server.url))
                 await asyncio.to_thread(until, lambda number=number: server.count("POST") > number)
+                await asyncio.sleep(0.6)  # a caller who leaves within half a second has not waited in vain
                 task.cancel()
                 with contextlib.suppress(asyncio.CancelledError):
                     await task
@@ -265,3 +266,33 @@ def test_the_monitors_of_the_last_release_see_an_outage_of_posts_too(peer_env, s
         return json.loads(done.stdout)["verdict"][1]
 
     until(lambda: f"{server.url} fails in 100 % of its runs, last with HTTP 500" in line())
+
+
+def test_a_fetch_for_the_cache_has_a_span_and_any_other_request_has_none(process, monkeypatch):
+    sdk = pytest.importorskip("opentelemetry.sdk.trace")
+    ended = []
+    provider = sdk.TracerProvider()
+    provider.add_span_processor(type("Ends", (sdk.SpanProcessor,), {"on_end": staticmethod(ended.append)})())
+    monkeypatch.setattr(tracing, "find_provider", lambda: None)
+    monkeypatch.setattr(tracing, "tracer", provider.get_tracer("test"))
+    server = process.named(by_path)
+    for method in "GET", "GET", "PUT":
+        process.caller().request(method, f"{server.url}/fresh")
+    assert [span.name for span in ended if span.name.startswith("run ")] == [f"run {server.url}"]
+
+
+def test_a_forked_child_has_neither_the_counts_nor_the_open_fetches_of_its_parent(peer_env):
+    program = """
+import os, peerage
+from peerage.http._caching.origin_counts import Origin
+peers = peerage.get_peers()
+cache = peers.cache("c")
+counts = Origin(peers._node.figures.names_of("c"), "https://a.example")
+counts.request(1, "", "", False)
+sending = counts.begin(b"GET", b"", 0, False)
+sending.sent()
+if os.fork():
+    os.wait()
+print(counts.usage.totals().hits, sum(row["waiting"] for row in counts.usage.describe()), flush=True)
+"""
+    assert run_python("-c", program, env=peer_env(ENABLE_PEERS="false")).stdout.split() == ["0", "0", "1", "1"]

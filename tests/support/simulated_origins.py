@@ -6,45 +6,54 @@ from collections import Counter
 from rig.simulated_fleet import TICK_S, SimulatedFleet
 
 from peerage import ThrottledError
-from peerage._keys.key_values import escaped
-from peerage._monitoring.diagnosis import origins, traffic, upstreams
+from peerage._monitoring.diagnosis import traffic, upstreams
+from peerage.http._caching.origin_counts import Origin
 
 ORIGINS = "https://chat.example", "https://feed.example"
+STREAM_PARTS = 4
+FIRST_OUTCOME = 3  # of `enum http_outcome`
 
 
 @dataclasses.dataclass
 class Upstream:
-    """How an origin answers, and how many requests it gets in a second."""
+    """How an origin answers one kind of request, and how many of those it gets in a second."""
 
+    origin: str
+    method: str = "POST"
+    model: str = ""
     status: int = 200
     takes_s: float = 0
     rate: float = 4
     is_refused: bool = False  # by a limit of its throttle
+    gap_s: float | None = None  # it streams its answers, with this time between their parts
+    spread: float = 1  # an answer takes up to so many times as long, or as short
+    stray: tuple[int, ...] = ()  # the statuses that some visitors get, each a tenth of them
+    due: float = 0
 
 
+@dataclasses.dataclass
 class Fetch:
-    def __init__(self, clock, origin, usage, takes_s):
-        self.since = clock.now
-        self.origin = origin
-        self.usage = usage
-        self.takes_s = takes_s  # None: as long as its upstream does
-        self.is_answered = False
-        self._clock = clock
-
-    @property
-    def unanswered_s(self):
-        return 0.0 if self.is_answered else self._clock.now - self.since
+    upstream: Upstream
+    counts: Origin
+    sending: object
+    since: float  # when it has last heard of the upstream
+    takes_s: float | None  # None: as long as its upstream does
+    factor: float
+    parts: int = 0
 
 
 class FleetWithOrigins(SimulatedFleet):
-    """`outcomes` has what the callers of each origin have got. An origin whose throttle is paused refuses them."""
+    """`outcomes` has what the callers of each origin have got. An origin whose throttle is paused refuses them.
+
+    `upstreams` has one kind for each origin, under its name. A test may add others."""
 
     def __init__(self, peers, monkeypatch, random):
-        self.upstreams = {origin: Upstream() for origin in ORIGINS}
+        self.upstreams = {
+            origin: Upstream(origin, method) for origin, method in zip(ORIGINS, ("POST", "GET"), strict=True)
+        }
         self.outcomes = {origin: Counter() for origin in ORIGINS}
         self.timeout_s = 60
         self._open = []
-        self._due = dict.fromkeys(ORIGINS, 0.0)
         named = {origin: upstreams.NamedUpstream(origin, "c", is_called=True) for origin in ORIGINS}
         monkeypatch.setattr(upstreams, "named", named)
         super().__init__(peers, monkeypatch, random, functions=())
@@ -52,53 +61,79 @@ class FleetWithOrigins(SimulatedFleet):
     def start(self, address, **options):
         super().start(address, **options)
         worker = self.workers[-1]
-        for origin in ORIGINS:
-            worker.usages[origin] = usage = traffic.Traffic(self._node.figures.names_of("c"), origin)
-            usage.tally += b"/" + escaped(origin)
-            worker.figures.watch(usage)
+        worker.counts = {origin: Origin(self._node.figures.names_of("c"), origin) for origin in ORIGINS}
+        for counts in worker.counts.values():
+            counts.clock = self.clock.monotonic
+            worker.figures.watch(counts.usage)
 
-    def set(self, origin, **changes):
-        vars(self.upstreams[origin]).update(changes)
+    def set(self, kind, **changes):
+        vars(self.upstreams[kind]).update(changes)
 
-    def send(self, origin, takes_s=None):
-        fetch = Fetch(self.clock, origin, self._random.choice(self.workers).usages[origin], takes_s)
-        if self.throttles.get(origin, {}).get("paused_seconds") or self.upstreams[origin].is_refused:
-            self._end(fetch, traffic.REFUSED, ThrottledError)
+    def send(self, kind, takes_s=None):
+        upstream = self.upstreams[kind]
+        counts = self._random.choice(self.workers).counts[upstream.origin]
+        sending = counts.begin(upstream.method.encode(), upstream.model.encode(), 0, upstream.method == "GET")
+        factor = upstream.spread ** self._random.uniform(-1, 1)
+        fetch = Fetch(upstream, counts, sending, self.clock.now, takes_s, factor)
+        is_paused = self.throttles.get(upstream.origin, {}).get("paused_seconds")
+        if is_paused or upstream.is_refused:
+            error = ThrottledError("refused", reason="paused" if is_paused else "rate", retry_after=1)
+            self._end(fetch, traffic.REFUSED, error=error, is_refused=True)
         else:
-            fetch.usage.fetches.add(fetch)
+            sending.sent()
             self._open.append(fetch)
 
     def call(self):
-        for origin, upstream in self.upstreams.items():
-            self._due[origin] += TICK_S * upstream.rate
-            while self._due[origin] >= 1:
-                self._due[origin] -= 1
-                self.send(origin)
+        for kind, upstream in self.upstreams.items():
+            upstream.due += TICK_S * upstream.rate
+            while upstream.due >= 1:
+                upstream.due -= 1
+                self.send(kind)
         self.clock.now += 0.001
-        self._open = list(filter(self._goes_on, self._open))
+        self._open = [fetch for fetch in self._open if (self._flows if fetch.parts else self._waits)(fetch)]
 
-    def _goes_on(self, fetch):
-        upstream = self.upstreams[fetch.origin]
-        if fetch.unanswered_s >= (fetch.takes_s or upstream.takes_s):
-            fetch.is_answered = True
-            failure = f"HTTP {upstream.status}" if upstream.status >= 500 else None
-            self._end(fetch, traffic.FAILED if failure else traffic.ANSWERED, failure)
-        elif fetch.unanswered_s >= self.timeout_s:
-            self._end(fetch, traffic.FAILED, TimeoutError)
-        return fetch in fetch.usage.fetches
+    def _waits(self, fetch):
+        upstream = fetch.upstream
+        waited_s = self.clock.now - fetch.since
+        if waited_s >= (fetch.takes_s or upstream.takes_s * fetch.factor):
+            return self._answer(fetch)
+        if waited_s >= self.timeout_s:
+            self._end(fetch, traffic.FAILED, error=TimeoutError(), has_failed=True)
+        return waited_s < self.timeout_s
 
-    def _end(self, fetch, outcome, failure):
-        usage = fetch.usage
-        usage.fetches.discard(fetch)
-        if outcome != traffic.REFUSED:
-            usage.count_fetch(fetch, is_good=failure is None)
-        reason = "method" if fetch.origin == ORIGINS[0] else origins.MISS
-        if outcome == traffic.REFUSED:
-            usage.count_refusal(failure)
-        elif failure is not None:
-            usage.count_failed_run(failure, self.clock.now)
-        elif self.upstreams[fetch.origin].status == 401:
-            reason = "status"
-            usage.note(origins.DETAIL + reason)
-        usage.count_request(outcome, reason)
-        self.outcomes[fetch.origin][outcome] += 1
+    def _answer(self, fetch):
+        upstream = fetch.upstream
+        status = [*upstream.stray, *[upstream.status] * 10][self._random.randrange(10)]
+        is_stream = upstream.gap_s is not None and status == 200
+        fetch.sending.head(status, is_stream)
+        if status >= 500 or status == 429:
+            self._end(fetch, traffic.FAILED, has_failed=True, is_limited=status == 429)
+        else:
+            self._end(fetch, traffic.ANSWERED, unstored="status" if status >= 400 and upstream.method == "GET" else "")
+        if is_stream:
+            fetch.sending.follow()
+            fetch.sending.note_reading(is_reading=True)
+            self._take_part(fetch)
+        return is_stream
+
+    def _take_part(self, fetch):
+        fetch.sending.note_part(b"data")
+        fetch.parts += 1
+        fetch.since = self.clock.now
+
+    def _flows(self, fetch):
+        waited_s = self.clock.now - fetch.since
+        if waited_s >= fetch.upstream.gap_s * fetch.factor:
+            self._take_part(fetch)
+        elif waited_s >= self.timeout_s:
+            fetch.sending.end_body(False, fetch.counts.usage.note_cause(TimeoutError))
+            return False
+        if fetch.parts == STREAM_PARTS:
+            fetch.sending.end_body(True, "")
+        return fetch.parts < STREAM_PARTS
+
+    def _end(self, fetch, outcome, **fields):
+        fetch.sending.end(**fields)
+        reason = ("uri-miss", fields.get("unstored", "")) if fetch.upstream.method == "GET" else ("method", "method")
+        fetch.counts.request(FIRST_OUTCOME + traffic.OUTCOMES.index(outcome), *reason, False)
+        self.outcomes[fetch.upstream.origin][outcome] += 1

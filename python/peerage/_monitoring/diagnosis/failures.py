@@ -38,7 +38,7 @@ def of_usage(native: Node, usage: Usage) -> RecentFailure | None:
     if usage.last_fault is not None and now <= usage.last_fault[1] + RECENT_S:
         kind, failed_at = usage.last_fault
     return {
-        "exception": _name_of(kind),
+        "exception": name_of(kind),
         "ago_seconds": round(now - failed_at, 3),
         "stale_seconds": None if age is None else round(age, 3),
         "refused_ago_seconds": None if usage.last_refusal is None else round(now - usage.last_refusal, 3),
@@ -96,7 +96,8 @@ def _is_served(native: Node, key: bytes, stale: StaleResult) -> bool:
     return age_ms is None or now - age_ms / 1000 < (stale.stored_at + stale.failed_at) / 2
 
 
-def _name_of(kind: type[BaseException] | str) -> str:
+def name_of(kind: type[BaseException] | str) -> str:
+    """Return the name under which the monitors show a class of exceptions, or a status."""
     if isinstance(kind, str):
         return kind
     name = f"{kind.__module__}.{kind.__qualname__}".removeprefix("builtins.")

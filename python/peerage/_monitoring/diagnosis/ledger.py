@@ -79,8 +79,8 @@ class UsageLedger:
             _add_counts(row_of(subject), counts)
         for usage in usages:
             counts = self._own_counts(usage)
-            if isinstance(usage, traffic.Traffic) and (counts or usage.fetches):
-                row_of(Subject.of(usage.tally))["traffic"].append(usage.describe())
+            if isinstance(usage, traffic.Traffic) and (kinds := usage.describe()):
+                row_of(Subject.of(usage.tally))["traffic"] += kinds
             if counts:
                 subject = Subject.of(usage.tally)
                 row = row_of(subject)

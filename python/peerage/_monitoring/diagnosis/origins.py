@@ -10,11 +10,11 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from . import cures, refusals, traffic
+from .traffic import DETAIL
 
 if TYPE_CHECKING:
     from .rows import RecentFailure, WorkerRow
 
-DETAIL = "detail: "  # begins the note of a response that was not stored
 TOO_MANY_REQUESTS = "HTTP 429"
 _AS_LIMIT = " (a rate limit)"
 

@@ -1,25 +1,25 @@
-"""Counts the requests of this process to one origin (http/_caching/origin_counts.py), and adds up those of a fleet.
+"""Reports the requests of this process to one origin (native/core/http/counts.h), and adds up those of a fleet.
 
 A request has one outcome. Unless it is a hit, it also has one reason: the `detail` of its `Cache-Status`, or one of
 those in origins.py. A fetch that was sent counts as a function's run does, so the same rules say whether an origin
 fails. One that a throttle has refused is no run, and only those rules count it as a failure.
-
-A hang must show before its timeouts do. So each worker also reports for how long the upstream has been silent: since
-the oldest request that still waits, or since the first of a series of requests that have given up waiting.
 """
 
 from __future__ import annotations
 
-import math
 import time
 from collections import Counter, deque
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypedDict
+from typing import TYPE_CHECKING, NamedTuple, TypedDict
 
-from ..._node.usage import Usage
+from ..._node.usage import Totals, Usage
+from . import failures
 
 if TYPE_CHECKING:
     from ..._keys.keys import Names
+    from ..._native import Counts
+
+DETAIL = "detail: "  # begins the note of a response that was not stored
 
 # The outcomes of the requests that are no hits.
 ANSWERED = "answered"  # by the upstream, without a failure
@@ -28,23 +28,12 @@ HIDDEN = "stale"  # a stale response has hidden a failure or a refusal
 REFUSED = "refused"  # peerage has not sent it
 CANCELLED = "cancelled"  # its caller has left
 OUTCOMES = ANSWERED, FAILED, HIDDEN, REFUSED, CANCELLED
+_FIRST_OUTCOME = 3  # the number of the first of them in `enum http_outcome`
 
 HANG_S = 4.0  # a request that waits this long hangs; a monitor learns of that up to six seconds later
 HANG_USUAL_TIMES = 3  # a slow upstream hangs only after this many times its usual duration
 LONG_S = 10.0  # the limit if fewer than SEVERAL requests wait, and the upstream answers others
 SEVERAL = 3
-GIVEN_UP_S = 0.5  # a request that has ended sooner without a response has not waited in vain
-SERIES_GAP_S = 6.0  # a series of requests that have given up ends after this long without one
-USUAL_FETCHES = 31  # the usual duration is the median of this many fetches
-
-
-class OpenFetch(Protocol):
-    """A fetch that has not ended. Like all times in this file, `since` comes from `time.monotonic`."""
-
-    since: float
-
-    @property
-    def unanswered_s(self) -> float: ...
 
 
 class Requests(NamedTuple):
@@ -58,13 +47,11 @@ class Requests(NamedTuple):
 
 
 class TrafficRow(TypedDict):
-    """What one worker knows about an origin, beyond what it would know about a function."""
+    """What one worker knows about one kind of request to an origin. The first row has the counts of all kinds."""
 
     requests: list[Requests]
     broken: int  # the streams that have broken off after their request was counted
-    passed: tuple[
-        int, int, float
-    ]  # the number, the failures and the seconds of the fetches that were not for the cache
+    passed: tuple[int, int, float]  # the number, failures and seconds of the fetches that were not for the cache
     waiting: int  # the requests that were sent to the upstream, and are not answered yet
     overdue: int  # those of them that are older than HANG_S
     given_up: int  # the requests that have given up waiting, in the present series
@@ -84,156 +71,124 @@ class Hang(TypedDict):
     is_serious: bool
 
 
-class _Series(NamedTuple):
-    """Requests that have waited in vain, with no response between them."""
+class Reading(NamedTuple):
+    """The totals of an origin, as `Counts.totals` returns them."""
 
-    since: float = math.inf
-    until: float = -math.inf
-    requests: int = 0
+    hits: int
+    waited: int
+    returned: int  # the other requests, unless they have raised
+    raised: int
+    runs: int
+    failed: int
+    failed_in_a_row: int
+    seconds: float
+    succeeded_ago_s: float | None
+    broken: int
+    passed: tuple[int, int, float]
+    expired: int  # the misses with this cause that no owner has counted
+    not_shared: int
+    unstored: list[tuple[str, int]]
+    has_stored: bool
 
 
 class _Step(NamedTuple):
     number: int
-    requests: Counter[tuple[str, str]]
-    slowest_s: float
+    requests: Counter[tuple[int, str]]
     refusals: int
 
 
 class Traffic(Usage):
-    """The usage of an origin."""
+    """The usage of an origin. The engine counts, and `totals` copies its counts into the fields."""
 
-    __slots__ = (
-        "_broken",
-        "_durations",
-        "_heard_at",
-        "_last_at",
-        "_passed",
-        "_refusals",
-        "_requests",
-        "_series",
-        "_slowest_s",
-        "_stepped",
-        "_steps",
-        "fetches",
-    )
+    __slots__ = ("_counts", "_refusals", "_stepped", "_steps")
 
-    def __init__(self, names: Names, origin: str) -> None:
+    def __init__(self, names: Names, origin: str, counts: Counts) -> None:
         super().__init__(names, origin)
-        self.fetches: set[OpenFetch] = set()
+        self._counts = counts
         self.reset()
 
     def reset(self) -> None:
         """Forget the counts. A forked child calls this, because it has inherited its parent's."""
-        self._last_at: dict[tuple[str, str], float] = {}
-        self._requests: dict[tuple[str, str], int] = {}  # by outcome and reason
-        self._stepped: Counter[tuple[str, str]] = Counter()  # the part of those that earlier steps have counted
+        self._counts.reset()
+        self.notes = {}
+        self.last_failure = self.last_fault = self.last_refusal = None
+        self._stepped: Counter[tuple[int, str]] = Counter()  # the requests that earlier steps have counted
         self._steps: deque[_Step] = deque()
         self._refusals = 0  # in this step
-        self._broken = 0
-        self._passed = 0, 0, 0.0
-        self._heard_at: float | None = None
-        self._series = _Series()
-        self._durations: deque[float] = deque(maxlen=USUAL_FETCHES)
-        self._slowest_s = 0.0  # in this step
 
-    def count_wait(self) -> None:
-        """Count a request that has got the response of another caller's fetch."""
-        self.answers["load"] += 1
-        self.waited += 1
+    def read(self) -> Reading:
+        return Reading._make(self._counts.totals())
 
-    def count_request(self, outcome: str, reason: str, *, has_raised: bool = False) -> None:
-        """Count a request that was no hit."""
-        kind = outcome, reason
-        self._last_at[kind] = time.monotonic()
-        self._requests[kind] = self._requests.get(kind, 0) + 1
-        if has_raised:
-            self.errors += 1
-        else:
-            self.answers["load"] += 1
+    def totals(self) -> Totals:
+        now = self.read()
+        self.answers.update(local=now.hits, load=now.waited + now.returned)
+        self.waited = now.waited
+        self.errors = now.raised
+        self.runs = now.runs
+        self.failed = now.failed
+        self.failed_in_a_row = now.failed_in_a_row
+        self.seconds = now.seconds
+        self.last_success = None if now.succeeded_ago_s is None else time.monotonic() - now.succeeded_ago_s
+        self.last_good_end = self.last_success
+        self.notes.update({DETAIL + why: count for why, count in now.unstored})
+        self.notes.update(expired=now.expired, not_shared=now.not_shared)
+        return super().totals()
 
-    def count_fetch(self, fetch: OpenFetch, *, is_good: bool) -> None:
-        """Count a fetch that was sent and has ended. The caller counts its failure, if it has one."""
-        now = time.monotonic()
-        took_s = now - fetch.since
-        self.runs += 1
-        self.seconds += took_s
-        self.longest = max(self.longest, took_s)
-        if is_good:
-            self.note_success(now, now)
-            self._durations.append(took_s)
-            self._slowest_s = max(self._slowest_s, took_s)
-        if (unanswered_s := fetch.unanswered_s) >= GIVEN_UP_S:
-            earlier = self._series_before(now - unanswered_s)
-            self._series = _Series(min(earlier.since, now - unanswered_s), now, earlier.requests + 1)
-        elif not unanswered_s:
-            self._heard_at = now
-            self._series = _NO_SERIES
-
-    def count_refusal(self, kind: type[BaseException]) -> None:
-        """Count a fetch that a throttle has refused with this class of exception."""
-        self._refusals += 1
-        self.note_failure(kind, time.monotonic())
+    def note_cause(self, cause: type[BaseException] | str) -> str:
+        """Note the class or the status with which a fetch has failed or was refused, and return its name."""
+        self.note_failure(cause, now := time.monotonic())
+        self._refusals += self.last_refusal == now
+        return failures.name_of(cause)
 
     def refusals_by_step(self) -> dict[float, int]:
         return {step.number: step.refusals for step in list(self._steps)}
 
-    def note_passed(self, fetch: OpenFetch, *, has_failed: bool) -> None:
-        """Note that a counted fetch was not for the cache, so that the verdict on the reads can leave it out."""
-        runs, failed, seconds = self._passed
-        self._passed = runs + 1, failed + has_failed, seconds + time.monotonic() - fetch.since
-
-    def count_broken_stream(self, kind: type[BaseException]) -> None:
-        self._broken += 1
-        self.count_failed_run(kind, time.monotonic())
-
-    def _series_before(self, moment: float) -> _Series:
-        return self._series if moment <= self._series.until + SERIES_GAP_S else _NO_SERIES
+    def take_longest(self) -> float:
+        return self._counts.take_longest()
 
     def run_starts(self) -> list[float]:
-        return [fetch.since for fetch in list(self.fetches)]
+        now = time.monotonic()
+        return [now - age_s for age_s in self._counts.open_ages()]
 
     def end_step(self, number: int, kept: int) -> None:
         """End a time step, which gets the requests since the last one. Keep only the last `kept` steps."""
-        counted = Counter(self._requests.copy())
+        counted = Counter({(outcome, reason): total for outcome, reason, total, _ in self._counts.tallies()})
         if (new := counted - self._stepped) or self._refusals:
-            self._steps.append(_Step(number, new, self._slowest_s, self._refusals))
+            self._steps.append(_Step(number, new, self._refusals))
             self._refusals = 0
             self._stepped = counted
-            self._slowest_s = 0.0
         while self._steps and not number - kept < self._steps[0].number <= number:
             self._steps.popleft()
 
-    def describe(self) -> TrafficRow:
-        now = time.monotonic()
-        steps = list(self._steps)
-        recent: Counter[tuple[str, str]] = Counter()
-        for step in steps:
+    def describe(self) -> list[TrafficRow]:
+        """Return a row for each kind of request. The previous release takes those for the rows of several workers."""
+        recent: Counter[tuple[int, str]] = Counter()
+        for step in list(self._steps):
             recent.update(step.requests)
-        waits_s = [wait_s for fetch in list(self.fetches) if (wait_s := fetch.unanswered_s)]
-        oldest_s = max(waits_s, default=0.0)
-        series = self._series_before(now - oldest_s)
-        silent_s = max(oldest_s, (now if waits_s else series.until) - series.since)
-        heard_ago_s = None if self._heard_at is None else round(now - self._heard_at, 3)
-        durations_s = sorted(self._durations.copy()) or [0.0]
-        return TrafficRow(
-            requests=[
-                Requests(*kind, total, recent[kind], round(now - self._last_at.get(kind, now), 3))
-                for kind, total in self._requests.copy().items()
-            ],
-            broken=self._broken,
-            passed=self._passed,
-            waiting=len(waits_s),
-            overdue=sum(wait_s >= HANG_S for wait_s in waits_s),
-            given_up=series.requests,
-            oldest_seconds=round(oldest_s, 3),
-            silent_seconds=round(silent_s, 3),
-            heard_ago_seconds=heard_ago_s,
-            usual_seconds=round(durations_s[len(durations_s) // 2], 3),
-            slowest_seconds=round(max([self._slowest_s, *(step.slowest_s for step in steps)]), 3),
-        )
+        requests = [
+            Requests(OUTCOMES[outcome - _FIRST_OUTCOME], reason, total, recent[outcome, reason], ago_s)
+            for outcome, reason, total, ago_s in self._counts.tallies()
+        ]
+        now = self.read()
+        rows = [_IDLE | kind for kind in self._counts.kinds() or [{}] * bool(requests or now.hits or now.waited)]
+        for first in rows[:1]:
+            first.update(requests=requests, broken=now.broken, passed=now.passed)
+        return rows
 
 
-_NO_SERIES = _Series()
+_IDLE = TrafficRow(
+    requests=[],
+    broken=0,
+    passed=(0, 0, 0.0),
+    waiting=0,
+    overdue=0,
+    given_up=0,
+    oldest_seconds=0.0,
+    silent_seconds=0.0,
+    heard_ago_seconds=None,
+    usual_seconds=0.0,
+    slowest_seconds=0.0,
+)
 
 
 def _requests_of(workers: Sequence[TrafficRow]) -> list[Requests]:

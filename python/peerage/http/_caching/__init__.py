@@ -11,7 +11,7 @@
 - `store.py`: keeps the entries and the generations of paths in a cache
 - `adoption.py`: migrates the entries of 0.13.0
 - `inflated_bodies.py`: spares hits their decompression
-- `origin_counts.py`: counts each request for the monitors
+- `origin_counts.py`: keeps the counts of each origin for the monitors
 - `miss_hints.py`: logs why an origin gets no hits
 - `resources.py`: the record that these steps pass to each other
 """

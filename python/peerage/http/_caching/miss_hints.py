@@ -1,11 +1,12 @@
 """Logs why an origin gets no hits, once that has happened often enough.
 
-Nothing here keeps or shows a path, a query or the value of a header.
+native/core/http/counts.h says when to look. Nothing here keeps or shows a path, a query or the value of a header.
 """
 
 from __future__ import annotations
 
 from ..._adapters.http.headers import Headers
+from ..._base.bounded import BoundedDict
 from ..._monitoring.diagnosis import origins
 from ..._monitoring.diagnosis.rows import OTHER_ORIGINS
 from ..._monitoring.diagnosis.traffic import Traffic
@@ -19,8 +20,6 @@ VALUES_MIN = 20  # so do this many values of one header in the misses of one URL
 URLS_MAX = 32  # the most URLs of one origin whose misses are compared
 HEADERS_MAX = 64  # the most headers of one URL that are compared
 
-_OF_CALLERS = origins.CACHE_CONTROL, origins.UPLOAD  # the reasons that a client may cause without its user's knowledge
-
 
 class Hints:
     """What the log needs to know about the misses of one origin."""
@@ -28,37 +27,27 @@ class Hints:
     def __init__(self, usage: Traffic) -> None:
         self.usage = usage
         self.name = usage.function
-        self._has_stated_lifetime = False
-        self._lifeless = 0
         self._unfitted = 0
-        self._passed = dict.fromkeys(_OF_CALLERS, 0)
-        self._values_by_url: dict[int, dict[bytes, set[int]]] = {}  # all as hashes
+        self._values_by_url: dict[int, dict[bytes, set[int]]] = BoundedDict(URLS_MAX)  # all as hashes
 
-    def note_reason(self, reason: str) -> None:
-        """Note why a request that the upstream has answered was no hit."""
-        if reason in self._passed:
-            self._passed[reason] += 1
-            count = self._passed[reason]
-            if count % PASSED_MIN == 0 and count > self.usage.totals().hits and self.name != OTHER_ORIGINS:
-                advice = origins.UNCACHED[reason].replace("`", "").removesuffix(".")
-                self.usage.report(f"Requests to {self.name} get no hits, because they {advice}")
-
-    def note_stored(self) -> None:
-        self._has_stated_lifetime = True
+    def note_passed(self, reason: str) -> None:
+        """Note that callers have kept a further PASSED_MIN reads from the cache, perhaps without their knowledge."""
+        if self.name != OTHER_ORIGINS:
+            advice = origins.UNCACHED[reason].replace("`", "").removesuffix(".")
+            self.usage.report(f"Requests to {self.name} get no hits, because they {advice}")
 
     def note_unstored(self, why: str, patterns: Patterns) -> None:
-        """Note the `detail` of a response that is not stored."""
-        self.usage.note(origins.DETAIL + why)
+        """Note a further LIFELESS_MIN responses that are not stored for one reason."""
         if self.name == OTHER_ORIGINS:
             return
         if not patterns.listed:
-            if why == "no-lifetime" and not self._has_stated_lifetime:
+            if why == "no-lifetime" and not self.usage.read().has_stored:
                 self._note_lifeless()
         elif not patterns.has_fitted and why in ("no-lifetime", "no-store", "private"):
             self._note_unfitted()
 
     def _note_unfitted(self) -> None:
-        self._unfitted += 1
+        self._unfitted += LIFELESS_MIN
         if self._unfitted % UNFITTED_MIN == 0:
             self.usage.report(
                 f"No pattern of ttl has fitted a request to {self.name}, so its responses are not shared. A pattern "
@@ -66,22 +55,16 @@ class Hints:
             )
 
     def _note_lifeless(self) -> None:
-        self._lifeless += 1
-        if self._lifeless % LIFELESS_MIN == 0:
-            self.usage.report(
-                f"No response of {self.name} has stated a lifetime, so none is shared. Give the paths that may be "
-                'cached a lifetime, as in ttl={"/feeds/*": "1m"}'
-            )
+        self.usage.report(
+            f"No response of {self.name} has stated a lifetime, so none is shared. Give the paths that may be "
+            'cached a lifetime, as in ttl={"/feeds/*": "1m"}'
+        )
 
     def note_new_key(self, url: str, keyed: Headers) -> None:
-        """Note that a response was stored under a new key, and name a header that keeps making such keys."""
+        """Note that a URL has missed again under a new key, and name a header that keeps making such keys."""
         values_by_name = self._values_by_url.get(hash(url))
-        if values_by_name is None:  # most URLs miss only once, so the comparison begins with the second miss
-            if len(self._values_by_url) >= URLS_MAX:
-                for oldest in list(self._values_by_url)[:1]:
-                    self._values_by_url.pop(oldest, None)
-            self._values_by_url[hash(url)] = {}
-            return
+        if values_by_name is None:
+            values_by_name = self._values_by_url[hash(url)] = {}
         for name, value in keyed:
             if name in CREDENTIAL_HEADERS or (name not in values_by_name and len(values_by_name) >= HEADERS_MAX):
                 continue

@@ -22,11 +22,10 @@ from . import adoption, background, contradictions, inflated_bodies
 from .coalescing import REFRESH, REVALIDATE, SERVE_STALE, Waiter
 from .resources import Resource
 from .shared_failures import Failure, FetchError, failure_of
-from .steps import READ, UNSEEN, Covering, Steps
+from .steps import HINT, READ, UNSEEN, Covering, Steps
 from .store import Name, SlowFleetError
 
 _FOR_FETCH, _FOR_KEEPING, _FOR_SUCCESSOR = range(3)  # `enum http_purpose`
-_CAUSES = "", "expired", "not_shared"  # by `enum http_cause`
 
 
 class Read(Steps):
@@ -193,8 +192,6 @@ class Read(Steps):
     # This caller's own fetch.
 
     async def send(self, conditions: Headers, cause: int, is_for_cache: bool, is_awaited: bool) -> Any:
-        if cause:
-            self._resource.origin.usage.note(_CAUSES[cause])
         if self.sent_at is not None:
             self.forget_fetch()
         elif is_for_cache:
@@ -234,17 +231,16 @@ class Read(Steps):
 
     # The monitors and the log.
 
-    def count_fetch(self, is_abandoned: bool, has_failed: bool, is_stored: bool, is_new: bool, why: str) -> None:
-        super().count_fetch(is_abandoned, has_failed, is_stored, is_new, why)
+    def count_fetch(self, is_abandoned: bool, has_failed: bool, is_stored: bool, is_new: bool, why: str) -> int:
+        sequel = super().count_fetch(is_abandoned, has_failed, is_stored, is_new, why)
         if self._is_for_cache and self.sent_at is not None and not (is_abandoned or has_failed):
             self._waiter.note_duration(time.time() - self.sent_at)
         hints = self._resource.origin.hints
-        if why:
+        if sequel & HINT and why:
             hints.note_unstored(why, self._resource.options.patterns)
-        elif is_stored:
-            hints.note_stored()
-            if is_new:
-                hints.note_new_key(self.call.url, self._name.headers)
+        elif sequel & HINT:
+            hints.note_new_key(self.call.url, self._name.headers)
+        return sequel
 
     def note_hidden(self) -> None:
         self.call.note_hidden()

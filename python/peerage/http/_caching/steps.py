@@ -12,19 +12,21 @@ from ..._adapters.http.headers import Headers
 from ..._base.interruptions import is_interruption
 from ..._native import Error, Exchange
 from ..._node.writes import new_tuple
-from .._model.calls import Call, once
+from .._model.calls import Call, encoded, once
+from .._model.inference import model_of
 from .._model.records import Reply
 from .._sending.answers import Answer
 from .._sending.fetch import Fetch
 from .._sending.throttling import Limits
 from . import writes
 from .invalidation import Fleets
-from .origin_counts import Origin, Sending
+from .origin_counts import Origin
 from .shared_failures import FetchError
 
 UNCACHED, OTHER, READ, UNSEEN = range(4)  # `enum http_role`
 _OF_CACHE, _ERROR, _CANCELLED = range(1, 4)  # `enum http_trouble`
 _FROM_UPSTREAM, _FROM_FAILURE, _FROM_TROUBLE = range(1, 4)  # `enum http_source`
+_FOLLOW, HINT = 1, 2  # the bits of `HTTP_SEQUEL_*`
 
 
 class Covering(Protocol):
@@ -39,7 +41,6 @@ class Steps(Fetch):
 
     trouble: BaseException | None = None  # the last exception of a step
     fleets: Fleets  # those in which a write invalidates
-    _sending: Sending | None = None  # while the monitors see a fetch
 
     def __init__(self, cover: Covering, call: Call, origin: Origin | None) -> None:
         self.cover = cover
@@ -64,14 +65,15 @@ class Steps(Fetch):
                     name, arguments, is_awaited = self._take_trouble(exchange, error)
             reply, source, outcome, forward, detail = arguments
             if self.origin is not None and not self.call.has_reached_hook:
-                self.origin.count(outcome, forward, detail, has_raised=source == _FROM_TROUBLE)
+                self.origin.request(outcome, forward, detail, source == _FROM_TROUBLE)
             if self.trouble is not None and source == _FROM_TROUBLE:
                 raise self.trouble
             shared = self.shared_error() if source == _FROM_FAILURE else None
             return new_tuple(Answer, (reply and new_tuple(Reply, reply), source == _FROM_UPSTREAM, shared))
         except BaseException as error:  # an interruption can also come between two steps
             self.release()
-            self._end_sending(error)
+            self.trouble = error
+            self.count_fetch(True, False, False, False, "")
             raise
         finally:
             self.trouble = None  # its traceback refers to us
@@ -99,9 +101,10 @@ class Steps(Fetch):
 
     # The steps.
 
-    def send(self, conditions: Headers, _cause: int, is_for_cache: bool, _is_awaited: bool) -> Any:
+    def send(self, conditions: Headers, cause: int, is_for_cache: bool, _is_awaited: bool) -> Any:
         if self.origin is not None:
-            self._sending = Sending(self.origin.usage, self, is_for_cache=is_for_cache)
+            model = (model_of(self.call) or "").encode(errors="replace")
+            self.sending = self.origin.begin(encoded(self.call.method), model, cause, is_for_cache)
         return self.enter_and_send(conditions)
 
     async def invalidate(self, has_succeeded: bool, is_flowing: bool) -> None:
@@ -111,15 +114,31 @@ class Steps(Fetch):
         if is_flowing:
             self.call.incoming.on_end(lambda _error: writes.invalidate_after(*arguments, has_succeeded=has_succeeded))
 
-    def count_fetch(self, is_abandoned: bool, has_failed: bool, _is_stored: bool, _is_new: bool, _why: str) -> None:
+    def count_fetch(self, is_abandoned: bool, has_failed: bool, is_stored: bool, is_new: bool, why: str) -> int:
+        """Count the fetch, and return the bits of what is left to do."""
         self.has_failed = has_failed
-        self._end_sending(self.trouble if is_abandoned else None)
-
-    def _end_sending(self, error: BaseException | None) -> None:
-        sending = self._sending
-        self._sending = None
-        if sending is not None:
-            sending.end(error)
+        sending = self.sending
+        self.sending = None
+        if sending is None or self.origin is None:
+            return 0
+        sequel = sending.end(
+            is_abandoned=is_abandoned,
+            has_failed=has_failed,
+            is_stored=is_stored,
+            is_new=is_new,
+            unstored=why,
+            url=encoded(self.call.url),
+            error=self.refusal or (self.trouble if is_abandoned else self.error),
+            is_refused=self.refusal is not None,
+            is_limited=self.is_limited,
+            is_declared=self.is_declared,
+            is_flowing=self.is_flowing,
+            is_followed=self.call.incoming.is_followed,
+            is_counted_elsewhere=self.call.has_reached_hook,
+        )
+        if sequel & _FOLLOW:
+            self.origin.follow(sending, self.call)
+        return sequel
 
     def raise_error(self, is_shared: bool) -> None:
         error = self.shared_error() if is_shared else self.error

@@ -14,6 +14,8 @@ import math
 import time
 from collections.abc import Awaitable, Callable, Iterator
 
+from ..._native import Sending
+
 PART_BYTES = 65536  # what the libraries read from a socket at once
 
 Progress = Callable[[], Awaitable[None]]
@@ -47,7 +49,7 @@ class Body:
     is_whole = False  # the upstream has sent its end
     error: Exception | None = None  # the error that has ended the reading ahead
     is_followed = False
-    watcher = _NOBODY
+    watcher: Watcher | Sending = _NOBODY
     _endings: tuple[Ending, ...] = ()
 
     # Reading ahead.
@@ -64,6 +66,7 @@ class Body:
         while wait_s > 0 and self.error is None and not self.is_whole and self.bytes_ahead <= bytes_max:
             if on_wait is not None:
                 await on_wait()
+            self.watcher.note_reading(is_reading=True)
             await self._read_part_ahead(wait_s)
             wait_s = ends_at - time.monotonic()
 

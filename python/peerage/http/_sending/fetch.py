@@ -14,6 +14,7 @@ from ..._adapters.http.headers import Headers
 from ..._adapters.http.limits import is_limit, windows_of
 from ..._base.interruptions import expected, is_interruption
 from ..._errors.throttled import ThrottledError
+from ..._native import Sending, is_event_stream
 from ..._node.writes import new_tuple
 from ..._throttles._slots import FAILED, NEITHER, SUCCEEDED
 from .._model.bodies import PART_BYTES, Body, Progress
@@ -40,6 +41,7 @@ class Fetch:
     limits: Limits
     on_progress: Progress | None = None  # it is called before each wait for the body
     refusal: ThrottledError | None = None
+    sending: Sending | None = None  # while the monitors see the fetch
     reply: Reply | None = None
     error: Exception | None = None
     sent_at: float | None = None  # by `time.time`
@@ -66,6 +68,8 @@ class Fetch:
             self.refusal = refusal
             return refusal_of(refusal, call), None, refusal.reason
         self.sent_at = time.time()
+        if self.sending is not None:
+            self.sending.sent()
         if call.method not in ("GET", "HEAD") and not call.may_be_stored:
             call.waited_s = 0.0  # a write keeps its whole timeout, after which nobody would know its outcome
         try:
@@ -73,6 +77,8 @@ class Fetch:
         except Exception as error:  # `raise_error` raises it
             return None, self._note_error(error), ""
         self.reply = reply
+        if self.sending is not None:
+            self.sending.head(reply.status, is_event_stream(reply.headers))
         of_library = call.can_read_ahead, limits.are_set and call.can_flow
         of_limits = limits.are_set, limits.settles, limits.has_predicate
         is_graphql = call.method == "POST" and stated_limits.is_graphql(call, reply.status)
@@ -137,6 +143,8 @@ class Fetch:
         if not needs_content and (length == 0 or body.has_arrived(length)):
             self._has_ended = True
             return True, None, 0, None
+        if self.sending is not None:
+            body.watcher = self.sending
         counts_streams = self.limits.counts_streams
         if needs_content or not body.arrives_unread:
             if length == 0 or (bytes_max is not None and body.has_arrived(length)):
