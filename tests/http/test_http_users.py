@@ -11,6 +11,7 @@ from rig.shielded import FRESH, Site, begin, status_of
 
 import peerage
 from peerage.http._keys.request_keys import keyed_digest
+from peerage.http._model.cookies import blocking
 
 
 @pytest.mark.parametrize("duplicate", [copy.copy, copy.deepcopy, pickle.dumps])
@@ -235,6 +236,36 @@ def test_the_log_names_a_changing_header_and_an_origin_without_lifetimes_once(si
     assert len(ours) == 2
     assert ours[0].startswith(f"No response of {lifeless.url} has stated a lifetime")
     assert ours[1].startswith(f"Requests to {fresh.url} keep missing, because their header x-nonce differs")
+
+
+def test_the_log_names_a_cookie_that_prevents_hits_but_not_its_value(site, caplog):
+    cookies = {"Set-Cookie": "FLOW=hidden; Path=/", "set-cookie": "known=1"}
+    upstream = site.upstream(lambda visit: (200, FRESH | cookies, ""))
+    client = site.client(ignore_cookies=["known"])
+    for _ in range(45):
+        client.get(upstream.url)
+    [line] = [record.getMessage() for record in caplog.records if "cookie" in record.getMessage()]
+    assert f"{upstream.url} are not shared, because they set the cookie FLOW." in line and "hidden" not in caplog.text
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize(
+    ("line", "shown"),
+    [
+        (b" ak_bmsc2 = hidden", "ak_bmsc2"),
+        (b"gone=; Max-Age=0", "gone"),
+        (b"incap_ses_1234_5678=hidden", "incap_ses_*"),
+        (b"a" * 50 + b"=hidden", "a" * 20 + "*"),
+        (b"cart[\x1b\xff]=hidden", "cart*"),
+        (b"12345=hidden", ""),
+        (b"hidden", ""),
+        (b"hidden; Path=/", ""),
+        (b"hidden==; Path=/", ""),
+        (b"=hidden", ""),
+    ],
+)
+def test_only_a_cookie_s_name_is_shown_and_no_id_in_it(line, shown):
+    assert blocking([(b"Set-Cookie", line)], lambda name: False) == [shown]
 
 
 def test_keys_depend_on_the_secret_wherever_it_comes_from(tmp_path):

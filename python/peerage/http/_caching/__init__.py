@@ -10,6 +10,7 @@
 - `invalidation.py`: invalidates those paths in all caches
 - `store.py`: keeps the entries and the generations of paths in a cache
 - `adoption.py`: migrates the entries of 0.13.0
+- `unjudged.py`: keeps the entries from before the option `failed` was added
 - `inflated_bodies.py`: spares hits their decompression
 - `origin_counts.py`: keeps the counts of each origin for the monitors
 - `miss_hints.py`: logs why an origin gets no hits

@@ -1,6 +1,7 @@
 """Logs why an origin gets no hits, once that has happened often enough.
 
-native/core/http/counts.h says when to look. Nothing here keeps or shows a path, a query or the value of a header.
+native/core/http/counts.h says when to look. Nothing here keeps or shows a path, a query, or the value of a header or
+a cookie.
 """
 
 from __future__ import annotations
@@ -11,11 +12,13 @@ from ..._monitoring.diagnosis import origins
 from ..._monitoring.diagnosis.rows import OTHER_ORIGINS
 from ..._monitoring.diagnosis.traffic import Traffic
 from .._keys.request_keys import CREDENTIAL_HEADERS
-from .._options.ttl_patterns import Patterns
+from .._model import cookies
+from .._options.options import Options
 
 LIFELESS_MIN = 5  # this many responses without a lifetime, and none with one, get a line in the log
 UNFITTED_MIN = 20  # so do this many unstored responses, if no pattern of `ttl` has ever matched
 PASSED_MIN = 20  # so do this many reads that their caller keeps from the cache, unless there are more hits
+COOKIES_MIN = 20  # so do this many responses that a cookie keeps from the cache
 VALUES_MIN = 20  # so do this many values of one header in the misses of one URL
 URLS_MAX = 32  # the most URLs of one origin whose misses are compared
 HEADERS_MAX = 64  # the most headers of one URL that are compared
@@ -28,6 +31,7 @@ class Hints:
         self.usage = usage
         self.name = usage.function
         self._unfitted = 0
+        self._with_cookies = 0
         self._values_by_url: dict[int, dict[bytes, set[int]]] = BoundedDict(URLS_MAX)  # all as hashes
 
     def note_passed(self, reason: str) -> None:
@@ -36,15 +40,28 @@ class Hints:
             advice = origins.UNCACHED[reason].replace("`", "").removesuffix(".")
             self.usage.report(f"Requests to {self.name} get no hits, because they {advice}")
 
-    def note_unstored(self, why: str, patterns: Patterns) -> None:
+    def note_unstored(self, why: str, options: Options, headers: Headers) -> None:
         """Note a further LIFELESS_MIN responses that are not stored for one reason."""
         if self.name == OTHER_ORIGINS:
             return
-        if not patterns.listed:
+        patterns = options.patterns
+        if why == "set-cookie":
+            self._note_cookies(options, headers)
+        elif not patterns.listed:
             if why == "no-lifetime" and not self.usage.read().has_stored:
                 self._note_lifeless()
         elif not patterns.has_fitted and why in ("no-lifetime", "no-store", "private"):
             self._note_unfitted()
+
+    def _note_cookies(self, options: Options, headers: Headers) -> None:
+        self._with_cookies += LIFELESS_MIN
+        if self._with_cookies % COOKIES_MIN == 0:
+            for name in filter(None, cookies.blocking(headers, options.ignores_cookie)):
+                self.usage.report(
+                    f"Some responses of {self.name} are not shared, because they set the cookie {name}. If it starts "
+                    "no session, put it into ignore_cookies",
+                    is_about_some=True,
+                )
 
     def _note_unfitted(self) -> None:
         self._unfitted += LIFELESS_MIN

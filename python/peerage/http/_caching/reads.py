@@ -18,7 +18,7 @@ from .._model import signing_keys
 from .._model.calls import READ_TIMEOUT, WAITED_TOO_LONG, Call, once
 from .._model.records import Reply, lowered
 from .._paths.results import Loading
-from . import adoption, background, contradictions, inflated_bodies
+from . import adoption, background, contradictions, inflated_bodies, unjudged
 from .coalescing import REFRESH, REVALIDATE, SERVE_STALE, Waiter
 from .resources import Resource
 from .shared_failures import Failure, FetchError, failure_of
@@ -92,7 +92,8 @@ class Read(Steps):
         return None
 
     async def adopt(self) -> Hit | None:
-        return await adoption.find(self._resource, self._name, self.call)
+        read = self._resource, self._name, self.call
+        return await unjudged.take(*read) or await adoption.find(*read)
 
     async def prefer_redis(self) -> None:
         generations = self._resource.generations
@@ -118,7 +119,10 @@ class Read(Steps):
             self.call.is_repeat = loading.is_ours and plan != REFRESH and waiter.follows_late(loading, self._asked_at)
         if not loading.is_ours:
             self._end_load()
-        return hit, loading.is_ours, self.call.is_repeat, self._name.former_generation or resource.generations.own_keys
+        elif plan == REFRESH:
+            await unjudged.take(resource, self._name, self.call)  # so that it can't follow the newer answer
+        may_adopt = self._name.former_generation or resource.generations.own_keys or resource.options.failed
+        return hit, loading.is_ours, self.call.is_repeat, may_adopt
 
     async def await_late(self, old_token: bytes) -> Hit | None:
         return await self._waiter.await_late_fetch(old_token)
@@ -237,7 +241,7 @@ class Read(Steps):
             self._waiter.note_duration(time.time() - self.sent_at)
         hints = self._resource.origin.hints
         if sequel & HINT and why:
-            hints.note_unstored(why, self._resource.options.patterns)
+            hints.note_unstored(why, self._resource.options, self.headers)
         elif sequel & HINT:
             hints.note_new_key(self.call.url, self._name.headers)
         return sequel

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import functools
 import hashlib
 import os
@@ -72,6 +73,13 @@ class Keys:
         self._options = options
         self._cache_name = cache_name
         self._context_for = functools.lru_cache(_ROUTES_REMEMBERED)(self._make_context)
+
+    @functools.cached_property
+    def before_failed(self) -> Keys:
+        """The keys that the same requests have without the option `failed`."""
+        options = copy.copy(self._options)
+        options.failed = None
+        return Keys(options, self._cache_name)
 
     def keyed_headers(self, headers: Headers) -> Headers:
         """Return the headers of a request that are part of its key, in the order of their names."""

@@ -6,6 +6,7 @@
 - `records.py`: a response, and what the options say about a path
 - `inference.py`: says to which machine-learning model a request goes
 - `signing_keys.py`: recognizes a set of JSON Web Keys
+- `cookies.py`: names the cookies that keep a response from being shared
 - `views.py`: what the user's functions see of a request or response
 - `content_codings.py` and `event_streams.py`: decode a body for those views
 """

@@ -25,9 +25,7 @@ TIMEOUT_S_MAX = 86_400
 
 
 class Options:
-    """The checked options of one client or origin. `for_storing` has those that are part of the key.
-
-    `ttl` and `stale` are not, because they judge a stored response at each read."""
+    """The checked options of one client or origin."""
 
     def __init__(
         self,
@@ -74,7 +72,11 @@ class Options:
         self.ignored_cookies = cookies
         self.obeys_callers = "cache-control" not in headers  # whether the directives of a request count
         self.for_exchange = self.ignored, self.max_body, self.obeys_callers, self.background, failed is not None
-        self.for_storing = repr((self.force, headers, cookies, self.max_body, failed is not None))
+
+    @property
+    def for_storing(self) -> str:
+        """The options that are part of the key. `ttl` and `stale` are not, because they judge an entry at each read."""
+        return repr((self.force, self.ignored_headers, self.ignored_cookies, self.max_body, self.failed is not None))
 
     def may_cache_get(self, path: str) -> bool:
         """Return whether `ttl` may cache the GETs of a path. A function may cache any."""
