@@ -73,6 +73,30 @@ def test_a_wrong_option_is_named_and_changes_no_client(peers, options, error, wo
     assert vars(session) == before
 
 
+WRONG_PATTERNS = {
+    "no regular expression": [
+        *("/jobs/.*", "/jobs/.*/log", "/jobs/(.*)", "/jobs/.+", r"/jobs/\d+", "/jobs/[0-9]*", "/jobs/[^/]*"),
+        *("/jobs$", "/{jobs,runs}/*"),
+    ],
+    "one path without spaces": ["/a, /b", "/a,/b", "/a;/b", "/a|/b", "/(a|b)", "/a /b", "/a/* ", "/*.js,*.css"],
+    "can't have a #": ["/a#top"],
+}
+
+
+@pytest.mark.parametrize("option", ["ttl", "throttle"])
+def test_ttl_and_throttle_refuse_the_same_patterns(peers, option):
+    def name(pattern):
+        value = 0 if option == "ttl" else {}
+        peerage.http.upstream("https://patterns.example", peers.cache(), **{option: {pattern: value}}).close()
+
+    for cause, patterns in WRONG_PATTERNS.items():
+        for pattern in patterns:
+            with pytest.raises(ValueError, match=f"^{option}: .*{cause}"):
+                name(pattern)
+    for pattern in "/report.*", "/*.*", "/$metadata", "/Items(*)", "/route/*,*;*,*", "/c++/*", "/my%20files/%7C":
+        name(pattern)
+
+
 def test_a_wrong_client_or_cache_is_named(peers):
     with pytest.raises(TypeError, match="not the class Client itself"):
         shield(httpx.Client, peers.cache())

@@ -10,14 +10,13 @@ from typing import Any, NamedTuple
 from ..._base import checks
 from ..._native import path_fits
 from ..._peers.peers import Peers
-from .path_patterns import checked_path
+from .path_patterns import checked_path, refuse_wildcard_of_regex
 
 LIMIT_DEFAULTS: dict[str, Any] = inspect.unwrap(Peers.throttle).__kwdefaults__
 MODEL_PREFIX = "model "
 _FORMS = 'A pattern begins with "/" or "model ", as "/files/*" and "model gpt-4o*" do'
 _WITH_METHOD = re.compile(r"[A-Za-z]+ +/")
 _ONE_MODEL = re.compile(r"[^\s,|?'\"]+")
-_WILDCARD_OF_REGEX = re.compile(r"[-/]\.\*$")  # "gpt-4.*" means what it says
 
 
 class ThrottlePattern(NamedTuple):
@@ -64,10 +63,8 @@ def _spellings(path: str) -> tuple[str, str]:
 def _parsed(key: object, limits: object) -> ThrottlePattern:
     shown = checks.shown(key)
     text = key.strip() if isinstance(key, str) else ""
-    if _WILDCARD_OF_REGEX.search(text):
-        raise ValueError(f"throttle: a pattern is no regular expression, so write * in place of .* in {shown}")
     if text.startswith("/"):
-        return ThrottlePattern(_checked_path(text, shown), None, _checked_limits(limits, shown))
+        return ThrottlePattern(checked_path("throttle", str(key), shown), None, _checked_limits(limits, shown))
     if f"{text} ".startswith(MODEL_PREFIX):
         return ThrottlePattern(None, _checked_model(text, shown), _checked_limits(limits, shown))
     if _WITH_METHOD.match(text):
@@ -77,14 +74,8 @@ def _parsed(key: object, limits: object) -> ThrottlePattern:
     raise TypeError(f"throttle: {shown} is none of {', '.join(LIMIT_DEFAULTS)}. {_FORMS}")
 
 
-def _checked_path(text: str, shown: str) -> str:
-    path = checked_path("throttle", text, shown)
-    if "#" in path:
-        raise ValueError(f"throttle: a pattern matches only the path, so {shown} can't have a #")
-    return path
-
-
 def _checked_model(text: str, shown: str) -> str:
+    refuse_wildcard_of_regex("throttle", text, shown)
     model = text[len(MODEL_PREFIX) :].strip()
     if not _ONE_MODEL.fullmatch(model):
         raise ValueError(
