@@ -92,6 +92,7 @@ prepare()
     say "Checking what is installed"
     needs_build
     if [[ $part =~ plain|quick ]]; then needs_plain_tests; else needs_test; fi
+    [ $is_full = no ] || need Prometheus prometheus has_command prometheus promtool
     install_packages
     make_venv
     say "Building the extension and the native tests, in the background"

@@ -181,6 +181,7 @@ def test_exactly_the_statistics_that_exist_are_documented(peers):
 def test_exactly_the_settings_that_exist_are_documented():
     assert first_column(section_of("reference/settings", "Variables")) == {
         environment.STARTUP_VARIABLE,
+        environment.PASSWORD_VARIABLE,
         *(setting.variable for setting in settings.SETTINGS),
     }
 

@@ -1,5 +1,6 @@
 """The command `peerage`.
 
 `cli.py` parses the arguments and has the small commands. Each larger command has its own module, such as `doctor.py`,
-`top.py` and `explaining.py`. `redis_values.py` and `django_names.py` are `peerage migrate`.
+`top.py` and `explaining.py`. `redis_values.py` and `django_names.py` are `peerage migrate`, and `web_server.py`
+belongs to `dashboard.py`.
 """

@@ -3,6 +3,7 @@
     peerage keygen               print a new secret
     peerage status               list the members, those that see other members than the rest, and the schedules
     peerage top                  watch the workers, functions and caches
+    peerage dashboard            serve the dashboard, /metrics and /health
     peerage explain NAME         report on a function, view, origin or cache: its hits, its memory, and why it misses
     peerage explain KEY          say where a key is, and which worker would answer
     peerage delete KEY           delete a key on all workers
@@ -395,6 +396,14 @@ def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     return WELL
 
 
+def dashboard(options: argparse.Namespace, env: Mapping[str, str]) -> int:
+    from . import dashboard as dashboard_command
+
+    with dashboard_command.listen(options, env) as server, leaving(join_fleet(env)) as peers:
+        dashboard_command.serve(server, peers, as_json=options.json)
+    return WELL
+
+
 def migrate(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     counts = redis_values.migrate(environment.checked(env), trust_unsealed=options.trust_unsealed, dry_run=options.dry_run)
     if options.json:
@@ -466,6 +475,7 @@ def parser() -> argparse.ArgumentParser:
         ("keygen", keygen, common, "print a new secret"),
         ("status", status, asking, "list the members, and those that see other members than the rest"),
         ("top", top, asking, "watch the workers, functions and caches; q ends it"),
+        ("dashboard", dashboard, asking, "serve the dashboard, /metrics and /health over HTTP"),
         ("explain", explain, asking, "say why a function, view or cache misses; or where a key is, and who would answer"),
         ("delete", delete, asking, "delete a key on all workers"),
         ("clear", clear, asking, "delete all results of a function, everything in a cache, or a URL's responses"),
@@ -487,6 +497,10 @@ def parser() -> argparse.ArgumentParser:
             clearing.add_arguments(command)
         if run is invalidate_tables:
             command.add_argument("tables", metavar="TABLE", nargs="*", help="a changed table or view; without any, all tables")
+        if run is dashboard:
+            command.add_argument("--listen", metavar="[HOST:]PORT", default="9946", help="by default 127.0.0.1:9946")
+            command.add_argument("--password-file", metavar="FILE", help="a file with the password, which any address "
+                                 f"but loopback needs; or set {environment.PASSWORD_VARIABLE}")
         if run is throttle:
             throttling.add_arguments(command)
         if run is upstreams:
