@@ -1,4 +1,6 @@
-"""Runs at Python's start if PEER_UPSTREAMS is set, by way of `peerage.pth`. `peerage/http/_file` does the rest.
+"""Runs at Python's start if PEER_UPSTREAMS is set. `peerage/http/_file` does the rest.
+
+Up to Python 3.14, `peerage.pth` calls it. From 3.15 on, `peerage.start` does (PEP 829), also without the variable.
 
 Every child process inherits that variable, and importing peerage takes a hundred times as long as this module. So it
 lies outside of the package, and imports the package only after the program has imported an HTTP library.
@@ -29,17 +31,21 @@ UNCOVERED = {
     "curl_cffi": "curl_cffi",
     "grpc": "gRPC",
     "httplib2": "httplib2",
+    "osgeo": "GDAL",
     "pycurl": "pycurl",
+    "rasterio": "GDAL",
     "tornado.simple_httpclient": "Tornado",
     "twisted.web.client": "Twisted",
 }
-_AWAITED = {*COVERED, *UNCOVERED, "peerage.http", "tornado.httpserver"}
+_AWAITED = {*COVERED, *UNCOVERED, "httpx", "peerage.http", "tornado.httpserver"}
 
 
 def begin() -> None:
     """Check the file unless an ancestor has, and wait for the first HTTP library."""
-    source = os.environ[VARIABLE].strip()
+    source = os.environ.get(VARIABLE, "").strip()
     if not source or _Finder.source:  # a virtual environment runs its .pth files twice
+        return
+    if _is_own_command():  # it sends no request, and is needed most when something is wrong
         return
     if source.lower() == OBSERVE:
         source = OBSERVE
@@ -53,6 +59,15 @@ def begin() -> None:
     sys.meta_path.insert(0, _Finder)
     if not _AWAITED.isdisjoint(sys.modules):
         _load()
+
+
+def _is_own_command() -> bool:
+    """Return whether this Python runs the script `peerage`, or the module."""
+    arguments = getattr(sys, "argv", None) or [""]  # an embedded Python may have none
+    if arguments[0] != "-m":
+        return os.path.basename(arguments[0]) == "peerage"
+    word = sys.orig_argv[-len(arguments)]  # the module's name, which may be joined to options, as in -Impeerage
+    return (word.partition("m")[2] if word.startswith("-") else word) == "peerage"
 
 
 def _first_text(path: str) -> str:
@@ -86,6 +101,7 @@ def _check_in_child(path: str) -> bytes:
 def _check(path: str, writer: int) -> NoReturn:
     """Check the file, and exit. Write "+" and its text to the pipe if it is valid, or else print the mistake."""
     try:
+        del os.environ[VARIABLE]  # any Python that starts during the check would check the file again
         from peerage.http._file import applying
 
         text = applying.check(path)

@@ -89,6 +89,7 @@ def test_each_library_is_counted_and_sends_and_gets_the_same_as_without_observin
     requests = [("GET", upstream.url + path, {"X-Request-Id": str(at)}, None) for at, path in enumerate(paths)]
     requests += [("POST", upstream.url + "/search", {"X-Nonce": body + str(at)}, body) for at, body in enumerate("aab")]
     requests += [("GET", upstream.url + "/feeds/1", {"Cache-Control": "no-cache"}, None)]
+    requests += [("GET", upstream.url + "/model", {"Range": f"bytes={at}-{at}"}, None) for at in range(2)]
     plain = send(env, library, requests, source="")
     sent_plainly = [(method, path, headers.items()) for method, path, headers in upstream.visits]
     upstream.visits.clear()
@@ -107,7 +108,8 @@ def test_each_library_is_counted_and_sends_and_gets_the_same_as_without_observin
         "/missing": (1, 0, 0),
         "/broken": (tries, tries - 1, tries),
         "/private": (1, 0, 0, "no-store", "private"),
-        "/login": (1, 0, 0, "set-cookie"),
+        "/login": (1, 0, 0, "set-cookie session"),
+        "/model": (2, 0, 0, "range"),
         "/balanced": (1, 0, 0),
     }
     assert routes == sorted(routes, key=lambda row: -row["repeat_seconds"])
@@ -170,6 +172,19 @@ def test_a_program_with_only_an_uncovered_client_has_it_named(env, upstream, end
             until(lambda: upstreams(env).strip().endswith("which the program imports: Tornado"))
         finally:
             process.kill()
+
+
+def test_workers_that_observe_and_see_nothing_are_told_from_those_that_don_t(env, spawn):
+    program = "import time, urllib.request, peerage; peerage.get_peers().start(); time.sleep(600)"
+    spawn([sys.executable, "-c", program], env=env | {"PEER_UPSTREAMS": "observe", "PEER_ROLE": "worker"})
+    assert "such as GDAL, are invisible" in until(lambda: "are observing" in (said := upstreams(env)) and said)
+
+
+@pytest.mark.parametrize(("name", "version"), [("httpx", "1.0.dev3"), ("aiohttp", "3.8.0")])
+def test_an_unsupported_version_of_a_supported_library_is_named(env, tmp_path, name, version):
+    (tmp_path / f"{name}.py").write_text(f"__version__ = {version!r}")
+    output_of("-c", f"import {name}", env=env | {"PEER_UPSTREAMS": "observe"}, cwd=tmp_path)
+    assert upstreams(env).strip().endswith(f"which the program imports: {name} {version}")
 
 
 def test_without_the_peer_layer_the_log_says_that_nothing_is_observed(peer_env, upstream):

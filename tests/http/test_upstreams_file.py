@@ -1,6 +1,10 @@
 """The file of PEER_UPSTREAMS: what its tables mean, its mistakes, and what Python's start does with it."""
 
 import json
+import re
+import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 from rig import clean_environment, run_python
@@ -27,6 +31,12 @@ MISTAKES = [
     (HEAD + 'throttle = "30/m"', IN_TABLE + "throttle: a table such as"),
     (HEAD + 'failed = "missing:failed"', IN_TABLE + "failed: can't load missing:failed (ModuleNotFoundError"),
     (HEAD + 'failed = "math:pi"', IN_TABLE + "failed"),
+    (HEAD + 'failed = "rules.py:failed"', IN_TABLE + 'failed: a function as "module:name"'),
+    (HEAD + 'throttle = "math:pi"', IN_TABLE + 'throttle: a function as "module:name"'),
+    (HEAD + 'ignore_headers = "a"', 'ignore_headers: an array of names, such as ["a", "b"], not a quoted string'),
+    (HEAD + "ignore_headers = {a = 1}", "ignore_headers: an array of names"),
+    (HEAD + 'throttle = {concurrency = "8"}', "concurrency: a whole number, not a quoted string"),
+    (HEAD + 'ttl = {"/jobs/.*" = 0}', IN_TABLE + "ttl: a pattern is no regular expression"),
     (HEAD + "observe = true", "move it above the first table"),
     (HEAD + HEAD, "twice (at line 2, column 28); name each origin and each option once"),
     (HEAD + '["HTTPS://api.example.test:443/"]', "line 1 and line 2 both name https://api.example.test;"),
@@ -91,6 +101,23 @@ def test_each_mistake_has_its_place_and_its_cause(text, message, tmp_path):
 
 
 @pytest.mark.quick
+@pytest.mark.parametrize("value", ["true", "5", "1.5", '"x"', '"none"', "[1]", "{a = 1}", "2024-01-01", "10:00:00"])
+def test_no_message_has_a_term_of_python(value, tmp_path):
+    of_python = re.compile(r"\b(bool|str|int|list|dict|None\w*|True|datetime|timedelta|Exception|pass)\b|\(\)|\w=")
+    lines = [f"{option} = {value}" for option in tables.OPTIONS]
+    lines += [f"throttle = {{{limit} = {value}}}" for limit in (*tables.LIMIT_DEFAULTS, '"/a"')]
+    file = applying.File(str(tmp_path / "upstreams.toml"), "")
+    messages = []
+    for line in *lines, f'ttl = {{"/a" = {value}}}', '["https://other.test/v1"]':
+        try:
+            file.apply(HEAD + line)
+        except tables.WrongFileError as error:
+            messages.append(str(error))
+    file.apply("")
+    assert len(messages) > 8 and not list(filter(of_python.search, messages))
+
+
+@pytest.mark.quick
 def test_python_s_start_waits_for_each_library_that_has_a_hook():
     assert set(_peerage_startup.COVERED) == set(_hooks.ALL) - {"ssl"}
 
@@ -127,6 +154,73 @@ def test_a_function_is_found_beside_the_file(run, upstream, tmp_path):
     assert printed(done) == ["1", "1", "2", "3"]
 
 
+LIFETIME = "\ndef lifetime(request): return 60"
+RULES = {
+    "imports from the client": "from requests import codes",
+    "has a dataclass": "import dataclasses\n@dataclasses.dataclass\nclass Rule:\n    name: 'str'",
+    "starts a Python that calls the origin": """
+import os, subprocess, sys
+assert "NESTED" not in os.environ
+subprocess.run([sys.executable, "-c", "import requests; requests.get('{url}')"], env=os.environ | {{"NESTED": "1"}})""",
+}
+
+
+@pytest.mark.parametrize("kind", RULES)
+def test_rules_load_once_at_the_first_calls_and_leave_the_variable(run, upstream, tmp_path, kind):
+    (tmp_path / "rules.py").write_text(
+        "open('loads', 'a').write('+')\n" + RULES[kind].format(url=upstream.url) + LIFETIME
+    )
+    program = """
+import concurrent.futures, json, os, sys, requests
+before = open("loads").read()
+with concurrent.futures.ThreadPoolExecutor(8) as pool:
+    texts = set(pool.map(lambda _: requests.get(sys.argv[1] + "/a").text, range(16)))
+print(json.dumps([before, open("loads").read(), len(texts), os.environ["PEER_UPSTREAMS"]]))"""
+    done = run(f'["{upstream.url}"]\nttl = "rules:lifetime"', program, upstream.url)
+    assert printed(done) == ["+", "++", 1, str(tmp_path / "upstreams.toml")]
+
+
+def test_rules_may_call_their_own_origin_while_they_load(run, upstream, tmp_path):
+    (tmp_path / "rules.py").write_text(f"import requests; requests.get('{upstream.url}')" + LIFETIME)
+    done = run(f'["{upstream.url}"]\nttl = "rules:lifetime"', GETS, upstream.url, "/a", "/a")
+    assert json.loads(done.stdout) == ["3", "3"]
+
+
+@pytest.mark.parametrize("option", ["ttl", "throttle", "failed"])
+def test_rules_that_break_after_the_check_fail_no_request_and_are_logged_once(run, upstream, tmp_path, option):
+    (tmp_path / "rules.py").write_text("def rule(given): return None")
+    program = "open('rules.py', 'w').write('1 / 0')" + GETS
+    text = f'["{upstream.url}"]\n{option} = "rules:rule"\n' + ("ttl = 60" if option == "failed" else "")
+    done = run(text, program, upstream.url, "/a", "/a")
+    assert json.loads(done.stdout) == ["1", "2"]
+    assert done.stderr.count(f"{option}: can't load rules:rule (ZeroDivisionError") == 1
+
+
+@pytest.mark.parametrize(
+    ("words", "status"),
+    [
+        ("{bin}/peerage keygen", 0),
+        ("{python} -m peerage keygen --json", 0),
+        ("{python} -X dev -Impeerage keygen", 0),
+        ("{python} -m this peerage", 2),
+        ("{python} -c peerage", 2),
+    ],
+)
+def test_a_wrong_file_stops_no_command_of_peerage(words, status):
+    command = words.format(bin=Path(sys.executable).parent, python=sys.executable).split()
+    env = clean_environment() | {"PEER_UPSTREAMS": "missing.toml"}
+    assert subprocess.run(command, env=env, capture_output=True).returncode == status
+
+
+@pytest.mark.parametrize(("host", "lines"), [("127.0.0.1", 0), ("localhost", 1)])
+def test_a_worker_that_calls_no_named_origin_logs_why_it_has_not_joined(peer_env, upstream, tmp_path, host, lines):
+    origin = upstream.url.replace("127.0.0.1", host)
+    (tmp_path / "upstreams.toml").write_text(f'["{origin}"]')
+    env = peer_env(PEER_ROLE="worker", PEER_UPSTREAMS=tmp_path / "upstreams.toml")
+    done = run_python("-c", GETS, upstream.url, *["/a"] * 45, env=env)
+    assert (done.returncode, done.stderr.count(f"than those named to peerage ({origin})")) == (0, lines)
+
+
 def test_the_manual_s_file_names_its_origins(run, tmp_path):
     (tmp_path / "rules.py").write_text("def has_errors(response): return 'errors' in response.json()")
     [(_, text)] = blocks(ROOT / "docs/shield/unedited-programs.md", "toml")
@@ -140,10 +234,18 @@ def test_a_process_without_http_imports_no_more_than_the_startup_module(run, sou
     assert printed(run(HEAD, program, source=source)) == ["_peerage_startup"]
 
 
-def test_without_the_variable_nothing_is_imported():
-    assert (
-        run_python("-c", "import sys; assert not [name for name in sys.modules if 'peerage' in name]").returncode == 0
-    )
+def test_without_the_variable_nothing_of_the_package_is_imported():
+    done = run_python("-c", "import json, sys; print(json.dumps([name for name in sys.modules if 'peerage' in name]))")
+    assert printed(done) == (["_peerage_startup"] if sys.version_info >= (3, 15) else [])
+
+
+@pytest.mark.quick
+def test_this_python_calls_the_hook_once_and_without_a_warning():
+    """scripts/versions.sh runs this on the oldest and the newest Python, which read different files."""
+    program = "import sys; print(sum(getattr(each, 'source', '') == 'observe' for each in sys.meta_path))"
+    for source, finders in ("observe", "1"), ("", "0"):
+        done = run_python("-W", "error", "-c", program, env=clean_environment() | {"PEER_UPSTREAMS": source})
+        assert (done.stdout.strip(), done.stderr) == (finders, "")
 
 
 @pytest.mark.parametrize("first", ["aiohttp", "botocore.auth", "httpcore", "requests", "peerage.http", "django.test"])

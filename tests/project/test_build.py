@@ -151,7 +151,7 @@ def test_the_source_package_builds(tmp_path):
     suffix = sysconfig.get_config_var("EXT_SUFFIX")
     assert {"peerage/_native" + suffix, "peerage/py.typed", "peerage/_native.pyi"} <= names
     assert {name.split("/")[0].split("-")[0] for name in names} == {
-        "peerage", "peerage_demo", "peerage.pth", "_peerage_startup.py"
+        "peerage", "peerage_demo", "peerage.pth", "peerage.start", "_peerage_startup.py"
     }  # fmt: skip
     where = run(
         sys.executable, "-c", "import peerage._native as native; print(native.__file__)",

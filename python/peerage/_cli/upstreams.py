@@ -16,7 +16,12 @@ NOTHING = (
     "No request has been observed. Start the program with PEER_UPSTREAMS=observe, or put `observe = true` at the top "
     "of its file"
 )
-IF_ENDED = ". If your program is no server and has ended, export PEER_STATE_DIR, and run it and this command again"
+INVISIBLE = "Only Python's HTTP libraries are observed. The requests of C libraries, such as GDAL, are invisible"
+NOTHING_YET = f"The workers are observing, but have seen no request. {INVISIBLE}"
+IF_ENDED = (
+    ". If your program is no server and has ended, export PEER_STATE_DIR, and run it and this command again. "
+    f"{INVISIBLE}"
+)
 PREAMBLE = """\
 ## This file changes nothing until you remove the first # from a table, and add options below that table.
 ## A repeat does not prove that a response may be reused: polls, tokens, nonces and alerts repeat too.
@@ -34,7 +39,7 @@ def show(node: Node, options: argparse.Namespace) -> None:
     ]
     routes.sort(key=lambda route: (-route["repeat_seconds"], -route["seconds"]))
     clients = sorted(table.uncovered_clients)
-    notes = [] if routes else [NOTHING]
+    notes = [] if routes else [NOTHING_YET if table.is_observed else NOTHING]
     if clients:
         notes.append(f"peerage neither sees nor shields these clients, which the program imports: {', '.join(clients)}")
     draft = "\n".join(_draft(routes, notes))

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import contextvars
 import functools
+import itertools
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from .._adapters.http.urls import origin_of, path_of
 from .._base import between_tests
 from .._base.interruptions import ignoring
+from .._base.warn_once import warn_once
 from .._cache.integration_api import is_ready
 from .._monitoring.diagnosis import upstreams
 from .._monitoring.diagnosis.upstreams import NamedUpstream
@@ -20,6 +22,7 @@ from ._dispatch import Cover
 from ._shield_settings import Shield
 
 HOSTS_REMEMBERED = 1024
+UNNAMED_MIN = 20  # a worker that has not joined after this many lookups of other origins logs that
 
 
 class Scope:
@@ -64,6 +67,22 @@ def _forget_hosts() -> None:
     global _remembered, _nodes  # a new cache, so that no running lookup can put an outdated result into it
     _nodes = {named.cover.shields[0].stores[True].node for named in _named.values()}
     _remembered = functools.lru_cache(HOSTS_REMEMBERED)(_find)
+    if any(node.settings.get("role") == "worker" and node.is_unstarted for node in _nodes):
+        _remembered = functools.partial(_find_before_start, itertools.count(1))
+
+
+def _find_before_start(lookups: Iterator[int], scheme: str, host: str, port: int | None) -> _Named | None:
+    """Call `_find` in a worker that only a covered request may start. No monitor could show that none comes."""
+    global _remembered
+    named = _find(scheme, host, port)
+    if named is not None or next(lookups) == UNNAMED_MIN:
+        _remembered = functools.lru_cache(HOSTS_REMEMBERED)(_find)
+        if named is None and any(node.is_unstarted for node in _nodes):
+            warn_once(
+                "This worker has not joined the others, because it has called only other origins than those named to "
+                f"peerage ({', '.join(list(_named))}). Check their scheme, host and port"
+            )
+    return named
 
 
 def add(record: NamedUpstream, shield: Shield) -> None:

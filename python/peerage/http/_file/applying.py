@@ -16,7 +16,9 @@ from .. import _registry
 from .._observing import hooks
 from .._upstreams import Upstream, upstream
 from . import joining, tables
+from .functions import LazyFunction
 from .tables import WrongFileError
+from .toml_terms import reworded
 
 log = logging.getLogger("peerage")
 
@@ -35,7 +37,7 @@ def check(path: str) -> str:
 
 def load(path: str | None, first_text: str) -> None:
     """Apply the file in this process and in its forked children. Without a path, apply only the text."""
-    file = File(path or "", first_text)
+    file = File(path or "", first_text, is_lazy=True)
     if path is None:
         file.apply(first_text)
     else:
@@ -46,9 +48,10 @@ def load(path: str | None, first_text: str) -> None:
 
 
 class File:
-    """Holds the upstreams that the file has named in this process."""
+    """Holds the upstreams that the file has named in this process. Unless it `is_lazy`, it loads their functions."""
 
-    def __init__(self, path: str, first_text: str) -> None:
+    def __init__(self, path: str, first_text: str, *, is_lazy: bool = False) -> None:
+        self._is_lazy = is_lazy
         self._path = path
         self._first_text = first_text
         self._text: str | None = None  # the text that is applied now
@@ -65,9 +68,12 @@ class File:
         for origin, options in content.options.items():
             try:
                 arguments = tables.arguments_of(options, os.path.dirname(self._path))
+                for argument in arguments.values():
+                    if isinstance(argument, LazyFunction) and not self._is_lazy:
+                        argument.load()
                 self._handles[origin] = upstream(origin, **arguments)
             except expected(Exception) as error:
-                raise WrongFileError(f'["{origin}"]: {error}') from None
+                raise WrongFileError(f'["{origin}"]: {reworded(error)}') from None
         hooks.switch(is_on=content.observes)
         self._text = text
 

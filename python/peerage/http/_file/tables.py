@@ -4,21 +4,19 @@ No message quotes a line or a wrong origin, because either may have a password."
 
 from __future__ import annotations
 
-import functools
 import inspect
-import os
-import pkgutil
 import re
-import runpy
 import sys
 from typing import Any, NamedTuple
 
 from ..._base import checks
-from ..._base.interruptions import expected, ignoring
+from ..._base.interruptions import ignoring
 from ..._base.suggestions import advice
 from ..._peers.default import get_peers
 from .._options.throttle_patterns import LIMIT_DEFAULTS
 from .._upstreams import checked_origin, upstream
+from .functions import LazyFunction
+from .toml_terms import reworded
 
 if sys.version_info >= (3, 11):
     import tomllib
@@ -29,9 +27,8 @@ BYTES_MAX = 65_536  # the text must fit into an environment variable
 OPTIONS = [name for name in inspect.signature(upstream).parameters if name != "origin"]
 EXAMPLE = '["https://api.example.com"]'
 
-_FLAGS = [name for name, option in inspect.signature(upstream).parameters.items() if isinstance(option.default, bool)]
 _TAKE_FUNCTIONS = "ttl", "throttle", "failed", "cost", "used"
-_FUNCTION = re.compile(r"([^\W\d][\w.]*):([^\W\d]\w*)")
+_FUNCTION = re.compile(r"([^\W\d][\w.]*)(?<!\.py):([^\W\d]\w*)")
 _LINE = re.compile(r"at line (\d+)")
 # TOML's errors don't say what to do. Each of these patterns is searched in the wrong line.
 _FIXES = {
@@ -102,8 +99,8 @@ def arguments_of(options: dict[str, Any], folder: str) -> dict[str, Any]:
             raise ValueError("observe holds for all origins; move it above the first table")
         if name in LIMIT_DEFAULTS and name not in OPTIONS:
             raise ValueError(f"{name} belongs into throttle, as in throttle = {{{name} = ...}}")
-        if name in _FLAGS and not isinstance(value, bool):
-            raise ValueError(f"{name}: true or false, without quotes")
+        if name.startswith("ignore_") and name in OPTIONS and isinstance(value, dict):
+            raise ValueError(f'{name}: an array of names, such as ["a", "b"], not a table')
         if name not in OPTIONS:
             raise ValueError(f"unknown option {checks.shown(name)}{advice(name, OPTIONS, 'the options')}")
         arguments[name] = _with_none(value)
@@ -111,7 +108,7 @@ def arguments_of(options: dict[str, Any], folder: str) -> dict[str, Any]:
             if name == "cache":
                 arguments[name] = get_peers().cache(value)
             elif name in _TAKE_FUNCTIONS and (function := _FUNCTION.fullmatch(value)):
-                arguments[name] = _find(name, function[1], function[2], folder)
+                arguments[name] = LazyFunction(name, function[1], function[2], folder)
             elif name in _TAKE_FUNCTIONS and name != "ttl":
                 table = "a table such as {concurrency = 8}, or " if name == "throttle" else ""
                 raise ValueError(f'{name}: {table}a function as "module:name", not {checks.shown(value)}')
@@ -144,29 +141,10 @@ def _origin_of(name: str, options: object, text: str) -> str:
     try:
         return checked_origin(name)
     except ValueError as error:
-        raise WrongFileError(f"{_place_of(name, text)}: {error}") from None
+        raise WrongFileError(f"{_place_of(name, text)}: {reworded(error)}") from None
 
 
 def _with_none(value: Any) -> Any:
     if isinstance(value, dict):
         return {name: _with_none(each) for name, each in value.items()}
     return None if isinstance(value, str) and value.lower() == "none" else value
-
-
-def _find(option: str, module: str, name: str, folder: str) -> Any:
-    """Return a function of the module beside the file, or else of an installed one."""
-    beside = os.path.join(folder, f"{module}.py")
-    try:
-        if os.path.isfile(beside):
-            return _names_in(beside, os.stat(beside).st_mtime_ns)[name]
-        return pkgutil.resolve_name(f"{module}:{name}")
-    except expected(Exception) as error:
-        raise ValueError(
-            f"{option}: can't load {module}:{name} ({type(error).__name__}: {error}); define {name} in {beside}"
-        ) from None
-
-
-@functools.lru_cache
-def _names_in(path: str, _modified_ns: int) -> dict[str, Any]:
-    """Run a module without importing it, so that it takes the place of none of the program's modules."""
-    return runpy.run_path(path)

@@ -5,4 +5,5 @@
 - `hooks.py`: a wrapper for each library, around its hook in `_hooks`
 - `observer.py`: counts the requests of this process, and saves the counts
 - `obstacles.py`: finds what would prevent hits
+- `uncovered.py`: names the imported clients that have no hook
 """

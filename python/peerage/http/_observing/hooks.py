@@ -14,8 +14,6 @@ from collections.abc import Callable
 from time import perf_counter
 from typing import Any, NamedTuple
 
-from _peerage_startup import UNCOVERED
-
 from ..._adapters.http.urls import split_url
 from ..._base import patches
 from ..._base.after_import import after_import
@@ -27,6 +25,7 @@ from .. import _hooks
 from .._hooks.httpx_bodies import bytes_of
 from .._hooks.urllib import _url_of
 from .._model.calls import whole_body
+from . import uncovered
 from .observer import Observer, Outcome, OutcomeOf, Request
 
 Method = Callable[..., Any]
@@ -52,7 +51,7 @@ def _observer() -> Observer:
     _hooks.install(_hooks.ALL)  # first, so that a later call of `upstream` changes no count
     for name in _HOOKS:
         after_import(name, functools.partial(_install, name, observer))
-    for name in UNCOVERED:
+    for name in uncovered.MODULES:
         after_import(name, observer.note_uncovered_client)
     return observer
 

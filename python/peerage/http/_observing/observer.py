@@ -11,13 +11,10 @@ import functools
 import hashlib
 import os
 import re
-import sys
 import time
 import zlib
 from collections.abc import Callable, Iterable
 from typing import Any
-
-from _peerage_startup import UNCOVERED
 
 from ..._adapters.http.urls import origin_of
 from ..._base.greenlets import real_lock
@@ -28,7 +25,7 @@ from ..._node.node import Node
 from .._keys.request_keys import keyed_digest
 from .._routes import fleet_table
 from .._routes.table import OTHER_ORIGINS, Table
-from . import obstacles
+from . import obstacles, uncovered
 
 QUEUE_MAX = 64
 SAVE_S = 5.0
@@ -53,7 +50,7 @@ class Observer:
         self._reset()
         os.register_at_fork(after_in_child=self._reset)
         node.each_second(self._tick)
-        fleet_table.before_reading.append(self.save)
+        fleet_table.before_reading.append(self._save_for_reader)
 
     def _reset(self) -> None:
         self._queue: collections.deque[tuple[Request, Outcome, float]] = collections.deque()
@@ -84,7 +81,7 @@ class Observer:
 
         A server starts its own node.
         """
-        if self.is_on and self._node.needs_caller_to_start():
+        if self.is_on and uncovered.clients() and self._node.needs_caller_to_start():
             self._prepare_node()
 
     def _prepare_node(self) -> bool:
@@ -110,7 +107,7 @@ class Observer:
             asked = obstacles.of_request(headers)
             found = asked.obstacles + obstacles.of_response(told)
             fingerprint = None
-            if body is not None and len(body) <= COMPARED_BYTES_MAX:
+            if body is not None and len(body) <= COMPARED_BYTES_MAX and obstacles.RANGE not in asked.obstacles:
                 text = f"{salt} {method} {origin} {host} {target} {zlib.crc32(body)}".encode("utf-8", "replace")
                 fingerprint = int.from_bytes(hashlib.blake2s(text).digest()[:8], "little")
                 if len(self._asked) >= obstacles.REMEMBERED:
@@ -137,7 +134,7 @@ class Observer:
         with self._saving, ignoring(Error):
             self._save_at = time.monotonic() + SAVE_S
             self._save_addition()
-            clients = {name for module, name in UNCOVERED.items() if module in sys.modules}
+            clients = uncovered.clients()
             with self._counting:
                 self._count_queue()
                 table = self._table
@@ -148,6 +145,10 @@ class Observer:
             self._saved_clients = clients
             self._unsaved = fleet_table.Addition(table)
             self._save_addition()
+
+    def _save_for_reader(self) -> bool:
+        self.save()
+        return self.is_on
 
     def _save_addition(self) -> None:
         if self._unsaved is not None:

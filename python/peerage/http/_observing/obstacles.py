@@ -9,9 +9,11 @@ from typing import NamedTuple
 from ..._adapters.http.headers import Headers, value_of
 from ..._native import directives, encode_headers
 from .._keys.request_keys import Keys
+from .._model import cookies
 from .._options.options import Options
 
 REMEMBERED = 1024
+RANGE = "range"
 
 _DEFAULTS = Options()
 _KEYS = Keys(_DEFAULTS, "")
@@ -46,7 +48,8 @@ def _read_request(headers: Headers) -> Asked:
         for name in _OF_AWS_SIGNATURE:
             hashes.pop(name, None)
     said = directives(headers)
-    return Asked(hashes, [f"asks {word}" for word in ("no-cache", "no-store") if word.encode() in said])
+    found = [f"asks {word}" for word in ("no-cache", "no-store") if word.encode() in said]
+    return Asked(hashes, [*found, RANGE] if value_of(headers, b"range") else found)
 
 
 def of_difference(former: Asked, present: Asked) -> list[str]:
@@ -62,6 +65,8 @@ def of_response(headers: Iterable[tuple[bytes, bytes]]) -> list[str]:
         if name == b"cache-control":
             value = value.lower()
             found += [word.decode() for word in (b"no-cache", b"no-store", b"private") if word in value]
-        elif name == b"set-cookie" and not _DEFAULTS.ignores_cookie(value.partition(b"=")[0].strip()):
-            found.append("set-cookie")
+        elif name == b"set-cookie":
+            found += [
+                f"set-cookie {each}".strip() for each in cookies.blocking([(name, value)], _DEFAULTS.ignores_cookie)
+            ]
     return found

@@ -24,7 +24,7 @@ class Function(Generic[T]):
     """One such function. `convert` checks its result, and `otherwise` says in the log what follows from an error."""
 
     def __init__(self, option: str, function: Any, convert: Callable[[Any], T], otherwise: str) -> None:
-        _check(option, function)
+        check(option, function)
         self._option = option
         self._function = function
         self._convert = convert
@@ -64,8 +64,8 @@ def of_used(function: object) -> Function[int | None] | None:
     return None if function is None else Function("used", function, _amount, "that request keeps its estimate")
 
 
-def _check(option: str, function: Any) -> None:
-    given = "request" if option in ("ttl", "cost") else "response"
+def check(option: str, function: Any) -> None:
+    given = {"ttl": "request", "cost": "request", "throttle": "origin"}.get(option, "response")
     if not callable(function):
         raise TypeError(f"{option}: a function that gets the {given}, not {checks.kind(function)}")
     if inspect.iscoroutinefunction(function) or inspect.iscoroutinefunction(type(function).__call__):

@@ -22,6 +22,7 @@ from .table import FINGERPRINTS_MAX, Table
 FORMAT = 1
 CACHE = "peerage.routes"
 QUESTION = "routes"
+OBSERVING = b"observing"  # the answer of a process that counts its requests
 KEPT_MS = 86_400_000  # how long the table is kept after the last addition
 TRIES = 32  # each failure means that another process has saved its counts
 ADDITIONS_REMEMBERED = 256
@@ -30,7 +31,7 @@ _NAMES = Names(CACHE, copies=False)
 _KEY = _NAMES.key(str(FORMAT))
 _TERMS = Terms(_NAMES, None, 0, 0, 0, None, None, False)
 
-before_reading: list[Callable[[], None]] = []  # functions that save the counts of this process
+before_reading: list[Callable[[], bool]] = []  # each saves the counts of this process, and says whether it observes
 
 
 class _Value(NamedTuple):
@@ -79,15 +80,15 @@ class Addition:
 
 def read(node: Node) -> Table:
     """Let all workers save their counts, and return the fleet's table. This blocks."""
-    node.native.inquire(QUESTION, b"", True)
-    return _Value.unpacked(_find(node)).table
+    answers = node.native.inquire(QUESTION, b"", True)
+    table = _Value.unpacked(_find(node)).table
+    table.is_observed = any(said == OBSERVING for _, said in answers)
+    return table
 
 
 def answer() -> bytes:
     """Answer the QUESTION of a reader, once this process has saved its counts."""
-    for save in before_reading:
-        save()
-    return b"saved"
+    return OBSERVING if any([save() for save in before_reading]) else b"saved"
 
 
 def _find(node: Node) -> bytes | None:

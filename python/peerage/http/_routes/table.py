@@ -92,6 +92,7 @@ class Table:
 
     def __init__(self) -> None:
         self.uncovered_clients: set[str] = set()
+        self.is_observed = False  # a process was counting requests when the fleet's table was read
         self._origins: dict[str, _Branch] = {}
         self._others = _Branch()  # it never has children
         self._branches = 0

@@ -1,0 +1,95 @@
+"""Loads the functions that the file names as "module:name".
+
+The file is applied in the middle of the program's import of an HTTP library, where a module of rules could not import
+that library. So each function is loaded at its first call, except in the check at the program's start.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pkgutil
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from types import ModuleType
+from typing import Any
+
+from _peerage_startup import VARIABLE
+
+from ..._base.interruptions import expected
+from ..._base.log_lines import printable, redact
+from ..._base.warn_once import warn_once
+from .._options import callbacks
+
+WAIT_S = 10  # for another thread's load, which may itself wait for an import of this thread
+
+_locks: dict[int, threading.RLock] = {}  # by process, because a fork may copy a held one
+
+
+class LazyFunction:
+    """Stands for a function of the module beside the file, or else of an installed one."""
+
+    def __init__(self, option: str, module: str, name: str, folder: str) -> None:
+        self.__qualname__ = f"{module}:{name}"
+        self._option = option
+        self._name = name
+        self._beside = os.path.join(folder, f"{module}.py")
+        self._loaded: Callable[[Any], Any] | None = None
+
+    def __call__(self, given: object) -> Any:
+        try:
+            function = self._loaded or self.load()
+        except expected(ValueError, TypeError) as error:
+            warn_once(printable(redact(f"An option in the file of {VARIABLE} does not work: {error}")))
+            if self._option == "throttle":  # only its errors would reach the program
+                return None
+            raise
+        return function(given)
+
+    def load(self) -> Callable[[Any], Any]:
+        """Return the function, or raise ValueError or TypeError."""
+        try:
+            with _alone_and_unshielded():
+                if os.path.isfile(self._beside):
+                    function: Callable[[Any], Any] = vars(_module_at(self._beside))[self._name]
+                else:
+                    function = pkgutil.resolve_name(self.__qualname__)
+        except expected(Exception, SystemExit) as error:
+            raise ValueError(
+                f"{self._option}: can't load {self.__qualname__} ({type(error).__name__}: {error}); "
+                f"define {self._name} in {self._beside}"
+            ) from None
+        callbacks.check(self._option, function)
+        self._loaded = function
+        return function
+
+
+@contextlib.contextmanager
+def _alone_and_unshielded() -> Iterator[None]:
+    """Let one thread load, and blank the variable meanwhile. A Python that the module starts would load it again."""
+    lock = _locks.setdefault(os.getpid(), threading.RLock())
+    if not lock.acquire(timeout=WAIT_S):
+        raise TimeoutError("another thread is still loading it")
+    source = {VARIABLE: os.environ[VARIABLE]} if VARIABLE in os.environ else {}
+    try:
+        os.environ.update(dict.fromkeys(source, ""))
+        yield
+    finally:
+        os.environ.update(source)
+        lock.release()
+
+
+def _module_at(path: str) -> ModuleType:
+    """Run each version of a file once, under a name that takes the place of none of the program's modules."""
+    name = f"<{path} of {os.stat(path).st_mtime_ns}>"
+    if name not in sys.modules:
+        module = sys.modules[name] = ModuleType(name)
+        module.__file__ = path
+        try:
+            with open(path, "rb") as file:
+                exec(compile(file.read(), path, "exec", dont_inherit=True), vars(module))
+        except BaseException:
+            del sys.modules[name]
+            raise
+    return sys.modules[name]
