@@ -7,17 +7,17 @@ the bytes.
 An atomic write would wait for a stalled owner, so these are plain sets, and one may replace another that it has not
 seen. But every member hears of a pause before that is saved. So a writer whose engine has heard news writes again.
 
-The steps are generators, which yield what to read or write. So one text serves threads and event loops.
+The steps are coroutines, which suspend only with `is_async`. So one text serves threads and event loops.
 """
 
 from __future__ import annotations
 
 import asyncio
 import struct
-from collections.abc import Generator
 from typing import Any, NamedTuple
 
 from .. import _native
+from .._base.greenlets import run_to_end
 from .._base.interruptions import expected
 from .._base.warn_once import warn_once
 from .._cache import asking
@@ -25,7 +25,7 @@ from .._cache.terms import Request
 from .._node.node import Node
 from .._node.processes._state import saved_throttles
 from .._node.processes._state.saved_throttles import PAUSE_INDEX_KEY, PAUSE_KEYS
-from .._node.writes import SET, Change, HastyChange, Item, Place
+from .._node.writes import SET, HastyChange, Item, Place
 
 WRITES_MAX = 4  # of one call; those who keep pausing write too
 SPARE_MS = 3_600_000  # the index outlives the last pause by so much, so that few pauses must prolong it
@@ -36,9 +36,6 @@ EXPIRY = struct.Struct(">Q")  # the wall clock in ms, before the index's shards
 REQUEST = Request(
     b"", b"", b"", ttl_ms=0, stale_ms=0, load_timeout_ms=0, timeout_ms=1000, flags=_native.NO_WAIT, reading=0, trace=b""
 )
-
-# A step is a change, or a list of keys, which gets the values that exist.
-Steps = Generator[list[bytes] | Change, Any, None]
 
 
 class Index(NamedTuple):
@@ -66,36 +63,52 @@ class Index(NamedTuple):
 
 def restore(node: Node) -> None:
     """Give the engine what earlier processes have saved."""
-    _run(node, _restoring(node.native))
+    run_to_end(arestore(node, is_async=False))
 
 
-async def arestore(node: Node) -> None:
-    await _arun(node, _restoring(node.native))
+async def arestore(node: Node, *, is_async: bool = True) -> None:
+    """Restore the shards first, because a resume in them may end a pause that the last decider has saved."""
+    found = await _read(node, [PAUSE_INDEX_KEY, saved_throttles.KEY], is_async)
+    if listed := Index.read(found.get(PAUSE_INDEX_KEY)).shards:
+        shards = await _read(node, [PAUSE_KEYS[shard] for shard in listed], is_async)
+        for value in shards.values():
+            saved_throttles.restore(node.native, value)
+    saved_throttles.restore(node.native, found.get(saved_throttles.KEY))
 
 
-def save(node: Node, shard: int) -> None:
+async def save(node: Node, shard: int, *, is_async: bool) -> None:
     """Store the pauses and resumes that the engine has in this shard."""
     try:
         if node.enabled and node.is_running:
-            _run(node, _saving(node.native, shard))
+            await _save_shard(node, shard, is_async)
     except expected(_native.Error, OSError) as error:
-        _log_failure(error)
+        if not isinstance(error, _native.ClosedError):
+            warn_once("A throttle's pause or resume could not be saved. It holds, but may not outlast a crash")
 
 
-async def asave(node: Node, shard: int) -> None:
-    try:
-        if node.enabled and node.is_running:
-            await _arun(node, _saving(node.native, shard))
-    except expected(_native.Error, OSError) as error:
-        _log_failure(error)
+async def _save_shard(node: Node, shard: int, is_async: bool) -> None:
+    native = node.native
+    found = await _read(node, [PAUSE_INDEX_KEY, PAUSE_KEYS[shard]], is_async)
+    saved_throttles.restore(native, found.get(PAUSE_KEYS[shard]))
+    for _ in range(WRITES_MAX):
+        changes = _native.pause_shard_changes(native, shard)
+        if (saved := _native.save_pause_shard(native, shard)) is None:
+            return
+        await _write(node, PAUSE_KEYS[shard], saved_throttles.item_of(*saved), is_async)
+        if changes == _native.pause_shard_changes(native, shard):
+            break
+    await _save_index(node, Index.read(found.get(PAUSE_INDEX_KEY)), is_async)
 
 
-def _log_failure(error: Exception) -> None:
-    if not isinstance(error, _native.ClosedError):
-        warn_once("A throttle's pause or resume could not be saved. It holds, but may not outlast a crash")
-
-
-# The steps.
+async def _save_index(node: Node, index: Index, is_async: bool) -> None:
+    """Write the index until it covers all pauses that the engine knows."""
+    for _ in range(WRITES_MAX):
+        shards, ttl_ms = _native.pause_shards(node.native)
+        now_ms = _native.wall_ms()
+        if (wanted := index.covering(shards, now_ms + ttl_ms)) == index:
+            return
+        index = wanted
+        await _write(node, PAUSE_INDEX_KEY, index.item(now_ms), is_async)
 
 
 def _place(key: bytes) -> Place:
@@ -103,74 +116,23 @@ def _place(key: bytes) -> Place:
     return key, b"" if key == saved_throttles.KEY else PAUSE_INDEX_KEY
 
 
-def _restoring(native: _native.Node) -> Steps:
-    """The shards come first, because a resume in them may end a pause that the last decider has saved."""
-    found = yield [PAUSE_INDEX_KEY, saved_throttles.KEY]
-    if listed := Index.read(found.get(PAUSE_INDEX_KEY)).shards:
-        shards = yield [PAUSE_KEYS[shard] for shard in listed]
-        for value in shards.values():
-            saved_throttles.restore(native, value)
-    saved_throttles.restore(native, found.get(saved_throttles.KEY))
+async def _write(node: Node, key: bytes, item: Item, is_async: bool) -> None:
+    change = HastyChange(SET, [_place(key)], [item])
+    if is_async:
+        await asking.achange(node, change, quiet=True)
+    else:
+        asking.change(node, change, quiet=True)
 
 
-def _saving(native: _native.Node, shard: int) -> Steps:
-    found = yield [PAUSE_INDEX_KEY, PAUSE_KEYS[shard]]
-    saved_throttles.restore(native, found.get(PAUSE_KEYS[shard]))
-    for _ in range(WRITES_MAX):
-        changes = _native.pause_shard_changes(native, shard)
-        if (saved := _native.save_pause_shard(native, shard)) is None:
-            return
-        yield HastyChange(SET, [_place(PAUSE_KEYS[shard])], [saved_throttles.item_of(*saved)])
-        if changes == _native.pause_shard_changes(native, shard):
-            break
-    yield from _indexing(native, Index.read(found.get(PAUSE_INDEX_KEY)))
-
-
-def _indexing(native: _native.Node, index: Index) -> Steps:
-    """Write the index until it covers all pauses that the engine knows."""
-    for _ in range(WRITES_MAX):
-        shards, ttl_ms = _native.pause_shards(native)
-        now_ms = _native.wall_ms()
-        if (wanted := index.covering(shards, now_ms + ttl_ms)) == index:
-            return
-        index = wanted
-        yield HastyChange(SET, [_place(PAUSE_INDEX_KEY)], [index.item(now_ms)])
-
-
-# Carrying the steps out.
-
-
-def _run(node: Node, steps: Steps) -> None:
-    found = None
-    while (step := _next_step(steps, found)) is not None:
-        if isinstance(step, Change):
-            asking.change(node, step, quiet=True)
-        else:
-            found = node.ready().ask_many(step, list(map(_place, step)), REQUEST)
-
-
-async def _arun(node: Node, steps: Steps) -> None:
-    found = None
-    while (step := _next_step(steps, found)) is not None:
-        if isinstance(step, Change):
-            await asking.achange(node, step, quiet=True)
-        else:
-            found = await _aread(node, step)
-
-
-def _next_step(steps: Steps, found: dict[bytes, Any] | None) -> list[bytes] | Change | None:
-    try:
-        return steps.send(found)
-    except StopIteration:
-        return None
-
-
-async def _aread(node: Node, keys: list[bytes]) -> dict[bytes, Any]:
-    """Ask each owner once. Then ask for each key that its owner is not sure of."""
+async def _read(node: Node, keys: list[bytes], is_async: bool) -> dict[bytes, Any]:
+    """Return the values that exist. Ask each owner once, and then for each key that its owner is not sure of."""
+    places = list(map(_place, keys))
+    if not is_async:
+        return node.ready().ask_many(keys, places, REQUEST)
     client = await node.loop_client()
     future = asyncio.get_running_loop().create_future()
     try:
-        found, unsure = client.ask_many((keys, list(map(_place, keys)), REQUEST), future) or await future
+        found, unsure = client.ask_many((keys, places, REQUEST), future) or await future
     finally:
         client.leave(future)
     again = [keys[at] for at in unsure]

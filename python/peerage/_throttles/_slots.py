@@ -16,7 +16,8 @@ import math
 from typing import TYPE_CHECKING, Any
 
 from .._base.durations import BOUNDED_S_MAX
-from . import _arguments, _retry_after, _waits
+from .._base.greenlets import run_to_end
+from . import _arguments, _waits
 from ._block import FAILED, NEITHER, SUCCEEDED, Block
 from ._throttle import PLAIN_COST
 
@@ -134,12 +135,12 @@ def enter_freely(throttle: Throttle) -> Slot | None:
 
 def pause(throttle: Throttle, duration: Seconds | bytes | None, cause: str) -> None:
     """Pause a throttle as `Throttle.pause` does. The monitors show `cause` in place of the caller's file and line."""
-    throttle._change_pause(_retry_after.pause_ms(throttle.name, duration, throttle._rest_ms), cause)
+    run_to_end(throttle._pause_for(duration, cause, is_async=False))
 
 
 async def apause(throttle: Throttle, duration: Seconds | bytes | None, cause: str) -> None:
     """Pause a throttle from an event loop, as `pause` does from a thread."""
-    await throttle._achange_pause(_retry_after.pause_ms(throttle.name, duration, throttle._rest_ms), cause)
+    await throttle._pause_for(duration, cause, is_async=True)
 
 
 def quota_of(throttle: Throttle) -> int:

@@ -9,6 +9,7 @@ from .. import _native
 from .._base import checks
 from .._base.durations import Seconds
 from .._base.expected import Expected, ExpectedOption
+from .._base.greenlets import run_to_end
 from .._base.moved import exported
 from .._node import throttle_names
 from .._node.node import Node
@@ -98,25 +99,21 @@ class Throttle(Block):
 
         `duration` may also be a Unix time, or the value of a `Retry-After` header. A string pauses the throttle for at
         most a day. With None, or a string that can't be parsed, the pause lasts for the throttle's `rest`."""
-        self._change_pause(_retry_after.pause_ms(self.name, duration, self._rest_ms), _place_of_caller())
+        run_to_end(self._pause_for(duration, _place_of_caller(), is_async=False))
 
     async def apause(self, duration: Seconds | bytes | None) -> None:
         """Do what `pause` does, from an event loop."""
-        await self._achange_pause(_retry_after.pause_ms(self.name, duration, self._rest_ms), _place_of_caller())
+        await self._pause_for(duration, _place_of_caller(), is_async=True)
 
     def resume(self) -> None:
         """End a pause, in all workers. An open circuit breaker stays open.
 
         For the throttle of a shielded client, this also ends the pauses of its models, patterns and credentials."""
-        self._change_pause(RESUME)
-        if shards := self._resume_derived():
-            self._publish(shards)
+        run_to_end(self._resume(is_async=False))
 
     async def aresume(self) -> None:
         """Do what `resume` does, from an event loop."""
-        await self._achange_pause(RESUME)
-        if shards := self._resume_derived():
-            await self._apublish(shards)
+        await self._resume(is_async=True)
 
     def stats(self) -> dict[str, Any]:
         """Return a dict of the throttle's statistics.
@@ -133,22 +130,22 @@ class Throttle(Block):
             stats["quota_left"] = row["quota_left"] if row.get("quota") else None
         return stats
 
-    def _resume_derived(self) -> set[int]:
-        """Resume the names that shielded clients derive from this one, and return their shards.
+    async def _pause_for(self, duration: Seconds | bytes | None, cause: str, *, is_async: bool) -> None:
+        await self._change_pause(_retry_after.pause_ms(self.name, duration, self._rest_ms), cause, is_async)
 
-        A guest knows all pauses only once the decider has answered it, so resume this name first."""
+    async def _resume(self, *, is_async: bool) -> None:
+        """Resume this name, and then those that shielded clients derive from it.
+
+        A guest knows all pauses only once the decider has answered it, so this name comes first."""
+        await self._change_pause(RESUME, "", is_async)
         prefixes = throttle_names.prefixes_below(self.name)
-        return {shard for prefix in prefixes for shard in _native.resume_prefix(self._node.native, prefix)}
+        if shards := {shard for prefix in prefixes for shard in _native.resume_prefix(self._node.native, prefix)}:
+            await self._publish(shards, is_async)
 
-    def _change_pause(self, pause_ms: int, cause: str = "") -> None:
+    async def _change_pause(self, pause_ms: int, cause: str, is_async: bool) -> None:
         if not _waits.is_prepared(self._node):
-            _waits.prepare(self._node)
-        self._publish({self._record_pause(pause_ms, cause)})
-
-    async def _achange_pause(self, pause_ms: int, cause: str = "") -> None:
-        if not _waits.is_prepared(self._node):
-            await _waits.aprepare(self._node)
-        await self._apublish({self._record_pause(pause_ms, cause)})
+            await _waits.aprepare(self._node, is_async=is_async)
+        await self._publish({self._record_pause(pause_ms, cause)}, is_async)
 
     def _record_pause(self, pause_ms: int, cause: str) -> int:
         """Give the engine a pause or resume, and return the shard in which to save it."""
@@ -158,16 +155,14 @@ class Throttle(Block):
         _reports.note_pause(self.name, self._limits, pause_ms, cause)
         return _native.pause_shard_of(self.name.encode())
 
-    def _publish(self, shards: set[int]) -> None:
+    async def _publish(self, shards: set[int], is_async: bool) -> None:
         """Wait until all workers have the recorded pauses and resumes, and save these shards."""
-        _waits.wait(self._node, None)
+        if is_async:
+            await _waits.await_engine(self._node, None)
+        else:
+            _waits.wait(self._node, None)
         for shard in shards:
-            _saved_pauses.save(self._node, shard)
-
-    async def _apublish(self, shards: set[int]) -> None:
-        await _waits.await_engine(self._node, None)
-        for shard in shards:
-            await _saved_pauses.asave(self._node, shard)
+            await _saved_pauses.save(self._node, shard, is_async=is_async)
 
 
 def _place_of_caller() -> str:

@@ -25,37 +25,25 @@ def is_prepared(node: Node) -> bool:
 
 def prepare(node: Node) -> None:
     """Start the node, and give it the pauses that earlier workers have saved."""
+    greenlets.run_to_end(aprepare(node, is_async=False))
+
+
+async def aprepare(node: Node, *, is_async: bool = True) -> None:
+    """Do the work of `prepare`. It suspends only with `is_async`."""
     greenlets.refuse()
     try:
-        node.ready()
+        if is_async:
+            await node.aready()
+        else:
+            node.ready()
         if node.enabled:
-            _saved_pauses.restore(node)
+            await _saved_pauses.arestore(node, is_async=is_async)
     except expected(_native.Error, OSError) as error:
-        _log_failure(node, error)
-    _note_prepared(node)
-
-
-async def aprepare(node: Node) -> None:
-    """Do the same as `prepare`, from an event loop."""
-    greenlets.refuse()
-    try:
-        await node.aready()
-        if node.enabled:
-            await _saved_pauses.arestore(node)
-    except expected(_native.Error, OSError) as error:
-        _log_failure(node, error)
-    _note_prepared(node)
-
-
-def _note_prepared(node: Node) -> None:
+        if not node.is_running and not isinstance(error, _native.ClosedError):
+            node.check_settings()  # a refusal is no failure to work around
+            warn_once(f"Throttles count for this process alone, because the peer layer can't start: {error}")
     if node.is_running:
         node.throttles_life = node.life
-
-
-def _log_failure(node: Node, error: Exception) -> None:
-    if not node.is_running and not isinstance(error, _native.ClosedError):
-        node.check_settings()  # a refusal is no failure to work around
-        warn_once(f"Throttles count for this process alone, because the peer layer can't start: {error}")
 
 
 def wait(node: Node, ticket: _native.Ticket | None, timeout_ms: int = 0) -> None:
