@@ -127,21 +127,12 @@ def run_yielding(function: Callable[..., T], *arguments: Any) -> T:
 
 def holding_hub(holds: bool) -> contextlib.AbstractContextManager[None]:
     """Return a context manager. If it `holds`, a wait for the node in its block lets no other greenlet run."""
-    return _set_hub_held(True) if holds else contextlib.nullcontext()
+    return setting(_is_hub_held, True) if holds else contextlib.nullcontext()
 
 
 def releasing_hub() -> contextlib.AbstractContextManager[None]:
     """Return a context manager in whose block a wait for the node lets other greenlets run, even under a lock."""
-    return _set_hub_held(False)
-
-
-@contextlib.contextmanager
-def _set_hub_held(is_held: bool) -> Iterator[None]:
-    token = _is_hub_held.set(is_held)
-    try:
-        yield
-    finally:
-        restore(token)
+    return setting(_is_hub_held, False)
 
 
 def run_in_greenlet(function: Callable[[], T]) -> T:
@@ -174,6 +165,16 @@ def restore(token: contextvars.Token[Any]) -> None:
         token.var.reset(token)
     except ValueError:
         return
+
+
+@contextlib.contextmanager
+def setting(variable: contextvars.ContextVar[T], value: T) -> Iterator[None]:
+    """Give a context variable a value for the block."""
+    token = variable.set(value)
+    try:
+        yield
+    finally:
+        restore(token)
 
 
 def real_lock() -> Any:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ..._base import checks
-from ..._base.greenlets import restore
+from ..._base.greenlets import setting
 from ..._cache.loading import single
 from ..._cache.loading.callers import Caller
 from ..._cache.loading.work import Work, loaded
@@ -91,21 +91,21 @@ class Visit:
 
     def storing(self) -> contextlib.AbstractContextManager[None]:
         """Store the block's results only if their rows belong to the session. Its function must be `watched`."""
-        return _storing_from(self._origin)
+        return setting(origin, self._origin)
 
     def watched(self, function: Callable[..., Any], *, is_async: bool) -> Callable[..., Any]:
         """Return a wrapper that notes each run, and hides the session from the cached calls within."""
 
         def run(*args: Any, **kwargs: Any) -> Any:
             self._origin.begin_run()
-            with _storing_from(None):
+            with setting(origin, None):
                 result = function(*args, **kwargs)
             self._has_run = True
             return result
 
         async def arun(*args: Any, **kwargs: Any) -> Any:
             self._origin.begin_run()
-            with _storing_from(None):
+            with setting(origin, None):
                 result = function(*args, **kwargs)
                 if inspect.isawaitable(result):
                     result = await result
@@ -113,12 +113,3 @@ class Visit:
             return result
 
         return functools.update_wrapper(arun if is_async else run, function, updated=())
-
-
-@contextlib.contextmanager
-def _storing_from(named: Origin | None) -> Iterator[None]:
-    token = origin.set(named)
-    try:
-        yield
-    finally:
-        restore(token)
