@@ -4,7 +4,7 @@ do it through these functions."""
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from itertools import chain
 from typing import Any
 
@@ -56,22 +56,17 @@ def lookup(node: Node, terms: Terms, key: bytes, channel: bytes, flags: int = 0,
         return MISS
 
 
-async def alookup(node: Node, terms: Terms, key: bytes, channel: bytes, flags: int = 0) -> Any:
+async def alookup(node: Node, terms: Terms, key: bytes, channel: bytes, flags: int = 0, in_span: bool = False) -> Any:
     """`lookup`, from an event loop."""
-    if tracing.tracer is not None:
+    if tracing.tracer is not None and not in_span:
         with tracing.trace_question(terms.usage) as answered:
-            hit = _found(await ask_from_loop(node, Request.of(terms, flags, key, channel)))
-            if hit is not MISS and type(hit[0]) is Manifest:
-                hit = await _aread(node, terms, (key, channel), flags, hit) or MISS
-            return answered(hit)
+            return answered(await alookup(node, terms, key, channel, flags, in_span=True))
     hit = await ask_from_loop(node, Request.of(terms, flags, key, channel))
     if type(hit) is not Hit:
         return MISS
-    return hit if type(hit[0]) is not Manifest else await _aread(node, terms, (key, channel), flags, hit) or MISS
-
-
-async def _aread(node: Node, terms: Terms, place: tuple[bytes, bytes], flags: int, hit: Hit) -> Any:
-    return await asyncio.to_thread(_pieces().read, node.native, terms, place, flags, hit)
+    if type(hit[0]) is not Manifest:
+        return hit
+    return await asyncio.to_thread(_pieces().read, node.native, terms, (key, channel), flags, hit) or MISS
 
 
 KEYS_AT_ONCE = 256      # in one question, so that the answer comes within PEER_TIMEOUT
@@ -112,10 +107,6 @@ async def aget_many(
     return found
 
 
-def _found(answer: Any) -> Any:
-    return answer if type(answer) is Hit else MISS
-
-
 async def ask_from_loop(node: Node, question: tuple[Any, ...]) -> Any:
     """The answer to the fields of a Request. If the node has closed, it is PASS: the caller goes on as without a cache."""
     answer = None
@@ -142,9 +133,10 @@ async def ask_from_loop(node: Node, question: tuple[Any, ...]) -> Any:
 
 async def _found_in_time(future: asyncio.Future[Any], answer: Any) -> Any:
     try:
-        return _found(await future if answer is None else answer)
+        found = await future if answer is None else answer
     except LoadTimeout:
         return MISS
+    return found if type(found) is Hit else MISS
 
 
 async def _ask_all(node: Node, questions: list[Request]) -> list[Any]:
@@ -159,16 +151,6 @@ async def _ask_all(node: Node, questions: list[Request]) -> list[Any]:
     finally:
         for future, _ in asked:
             client.leave(future)
-
-
-async def _answer(client: _native.LoopClient, future: asyncio.Future[Any], answer: Any) -> Any:
-    """The answer; if it is None, the one that the future gets."""
-    if answer is not None:
-        return answer
-    try:
-        return await future
-    finally:
-        client.leave(future)
 
 
 # -- changes ------------------------------------------------------------------------------------
@@ -278,9 +260,15 @@ async def ainvalidate(node: Node, terms: Terms, deletes: list[Change], *, is_wid
     return done
 
 
-def _send(client: _native.LoopClient, request: Callable[..., Any], arguments: tuple[Any, ...]) -> Awaitable[Any]:
+async def _send(client: _native.LoopClient, request: Callable[..., Any], arguments: tuple[Any, ...]) -> Any:
+    """Send a request, and return its answer. If that does not come at once, wait until the future has it."""
     future = asyncio.get_running_loop().create_future()
-    return _answer(client, future, request(arguments, future))
+    if (answer := request(arguments, future)) is not None:
+        return answer
+    try:
+        return await future
+    finally:
+        client.leave(future)
 
 
 # Of a counter: name, key, window_ms, amount, limit or None.

@@ -15,6 +15,7 @@ from typing import Any
 from ..._base.greenlets import restore
 from ..._base.patches import failures, install, shaped_like
 from ..._native import collecting
+from . import runs
 
 THREADS = "python.dependent_threads"
 GREENLETS = "gevent.dependent_greenlets"
@@ -53,13 +54,6 @@ def _follow_greenlets() -> None:
         Greenlet.add_spawn_callback(_note_spawn)
 
 
-def _open_run() -> Any:
-    run = collecting.get()
-    if run is not None and run.is_open:
-        return run
-    return None
-
-
 def _within(run: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
     token = collecting.set(run)
     try:
@@ -71,7 +65,7 @@ def _within(run: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any
 def _starting(start: Callable[..., None]) -> Callable[..., None]:
     @functools.wraps(start)
     def start_within(thread: threading.Thread, /, *args: Any, **kwargs: Any) -> None:
-        run = _open_run()
+        run = runs.current()
         if run is not None and thread.ident is None:
             target = thread.run
 
@@ -89,7 +83,7 @@ def _submitting(submit: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(submit)
     def submit_within(pool: Any, /, *args: Any, **kwargs: Any) -> Any:
         # The work for another interpreter must be pickled.
-        if not args or (run := _open_run()) is None or type(pool).__name__ == "InterpreterPoolExecutor":
+        if not args or (run := runs.current()) is None or type(pool).__name__ == "InterpreterPoolExecutor":
             return submit(pool, *args, **kwargs)
         return submit(pool, functools.partial(_within, run, args[0]), *args[1:], **kwargs)
 
@@ -97,7 +91,7 @@ def _submitting(submit: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _note_spawn(greenlet: Any) -> None:
-    if (run := _open_run()) is not None:
+    if (run := runs.current()) is not None:
         if greenlet.gr_context is None:
             context = contextvars.Context()
         else:
