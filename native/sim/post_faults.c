@@ -88,7 +88,7 @@ static void killed_writer(struct write_run *r, struct fault_period *p)
 static void write_during(struct write_run *r, void (*change)(struct fleet *, uint32_t), uint32_t node)
 {
     spread_copies(r, COPIED_KEYS);
-    fleet_stall_gossip(r->fleet, run_pick(r, serving(r) & ~node), 100 + run_below(r, 600));
+    fleet_stall_gossip(r->fleet, run_pick(r, serving(r) & ~node), 100 + run_below(r, 1800));
     change(r->fleet, node);
     for (unsigned round = 0; round < 12; round++) {
         unsigned key = run_pick(r, COPIED_KEYS);

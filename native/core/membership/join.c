@@ -16,6 +16,7 @@
 
 #define ROUND_MS 300u               /* between two rounds of joins while discovering */
 #define ANSWERED_FACTOR 5u          /* after an answer, wait longer for the table */
+#define UNLISTED_POLL_MS 20u        /* between two checks whether all members know this node */
 
 void swim_join_send(struct swim *s, const struct addr *to)
 {
@@ -49,10 +50,20 @@ static uint64_t joining_end_ms(const struct swim *s)
     return 0;
 }
 
+void swim_hold_joining(struct swim *s, const _Atomic bool *is_unlisted) { s->is_unlisted = is_unlisted; }
+
+/* A member that has missed the gossip about this node tells it of no write. So time alone does not end the joining,
+ * during which this node owns nothing and keeps no copies. */
 static void end_joining_if_due(struct swim *s)
 {
-    if (s->now_ms < joining_end_ms(s))
+    uint64_t end_ms = joining_end_ms(s);
+
+    if (s->now_ms < end_ms)
         return;
+    if (end_ms && s->is_unlisted && *s->is_unlisted) {
+        s->joining_until_ms = s->now_ms + UNLISTED_POLL_MS;
+        return;
+    }
     s->joining_until_ms = NEVER_MS;
     swim_renew(s, self_of(s)->flags & (uint16_t)~SWIM_JOINING);
     swim_tell_at_once(s, MEMBER_SELF);      /* it owns from now on: nobody else shall load */

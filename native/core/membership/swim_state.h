@@ -134,6 +134,7 @@ struct swim {
     bool knows_fleet;                   /* it has had the table of a member that is not of a new host */
     bool founds;                        /* it has a table, but one without an owner */
     uint64_t joining_until_ms;          /* NEVER_MS: not joining */
+    const _Atomic bool *is_unlisted;    /* see swim_hold_joining; may be NULL */
     uint64_t rejoin_ms, alone_ms, alone_since_ms;
     uint64_t rejoin_below;              /* dead addresses tried, as a place in their order */
     uint32_t rejoin_newest_s;
