@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Checks the promises about writes on real processes. Six workers on three hosts read and write, while one fault
-follows another. After each, all workers must read the same values, and two hosts must hold each. In the end, the
-simulator's checker judges the history of every key.
+"""Checks the promises about writes on real processes. Six workers on two or three hosts read and write, while one
+fault follows another. After each, all workers must read the same values, and two hosts must hold each, if two run.
+In the end, the simulator's checker judges the history of every key.
 
     scripts/faults.py writes --seconds 1200
-    scripts/faults.py writes --seconds 1200 --redis
+    scripts/faults.py writes --seconds 1200 --redis --hosts 2
     scripts/faults.py writes --seconds 600 --redis --redis-full volatile-lru
     scripts/faults.py writes --seconds 60 --fault split --longest 3
     scripts/faults.py writes --seconds 300 --fault torn-write --old-workers 3
@@ -34,7 +34,7 @@ from rig.cluster import Cluster, fatal_sends
 from rig.hosts import HUB, why_not
 from rig.redis_server import PROGRAM, RedisServer
 from writing.clients import KEYS, CheckedKey, Clients
-from writing.faults import HOSTS, KINDS, NODES, Faults
+from writing.faults import KINDS, NODES, Faults
 from writing.history import History, Level, Period, build_checker, now_ms
 from writing.neighbour import MEMORY_KIB, POLICIES, Neighbour
 
@@ -56,7 +56,8 @@ def audit(faults: Faults, key: CheckedKey) -> Iterator[str]:
     clients.history.note(key.name, "agreed", reads[0].value)
     if reads[0].value >= faults.first_value:
         (replicas,) = faults.running[reads[0].node]("replicas", key.cache, [key.name])
-        if len({address.rpartition(":")[0] for address in replicas}) < 2:
+        hosts = {address.rpartition(":")[0] for address in replicas}
+        if len(replicas) < 2 or len(hosts) < min(2, faults.count_running_hosts()):
             yield f"key {key.name}: its replicas are not on two hosts: {replicas}"
 
 
@@ -134,6 +135,7 @@ def parse_arguments() -> argparse.Namespace:
         metavar="COUNT",
         help="how many of the six workers run the last release",
     )
+    parser.add_argument("--hosts", type=int, choices=(2, 3), default=3, help="how many hosts share the six workers")
     parser.add_argument("--redis", action="store_true", help="with a Redis server, which fails too")
     parser.add_argument("--redis-full", choices=POLICIES, help="another program keeps it full, under this policy")
     parser.add_argument("--timeout", default="0.25", metavar="SECONDS", help="PEER_TIMEOUT; raise it on a busy machine")
@@ -142,9 +144,11 @@ def parse_arguments() -> argparse.Namespace:
     arguments = parser.parse_args()
     arguments.redis |= bool(arguments.redis_full)
     possible = [name for name in KINDS if arguments.redis or not name.startswith("redis")]
+    if arguments.hosts == 2:
+        possible.remove("three-way")
     arguments.fault = arguments.fault or possible
     if not set(arguments.fault) <= set(possible):
-        parser.error("a fault of Redis needs --redis")
+        parser.error("a fault of Redis needs --redis, and three-way needs three hosts")
     if arguments.redis and not PROGRAM:
         parser.error("redis-server is not installed")
     if arguments.keep and arguments.keep.exists():
@@ -165,12 +169,12 @@ def main() -> int:
         folder.mkdir(parents=True, exist_ok=True)
         stack.callback(lambda: (folder / "history").write_text(history.text()))
         env |= fatal_sends(folder) if "torn-write" in arguments.fault else {}
-        cluster = stack.enter_context(contextlib.closing(Cluster(env, folder, HOSTS)))
+        cluster = stack.enter_context(contextlib.closing(Cluster(env, folder, arguments.hosts)))
         policy = arguments.redis_full
         redis = stack.enter_context(contextlib.closing(start_redis(cluster, policy))) if arguments.redis else None
         if redis and policy:
             stack.enter_context(contextlib.closing(Neighbour(redis, arguments.seed)))
-        faults = Faults(cluster, clients, redis, arguments.longest, arguments.old_workers)
+        faults = Faults(cluster, clients, redis, arguments.longest, arguments.old_workers, arguments.hosts)
         for wrong in run(faults, arguments.fault, arguments.seconds):
             print("FAILED", wrong, flush=True)
             broken += 1

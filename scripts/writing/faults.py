@@ -18,14 +18,9 @@ from rig.releases import LAST, PRESENT
 from .clients import KEYS, CheckedKey, Clients
 from .history import VALUE_STEP, Level, Period, now_ms
 
-HOSTS, WORKERS_PER_HOST = 3, 2
-NODES = range(HOSTS * WORKERS_PER_HOST)
+NODES = range(6)
 REPAIR_S = 5
 FLOOD_VALUE_BYTES = 100_000
-
-
-def nodes_of(host: int) -> range:
-    return NODES[host * WORKERS_PER_HOST :][:WORKERS_PER_HOST]
 
 
 def bits(nodes: Sequence[int]) -> int:
@@ -36,19 +31,32 @@ class Faults:
     """Starts the workers, and injects the faults. `old_count` of the workers run the last release."""
 
     def __init__(
-        self, cluster: Cluster, clients: Clients, redis: RedisServer | None, longest_s: float, old_count: int = 0
+        self,
+        cluster: Cluster,
+        clients: Clients,
+        redis: RedisServer | None,
+        longest_s: float,
+        old_count: int = 0,
+        host_count: int = 3,
     ) -> None:
+        self.host_count, self.per_host = host_count, len(NODES) // host_count
         self.cluster, self.clients, self.redis, self.longest_s = cluster, clients, redis, longest_s
         self.random = random.Random(clients.random.random())
         self.running: dict[int, Worker] = {}
         self.first_value = 1  # lower values were written by an earlier fleet, and may be in Redis alone
-        self.old = set(sorted(NODES, key=lambda node: node % WORKERS_PER_HOST)[:old_count])  # spread over the hosts
+        self.old = set(sorted(NODES, key=lambda node: node % self.per_host)[:old_count])  # spread over the hosts
         clients.blind = self.old if old_count < len(NODES) else set()
+
+    def _nodes_of(self, host: int) -> range:
+        return NODES[host * self.per_host :][: self.per_host]
+
+    def count_running_hosts(self) -> int:
+        return len({node // self.per_host for node in self.running})
 
     def start_missing(self) -> None:
         nodes = [node for node in NODES if node not in self.running]
         workers = [
-            self.cluster.spawn([node // WORKERS_PER_HOST], LAST if node in self.old else PRESENT)[0] for node in nodes
+            self.cluster.spawn([node // self.per_host], LAST if node in self.old else PRESENT)[0] for node in nodes
         ]
         for node, worker in zip(nodes, self.cluster.start_nodes(workers), strict=True):
             self.running[node] = worker
@@ -94,8 +102,8 @@ class Faults:
             self.clients.admit(node, self.running[node])
 
     def _partition(self, period: Period, hosts: list[int]) -> None:
-        sides: list[Sequence[int]] = [nodes_of(host) for host in hosts]
-        sides.append([node for node in NODES if node // WORKERS_PER_HOST not in hosts])
+        sides: list[Sequence[int]] = [self._nodes_of(host) for host in hosts]
+        sides.append([node for node in NODES if node // self.per_host not in hosts])
         period.first_side, period.second_side = bits(sides[0]), bits(sides[1])
         with self.cluster.isolated(*hosts):
             end = time.monotonic() + self._length_s()
@@ -161,18 +169,18 @@ class Faults:
 
     def host_loss(self, period: Period) -> None:
         """Lose a whole host. Its workers stop before its network does, or there would be a short partition first."""
-        host = self.random.randrange(HOSTS)
-        workers = self._withdraw(nodes_of(host))
+        host = self.random.randrange(self.host_count)
+        workers = self._withdraw(self._nodes_of(host))
         with stalled(workers), self.cluster.isolated(host):
             self.cluster.kill(workers)
-            period.first_side, period.loss_ms = bits(nodes_of(host)), now_ms()
+            period.first_side, period.loss_ms = bits(self._nodes_of(host)), now_ms()
             time.sleep(self._length_s())
 
     def stall(self, period: Period) -> None:
         self._stall(period, [self.random.choice(NODES)])
 
     def stall_host(self, period: Period) -> None:
-        self._stall(period, nodes_of(self.random.randrange(HOSTS)))
+        self._stall(period, self._nodes_of(self.random.randrange(self.host_count)))
 
     def stall_all(self, period: Period) -> None:
         self._stall(period, NODES)
@@ -206,20 +214,20 @@ class Faults:
             self.clients.errors.append(f"{evicted} set values were evicted while results exceeded their share")
 
     def split(self, period: Period) -> None:
-        self._partition(period, [self.random.randrange(HOSTS)])
+        self._partition(period, [self.random.randrange(self.host_count)])
 
     def three_way(self, period: Period) -> None:
         self._partition(period, [0, 1])
 
     def one_way(self, period: Period) -> None:
-        source, target = self.random.sample(range(HOSTS), 2)
-        period.first_side, period.second_side = bits(nodes_of(source)), bits(nodes_of(target))
+        source, target = self.random.sample(range(self.host_count), 2)
+        period.first_side, period.second_side = bits(self._nodes_of(source)), bits(self._nodes_of(target))
         with self.cluster.dropping([(source, target)]):
             time.sleep(self._length_s())
 
     def split_crash(self, period: Period) -> None:
-        host = self.random.randrange(HOSTS)
-        period.second_side = bits(nodes_of(host))
+        host = self.random.randrange(self.host_count)
+        period.second_side = bits(self._nodes_of(host))
         with self.cluster.isolated(host):
             time.sleep(self._length_s() / 2)
             self._lose(period, [self.random.choice(NODES)])
