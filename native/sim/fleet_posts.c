@@ -168,6 +168,8 @@ struct post_counts fleet_post_counts(const struct fleet *f)
         sum.refused += start->core->refused;
         sum.latched += start->core->latched;
         sum.revoked += start->core->revoked;
+        sum.notices_passed_on += start->core->notices_passed_on;
+        sum.deletes_passed_on += start->core->deletes_passed_on;
         sum.loads_claimed += start->core->loads_claimed;
         sum.results_taken += start->core->results_taken;
     }

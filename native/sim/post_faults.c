@@ -15,11 +15,22 @@ static void read_on(struct write_run *r, uint32_t nodes, unsigned key)
     }
 }
 
+/* Let each worker write, so that it comes to rely on its gateways (core/replication/gateways.h). */
+static void meet_gateways(struct write_run *r)
+{
+    FLEET_EACH(i, serving(r)) {
+        clients_call(r, i, run_pick(r, RUN_CLAIMABLE_KEYS), OP_DELETE);
+        clients_finish(r);
+    }
+}
+
 /* Give the keys values, and each worker a copy of them. */
 static void spread_copies(struct write_run *r, uint32_t keys)
 {
     clients_finish(r);
     r->busy_keys = 0;
+    if (r->options->with_gateways)
+        meet_gateways(r);
     FLEET_EACH(key, keys)
         clients_call(r, run_pick(r, serving(r)), key, key_use(key) == USE_LOADED ? OP_LOAD : OP_SET);
     clients_finish(r);

@@ -15,7 +15,7 @@
  *    bell as answered. Its loop thread takes the lock once in each PEER_TIMEOUT, so an idle node reads too.
  *
  * 2. A member counts as *told* only if it reads this board, has not ended, and shows the writer's *accord* after the
- *    post. Every other member gets the usual message: a worker of another host or container, or a guest.
+ *    post. Every other member gets the usual message, or is told through a post on its own host (replication/gateways.h).
  *    The accord is a digest of the member list, and of the use of the journal and Redis. A node shows it only while it
  *    would do nothing but merge a write: it is a settled worker that has missed nothing, and awaits or saves no file.
  *
@@ -93,6 +93,9 @@ enum posts_rule {
     LATCHES_RULE_WRITERS = 4096,    /* rule 2 of latches.h */
     LATCHES_RULE_OWNER = 8192,      /* rule 3 of latches.h */
     LATCHES_RULE_REVOKE = 16384,    /* rules 3 and 4 of latches.h */
+    GATEWAYS_RULE_ALL_KEYS = 1 << 15,   /* rule 2 of replication/gateways.h */
+    GATEWAYS_RULE_MEMBERS = 1 << 16,    /* rule 2 of replication/gateways.h */
+    GATEWAYS_RULE_HANDOFF = 1 << 17,    /* rule 7 of replication/gateways.h */
 };
 
 /* The shared memory of one node, as this process has mapped it. */
@@ -120,6 +123,7 @@ struct posts {
     unsigned broken_rules;      /* enum posts_rule */
     uint64_t added, refused;    /* how many posts this node has made, and for how many it had no room */
     uint64_t latched, revoked;  /* how many keys it has written under a latch, and how many of its commits have failed */
+    uint64_t notices_passed_on, deletes_passed_on;      /* how many posts of each kind it has made as a gateway */
     uint64_t staged_end;        /* the position after the posts that wait for their commit */
     /* The simulator's hook, which stops this node between two steps of a latched write; else NULL. */
     void (*at_step)(void *context);

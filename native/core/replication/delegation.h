@@ -11,7 +11,8 @@
  * write wakes its owner once instead of twice. And the caller appends to the journal once for all other owners,
  * while the backups work.
  *
- * Within a host, a post usually takes the place of the REPLICATE and its DONE (cache/posts.h).
+ * Within a host, a post usually takes the place of the REPLICATE and its DONE (cache/posts.h). Each other host
+ * needs only one REPLICATE for all notices (gateways.h).
  *
  * The owner stays responsible, and keeps its state of the write (the *run*). If anything fails or takes long, or the
  * members change, the caller sends a HANDBACK without DELEGATE, and the owner replicates the write as usual. The

@@ -3,7 +3,7 @@
 
 #include "core/cache/windows.h"
 #include "core/ownership/knowledge.h"
-#include "core/replication/replication_state.h"
+#include "core/replication/gateways.h"
 
 /* A write that skips its owner gets a version that is at least this much above all versions that its node has seen. The
  * owner may meanwhile be deriving a version from the key's old one (versions_successor), and that one must lose. */
@@ -99,11 +99,25 @@ bool posting_has_told_all(const struct replication *r)
     return accord;
 }
 
+bool posting_has_told_host(const struct replication *r)
+{
+    uint64_t accord = posts_of(r) ? accord_at(r, r->now_ms) : 0;
+
+    if (!accord)
+        return false;
+    FOREACH_PARTNER(r, p) {
+        if (member_list_is_near_candidate(r->view->list, p->member) && !reaches(r, p->member, accord))
+            return false;
+    }
+    return true;
+}
+
+/* This also makes new neighbours readers of the board. So call it before asking whom a post would tell. */
+bool posting_has_room(const struct replication *r, size_t bytes) { return posts_of(r) && posts_have_room(posts_of(r), bytes); }
+
 bool posting_would_tell_all(struct replication *r, size_t bytes)
 {
-    struct posts *posts = posts_of(r);
-
-    return posts && r->partners.count && !*r->config.has_tier && posts_have_room(posts, bytes) && posting_has_told_all(r);
+    return r->partners.count && !*r->config.has_tier && posting_has_room(r, bytes) && posting_has_told_all(r);
 }
 
 /* Each board shows the greatest version that its node knows of (rule 6). */
@@ -117,6 +131,11 @@ bool posting_hear_versions(struct replication *r)
     return true;
 }
 
+bool posting_hear_host(struct replication *r)
+{
+    return posting_has_room(r, 0) && posting_has_told_host(r) && posting_hear_versions(r);
+}
+
 /* Writing. */
 
 /* A replica takes a post only if the post is the whole write (rule 5). */
@@ -125,20 +144,44 @@ bool posting_suits_replicas(const struct replication *r, const struct replica *e
     return e->is_mark || (!e->has_value && !e->of_channel && key_has_copies(e->item.key) && !receipts_of(r, e->item.key).bytes);
 }
 
-static size_t bytes_of_notices(const struct run *w)
+/* Only the first round is posted, because another follows only if something has failed. */
+static bool is_suited(const struct run *w)
+{
+    return w->spread.broadcasts && w->spread.rounds == 1 && !w->spread.delegates && !run_is_atomic(w);
+}
+
+size_t posting_bytes_of(const struct run *w)
 {
     size_t bytes = 0;
 
-    for (const struct run_item *item = w->items; item < w->items + w->count; item++) {
+    for (const struct run_item *item = w->items; is_suited(w) && item < w->items + w->count; item++) {
         struct replica notice = replica_notice(&item->it);
         bytes += replica_bytes(&notice);
     }
-    return bytes;
+    return bytes <= POST_BYTES_MAX ? bytes : 0;
+}
+
+static bool has_readers(const struct replication *r)
+{
+    return posts_of(r) && posts_of(r)->neighbours.count && accord_at(r, r->now_ms);
+}
+
+bool posting_may_post(const struct replication *r, const struct run *w) { return is_suited(w) && has_readers(r); }
+
+/* Post a page of notices, and free it. */
+static bool post_page(struct replication *r, enum post_kind kind, struct page *notices)
+{
+    struct post head = {.clock = versions_now(r), .kind = kind};
+    struct blob *payload = page_take(notices);
+
+    show_version(r, posts_of(r));
+    bool is_posted = payload && posts_add(posts_of(r), head, blob_span(payload));
+    blob_unref(payload);
+    return is_posted;
 }
 
 static void post(struct replication *r, struct run *w, enum post_kind kind, size_t bytes)
 {
-    struct post head = {.clock = versions_now(r), .kind = kind};
     struct page page = {.blob = NULL};
 
     page_reserve(&page, bytes);
@@ -146,40 +189,52 @@ static void post(struct replication *r, struct run *w, enum post_kind kind, size
         struct replica notice = replica_notice(&item->it);
         page_put_replica(&page, &notice, r->now_ms);
     }
-    struct blob *payload = page_take(&page);
-    show_version(r, posts_of(r));
-    if (payload && posts_add(posts_of(r), head, blob_span(payload)))
+    if (post_page(r, kind, &page))
         w->spread.posted = kind;
-    blob_unref(payload);
 }
 
-/* Only the first round is posted, because another follows only if something has failed. */
-bool posting_may_post(const struct replication *r, const struct run *w)
-{
-    bool is_suited = w->spread.broadcasts && w->spread.rounds == 1 && !w->spread.delegates && !run_is_atomic(w);
-
-    return is_suited && posts_of(r) && posts_of(r)->neighbours.count && accord_at(r, r->now_ms);
-}
-
+/* A shortcut over several hosts is posted even if its caller has no neighbours, so that `spread.posted` says what the
+ * gateways must post. */
 void posting_post_deletes(struct replication *r, struct run *w)
 {
-    if (!posting_may_post(r, w))
+    bool has_collected_hosts = w->shortcut && w->collect.asks_all;
+
+    if (!has_collected_hosts && !posting_may_post(r, w))
         return;
     for (const struct run_item *item = w->items; item < w->items + w->count; item++) {
         if (!posting_suits_replicas(r, &item->it))
             return;
     }
-    size_t bytes = bytes_of_notices(w);
-    if (posting_would_tell_all(r, bytes))
+    size_t bytes = posting_bytes_of(w);
+    if (bytes && (has_collected_hosts ? gateways_to_tell_all(r) > 0 : posting_would_tell_all(r, bytes)))
         post(r, w, POST_DELETES, bytes);
 }
 
 void posting_post_notices(struct replication *r, struct run *w)
 {
-    size_t bytes = posting_may_post(r, w) ? bytes_of_notices(w) : 0;
+    size_t bytes = posting_may_post(r, w) ? posting_bytes_of(w) : 0;
 
-    if (bytes && bytes <= POST_BYTES_MAX)
+    if (bytes)
         post(r, w, POST_NOTICES, bytes);
+}
+
+bool posting_post_records(struct replication *r, enum post_kind kind, struct span records)
+{
+    struct reader in = reader_of(records);
+    struct page page = {.blob = NULL};
+    struct replica e;
+
+    if (!records.bytes || !has_readers(r))
+        return false;
+    while (replica_decode(&in, r->now_ms, 0, &e)) {
+        if (kind == POST_DELETES && (*r->config.has_tier || !posting_suits_replicas(r, &e))) {
+            blob_unref(page_take(&page));
+            return false;
+        }
+        struct replica notice = replica_notice(&e);
+        page_put_replica(&page, &notice, r->now_ms);
+    }
+    return post_page(r, kind, &page);
 }
 
 static bool confirms_by_post(const struct replication *r, const struct listed_member *backup, bool is_atomic)

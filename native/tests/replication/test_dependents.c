@@ -265,7 +265,7 @@ static void the_checker_notices_each_missing_rule(void **state)
         enum ledger_rule rule;
         uint64_t seed;
     } needs[] = {
-        {LEDGER_RULE_OVERTAKEN, 4}, {LEDGER_RULE_FETCH, 23}, {LEDGER_RULE_EXCUSE, 22},
+        {LEDGER_RULE_OVERTAKEN, 4}, {LEDGER_RULE_FETCH, 119}, {LEDGER_RULE_EXCUSE, 22},
     };
 
     (void)state;
