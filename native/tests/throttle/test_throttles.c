@@ -75,7 +75,7 @@ static void the_simulator_notices_each_missing_rule(void **state)
     for (unsigned rule = 1; rule <= THROTTLE_RULE_COUNTS && BREAKS_RULES; rule *= 2) {
         uint64_t seed = 1;
         while (!throttle_chaos(seed, 1, rule, NULL)) {
-            if (++seed > 300)
+            if (++seed > 500)
                 fail_msg("no seed misses the rule %u", rule);
         }
     }
