@@ -1,6 +1,6 @@
 /* Translates between Python and core/http, which has the rules of HTTP.
  *
- * A *header* is a tuple of two `bytes`, its name and its value. Headers come in a list or a tuple.
+ * A *header* is a tuple of two `bytes`, its name and its value. A library may also give texts, and a name with several values.
  */
 #ifndef PEERAGE_BINDING_HTTP_H
 #define PEERAGE_BINDING_HTTP_H
@@ -25,9 +25,15 @@ PyObject *http_loan_end(struct http_loan *, PyObject *result);
 /* These return false with an exception. The text of a `str` is in UTF-8, and its caller keeps the `str`. */
 bool http_lend_text(struct http_loan *, PyObject *text, struct span *out);
 bool http_lend_headers(struct http_loan *, PyObject *headers, struct http_headers *out);
+enum { HTTP_LOWERED = 1, HTTP_IN_UTF_8 = 2 };   /* the names go into lower case; a `str` is not in Latin-1 */
+bool http_lend_headers_as(struct http_loan *, PyObject *headers, unsigned how, struct http_headers *out);
+struct http_headers http_lowered_headers(struct http_headers, struct arena *);
+/* Return a text of `http_lend_text` with a question mark for each lone surrogate. An exception may be set afterwards. */
+struct span http_without_surrogates(struct http_loan *, struct span text);
 bool http_lend_head(struct http_loan *, PyObject *headers, struct http_head *out);
 PyObject *http_text_of(struct span);
 PyObject *http_bytes_of(struct span);
+PyObject *http_joined(const struct span *parts, size_t count);          /* as `bytes` */
 PyObject *http_list_of(struct http_headers);
 /* Converters for `O&`, to a struct http_ignored and to a struct http_terms. */
 int http_read_ignored(PyObject *, void *out);
@@ -41,20 +47,20 @@ PyObject *http_lowered(struct span name);
 bool http_lend_address(struct http_loan *, PyObject *origin, PyObject *url, struct http_request *out);
 int http_rules_add(PyObject *module);
 
-/* http_entries.c. A reply is a tuple with the fields of a Reply, and an entry comes in a Hit. */
+/* http_entries.c. A reply is (status, reason, version, headers, body), a head lacks the body, and an entry comes in a Hit. */
 bool http_lend_body(struct http_loan *, PyObject *body, struct http_reply *out);
 bool http_lend_reply(struct http_loan *, PyObject *reply, struct http_reply *out);
+bool http_lend_own_head(struct http_loan *, PyObject *head, struct http_reply *out);
 bool http_lend_found(struct http_loan *, PyObject *hit_or_none, const struct http_terms *, struct http_found *out);
 PyObject *http_tuple_of_reply(const struct http_reply *);
 PyObject *http_tuple_of_entry(const struct http_entry *, double stored_s, struct span token);
 
-/* http_exchange.c */
+/* http_exchange.c; http_driver.h explains it */
 int http_exchange_add(PyObject *module);
 
-/* http_hits.c */
-int http_hits_add(PyObject *module);
-
-/* http_paths.c */
+/* http_paths.c. The first function returns the `repr` of a tuple of one or two texts, as `bytes`. */
+PyObject *http_spelled_tuple(const struct span *texts, size_t count);
+PyObject *http_target_key(struct span start, struct span origin, struct span path);
 int http_paths_add(PyObject *module);
 
 #endif

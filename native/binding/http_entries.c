@@ -25,8 +25,8 @@ bool http_lend_body(struct http_loan *loan, PyObject *body, struct http_reply *o
     return out->body_source;
 }
 
-/* Read the reply that begins at an index of a tuple. The loan must have that tuple. */
-static bool lend_items(struct http_loan *loan, PyObject *tuple, Py_ssize_t first, struct http_reply *out)
+/* Read the head that begins at an index of a tuple. The loan must have that tuple. */
+static bool lend_head_items(struct http_loan *loan, PyObject *tuple, Py_ssize_t first, struct http_reply *out)
 {
     long status = PyLong_AsLong(PyTuple_GET_ITEM(tuple, first + REPLY_STATUS));
 
@@ -35,8 +35,12 @@ static bool lend_items(struct http_loan *loan, PyObject *tuple, Py_ssize_t first
     out->response.status = (int)Py_MIN(Py_MAX(status, 0), INT_MAX);
     out->reason_source = PyTuple_GET_ITEM(tuple, first + REPLY_REASON);
     out->version_source = PyTuple_GET_ITEM(tuple, first + REPLY_VERSION);
-    return http_lend_body(loan, PyTuple_GET_ITEM(tuple, first + REPLY_BODY), out) &&
-           http_lend_head(loan, PyTuple_GET_ITEM(tuple, first + REPLY_HEADERS), &out->response.head);
+    return http_lend_head(loan, PyTuple_GET_ITEM(tuple, first + REPLY_HEADERS), &out->response.head);
+}
+
+static bool lend_items(struct http_loan *loan, PyObject *tuple, Py_ssize_t first, struct http_reply *out)
+{
+    return lend_head_items(loan, tuple, first, out) && http_lend_body(loan, PyTuple_GET_ITEM(tuple, first + REPLY_BODY), out);
 }
 
 bool http_lend_reply(struct http_loan *loan, PyObject *reply, struct http_reply *out)
@@ -44,6 +48,21 @@ bool http_lend_reply(struct http_loan *loan, PyObject *reply, struct http_reply 
     if (!PyTuple_Check(reply) || PyTuple_GET_SIZE(reply) != REPLY_ITEMS)
         return PyErr_Format(PyExc_TypeError, "the response has the wrong type; pass a Reply");
     return http_loan_keep(loan, Py_NewRef(reply)) && lend_items(loan, reply, 0, out);
+}
+
+/* A library may give its reason as a text, which `http.client` has read as Latin-1. */
+bool http_lend_own_head(struct http_loan *loan, PyObject *head, struct http_reply *out)
+{
+    if (!PyTuple_Check(head) || PyTuple_GET_SIZE(head) != REPLY_BODY)
+        return PyErr_Format(PyExc_TypeError, "send has returned the wrong type; return a Head");
+    if (!http_loan_keep(loan, Py_NewRef(head)) || !lend_head_items(loan, head, 0, out))
+        return false;
+    if (PyBytes_Check((PyObject *)out->reason_source))
+        return true;
+    PyObject *text = PyObject_Str(out->reason_source);
+    out->reason_source = text ? http_loan_keep(loan, PyUnicode_AsEncodedString(text, "latin-1", "backslashreplace")) : NULL;
+    Py_XDECREF(text);
+    return out->reason_source;
 }
 
 static PyObject *source_or(void *source, const char *otherwise)

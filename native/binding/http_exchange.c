@@ -1,398 +1,282 @@
-/* The type `Exchange`, which translates the steps of core/http/exchange.h and their results.
- *
- * A step is a tuple of the name of a method of python/peerage/http/_caching/steps.py,
- * its arguments, and whether it is awaited. The last step has None for a name.
- * No method here waits, or calls a function of the application.
- */
-#include "http.h"
+/* The type `Exchange`: what Python sees of a driver (see http_driver.h). python/peerage/_native.pyi explains each attribute. */
+#include "http_driver.h"
 
-#include <sys/random.h>
-#include <unistd.h>     /* getentropy, with musl */
+#include <structmember.h>
 
-#define TOKEN_BYTES 8u
+#include "core/http/inference.h"
 
-struct exchange_object {
-    PyObject_HEAD
-    struct http_loan loan;
-    struct http_request request;
-    struct http_exchange *machine;
-    enum http_step_kind awaited;
-    bool has_token;
-    uint8_t token[TOKEN_BYTES]; /* of the one entry that an exchange can make */
+struct driver_state http_state;
+
+static bool is_described(const struct driver *x) { return x->phase != DRIVER_NEW || PyErr_Format(PyExc_AttributeError, "the call is not described yet"); }
+static bool is_covered(const struct driver *x) { return x->held.front || PyErr_Format(PyExc_AttributeError, "the call has not run yet"); }
+static bool is_looked_up(const struct driver *x) { return x->held.digest || PyErr_Format(PyExc_AttributeError, "the call has no key"); }
+static PyObject *seconds_or_none(double seconds) { return seconds != 0 ? PyFloat_FromDouble(seconds) : Py_NewRef(Py_None); }
+
+/* Attributes that are made on demand. The block behind the macro has `x`. */
+
+#define GETTER(name) static PyObject *get_##name(struct driver *x, __attribute__((unused)) void *closure)
+
+GETTER(headers)
+{
+    if (!x->held.headers && is_described(x))
+        x->held.headers = http_list_of(x->request.head.headers);
+    return Py_XNewRef(x->held.headers);
+}
+
+GETTER(slots)
+{
+    if (!x->held.slots)
+        x->held.slots = PyList_New(0);
+    return Py_XNewRef(x->held.slots);
+}
+
+GETTER(targets)
+{
+    PyObject *targets = PyList_New(0);
+
+    for (size_t i = 0; targets && i < x->path_count; i++) {
+        PyObject *target = Py_BuildValue("ON", x->held.origin, http_text_of(x->paths[i]));
+        if (!target || PyList_Append(targets, target) < 0)
+            Py_CLEAR(targets);
+        Py_XDECREF(target);
+    }
+    return targets;
+}
+
+GETTER(response_headers)
+{
+    struct http_headers headers = http_lowered_headers(x->response.response.head.headers, &x->loan.arena);
+
+    return driver_has_memory(x) ? http_list_of(headers) : NULL;
+}
+
+GETTER(route) { return Py_XNewRef(driver_route(x)); }
+GETTER(model) { return is_described(x) ? Py_XNewRef(driver_model(x)) : NULL; }
+GETTER(path) { return is_described(x) ? http_text_of(x->path) : NULL; }
+GETTER(turns) { return is_covered(x) && driver_know_turns(x) ? Py_NewRef(x->held.turns) : NULL; }
+GETTER(keyed_headers) { return http_list_of(x->keyed); }
+GETTER(ttl_s) { return x->request.terms.has_ttl ? PyFloat_FromDouble(x->request.terms.ttl_s) : Py_NewRef(Py_None); }
+GETTER(has_other_timeouts) { return PyBool_FromLong(x->patience.waited_s != 0 || x->patience.cap_s != 0); }
+GETTER(read_timeout_s) { return driver_know_timeouts(x) ? seconds_or_none(x->patience.read_s) : NULL; }
+GETTER(fleet_s) { return driver_know_timeouts(x) ? seconds_or_none(http_fleet_s(&x->patience)) : NULL; }
+GETTER(silence_s) { return driver_know_timeouts(x) ? PyFloat_FromDouble(http_silence_s(&x->patience)) : NULL; }
+GETTER(fetch_s) { return is_looked_up(x) && driver_know_lateness(x) ? PyFloat_FromDouble(http_fetch_s(&x->patience, &x->lateness)) : NULL; }
+GETTER(hang_s) { return is_looked_up(x) && driver_know_lateness(x) ? PyFloat_FromDouble(http_hang_s(&x->patience, &x->lateness)) : NULL; }
+
+GETTER(unnoted_wait_s)
+{
+    double total_s;
+
+    return is_covered(x) && driver_unnoted_wait_s(x, &total_s) ? PyFloat_FromDouble(total_s) : NULL;
+}
+
+#define ATTRIBUTE(name) {#name, (getter)get_##name, NULL, NULL, NULL}
+static PyGetSetDef attributes[] = {
+    ATTRIBUTE(headers), ATTRIBUTE(slots), ATTRIBUTE(targets), ATTRIBUTE(response_headers), ATTRIBUTE(route), ATTRIBUTE(model),
+    ATTRIBUTE(path), ATTRIBUTE(turns), ATTRIBUTE(keyed_headers), ATTRIBUTE(ttl_s), ATTRIBUTE(has_other_timeouts),
+    ATTRIBUTE(read_timeout_s), ATTRIBUTE(fleet_s), ATTRIBUTE(silence_s), ATTRIBUTE(fetch_s), ATTRIBUTE(hang_s),
+    ATTRIBUTE(unnoted_wait_s), {NULL, NULL, NULL, NULL, NULL},
 };
 
-static struct {
-    const char *text;
-    bool is_awaited;
-    PyObject *name;
-} steps[HTTP_STEP_COUNT] = {
-#define AWAITED(kind, method) [HTTP_STEP_##kind] = {method, true, NULL}
-#define PLAIN(kind, method) [HTTP_STEP_##kind] = {method, false, NULL}
-    AWAITED(LOOK, "look"),
-    AWAITED(NAME, "name"),
-    AWAITED(FIND, "find"),
-    AWAITED(FIND_ANEW, "find_anew"),
-    AWAITED(ASK, "ask"),
-    AWAITED(ADOPT, "adopt"),
-    AWAITED(AWAIT_LATE, "await_late"),
-    AWAITED(FINISH, "finish"),
-    PLAIN(FAIL, "fail"),
-    PLAIN(RELEASE, "release"),
-    AWAITED(DROP_COPIES, "drop_copies"),
-    AWAITED(PREFER_REDIS, "prefer_redis"),
-    PLAIN(DETACH, "detach"),
-    AWAITED(JUDGE_FAILURE, "judge_failure"),
-    AWAITED(GIVE_WAY, "give_way"),
-    AWAITED(SEND, "send"),
-    AWAITED(HEED_HEAD, "heed_head"),
-    AWAITED(READ, "read"),
-    AWAITED(HEED_BODY, "heed_body"),
-    AWAITED(LEAVE, "leave"),
-    PLAIN(FOLLOW, "follow"),
-    AWAITED(HANG_UP, "hang_up"),
-    AWAITED(CLOSE, "close"),
-    PLAIN(ASK_FAILED, "ask_failed"),
-    PLAIN(CHECK, "check"),
-    AWAITED(INVALIDATE, "invalidate"),
-    AWAITED(CONTRADICT, "contradict"),
-    PLAIN(COUNT_FETCH, "count_fetch"),
-    PLAIN(NOTE_HIDDEN, "note_hidden"),
-    PLAIN(NOTE_STALE, "note_stale"),
-    PLAIN(KEEP_COOKIES, "keep_cookies"),
-    PLAIN(INFLATE, "inflate"),
-    PLAIN(RAISE, "raise_error"),
+#define OBJECT(name, flags) {#name, T_OBJECT, offsetof(struct driver, held.name), flags, NULL}
+#define FIELD(name, type, field, flags) {#name, type, offsetof(struct driver, field), flags, NULL}
+#define FLAG(name, flags) FIELD(name, T_BOOL, name, flags)
+static PyMemberDef members[] = {
+    OBJECT(method, READONLY), OBJECT(url, READONLY), OBJECT(body, READONLY), OBJECT(origin, READONLY), OBJECT(cover, READONLY),
+    OBJECT(front, READONLY), OBJECT(site, READONLY), OBJECT(tenant, READONLY), OBJECT(digest, READONLY), OBJECT(key, READONLY),
+    OBJECT(sending, READONLY), OBJECT(content, READONLY), OBJECT(cache_status, READONLY), OBJECT(shared_error, READONLY),
+    OBJECT(opened_body, 0),
+    FLAG(can_read_ahead, 0), FLAG(can_flow, 0), FLAG(has_reached_hook, 0), FLAG(may_be_stored, READONLY), FLAG(is_repeat, READONLY),
+    FLAG(is_awaited, READONLY), FLAG(body_has_ended, READONLY),
+    FIELD(status, T_INT, response.response.status, READONLY), FIELD(sent_at, T_DOUBLE, sent_at, READONLY),
+    FIELD(progress_at, T_DOUBLE, progress_at, 0), FIELD(cap_s, T_DOUBLE, patience.cap_s, READONLY),
+    FIELD(waited_s, T_DOUBLE, patience.waited_s, 0), FIELD(has_awaited_fetch, T_BOOL, patience.has_awaited_fetch, 0),
+    {NULL, 0, 0, 0, NULL},
 };
 
-static PyObject *details[HTTP_DETAIL_COUNT], *forwards[HTTP_FORWARD_COUNT];
+/* Methods. */
 
-/* Steps. */
-
-static PyObject *reply_or_none(const struct http_reply *reply) { return reply ? http_tuple_of_reply(reply) : Py_NewRef(Py_None); }
-
-static PyObject *pack_entry(struct exchange_object *self, const struct http_entry *entry, double stored_s)
+static PyObject *abandon(struct driver *x, PyObject *unused)
 {
-    if (!entry->needs_token)
-        return http_tuple_of_entry(entry, stored_s, entry->token);
-    if (!self->has_token && getentropy(self->token, sizeof self->token) < 0)
-        return PyErr_SetFromErrno(PyExc_OSError);
-    self->has_token = true;
-    return http_tuple_of_entry(entry, stored_s, span_of(self->token, sizeof self->token));
+    (void)unused;
+    if (x->phase == DRIVER_WAITING)
+        driver_abandon(x);
+    Py_RETURN_NONE;
 }
 
-static PyObject *arguments_of(struct exchange_object *self, const struct http_step *s)
+static PyObject *count_wait(struct driver *x, PyObject *began)
 {
-    switch (s->kind) {
-    case HTTP_STEP_FIND:
-    case HTTP_STEP_AWAIT_LATE:
-        return Py_BuildValue("(N)", http_bytes_of(s->token));
-    case HTTP_STEP_ASK:
-        return Py_BuildValue("iNi", s->plan, http_bytes_of(s->token), s->purpose);
-    case HTTP_STEP_FINISH:
-        return Py_BuildValue("NdN", pack_entry(self, s->entry, s->seconds), s->seconds, http_bytes_of(s->etag));
-    case HTTP_STEP_FAIL:
-        return Py_BuildValue("NO", reply_or_none(s->reply), http_flag(s->is_shareable));
-    case HTTP_STEP_DETACH:
-        return PyTuple_Pack(1, (PyObject *)s->entry->source);
-    case HTTP_STEP_SEND:
-        return Py_BuildValue("NiOO", http_list_of(s->conditions), s->cause, http_flag(s->is_for_cache), http_flag(s->is_awaited));
-    case HTTP_STEP_READ:
-        return Py_BuildValue("NNOO", http_number_or_none(s->reading.length), http_number_or_none(s->reading.bytes_max),
-                             http_flag(s->reading.needs_content), http_flag(s->reading.is_short));
-    case HTTP_STEP_HEED_BODY:
-        return PyTuple_Pack(1, http_flag(s->may_be_declared));
-    case HTTP_STEP_LEAVE:
-        return Py_BuildValue("iOOO", s->leaving.verdict, http_flag(s->leaving.is_aborted), http_flag(s->leaving.refunds),
-                             http_flag(s->leaving.settles));
-    case HTTP_STEP_CLOSE:
-        return PyTuple_Pack(1, http_flag(s->sends_again));
-    case HTTP_STEP_CHECK:
-    case HTTP_STEP_INFLATE:
-        return Py_BuildValue("(N)", reply_or_none(s->reply));
-    case HTTP_STEP_INVALIDATE:
-        return PyTuple_Pack(2, http_flag(s->has_succeeded), http_flag(s->is_flowing));
-    case HTTP_STEP_CONTRADICT:
-        return Py_BuildValue("(N)", http_bytes_of(s->etag));
-    case HTTP_STEP_COUNT_FETCH:
-        return PyTuple_Pack(5, http_flag(s->fetched.is_abandoned), http_flag(s->fetched.has_failed), http_flag(s->fetched.is_stored),
-                            http_flag(s->fetched.is_new), details[s->fetched.unstored]);
-    case HTTP_STEP_NOTE_STALE:
-        return Py_BuildValue("dO", s->seconds, http_flag(s->is_shared));
-    case HTTP_STEP_RAISE:
-        return PyTuple_Pack(1, http_flag(s->is_shared));
-    case HTTP_STEP_END:
-        return Py_BuildValue("NiiON", reply_or_none(s->reply), s->ending.source, s->ending.outcome, forwards[s->ending.forward],
-                             s->ending.refusal.bytes ? http_text_of(s->ending.refusal) : Py_NewRef(details[s->ending.detail]));
-    default:
-        return PyTuple_New(0);
+    double took_s = driver_now() - PyFloat_AsDouble(began);
+
+    if (PyErr_Occurred() || (!http_is_brief(took_s) && !driver_know_timeouts(x)))
+        return NULL;
+    http_count_wait(&x->patience, took_s);
+    Py_RETURN_NONE;
+}
+
+static PyObject *cap_timeout(struct driver *x, PyObject *timeout)
+{
+    if (x->patience.cap_s == 0)
+        return Py_NewRef(timeout);
+    double timeout_s = timeout == Py_None ? 0 : PyFloat_AsDouble(timeout);
+    return PyErr_Occurred() ? NULL : PyFloat_FromDouble(http_capped_s(&x->patience, timeout_s));
+}
+
+static PyObject *time_for_pause(struct driver *x, PyObject *until)
+{
+    double left_s = PyFloat_AsDouble(until) - driver_now();
+
+    return !PyErr_Occurred() && driver_know_timeouts(x) ? PyFloat_FromDouble(http_queue_s(&x->patience, left_s, 1)) : NULL;
+}
+
+static PyObject *digest_in(struct driver *x, PyObject *context) { return is_looked_up(x) ? driver_digest(x, context) : NULL; }
+
+static PyObject *list_unmatched(struct driver *x, PyObject *given)
+{
+    PyObject *lines = http_loan_keep(&x->loan, PySequence_Tuple(given));
+    size_t count = lines ? (size_t)PyTuple_GET_SIZE(lines) : 0;
+    struct span *spans = lines ? arena_take(&x->loan.arena, count, sizeof *spans) : NULL;
+
+    for (size_t i = 0; spans && i < count; i++) {
+        if (!PyBytes_Check(PyTuple_GET_ITEM(lines, i)))
+            return PyErr_Format(PyExc_TypeError, "a line has the wrong type; pass bytes");
+        spans[i] = span_of_bytes(PyTuple_GET_ITEM(lines, i));
     }
+    struct http_headers unmatched = http_unmatched_lines(x->request.head.headers, spans, spans ? count : 0, &x->loan.arena);
+    unmatched = http_lowered_headers(unmatched, &x->loan.arena);
+    return lines && driver_has_memory(x) ? http_list_of(unmatched) : NULL;
 }
 
-/* Return the next step. After an exception here, the caller must answer with `fail`. */
-static PyObject *advance(struct exchange_object *self, const struct http_result *result)
+/* Copy what the lookup of another call has found. Its spans point into that call, which must not be kept. */
+static bool copy_lookup(struct driver *x, const struct driver *from)
 {
-    const struct http_step *step = http_exchange_next(self->machine, result);
+    struct driver_objects *held = &x->held;
+    PyObject *keyed = http_list_of(from->keyed);
+    bool is_copied = keyed && http_lend_headers(&x->loan, keyed, &x->keyed);
 
-    self->awaited = step->kind;
-    if (self->loan.arena.failed) {
-        self->loan.arena.failed = false;
-        return PyErr_NoMemory();
-    }
-    PyObject *arguments = arguments_of(self, step), *name = step->kind == HTTP_STEP_END ? Py_None : steps[step->kind].name;
-    PyObject *out = arguments ? PyTuple_Pack(3, name, arguments, http_flag(steps[step->kind].is_awaited)) : NULL;
-    Py_XDECREF(arguments);
-    return out;
+    Py_XDECREF(keyed);
+    held->front = Py_NewRef(from->held.front);
+    held->site = Py_NewRef(from->held.site);
+    held->context = Py_NewRef(from->held.context);
+    held->digest = Py_NewRef(from->held.digest);
+    held->key = Py_NewRef(from->held.key);
+    held->tenant = Py_XNewRef(from->held.tenant);
+    held->former_generation = Py_XNewRef(from->held.former_generation);
+    held->turns = Py_XNewRef(from->held.turns);
+    x->limits = from->limits;
+    x->lateness = from->lateness;
+    x->patience.cap_s = from->patience.cap_s;
+    x->request.options = from->request.options;
+    x->request.terms = from->request.terms;
+    x->paths[0] = x->path;
+    x->paths[1] = http_searched_path(x->path);
+    x->path_count = from->path_count;
+    return is_copied;
 }
 
-/* Results. */
-
-/* A result with room for its reply. */
-struct result {
-    struct http_result given;
-    struct http_reply reply;
-};
-
-/* Converters for `O&`. */
-
-static int read_flag(PyObject *object, void *out)
+static PyObject *revalidate_for(struct driver *x, PyObject *args)
 {
-    int truth = PyObject_IsTrue(object);
+    struct driver *from;
+    PyObject *hit;
 
-    *(bool *)out = truth > 0;
-    return truth >= 0;
-}
-
-#define FLAG(field) read_flag, &(field)
-
-/* None, or (fault, is_unsent, is_cut_short). */
-static int read_error(PyObject *object, void *out)
-{
-    struct http_error *error = out;
-    int fault;
-
-    if (object == Py_None)
-        return true;
-    if (!PyArg_ParseTuple(object, "iO&O&", &fault, FLAG(error->is_unsent), FLAG(error->is_cut_short)))
-        return false;
-    error->fault = fault == HTTP_FAULT_UPSTREAM || fault == HTTP_FAULT_LOCAL ? (enum http_fault)fault : HTTP_FAULT_OTHER;
-    return true;
-}
-
-static bool take_found(struct exchange_object *self, PyObject *hit, struct result *r)
-{
-    return http_lend_found(&self->loan, hit, &self->request.terms, &r->given.found);
-}
-
-static bool take_reply(struct exchange_object *self, PyObject *reply, struct result *r)
-{
-    r->given.reply = reply == Py_None ? NULL : &r->reply;
-    return reply == Py_None || http_lend_reply(&self->loan, reply, &r->reply);
-}
-
-static bool take_refusal(struct exchange_object *self, PyObject *reason, struct result *r)
-{
-    return !PyUnicode_GET_LENGTH(reason) ||
-           (http_loan_keep(&self->loan, Py_NewRef(reason)) && http_lend_text(&self->loan, reason, &r->given.refusal));
-}
-
-static bool read_sent(struct exchange_object *self, PyObject *object, struct result *r)
-{
-    struct http_sending *sending = &r->given.sending;
-    PyObject *reply, *refusal;
-
-    if (!PyArg_ParseTuple(object, "OO&U|ddO&O&O&O&O&O&", &reply, read_error, &r->given.error, &refusal, &r->given.trip.sent_at,
-                          &r->given.trip.arrived_at, FLAG(sending->can_read_ahead), FLAG(sending->can_flow), FLAG(sending->has_limits),
-                          FLAG(sending->settles), FLAG(sending->has_predicate), FLAG(sending->is_graphql)))
-        return false;
-    if (reply == Py_None && !r->given.error.fault)
-        return PyErr_Format(PyExc_TypeError, "a request has ended with nothing; pass a reply or an error");
-    return take_reply(self, reply, r) && take_refusal(self, refusal, r);
-}
-
-static bool read_body(struct exchange_object *self, PyObject *object, struct result *r)
-{
-    PyObject *content;
-    long long bytes_ahead;
-
-    if (!PyArg_ParseTuple(object, "O&OLO&", FLAG(r->given.yes), &content, &bytes_ahead, read_error, &r->given.error))
-        return false;
-    r->given.bytes_ahead = bytes_ahead;
-    r->given.reply = content == Py_None ? NULL : &r->reply;
-    return content == Py_None || http_lend_body(&self->loan, content, &r->reply);
-}
-
-static bool comes_in_tuple(enum http_step_kind kind)
-{
-    return kind == HTTP_STEP_LOOK || kind == HTTP_STEP_ASK || kind == HTTP_STEP_JUDGE_FAILURE || kind == HTTP_STEP_SEND ||
-           kind == HTTP_STEP_HEED_HEAD || kind == HTTP_STEP_READ || kind == HTTP_STEP_CHECK;
-}
-
-static bool read_result(struct exchange_object *self, PyObject *object, struct result *r)
-{
-    struct http_result *given = &r->given;
-    PyObject *first, *second;
-
-    if (comes_in_tuple(self->awaited) && !PyTuple_Check(object))
-        return PyErr_Format(PyExc_TypeError, "the result of %s has the wrong type; pass a tuple", steps[self->awaited].text);
-    switch (self->awaited) {
-    case HTTP_STEP_LOOK:
-        return PyArg_ParseTuple(object, "OO&O&O&", &first, FLAG(given->yes), FLAG(given->has_authorization), FLAG(given->has_only_redis)) &&
-               take_found(self, first, r);
-    case HTTP_STEP_FIND:
-    case HTTP_STEP_FIND_ANEW:
-    case HTTP_STEP_ADOPT:
-    case HTTP_STEP_AWAIT_LATE:
-        return take_found(self, object, r);
-    case HTTP_STEP_ASK:
-        return PyArg_ParseTuple(object, "OO&O&O&", &first, FLAG(given->yes), FLAG(given->is_repeat), FLAG(given->may_adopt)) &&
-               take_found(self, first, r);
-    case HTTP_STEP_JUDGE_FAILURE:
-        return PyArg_ParseTuple(object, "O&O&OU", FLAG(given->yes), FLAG(given->may_repeat), &first, &second) &&
-               take_reply(self, first, r) && take_refusal(self, second, r);
-    case HTTP_STEP_SEND:
-        return read_sent(self, object, r);
-    case HTTP_STEP_HEED_HEAD:
-        return PyArg_ParseTuple(object, "O&O&", FLAG(given->yes), FLAG(given->may_state_limit));
-    case HTTP_STEP_READ:
-        return read_body(self, object, r);
-    case HTTP_STEP_CHECK:
-        return PyArg_ParseTuple(object, "O&O&d", FLAG(given->yes), FLAG(given->has_signing_keys), &given->trip.arrived_at);
-    case HTTP_STEP_INFLATE:
-        return take_reply(self, object, r);
-    case HTTP_STEP_ASK_FAILED:
-        given->has_raised = object == Py_None;
-        return read_flag(object, &given->yes);
-    default:
-        return read_flag(object, &given->yes);
-    }
-}
-
-/* Exchange.resume(result) -> the next step. The first result is None, or that of `look` for a revalidation in the background. */
-static PyObject *resume(struct exchange_object *self, PyObject *object)
-{
-    struct result r;
-
-    r.given = (struct http_result){0};
-    if (!read_result(self, object, &r))
+    if (!PyArg_ParseTuple(args, "O!O", http_state.driver_type, &from, &hit))
         return NULL;
-    return advance(self, &r.given);
-}
-
-/* Exchange.fail(enum http_trouble, was_sent) -> the next step */
-static PyObject *fail(struct exchange_object *self, PyObject *args)
-{
-    struct http_result result = {0};
-    int trouble;
-
-    if (!PyArg_ParseTuple(args, "iO&", &trouble, FLAG(result.was_sent)))
+    if (x->phase != DRIVER_DESCRIBED || x->held.front || !from->held.key || x->request.is_streamed)
+        return PyErr_Format(PyExc_RuntimeError, "the call can't revalidate; pass one that has a key to one that has not run");
+    x->phase = DRIVER_ENDED;
+    x->request.role = HTTP_ROLE_UNSEEN;
+    if (!copy_lookup(x, from) || !driver_route(x) || !driver_note_look(x, hit))
         return NULL;
-    bool is_error = trouble == HTTP_TROUBLE_OF_CACHE || trouble == HTTP_TROUBLE_ERROR;
-    result.trouble = is_error ? (enum http_trouble)trouble : HTTP_TROUBLE_CANCELLED;
-    self->loan.arena.failed = false;
-    return advance(self, &result);
+    x->phase = DRIVER_DESCRIBED;
+    Py_RETURN_NONE;
 }
 
-/* The request. */
-
-static enum http_method method_of(PyObject *text)
-{
-    static const char *const names[] = {[HTTP_GET] = "GET", [HTTP_HEAD] = "HEAD", [HTTP_POST] = "POST"};
-    enum http_method method = HTTP_GET;
-
-    while (method < HTTP_OTHER_METHOD && PyUnicode_CompareWithASCIIString(text, names[method]))
-        method++;
-    return method;
-}
-
-/* `given` is (headers, terms, (ignored, max_body, obeys_callers, background, has_failed_function), is_streamed, is_hidden,
- * why its origin shares nothing, origin, URL). */
-static bool read_read(struct exchange_object *self, PyObject *given)
-{
-    struct http_request *request = &self->request;
-    struct http_options *options = &request->options;
-    PyObject *headers, *unshared, *origin, *url, *bypassing;
-    long long max_body;
-
-    if (!http_loan_keep(&self->loan, Py_NewRef(given)) ||
-        !PyArg_ParseTuple(given, "OO&(O&LO&O&O&)O&O&UUU", &headers, http_read_terms, &request->terms, http_read_ignored, &options->ignored,
-                          &max_body, FLAG(options->obeys_callers), FLAG(options->background), FLAG(options->has_failed_function),
-                          FLAG(request->is_streamed), FLAG(request->is_hidden), &unshared, &origin, &url) ||
-        !http_lend_address(&self->loan, origin, url, request) ||
-        PyContextVar_Get(state.bypassing, NULL, &bypassing) < 0)
-        return false;
-    request->is_bypassing = bypassing == Py_True;
-    Py_XDECREF(bypassing);
-    options->max_body = max_body;
-    if (PyUnicode_GET_LENGTH(unshared))
-        request->unshared = PyUnicode_Compare(unshared, details[HTTP_DETAIL_LOGIN]) ? HTTP_DETAIL_CHANGED_REQUEST : HTTP_DETAIL_LOGIN;
-    return http_lend_head(&self->loan, headers, &request->head);
-}
-
-/* Exchange(enum http_role, method, invalidates, what `read_read` takes or None) */
-static PyObject *exchange_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
-{
-    PyObject *method, *read;
-    bool invalidates;
-    int role;
-
-    (void)keywords;
-    if (!PyArg_ParseTuple(args, "iUO&O", &role, &method, FLAG(invalidates), &read))
-        return NULL;
-    bool is_read = role == HTTP_ROLE_READ || role == HTTP_ROLE_UNSEEN;
-    if (role < 0 || role > HTTP_ROLE_UNSEEN || (is_read && !PyTuple_Check(read)))
-        return PyErr_Format(PyExc_TypeError, "the request is incomplete; pass a role, and a tuple for a read");
-    struct exchange_object *self = (struct exchange_object *)type->tp_alloc(type, 0);
-    if (!self)
-        return NULL;
-    self->request.role = (enum http_role)role;
-    self->request.method = method_of(method);
-    self->request.invalidates = invalidates;
-    self->awaited = role == HTTP_ROLE_UNSEEN ? HTTP_STEP_LOOK : HTTP_STEP_END;
-    self->machine = http_exchange_new(&self->request, &self->loan.arena);
-    if (!self->machine)
-        PyErr_NoMemory();
-    if (!self->machine || (is_read && !read_read(self, read)))
-        Py_CLEAR(self);
-    return (PyObject *)self;
-}
-
-/* An exchange keeps only plain values, so it is never part of a cycle. */
-static void exchange_dealloc(struct exchange_object *self)
-{
-    PyTypeObject *type = Py_TYPE(self);
-
-    http_loan_end(&self->loan, NULL);
-    type->tp_free(self);
-    Py_DECREF(type);
-}
-
-/* One caller uses an exchange, and it touches no state of the binding. */
 static PyMethodDef methods[] = {
-    {"resume", METHOD_CAST(resume), METH_O, LOCKS_ITSELF},
-    {"fail", METHOD_CAST(fail), METH_VARARGS, LOCKS_ITSELF},
+    {"describe", METHOD_CAST(driver_describe), METH_FASTCALL, LOCKS_ITSELF},
+    {"run", METHOD_CAST(driver_run), METH_O, LOCKS_ITSELF},
+    {"resume", METHOD_CAST(driver_resume), METH_O, LOCKS_ITSELF},
+    {"fail", METHOD_CAST(driver_fail), METH_O, LOCKS_ITSELF},
+    {"abandon", METHOD_CAST(abandon), METH_NOARGS, LOCKS_ITSELF},
+    {"revalidate_for", METHOD_CAST(revalidate_for), METH_VARARGS, LOCKS_ITSELF},
+    {"count_wait", METHOD_CAST(count_wait), METH_O, LOCKS_ITSELF},
+    {"capped_s", METHOD_CAST(cap_timeout), METH_O, LOCKS_ITSELF},
+    {"pause_s_max", METHOD_CAST(time_for_pause), METH_O, LOCKS_ITSELF},
+    {"digest_in", METHOD_CAST(digest_in), METH_O, LOCKS_ITSELF},
+    {"unmatched_lines", METHOD_CAST(list_unmatched), METH_O, LOCKS_ITSELF},
     {NULL, NULL, 0, NULL},
 };
 
-static PyType_Slot slots[] = {{Py_tp_new, exchange_new}, {Py_tp_dealloc, exchange_dealloc}, {Py_tp_methods, methods}, {0, NULL}};
-static PyType_Spec spec = {"peerage._native.Exchange", sizeof(struct exchange_object), 0, Py_TPFLAGS_DEFAULT, slots};
+/* Its life. `struct driver_objects` has nothing but references. */
+
+#define HELD_COUNT (sizeof(struct driver_objects) / sizeof(PyObject *))
+
+static PyObject **held_by(struct driver *x) { return (PyObject **)&x->held; }
+
+static int traverse(struct driver *x, visitproc visit, void *arg)
+{
+    Py_VISIT(Py_TYPE(x));
+    Py_VISIT(x->loan.owners);
+    for (size_t i = 0; i < HELD_COUNT; i++)
+        Py_VISIT(held_by(x)[i]);
+    return 0;
+}
+
+/* Each cycle through a driver also leads through a list, a dict or a frame, which the collector clears. */
+static void dealloc(struct driver *x)
+{
+    PyTypeObject *type = Py_TYPE(x);
+
+    PyObject_GC_UnTrack(x);
+    for (size_t i = 0; i < HELD_COUNT; i++)
+        Py_XDECREF(held_by(x)[i]);
+    http_loan_end(&x->loan, NULL);
+    type->tp_free(x);
+    Py_DECREF(type);
+}
+
+static PyType_Slot slots[] = {
+    {Py_tp_new, PyType_GenericNew}, {Py_tp_dealloc, dealloc},   {Py_tp_traverse, traverse}, {Py_tp_methods, methods},
+    {Py_tp_members, members},       {Py_tp_getset, attributes}, {0, NULL},
+};
+static PyType_Spec spec = {"peerage._native.Exchange", sizeof(struct driver), 0, Py_TPFLAGS_DEFAULT | Py_TPFLAGS_BASETYPE | Py_TPFLAGS_HAVE_GC, slots};
+
+/* The module. */
+
+int http_is_collected(void)
+{
+    PyObject *collector;
+
+    if (PyContextVar_Get(http_state.collecting, NULL, &collector) < 0)
+        return -1;
+    bool is_collected = collector && collector != Py_None;
+    Py_XDECREF(collector);
+    return is_collected;
+}
+
+static int add_details(PyObject *module)
+{
+    PyObject *names = PyTuple_New(HTTP_DETAIL_COUNT);
+
+    for (enum http_detail i = 0; names && i < HTTP_DETAIL_COUNT; i++) {
+        PyObject *name = PyUnicode_InternFromString(http_detail_name(i));
+        if (name)
+            PyTuple_SET_ITEM(names, i, name);
+        else
+            Py_CLEAR(names);
+    }
+    int rc = PyModule_AddObjectRef(module, "HTTP_DETAILS", names);
+    Py_XDECREF(names);
+    return rc;
+}
+
+#define INTERN(name) (http_state.name = PyUnicode_InternFromString(#name)) &&
 
 int http_exchange_add(PyObject *module)
 {
-    for (size_t i = 0; i < HTTP_STEP_END; i++) {
-        if (!(steps[i].name = PyUnicode_InternFromString(steps[i].text)))
-            return -1;
-    }
-    for (enum http_detail i = 0; i < HTTP_DETAIL_COUNT; i++) {
-        if (!(details[i] = PyUnicode_InternFromString(http_detail_name(i))))
-            return -1;
-    }
-    for (enum http_forward i = 0; i < HTTP_FORWARD_COUNT; i++) {
-        if (!(forwards[i] = PyUnicode_InternFromString(http_forward_name(i))))
-            return -1;
-    }
-    PyObject *names = PyTuple_New(HTTP_DETAIL_COUNT);
-    for (Py_ssize_t i = 0; names && i < HTTP_DETAIL_COUNT; i++)
-        PyTuple_SET_ITEM(names, i, Py_NewRef(details[i]));
-    int rc = names ? PyModule_AddObjectRef(module, "HTTP_DETAILS", names) : -1;
-    Py_XDECREF(names);
-    return rc == 0 && type_add(module, &spec, "Exchange") ? 0 : -1;
+    bool is_whole = ATTRIBUTE_NAMES(INTERN)(http_state.time_module = PyImport_ImportModule("time")) &&
+                    (http_state.collecting = PyObject_GetAttrString(module, "collecting")) &&
+                    (http_state.manifest = (PyTypeObject *)PyObject_GetAttrString(module, "Manifest")) &&
+                    (http_state.driver_type = type_add(module, &spec, "Exchange"));
+
+    return is_whole && add_details(module) == 0 ? http_front_add(module) : -1;
 }

@@ -2,10 +2,6 @@
  * would take half of the request's time. */
 #include "http.h"
 
-struct codec {
-    const char *name, *errors;
-};
-
 static PyObject *comma, *text_join;
 
 /* Return `given` as a tuple of a name and a value, or raise ValueError if it has another length. */
@@ -19,17 +15,6 @@ static PyObject *read_pair(PyObject *given)
     return PyErr_Format(PyExc_ValueError, "a header is no pair; pass a name and a value");
 }
 
-/* Return `bytes` for a name or a value. A subclass of str counts by its content, whatever its __str__ hides. */
-static PyObject *encode_text(PyObject *text, struct codec codec)
-{
-    if (PyBytes_Check(text))
-        return Py_NewRef(text);
-    PyObject *str = PyUnicode_Check(text) ? Py_NewRef(text) : PyObject_Str(text);
-    PyObject *out = str ? PyUnicode_AsEncodedString(str, codec.name, codec.errors) : NULL;
-    Py_XDECREF(str);
-    return out;
-}
-
 PyObject *http_lowered(struct span name)
 {
     PyObject *out = PyBytes_FromStringAndSize(NULL, (Py_ssize_t)name.bytes);
@@ -39,51 +24,49 @@ PyObject *http_lowered(struct span name)
     return out;
 }
 
-/* Return a header's name in lower case. This steals the reference to `name`, which may be NULL. */
-static PyObject *lower_name(PyObject *name)
-{
-    PyObject *out = name ? http_lowered(span_of_bytes(name)) : NULL;
-
-    Py_XDECREF(name);
-    return out;
-}
-
-static PyObject *encode_header(PyObject *given, bool lowers, struct codec codec)
-{
-    PyObject *pair = read_pair(given);
-
-    if (!pair)
-        return NULL;
-    PyObject *name = encode_text(PyTuple_GET_ITEM(pair, 0), codec);
-    if (lowers)
-        name = lower_name(name);
-    PyObject *value = name ? encode_text(PyTuple_GET_ITEM(pair, 1), codec) : NULL;
-    PyObject *header = value ? PyTuple_Pack(2, name, value) : NULL;
-    Py_XDECREF(name);
-    Py_XDECREF(value);
-    Py_DECREF(pair);
-    return header;
-}
-
-/* encode_headers(pairs, lowers=True, codec="latin-1", errors="backslashreplace") -> [header] */
+/* encode_headers(pairs, lowers=True) -> [header] */
 static PyObject *encode_headers(PyObject *module, PyObject *args)
 {
-    struct codec codec = {"latin-1", "backslashreplace"};
+    struct http_loan loan = {0};
+    struct http_headers headers;
     PyObject *pairs;
     int lowers = true;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "O|pss", &pairs, &lowers, &codec.name, &codec.errors))
-        return NULL;
-    PyObject *iterator = PyObject_GetIter(pairs);       /* a view's length would take calls of Python */
-    PyObject *out = iterator ? PySequence_List(iterator) : NULL;
-    Py_XDECREF(iterator);
-    for (Py_ssize_t i = 0; out && i < PyList_GET_SIZE(out); i++) {
-        PyObject *header = encode_header(PyList_GET_ITEM(out, i), lowers, codec);
-        if (!header || PyList_SetItem(out, i, header) < 0)
-            Py_CLEAR(out);
+    bool is_read = PyArg_ParseTuple(args, "O|p", &pairs, &lowers) && http_lend_headers_as(&loan, pairs, lowers ? HTTP_LOWERED : 0, &headers);
+    return http_loan_end(&loan, is_read ? http_list_of(headers) : NULL);
+}
+
+static PyObject *decode_field(struct span field, bool is_utf_8)
+{
+    const char *at = (const char *)field.at;
+
+    return is_utf_8 ? PyUnicode_DecodeUTF8(at, (Py_ssize_t)field.bytes, "surrogateescape") : PyUnicode_DecodeLatin1(at, (Py_ssize_t)field.bytes, NULL);
+}
+
+/* decode_headers(headers, is_utf_8=False) -> [(str, str)] */
+static PyObject *decode_headers(PyObject *module, PyObject *args)
+{
+    struct http_loan loan = {0};
+    struct http_headers headers;
+    PyObject *given;
+    int is_utf_8 = false;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O|p", &given, &is_utf_8) || !http_lend_headers(&loan, given, &headers))
+        return http_loan_end(&loan, NULL);
+    PyObject *list = PyList_New((Py_ssize_t)headers.count);
+    for (size_t i = 0; list && i < headers.count; i++) {
+        PyObject *name = decode_field(headers.at[i].name, is_utf_8), *value = name ? decode_field(headers.at[i].value, is_utf_8) : NULL;
+        PyObject *pair = value ? PyTuple_Pack(2, name, value) : NULL;
+        Py_XDECREF(name);
+        Py_XDECREF(value);
+        if (pair)
+            PyList_SET_ITEM(list, (Py_ssize_t)i, pair);
+        else
+            Py_CLEAR(list);
     }
-    return out;
+    return http_loan_end(&loan, list);
 }
 
 /* header_value(pairs, name, separator=b", ") -> all values of that name, joined. ASGI also allows a list for a pair. */
@@ -109,6 +92,7 @@ static PyObject *join_values(PyObject *module, PyObject *args)
 
 static PyMethodDef functions[] = {
     {"encode_headers", encode_headers, METH_VARARGS, NULL},
+    {"decode_headers", decode_headers, METH_VARARGS, NULL},
     {"header_value", join_values, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -35,46 +35,120 @@ bool http_lend_text(struct http_loan *loan, PyObject *text, struct span *out)
 PyObject *http_text_of(struct span text) { return PyUnicode_DecodeUTF8((const char *)text.at, (Py_ssize_t)text.bytes, "surrogatepass"); }
 PyObject *http_bytes_of(struct span text) { return PyBytes_FromStringAndSize((const char *)text.at, (Py_ssize_t)text.bytes); }
 
+PyObject *http_joined(const struct span *parts, size_t count)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < count; i++)
+        bytes += parts[i].bytes;
+    PyObject *out = PyBytes_FromStringAndSize(NULL, (Py_ssize_t)bytes);
+    uint8_t *end = out ? (uint8_t *)PyBytes_AS_STRING(out) : NULL;
+    for (size_t i = 0; end && i < count; i++)
+        span_copy(parts[i], &end);
+    return out;
+}
+
+struct span http_without_surrogates(struct http_loan *loan, struct span text)
+{
+    if (text_find(text, TEXT("\xed")) == TEXT_NOWHERE)
+        return text;
+    PyObject *decoded = http_text_of(text), *bytes = decoded ? http_loan_keep(loan, PyUnicode_AsEncodedString(decoded, "utf-8", "replace")) : NULL;
+    Py_XDECREF(decoded);
+    return bytes ? span_of_bytes(bytes) : SPAN_NONE;
+}
+
 static bool is_header(PyObject *pair)
 {
     return PyTuple_CheckExact(pair) && PyTuple_GET_SIZE(pair) == 2 && PyBytes_Check(PyTuple_GET_ITEM(pair, 0)) &&
            PyBytes_Check(PyTuple_GET_ITEM(pair, 1));
 }
 
-/* ASGI also allows a list for a pair, and a mock may give any text. */
-static PyObject *convert_pair(PyObject *given)
+/* A subclass of str counts by its content, whatever its __str__ hides. */
+static bool lend_field(struct http_loan *loan, PyObject *field, unsigned how, struct span *out)
 {
-    PyObject *pair = PySequence_Tuple(given), *name, *value;
-    PyObject *header = pair && PyArg_UnpackTuple(pair, "header", 2, 2, &name, &value) ? PyTuple_New(2) : NULL;
-
-    for (Py_ssize_t i = 0; header && i < 2; i++) {
-        PyObject *text = i ? value : name;
-        PyObject *bytes = PyUnicode_Check(text) ? PyUnicode_AsEncodedString(text, "latin-1", "backslashreplace") : PyBytes_FromObject(text);
-        if (bytes)
-            PyTuple_SET_ITEM(header, i, bytes);
-        else
-            Py_CLEAR(header);
+    if (!PyBytes_Check(field) && !PyUnicode_Check(field))
+        field = http_loan_keep(loan, PyObject_CheckBuffer(field) ? PyBytes_FromObject(field) : PyObject_Str(field));
+    if (field && PyUnicode_Check(field)) {
+        if (PyUnicode_IS_ASCII(field) || (!(how & HTTP_IN_UTF_8) && PyUnicode_KIND(field) == PyUnicode_1BYTE_KIND)) {
+            *out = span_of(PyUnicode_DATA(field), (size_t)PyUnicode_GET_LENGTH(field));
+            return true;
+        }
+        field = http_loan_keep(loan, how & HTTP_IN_UTF_8 ? PyUnicode_AsEncodedString(field, "utf-8", "surrogateescape")
+                                                         : PyUnicode_AsEncodedString(field, "latin-1", "backslashreplace"));
     }
-    Py_XDECREF(pair);
-    return header;
+    if (field)
+        *out = span_of_bytes(field);
+    return field;
 }
 
-bool http_lend_headers(struct http_loan *loan, PyObject *given, struct http_headers *out)
+/* Return the items as a new list of tuples, which no other thread can change, and count their values. */
+static PyObject *steady_items(PyObject *given, size_t *values)
 {
-    PyObject *pairs = http_loan_keep(loan, PySequence_Tuple(given));    /* no other thread can change a tuple */
+    /* The length of a view would take calls of Python. */
+    PyObject *iterable = PyList_CheckExact(given) || PyTuple_CheckExact(given) ? Py_NewRef(given) : PyObject_GetIter(given);
+    PyObject *items = iterable ? PySequence_List(iterable) : NULL;
 
-    if (!pairs)
+    Py_XDECREF(iterable);
+    for (Py_ssize_t i = 0; items && i < PyList_GET_SIZE(items); i++) {
+        PyObject *item = PyList_GET_ITEM(items, i);
+        if (!PyTuple_CheckExact(item) && (!(item = PySequence_Tuple(item)) || PyList_SetItem(items, i, item) < 0))
+            Py_CLEAR(items);
+        else if (PyTuple_GET_SIZE(item) < 2)
+            Py_SETREF(items, PyErr_Format(PyExc_ValueError, "a header is no pair; pass a name and a value"));
+        else
+            *values += (size_t)PyTuple_GET_SIZE(item) - 1;
+    }
+    return items;
+}
+
+static struct http_header lowered(struct http_header header, struct arena *arena)
+{
+    size_t at = 0;
+
+    while (at < header.name.bytes && header.name.at[at] == text_lower(header.name.at[at]))
+        at++;
+    uint8_t *name = at < header.name.bytes ? arena_take(arena, header.name.bytes, 1) : NULL;
+    if (!name)
+        return header;
+    for (size_t i = 0; i < header.name.bytes; i++)
+        name[i] = text_lower(header.name.at[i]);
+    return (struct http_header){span_of(name, header.name.bytes), header.value, NULL};
+}
+
+struct http_headers http_lowered_headers(struct http_headers headers, struct arena *arena)
+{
+    struct http_headers out = http_headers_new(headers.count, arena);
+
+    for (size_t i = 0; i < headers.count; i++)
+        http_headers_append(&out, lowered(headers.at[i], arena));
+    return out;
+}
+
+bool http_lend_headers_as(struct http_loan *loan, PyObject *given, unsigned how, struct http_headers *out)
+{
+    size_t count = 0;
+    PyObject *items = http_loan_keep(loan, steady_items(given, &count));
+
+    if (!items)
         return false;
-    *out = http_headers_new((size_t)PyTuple_GET_SIZE(pairs), &loan->arena);
-    for (Py_ssize_t i = 0; i < PyTuple_GET_SIZE(pairs); i++) {
-        PyObject *pair = PyTuple_GET_ITEM(pairs, i);
-        if (!is_header(pair) && !(pair = http_loan_keep(loan, convert_pair(pair))))
+    *out = http_headers_new(count, &loan->arena);
+    for (Py_ssize_t i = 0; i < PyList_GET_SIZE(items); i++) {
+        PyObject *item = PyList_GET_ITEM(items, i);
+        struct http_header header = {.source = is_header(item) ? item : NULL};
+        if (!lend_field(loan, PyTuple_GET_ITEM(item, 0), how, &header.name))
             return false;
-        struct span name = span_of_bytes(PyTuple_GET_ITEM(pair, 0)), value = span_of_bytes(PyTuple_GET_ITEM(pair, 1));
-        http_headers_append(out, (struct http_header){name, value, pair});
+        if (how & HTTP_LOWERED)
+            header = lowered(header, &loan->arena);
+        for (Py_ssize_t at = 1; at < PyTuple_GET_SIZE(item); at++) {
+            if (!lend_field(loan, PyTuple_GET_ITEM(item, at), how, &header.value))
+                return false;
+            http_headers_append(out, header);
+        }
     }
     return true;
 }
+
+bool http_lend_headers(struct http_loan *loan, PyObject *given, struct http_headers *out) { return http_lend_headers_as(loan, given, 0, out); }
 
 bool http_lend_head(struct http_loan *loan, PyObject *given, struct http_head *out)
 {

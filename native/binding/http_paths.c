@@ -1,142 +1,124 @@
-/* Lists the paths that a write invalidates: its own and those above it, each with and without a final slash. */
+/* The names of paths and their generations (core/http/paths.h), for the driver and for Python. */
 #include "http.h"
 
 #include "core/http/paths.h"
 
-#define ABOVE_MAX 32u           /* a visitor may have chosen a path of thousands of segments */
+/* Spelling. */
 
-/* The first characters of a path. */
-struct prefix {
-    Py_ssize_t length;
-    size_t slashes;
-};
-
-struct listing {
-    PyObject *path, *found;
-};
-
-static PyObject *slash;
-
-static bool is_slash(PyObject *path, Py_ssize_t at) { return at >= 0 && PyUnicode_READ_CHAR(path, at) == '/'; }
-
-static struct prefix whole_of(PyObject *path)
+static bool needs_no_escape(struct span text)
 {
-    struct prefix whole = {PyUnicode_GET_LENGTH(path), 0};
-
-    for (Py_ssize_t at = 0; at < whole.length; at++)
-        whole.slashes += is_slash(path, at);
-    return whole;
-}
-
-/* Append a prefix, perhaps with a further slash. */
-static int add(const struct listing *l, struct prefix p, bool adds_slash)
-{
-    PyObject *text = PyUnicode_Substring(l->path, 0, p.length);
-    if (text && adds_slash)
-        PyUnicode_Append(&text, slash);
-    int rc = text ? PyList_Append(l->found, text) : -1;
-    Py_XDECREF(text);
-    return rc;
-}
-
-/* Append a prefix with and without a final slash. The root has only one spelling. */
-static int add_spellings(const struct listing *l, struct prefix p)
-{
-    bool ends_in_slash = is_slash(l->path, p.length - 1);
-
-    if (p.length && add(l, p, false) < 0)
-        return -1;
-    if (!ends_in_slash)
-        return add(l, p, true);
-    return p.length > 1 ? add(l, (struct prefix){p.length - 1, p.slashes - 1}, false) : 0;
-}
-
-/* Append the paths above a path, up to the root. Of a very deep one, those are the highest and the nearest. */
-static int add_above(const struct listing *l, struct prefix whole)
-{
-    bool ends_in_slash = is_slash(l->path, whole.length - 1);
-    size_t count = whole.slashes - ends_in_slash;
-
-    for (struct prefix p = {0, 0}; p.slashes < count; p.length++) {
-        if (!is_slash(l->path, p.length))
-            continue;
-        if ((p.slashes < ABOVE_MAX || p.slashes == count - 1) && add_spellings(l, p) < 0)
-            return -1;
-        p.slashes++;
+    for (size_t i = 0; i < text.bytes; i++) {
+        if (text.at[i] < ' ' || text.at[i] > '~' || text.at[i] == '\'' || text.at[i] == '\\')
+            return false;
     }
-    return 0;
+    return true;
 }
 
-/* path_spellings(path, with_above) -> [path]; one may be listed twice */
+static PyObject *spell_by_python(const struct span *texts, size_t count)
+{
+    PyObject *tuple = count == 1 ? Py_BuildValue("(N)", http_text_of(texts[0])) : Py_BuildValue("NN", http_text_of(texts[0]), http_text_of(texts[1]));
+    PyObject *text = tuple ? PyObject_Repr(tuple) : NULL, *out = text ? PyUnicode_AsUTF8String(text) : NULL;
+
+    Py_XDECREF(text);
+    Py_XDECREF(tuple);
+    return out;
+}
+
+PyObject *http_spelled_tuple(const struct span *texts, size_t count)
+{
+    if (!needs_no_escape(texts[0]) || (count > 1 && !needs_no_escape(texts[1])))
+        return spell_by_python(texts, count);
+    if (count == 1)
+        return http_joined((struct span[]){TEXT("('"), texts[0], TEXT("',)")}, 3);
+    return http_joined((struct span[]){TEXT("('"), texts[0], TEXT("', '"), texts[1], TEXT("')")}, 5);
+}
+
+PyObject *http_target_key(struct span start, struct span origin, struct span path)
+{
+    PyObject *spelled = http_spelled_tuple((struct span[]){origin, path}, 2);
+    uint8_t digest[HTTP_DIGEST_BYTES];
+
+    if (!spelled)
+        return NULL;
+    http_target_digest(span_of_bytes(spelled), digest);
+    Py_DECREF(spelled);
+    return http_joined((struct span[]){start, span_of(digest, sizeof digest)}, 2);
+}
+
+/* For Python. */
+
+/* plain_target(url) -> (origin, path), or None if the URL has anything to decode or to remove */
+static PyObject *split_plain(PyObject *module, PyObject *url)
+{
+    struct http_loan loan = {0};
+    struct http_target target;
+    struct span text;
+
+    (void)module;
+    if (!http_lend_text(&loan, url, &text))
+        return http_loan_end(&loan, NULL);
+    bool is_plain = http_split_plain_url(text, &target);
+    return http_loan_end(&loan, is_plain ? Py_BuildValue("NN", http_text_of(target.origin), http_text_of(target.path)) : Py_NewRef(Py_None));
+}
+
+/* path_spellings(path, with_above) -> [path] */
 static PyObject *list_spellings(PyObject *module, PyObject *args)
 {
-    struct listing l;
+    struct span path, spellings[HTTP_SPELLINGS_MAX];
+    struct http_loan loan = {0};
+    PyObject *text;
     int with_above;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "Up", &l.path, &with_above))
-        return NULL;
-    struct prefix whole = whole_of(l.path);
-    l.found = PyList_New(0);
-    if (l.found && (add_spellings(&l, whole) < 0 || (with_above && add_above(&l, whole) < 0)))
-        Py_CLEAR(l.found);
-    return l.found;
+    if (!PyArg_ParseTuple(args, "Up", &text, &with_above) || !http_lend_text(&loan, text, &path))
+        return http_loan_end(&loan, NULL);
+    size_t count = http_spellings(path, with_above, spellings, &loan.arena);
+    PyObject *list = PyList_New((Py_ssize_t)count);
+    for (size_t i = 0; list && i < count; i++) {
+        PyObject *spelling = http_text_of(spellings[i]);
+        if (spelling)
+            PyList_SET_ITEM(list, (Py_ssize_t)i, spelling);
+        else
+            Py_CLEAR(list);
+    }
+    return http_loan_end(&loan, list);
 }
 
 /* target_key(start, (origin, path)) -> `start` and the digest of that target */
 static PyObject *make_key(PyObject *module, PyObject *args)
 {
-    struct span start;
-    Py_ssize_t bytes;
-    PyObject *origin, *path;
+    struct span start, origin, path;
+    struct http_loan loan = {0};
+    PyObject *first, *second;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "y#(UU)", &start.at, &start.bytes, &origin, &path))
-        return NULL;
-    PyObject *text = PyUnicode_FromFormat("(%R, %R)", origin, path);
-    const char *spelled = text ? PyUnicode_AsUTF8AndSize(text, &bytes) : NULL;
-    PyObject *key = spelled ? PyBytes_FromStringAndSize(NULL, (Py_ssize_t)(start.bytes + HTTP_DIGEST_BYTES)) : NULL;
-    if (key) {
-        uint8_t *at = (uint8_t *)PyBytes_AS_STRING(key);
-        span_copy(start, &at);
-        http_target_digest(span_of(spelled, (size_t)bytes), at);
-    }
-    Py_XDECREF(text);
-    return key;
+    bool is_read = PyArg_ParseTuple(args, "y#(UU)", &start.at, &start.bytes, &first, &second) && http_lend_text(&loan, first, &origin) &&
+                   http_lend_text(&loan, second, &path);
+    return http_loan_end(&loan, is_read ? http_target_key(start, origin, path) : NULL);
 }
 
-/* folder_tags(the tag of an origin, a path in UTF-8) -> [the tag of each folder, from the root down] */
-static PyObject *list_tags(PyObject *module, PyObject *args)
+/* generation_tags(the tag of an origin, path, with_origin) -> the tags, with commas between them */
+static PyObject *join_tags(PyObject *module, PyObject *args)
 {
-    unsigned numbers[HTTP_FOLDERS_MAX];
-    const char *of_origin;
-    struct span path;
+    struct http_loan loan = {0};
+    struct span of_origin, path;
+    PyObject *text;
+    int with_origin;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "yy#", &of_origin, &path.at, &path.bytes))
-        return NULL;
-    size_t count = http_folder_numbers(path, numbers);
-    PyObject *tags = PyList_New((Py_ssize_t)count);
-    for (size_t depth = 0; tags && depth < count; depth++) {
-        PyObject *tag = PyBytes_FromFormat("%s.%zu.%u", of_origin, depth, numbers[depth]);
-        if (tag)
-            PyList_SET_ITEM(tags, (Py_ssize_t)depth, tag);
-        else
-            Py_CLEAR(tags);
-    }
-    return tags;
+    if (!PyArg_ParseTuple(args, "y#Up", &of_origin.at, &of_origin.bytes, &text, &with_origin) || !http_lend_text(&loan, text, &path))
+        return http_loan_end(&loan, NULL);
+    struct span tags = http_generation_tags(of_origin, http_without_surrogates(&loan, path), with_origin, &loan.arena);
+    return http_loan_end(&loan, PyErr_Occurred() ? NULL : http_bytes_of(tags));
 }
 
 static PyMethodDef functions[] = {
+    {"plain_target", split_plain, METH_O, NULL},
     {"path_spellings", list_spellings, METH_VARARGS, NULL},
     {"target_key", make_key, METH_VARARGS, NULL},
-    {"folder_tags", list_tags, METH_VARARGS, NULL},
+    {"generation_tags", join_tags, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 
-/* It touches no state of the binding, so it needs no lock. */
-int http_paths_add(PyObject *module)
-{
-    slash = PyUnicode_InternFromString("/");
-    return slash ? PyModule_AddFunctions(module, functions) : -1;
-}
+/* They touch no state of the binding, so they need no lock. */
+int http_paths_add(PyObject *module) { return PyModule_AddFunctions(module, functions); }

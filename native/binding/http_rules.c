@@ -2,7 +2,6 @@
 #include "http.h"
 
 #include "core/http/dates.h"
-#include "core/http/inference.h"
 #include "core/http/patterns.h"
 
 /* Headers. */
@@ -179,7 +178,7 @@ static PyObject *forget_served_heads(PyObject *module, PyObject *unused)
     Py_RETURN_NONE;
 }
 
-/* Paths and models. */
+/* Paths. */
 
 /* path_fits(pattern, path) */
 static PyObject *path_fits(PyObject *module, PyObject *args)
@@ -192,43 +191,6 @@ static PyObject *path_fits(PyObject *module, PyObject *args)
     if (!PyArg_ParseTuple(args, "UU", &first, &second) || !http_lend_text(&loan, first, &pattern) || !http_lend_text(&loan, second, &path))
         return http_loan_end(&loan, NULL);
     return http_loan_end(&loan, PyBool_FromLong(http_path_fits(pattern, path)));
-}
-
-/* searched_path(path) -> path */
-static PyObject *searched_path(PyObject *module, PyObject *text)
-{
-    struct http_loan loan = {0};
-    struct span path;
-
-    (void)module;
-    return http_loan_end(&loan, http_lend_text(&loan, text, &path) ? http_text_of(http_searched_path(path)) : NULL);
-}
-
-/* model_in_path(path, is_streamed) -> its name; or else "" if the body may name it; or else None */
-static PyObject *model_in_path(PyObject *module, PyObject *args)
-{
-    struct http_loan loan = {0};
-    struct span path;
-    PyObject *text;
-    int is_streamed;
-
-    (void)module;
-    if (!PyArg_ParseTuple(args, "Up", &text, &is_streamed) || !http_lend_text(&loan, text, &path))
-        return http_loan_end(&loan, NULL);
-    struct span name = http_model_in_path(path, is_streamed);
-    return http_loan_end(&loan, name.bytes || http_is_inference(path) ? http_text_of(name) : Py_NewRef(Py_None));
-}
-
-/* model_in_body(body, is_form) -> its name, in JSON still with its escapes; or b"" */
-static PyObject *model_in_body(PyObject *module, PyObject *args)
-{
-    struct span body;
-    int is_form;
-
-    (void)module;
-    if (!PyArg_ParseTuple(args, "y#p", &body.at, &body.bytes, &is_form))
-        return NULL;
-    return http_bytes_of(is_form ? http_model_in_form(body) : http_model_in_json(body));
 }
 
 static PyMethodDef functions[] = {
@@ -247,9 +209,6 @@ static PyMethodDef functions[] = {
     {"ignores_cookie", ignores_cookie, METH_VARARGS, NULL},
     {"forget_served_heads", forget_served_heads, METH_NOARGS, NULL},
     {"path_fits", path_fits, METH_VARARGS, NULL},
-    {"searched_path", searched_path, METH_O, NULL},
-    {"model_in_path", model_in_path, METH_VARARGS, NULL},
-    {"model_in_body", model_in_body, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "core/http/dates.h"
+#include "core/http/front.h"
 #include "core/http/inference.h"
 #include "core/http/paths.h"
 #include "core/http/patterns.h"
@@ -32,11 +33,26 @@ static void check_text(struct span text)
         require(http_name_fits(pattern, rest));
     http_name_fits(pattern, rest);
     http_is_inference(text);
-    require(http_folder_numbers(text, (unsigned[HTTP_FOLDERS_MAX]){0}) > 0);
     require(http_searched_path(text).bytes > 0);
     require_part(http_model_in_path(text, true), text);
     require_part(http_model_in_json(text), text);
     require_part(http_model_in_form(text), text);
+}
+
+static void check_paths(struct span text, struct arena *arena)
+{
+    struct span spellings[HTTP_SPELLINGS_MAX];
+    struct http_target target;
+
+    if (http_split_plain_url(text, &target)) {
+        require_part(target.origin, text);
+        require_part(target.path, text);
+    }
+    require(http_generation_tags(TEXT("t"), text, true, arena).bytes > 0);
+    for (size_t i = http_spellings(text, true, spellings, arena); i--;)
+        require(span_equal(text_until(spellings[i], text.bytes), text_until(text, spellings[i].bytes)));
+    http_url_may_write(text);
+    require(http_unmatched_lines((struct http_headers){0}, &text, 1, arena).count <= 1);
 }
 
 static void check_ranges(struct span text)
@@ -69,6 +85,8 @@ static void check_headers(struct http_headers headers, struct arena *arena)
     require(http_revalidated(headers, headers, arena).count == headers.count);
     struct http_headers keyed = http_keyed_headers(&ignored, headers, arena);
     require(http_keyed_headers(&ignored, keyed, arena).count == keyed.count);
+    http_is_login(&response.head);
+    http_write_may_reach_further(response.head.value[HTTP_ETAG], &response.head, &response.head);
     http_why_unstored(&response, &terms, false);
     http_why_personal(&response.head, &ignored, arena);
     http_conditions_for(&response);
@@ -83,6 +101,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
     struct http_headers headers = http_headers_new(bytes, &arena);
 
     check_text(span_of(in, bytes));
+    check_paths(span_of(in, bytes), &arena);
     check_ranges(span_of(in, bytes));
     for (struct span rest = span_of(in, bytes); rest.bytes;) {
         struct span value = text_take(&rest, '\n'), name = text_take(&value, ':');

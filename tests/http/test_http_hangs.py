@@ -34,7 +34,7 @@ def release():
 
 @pytest.fixture(autouse=True)
 def forget_slow_origins():
-    coalescing._slowest_s.clear()
+    coalescing.slowest_s.clear()
 
 
 @pytest.fixture(params=LIBRARIES)

@@ -3,11 +3,9 @@
 import gzip
 import json
 import tracemalloc
-from types import SimpleNamespace
 
 import pytest
-
-from peerage.http._model.inference import model_of
+from scripted_calls import ScriptedCall
 
 pytestmark = pytest.mark.quick
 
@@ -17,7 +15,7 @@ TOOL = {"parameters": {"model": "nested"}}
 
 def call(path, body=b"", method="POST", headers=()):
     body = json.dumps(body).encode() if isinstance(body, (dict, list)) else body
-    return SimpleNamespace(method=method, url="https://api.example" + path, headers=list(headers), body=body)
+    return ScriptedCall("https://api.example" + path, method, headers, body)
 
 
 @pytest.mark.parametrize(
@@ -43,8 +41,8 @@ def call(path, body=b"", method="POST", headers=()):
     ],
 )
 def test_the_model_is_in_the_path_or_in_the_body_of_an_inference(path, model):
-    assert model_of(call(path, {"model": "in body"})) == model
-    assert model_of(call(path, {"model": "in body"}, "PUT")) is None
+    assert call(path, {"model": "in body"}).model == model
+    assert call(path, {"model": "in body"}, "PUT").model is None
 
 
 @pytest.mark.parametrize(
@@ -64,20 +62,20 @@ def test_the_model_is_in_the_path_or_in_the_body_of_an_inference(path, model):
     ],
 )
 def test_only_the_bodys_own_field_counts(body, model):
-    assert model_of(call("/v1/responses", body)) == model
+    assert call("/v1/responses", body).model == model
 
 
 def test_a_compressed_body_and_a_form_name_their_model():
     packed = gzip.compress(b'{"model": "big"}')
-    assert model_of(call("/v1/embeddings", packed, headers=[(b"content-encoding", b"gzip")])) == "big"
+    assert call("/v1/embeddings", packed, headers=[(b"content-encoding", b"gzip")]).model == "big"
     form = b'--a\r\nContent-Disposition: form-data; name="model"\r\n\r\nwhisper-1\r\n--a--\r\n'
     kind = b"content-type", b"multipart/form-data; boundary=a"
-    assert model_of(call("/v1/audio/transcriptions", form, headers=[kind])) == "whisper-1"
+    assert call("/v1/audio/transcriptions", form, headers=[kind]).model == "whisper-1"
 
 
 def test_a_streamed_upload_has_the_name_of_its_endpoint():
     paths = "/v1/audio/transcriptions", "/v1/images/edits", "/v1/files"
-    assert [model_of(call(path, None)) for path in paths] == ["audio/transcriptions", "images/edits", None]
+    assert [call(path, None).model for path in paths] == ["audio/transcriptions", "images/edits", None]
 
 
 @pytest.mark.parametrize("fields", [("model", "input"), ("input", "model")])
@@ -86,7 +84,7 @@ def test_a_large_prompt_is_neither_parsed_nor_copied(fields):
     large = call("/v1/responses", {field: values[field] for field in fields})
     tracemalloc.start()
     try:
-        assert model_of(large) == "big"
+        assert large.model == "big"
         assert tracemalloc.get_traced_memory()[1] < 1_000_000
     finally:
         tracemalloc.stop()

@@ -13,6 +13,7 @@ from rig.shielded import FRESH, Site, begin, outcome, status_of
 
 import peerage
 from peerage.http._caching import coalescing
+from peerage.http._model.calls import Call
 from peerage.http._paths.results import REDIS_UP
 
 BRIEF_S = 0.3
@@ -193,7 +194,7 @@ def test_a_waiter_times_out_as_its_library_does_and_sends_nothing(site):
 
 
 def test_a_waiter_without_a_timeout_fetches_for_itself_at_last(site, monkeypatch):
-    monkeypatch.setattr(coalescing, "UNLIMITED_WAIT_S", 0.2)
+    monkeypatch.setattr(Call, "unlimited_wait_s", 0.2)
     release = threading.Event()
     upstream = site.upstream(
         lambda visit: (visit.number > 1 or release.wait(DEADLINE_S), (200, FRESH, visit.number))[1]

@@ -2,19 +2,23 @@
 
 import gzip
 import random
-from types import SimpleNamespace
+import time
 
 import pytest
 from rig.seeds import seeds
+from scripted_calls import ScriptedCall
 
+import peerage
 from peerage._adapters.http.urls import target_of
-from peerage._cache.terms import new_hit
-from peerage._native import Exchange, encode_headers, find_response, path_spellings
-from peerage.http._caching import s3_deletes, steps
+from peerage._base.greenlets import run_to_end
+from peerage._native import FRESH, encode_headers, path_spellings
+from peerage.http._caching import s3_deletes
+from peerage.http._dispatch import Cover
 from peerage.http._keys import request_keys
 from peerage.http._model import routes, signing_keys
 from peerage.http._options.options import Options
 from peerage.http._paths.generations import Paths
+from peerage.http._shield_settings import Shield
 
 pytestmark = pytest.mark.quick
 
@@ -26,10 +30,31 @@ def headers_of(lines):
     return encode_headers(line.encode().split(b": ", 1) for line in lines.split("|") if line)
 
 
-def test_only_a_star_is_a_wildcard_and_a_pattern_is_spelled_as_a_path():
-    options = Options(ttl={"/a[1]": 1, "/caf%C3%A9/*": 2, "/v1/jobs:list": 3})
+@pytest.fixture
+def node(monkeypatch):
+    monkeypatch.setattr(time, "time", lambda: NOW)
+    with peerage.testing.fleet(1) as nodes:
+        yield nodes[0]
+
+
+def cover_of(node, throttle=None, **options):
+    return Cover.of(Shield(node.cache("rules"), Options(**options), throttle))
+
+
+def ran(cover, *arguments, **keywords):
+    call = ScriptedCall(*arguments, **keywords)
+    call.made = call.run(cover)
+    return call
+
+
+def stored_by(call):
+    return run_to_end(call.front.stores[0].find(call.key, call))
+
+
+def test_only_a_star_is_a_wildcard_and_a_pattern_is_spelled_as_a_path(node):
+    cover = cover_of(node, ttl={"/a[1]": 1, "/caf%C3%A9/*": 2, "/v1/jobs:list": 3})
     paths = "/a[1]", "/a1", "/café/7", "/v1/jobs:list"
-    assert [options.terms_of(path).ttl_s for path in paths] == [1, None, 2, 3]
+    assert [ran(cover, "http://a" + path).ttl_s for path in paths] == [1, None, 2, 3]
 
 
 def test_a_wildcard_drops_no_credentials_and_only_sentry_is_dropped_from_baggage():
@@ -62,64 +87,43 @@ def test_which_hosts_mean_another_machine_on_each_of_ours():
     assert [host for host in (*local, *others) if routes.is_local(host)] == list(local)
 
 
-def exchange_of(options, found, headers=()):
-    """Return the exchange of a read, and its step after it has found this Hit."""
-    read = headers, options.terms_of("/"), options.for_exchange, False, False, ""
-    exchange = Exchange(steps.READ, "GET", False, read)
-    name, *_ = exchange.resume(None)
-    assert name == "look"
-    return exchange, exchange.resume((found, True, False, False))
-
-
-def fetched(options, reply):
-    """Return the arguments of each step of a miss with this response."""
-    exchange, (name, arguments, _) = exchange_of(options, None)
-    results = {
-        "ask": (None, True, False, False),
-        "send": ((*reply[:4], b""), None, "", NOW, NOW, True),
-        "read": (True, reply[4], len(reply[4]), None),
-        "check": (True, False, NOW),
-    }
-    seen = {}
-    while name is not None:
-        seen[name] = arguments
-        name, arguments, _ = exchange.resume(results.get(name))
-    return seen
-
-
 REPLY = 200, b"OK", b"HTTP/1.1", ((b"ETag", b'"1"'),), b"body"
 BASIS = (60, 10, False, False), 0.0, (NOW, NOW, b"", False, False)
 
 
-def test_an_entry_of_format_2_is_read_and_any_other_value_is_a_miss():
-    options = Options(ttl=60, stale=10)
+def test_an_entry_of_format_2_is_read_and_any_other_value_is_a_miss(node):
+    cover = cover_of(node, ttl=60, stale=10)
+
+    def after_finding(value):
+        first = ran(cover)
+        first.front.stores[0].delete([(first.key, b"")], first)
+        assert run_to_end(first.front.stores[0].add(first.key, value, 96.9, None, FRESH))
+        return ran(cover)
+
     packed = 2, *REPLY, 2.0, 60, 70, 80, 100, BASIS, b"token"
-    _, (_, (reply, *_), _) = exchange_of(options, new_hit(packed, "local", 97_000))
-    ours = (b"Age", b"5"), (b"Cache-Status", b"peerage; hit; ttl=55")
-    assert reply == (*REPLY[:3], [*REPLY[3], *ours], b"body")
+    ours = (b"Age", b"5"), (b"Cache-Status", b"peerage; hit; ttl=54")
+    assert after_finding(packed).made == (*REPLY[:3], [*REPLY[3], *ours], b"body")
     for other in (1, *packed[1:-1]), (3, *packed[1:]), (), b"", None:
-        _, (name, *_) = exchange_of(options, new_hit(other, "local", 1))
-        assert name == "send"
+        assert after_finding(other).is_sent
 
 
-def test_an_entry_is_written_in_format_2_with_a_random_token():
-    first, second = (fetched(Options(ttl=60, stale=10), REPLY)["finish"][0] for _ in range(2))
+def test_an_entry_is_written_in_format_2_with_a_random_token(node):
+    cover = cover_of(node, ttl=60, stale=10)
+    first, second = (stored_by(ran(cover, url, reply=REPLY)).value for url in ("http://a/1", "http://a/2"))
     assert first[:-1] == (2, *REPLY, 0, 60, 70, 70, 3660, BASIS)
     assert len(first[-1]) == 8 and first[-1] != second[-1]
-    unshared = fetched(Options(), (*REPLY[:3], [], b""))["finish"][0]
-    assert unshared == (2, 0, b"", b"", (), b"", 0, 0, 0, 0, 3600, (), b"")
+    assert stored_by(ran(cover_of(node))).value == (2, 0, b"", b"", (), b"", 0, 0, 0, 0, 3600, (), b"")
 
 
-def test_an_exchange_refuses_a_malformed_result_and_still_cleans_up():
-    exchange, _ = exchange_of(Options(), None)
-    exchange.resume((None, True, False, False))
-    for malformed in None, (None, None, ""), ((200,), None, ""), ((200, b"", b"", [(1, 2)], b""), None, ""):
-        with pytest.raises(TypeError):
-            exchange.resume(malformed)
-    names = [exchange.fail(2, True)[0]]
-    while names[-1] is not None:
-        names.append(exchange.resume(None)[0])
-    assert {"close", "leave", "count_fetch", "release"} <= set(names)
+@pytest.mark.parametrize("malformed", [None, (200,), ("200", b"", b"", ()), (200, b"", b"", 7)])
+def test_an_exchange_refuses_a_malformed_head_and_still_cleans_up(node, malformed):
+    throttle = node.throttle("rules", concurrency=1, wait=1)
+    cover = cover_of(node, throttle, ttl=60)
+    call = ScriptedCall(reply=malformed)
+    with pytest.raises(TypeError):
+        call.run(cover)
+    assert call.is_closed and not call.slots
+    assert ran(cover, reply=REPLY).cache_status.endswith(b"stored")
 
 
 @pytest.mark.parametrize(
@@ -174,23 +178,22 @@ PIECES = [
 
 
 @pytest.mark.parametrize("seed", seeds(3))
-def test_no_header_raises_or_gives_an_impossible_lifetime(seed):
+def test_no_header_raises_or_gives_an_impossible_lifetime(seed, node):
     draw = random.Random(seed)
-    options = Options(stale=5)
+    cover = cover_of(node, stale=5)
     lifetimes = 0
-    for _ in range(1500):
+    for number in range(1500):
         raw = [
             (name.encode(), b"".join(draw.choices(PIECES, k=draw.randrange(5))))
             for name in draw.choices(NAMES, k=draw.randrange(6))
         ]
         raw.append((b"Cache-Control", b"max-age=" + draw.choice(PIECES)))
         request_keys.written_targets("http://host/", encode_headers(raw))
-        entry, stored_s, _ = fetched(options, (200, b"", b"", raw, b""))["finish"]
-        age_s, fresh_s, loading_s, failing_s = entry[6:10]
-        assert age_s >= 0 and 0 < stored_s <= 30 * 86400
+        hit = stored_by(ran(cover, f"http://a/{number}", reply=(200, b"", b"", raw, b"")))
+        age_s, fresh_s, loading_s, failing_s = hit.value[6:10]
+        assert age_s >= 0 and 0 < hit.ttl_ms <= 30 * 86_400_000
         assert 0 <= fresh_s <= min(loading_s, failing_s, 2**31)
-        _, (name, *_) = exchange_of(Options(stale=3), new_hit(entry, "local", int(stored_s * 1000)))
-        assert (name is None) == (age_s < fresh_s)
+        assert ran(cover, f"http://a/{number}").is_sent == (age_s >= fresh_s)
         lifetimes += fresh_s > 0
     assert lifetimes > 50
 
@@ -210,25 +213,19 @@ def test_only_a_batch_of_deletes_lists_further_paths(target, body, paths):
     assert s3_deletes.listed_targets(f"https://s3{target}", body) == {("https://s3", path) for path in paths}
 
 
-def digest_of(keys, method="GET", url="http://a/", headers=(), body=b"", tenant=b""):
-    call = SimpleNamespace(method=method, url=url, headers=list(headers), body=body, route=routes.Route(()))
-    parts = keys.parts_of(SimpleNamespace(settings={}), call, "http://a", tenant)
-    return find_response(None, (b"", b"", 0), (), parts)[0]
-
-
 @pytest.mark.parametrize("seed", seeds(3))
-def test_two_requests_have_one_digest_only_if_their_keyed_parts_are_equal(seed):
+def test_two_requests_have_one_digest_only_if_their_keyed_parts_are_equal(seed, node):
     draw = random.Random(seed)
-    keys = request_keys.Keys(Options(), "")
+    covers = {tenant: cover_of(node, identity=tenant) for tenant in ("a", "b")}
     texts = [b"", b"a", b"aa", b"\0" * 7 + b"\1a", b"x-request-id"]
     found = {}
     for _ in range(3000):
         headers = [(draw.choice(texts), draw.choice(texts[:4])) for _ in range(draw.randrange(3))]
-        method, url = draw.choice(["GET", "GE"]), draw.choice(["T/", "/", "/\udc80"])
-        body, tenant = draw.choices(texts[:2], k=2)
+        method, url = draw.choice(["GET", "HEAD"]), "http://a" + draw.choice(["/a", "/", "/\udc80"])
+        tenant = draw.choice("ab")
         keyed = sorted((each for each in headers if each[0] != b"x-request-id"), key=lambda each: each[0])
-        found.setdefault(repr((method, url, keyed, body, tenant)), set()).add(
-            digest_of(keys, method, url, headers, body, tenant)
+        found.setdefault(repr((method, url, keyed, tenant)), set()).add(
+            ran(covers[tenant], url, method, headers).digest
         )
     assert sum(map(len, found.values())) == len(set().union(*found.values())) == len(found)
 

@@ -5,6 +5,7 @@ What a request may give up lasts until its test ends, so a request that returns 
 import asyncio
 import threading
 import time
+from types import SimpleNamespace
 
 import pytest
 from every_client import LIBRARIES, Process
@@ -17,7 +18,8 @@ from peerage._adapters.http.urls import target_of
 from peerage._base.greenlets import run_to_end
 from peerage._native import LOADS
 from peerage.http import upstream
-from peerage.http._caching import store
+from peerage.http._caching import invalidation, store
+from peerage.http._hooks import httpx_calls
 from peerage.http._paths import generations
 
 TIMEOUT_S = 0.4
@@ -74,10 +76,11 @@ def test_a_read_passes_the_cache_by_while_another_worker_fails_to_make_its_gener
     has_begun = threading.Event()
 
     def hang():
-        with blocked.loading(*blocked.generations_of(target_of(server.url + "/")).keys) as loading:
-            run_to_end(loading.ask(LOADS, None, 600))
-            has_begun.set()
-            process.release.wait()
+        (key,) = blocked.generation_keys(SimpleNamespace(targets=[target_of(server.url + "/")]))
+        load = run_to_end(blocked.load(blocked._question(key, LOADS, None)))
+        has_begun.set()
+        process.release.wait()
+        blocked.node.native.lose(load.load_id)
 
     begin(hang)
     has_begun.wait()
@@ -97,6 +100,7 @@ def stall_deletes(process, monkeypatch):
         await delete(*arguments)
 
     monkeypatch.setattr(generations, "delete", delete_late)
+    monkeypatch.setattr(invalidation, "is_ready", lambda _node: False)  # the driver then leaves it to that function
 
 
 @pytest.mark.parametrize("process", ["httpx", "httpx-async", "requests", "urllib"], indirect=True)
@@ -113,14 +117,13 @@ def test_a_timeout_does_not_cut_an_invalidation(process, monkeypatch):
 @pytest.mark.parametrize("process", ["httpx"], indirect=True)
 def test_a_caller_that_has_lost_its_time_before_any_fetch_still_sends_its_request(process, monkeypatch):
     server = process.named(fresh)
-    load_generation = store.Store._load_generation
+    read_route = httpx_calls.StreamCall.read_route
 
-    async def load_after_a_jump_of_the_clock(self, key, target, call):
-        value = await load_generation(self, key, target, call)
+    def read_after_a_jump_of_the_clock(call):
         call.count_wait(time.monotonic() - 3600)
-        return value
+        return read_route(call)
 
-    monkeypatch.setattr(store.Store, "_load_generation", load_after_a_jump_of_the_clock)
+    monkeypatch.setattr(httpx_calls.StreamCall, "read_route", read_after_a_jump_of_the_clock)
     assert process.caller().get(server.url, timeout=60) == (200, "fwd=uri-miss; stored", "1")
 
 

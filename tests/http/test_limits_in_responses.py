@@ -3,11 +3,11 @@
 import gzip
 import json
 import time
-from types import SimpleNamespace
 
 import pytest
 from every_client import LIBRARIES, Process
 from rig.shielded import status_of
+from scripted_calls import ScriptedCall
 
 from peerage.http._sending import pauses, stated_limits
 
@@ -83,9 +83,7 @@ def test_a_spent_limit_pauses_its_credentials_until_the_reset(status, headers):
     ],
 )
 def test_the_limit_in_a_body(path, status, headers, body, pause_s):
-    call = SimpleNamespace(
-        method="POST", url="https://api.example" + path, headers=[(b"authorization", b"AWS4")], body=b""
-    )
+    call = ScriptedCall("https://api.example" + path, "POST", [(b"authorization", b"AWS4")])
     body = body if isinstance(body, bytes) else json.dumps(body).encode()
     assert stated_limits.pause_s(call, status, lowered(headers), body) == pause_s
 

@@ -121,8 +121,9 @@ def test_a_write_reaches_the_paths_above_it_in_another_cache_without_the_fleets_
         raise UnreachableError
 
     def write():
-        asking.change(plain.nodes[0]._node, Change(Verb.DELETE, [(directory._key_of(url), b"")]))
-        directory._seen.clear()
+        asking.change(plain.nodes[0]._node, Change(Verb.DELETE, [(directory.place_of(url)[0], b"")]))
+        for node in plain.nodes:
+            directory.lists_of(node._node).clear()
         if fault == "unreachable":
             monkeypatch.setattr(directory, "_extend", fail)
         writer.request("PUT", url + "/a/7")

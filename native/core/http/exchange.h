@@ -99,7 +99,7 @@ enum http_step_kind {
     HTTP_STEP_LEAVE,            /* leaving: give the slots back */
     HTTP_STEP_FOLLOW,           /* leave that to the end of the flowing body */
     HTTP_STEP_HANG_UP,          /* release the connection of a 304 */
-    HTTP_STEP_CLOSE,            /* sends_again: drop the upstream's response */
+    HTTP_STEP_CLOSE,            /* drop the upstream's response */
     HTTP_STEP_ASK_FAILED,       /* ask the option `failed` -> yes, has_raised */
     HTTP_STEP_CHECK,            /* reply, if it may have signing keys -> yes: it was sent as keyed, has_signing_keys, trip */
     HTTP_STEP_INVALIDATE,       /* has_succeeded, is_flowing: do it again at the body's end */
@@ -185,7 +185,7 @@ struct http_step {
     enum http_plan plan;
     enum http_purpose purpose;
     enum http_cause cause;
-    bool is_for_cache, is_awaited, is_shareable, is_shared, may_be_declared, sends_again, has_succeeded, is_flowing;
+    bool is_for_cache, is_awaited, is_shareable, is_shared, may_be_declared, has_succeeded, is_flowing;
     union {
         struct http_reading reading;
         struct http_leaving leaving;

@@ -1,16 +1,13 @@
 /* What the files of the exchange share.
  *
- * They are written as *routines*: stackless coroutines, also known as protothreads. A routine returns false when it
- * waits for a step, and its next call goes on from there. It returns true when it has ended. So:
- *
- *   - A local variable does not outlast a STEP or a CALL. Whatever must is a field of the exchange.
- *   - The arguments of a CALL are evaluated again each time, and must not change meanwhile.
- *   - Trouble unwinds like an exception: STEP and CALL end their routine if there is any. TRY_STEP and TRY go on.
+ * They are written as routines (routines.h), which wait for steps. Trouble unwinds like an exception: STEP and CALL end
+ * their routine if there is any. TRY_STEP and TRY go on.
  */
 #ifndef PEERAGE_HTTP_EXCHANGE_STATE_H
 #define PEERAGE_HTTP_EXCHANGE_STATE_H
 
 #include "core/http/exchange.h"
+#include "core/http/routines.h"
 
 enum routine {
     IN_DECIDE, IN_PASS, IN_READ, IN_ANSWER_READ, IN_AS_ASKED, IN_COALESCE, IN_UNSEEN,   /* exchange.c and reads.c */
@@ -22,29 +19,12 @@ enum routine {
     ROUTINE_COUNT
 };
 
-#define BEGIN(routine)                          \
-    uint8_t *const place = &x->places[routine]; \
-    switch (*place) {                           \
-    default:
-#define RETURN return *place = 0, true
-#define END \
-    }       \
-    RETURN
-
 #define WAIT_AT(number, ...)                                \
     do {                                                    \
         x->step = (struct http_step){.kind = __VA_ARGS__};  \
         *place = (number);                                  \
         return false;                                       \
     case (number):;                                         \
-    } while (0)
-#define ENTER_AT(number, call)          \
-    do {                                \
-        *place = (number);              \
-        __attribute__((fallthrough));   \
-    case (number):                      \
-        if (!(call))                    \
-            return false;               \
     } while (0)
 #define UNWINDING(statement)    \
     do {                        \
@@ -54,7 +34,6 @@ enum routine {
     } while (0)
 
 #define TRY_STEP(...) WAIT_AT(__COUNTER__ + 1, __VA_ARGS__)
-#define TRY(call) ENTER_AT(__COUNTER__ + 1, call)
 #define STEP(...) UNWINDING(TRY_STEP(__VA_ARGS__))
 #define CALL(call) UNWINDING(TRY(call))
 

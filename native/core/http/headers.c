@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "core/http/order.h"
+
 #define SEPARATOR TEXT(", ")
 
 static const struct span field_names[HTTP_FIELD_COUNT] = {
@@ -108,17 +110,22 @@ struct http_headers http_headers_new(size_t capacity, struct arena *arena)
 
 static int compare_names(const void *a, const void *b) { return text_compare(*(const struct span *)a, *(const struct span *)b); }
 
-static struct http_names sort_names(struct http_names names)
+static struct http_names sort_names(struct http_names names, struct arena *arena)
 {
-    size_t kept = 0;
-
-    if (names.count > 1)
-        qsort(names.at, names.count, sizeof *names.at, compare_names);
+    if (names.count < 2)
+        return names;
+    const struct span **sorted = arena_take(arena, names.count, sizeof *sorted);
+    struct http_names set = {sorted ? arena_take(arena, names.count, sizeof *set.at) : NULL, 0};
+    if (!set.at)
+        return set;
+    for (size_t i = 0; i < names.count; i++)
+        sorted[i] = &names.at[i];
+    http_order(sorted, names.count, arena);
     for (size_t i = 0; i < names.count; i++) {
-        if (!kept || !text_is(names.at[kept - 1], names.at[i]))
-            names.at[kept++] = names.at[i];
+        if (!set.count || !text_is(set.at[set.count - 1], *sorted[i]))
+            set.at[set.count++] = *sorted[i];
     }
-    return (struct http_names){names.at, kept};
+    return set;
 }
 
 struct http_names http_names_in(struct span list, struct arena *arena)
@@ -133,7 +140,7 @@ struct http_names http_names_in(struct span list, struct arena *arena)
         if (name.bytes)
             names.at[names.count++] = name;
     }
-    return sort_names(names);
+    return sort_names(names, arena);
 }
 
 struct http_names http_names_of(struct http_headers headers, struct arena *arena)
@@ -142,7 +149,7 @@ struct http_names http_names_of(struct http_headers headers, struct arena *arena
 
     for (size_t i = 0; names.at && i < headers.count; i++)
         names.at[names.count++] = headers.at[i].name;
-    return sort_names(names);
+    return sort_names(names, arena);
 }
 
 bool http_names_have(struct http_names names, struct span name)

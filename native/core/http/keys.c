@@ -2,9 +2,9 @@
 #include "core/http/keys.h"
 
 #include <sodium.h>
-#include <stdlib.h>
 
 #include "core/base/bytes.h"
+#include "core/http/order.h"
 #include "core/http/patterns.h"
 
 /* The cache handles these headers itself. */
@@ -132,29 +132,18 @@ static struct span keyed_members(const struct http_ignored *ignored, struct span
 }
 
 /* Headers with the same name keep their order, because that may matter to the upstream. */
-static int compare_headers(const void *first, const void *second)
-{
-    const struct http_header *a = *(const struct http_header *const *)first, *b = *(const struct http_header *const *)second;
-    size_t shared = min_size(a->name.bytes, b->name.bytes);
-    int order = shared ? memcmp(a->name.at, b->name.at, shared) : 0;
-
-    if (order || a->name.bytes != b->name.bytes)
-        return order ? order : a->name.bytes < b->name.bytes ? -1 : 1;
-    return (a > b) - (a < b);
-}
-
 struct http_headers http_keyed_headers(const struct http_ignored *ignored, struct http_headers headers, struct arena *arena)
 {
-    const struct http_header **sorted = arena_take(arena, headers.count, sizeof *sorted);
+    const struct span **sorted = arena_take(arena, headers.count, sizeof *sorted);
     struct http_headers keyed = http_headers_new(headers.count, arena);
 
     if (!sorted)
         return keyed;
     for (size_t i = 0; i < headers.count; i++)
-        sorted[i] = &headers.at[i];
-    qsort(sorted, headers.count, sizeof *sorted, compare_headers);
+        sorted[i] = &headers.at[i].name;
+    http_order(sorted, headers.count, arena);
     for (size_t i = 0; i < headers.count; i++) {
-        struct http_header header = *sorted[i];
+        struct http_header header = *CONTAINER_OF(sorted[i], struct http_header, name);
         if (http_is_unkeyed(ignored, header.name))
             continue;
         bool is_cookie = span_equal(header.name, TEXT("cookie"));

@@ -83,7 +83,7 @@ static bool load(struct http_exchange *x, enum http_plan plan, struct span refus
                 x->later = NOTHING;
         }
         if (x->later.entry) {
-            STEP(HTTP_STEP_CLOSE, .sends_again = true);
+            STEP(HTTP_STEP_CLOSE);
             x->has_fetched = false;
         } else if (!f->has_entry) {     /* the key keeps its entry */
             SHARE_FAILURE();

@@ -165,7 +165,7 @@ bool storing_fetch_entry(struct http_exchange *x, bool is_awaited)
         STEP(HTTP_STEP_COUNT_FETCH, .fetched = report(x));
         if (!x->fetch.is_unconfirmed)
             break;
-        STEP(HTTP_STEP_CLOSE, .sends_again = true);
+        STEP(HTTP_STEP_CLOSE);
         prepare(x, is_awaited, false);
     }
     x->has_fetched = true;

@@ -162,15 +162,13 @@ static void the_digest_is_that_of_earlier_releases(void **state)
 /* Python's hashlib and zlib have made the expected values. */
 static void a_path_has_the_names_that_other_workers_give_it(void **state)
 {
-    unsigned numbers[HTTP_FOLDERS_MAX];
     uint8_t digest[HTTP_DIGEST_BYTES];
 
     (void)state;
     http_target_digest(TEXT("('http://a', '/b')"), digest);
     assert_memory_equal(digest, "b50bf63d46b5375782e953cdffee76ff", sizeof digest);
-    assert_int_equal(http_folder_numbers(TEXT("/a/bc"), numbers), 3);
-    assert_true(numbers[0] == 0 && numbers[1] == 2908 && numbers[2] == 1972);
-    assert_int_equal(http_folder_numbers(TEXT("/1/2/3/4/5/6/7"), numbers), HTTP_FOLDERS_MAX);
+    assert_string_equal(string_of(http_generation_tags(TEXT("t"), TEXT("/a/bc"), true, &arena)), "t,t.0.0,t.1.2908,t.2.1972");
+    assert_null(strstr(string_of(http_generation_tags(TEXT("t"), TEXT("/1/2/3/4/5/6/7"), false, &arena)), "t.6."));
 }
 
 int main(void)

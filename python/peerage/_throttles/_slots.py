@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from .._base.durations import Seconds
     from ._throttle import Throttle
 
-__all__ = ["FAILED", "NEITHER", "SUCCEEDED", "Slot", "aenter", "apause", "enter", "enter_freely", "pause"]
+__all__ = ["FAILED", "NEITHER", "SUCCEEDED", "Slot", "aenter", "apause", "enter", "pause"]
 
 
 class Slot:
@@ -125,12 +125,6 @@ async def aenter(
         if ticket is not None:
             throttle._abandon(ticket)
         raise
-
-
-def enter_freely(throttle: Throttle) -> Slot | None:
-    """Enter a throttle without limits at once. Return None if anything is paused, or only the decider can tell."""
-    ticket = throttle._pass_slot() if _waits.is_prepared(throttle._node) else None
-    return None if ticket is None else Slot(throttle, ticket)
 
 
 def pause(throttle: Throttle, duration: Seconds | bytes | None, cause: str) -> None:

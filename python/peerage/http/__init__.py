@@ -14,10 +14,10 @@ its files.
 - `_scopes/`: for `shield` only: a scope around one client's transport
 - `_hooks/`: one hook at the lowest layer of each library
 - `_registry.py`: finds the shield of a request's client, and that of its origin
-- `_dispatch.py`: finds a request's cache and throttles, and starts its exchange
+- `_dispatch.py`: says which caches and throttles apply to a request
 - `_shield_settings.py`: the cache, the options and the throttle that one public call has set
-- `_caching/`: drives the exchange, and carries out its steps in the cache
-- `_sending/`: sends one request within its throttles
+- `_caching/`: the waits and the rare rules of the cache
+- `_sending/`: those of a fetch and its throttles
 - `_keys/`: decides who may get whose response
 - `_paths/`: the generations by which responses are invalidated, and the lookups in the cache
 - `_routes/`: the counts of observed requests, which `peerage upstreams` shows
@@ -25,8 +25,9 @@ its files.
 - `_model/`: the records and rules that all share, without I/O
 - `_patches.py`: describes the hooks for the log and `peerage doctor`
 
-The *exchange* in native/core/http decides each request. Its steps are written once, as coroutines.
-For a sync client they never suspend, and `run_to_end` drives them.
+The *exchange* in native/core/http decides each request, and the *driver* in native/binding carries its steps out. It
+calls Python to send, to wait, and for rare rules. Those are written once, as coroutines that never suspend for a sync
+client.
 """
 
 from . import _patches  # noqa: F401

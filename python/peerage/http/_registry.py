@@ -30,13 +30,12 @@ class Scope:
 
     The transport may also send requests of its own, as for a token. Only one for the same path is the client's."""
 
-    __slots__ = ("cover", "has_others", "is_reached", "path")
+    __slots__ = ("cover", "has_others", "is_reached", "target")
 
-    def __init__(self, cover: Cover, target: str) -> None:
-        self.cover = cover
-        self.path = path_of(target)
-        self.is_reached = False  # a hook has seen the client's request
-        self.has_others = False  # a hook has seen a request for another path
+    cover: Cover
+    target: str
+    is_reached: bool  # a hook has seen the client's request
+    has_others: bool  # a hook has seen a request for another path
 
 
 class _Named(NamedTuple):
@@ -93,7 +92,7 @@ def add(record: NamedUpstream, shield: Shield) -> None:
             raise ValueError(
                 f"{record.origin} is named already; pass all options to one call of upstream(), or close that first"
             )
-        _named[record.origin] = _Named(Cover((shield,)), record)
+        _named[record.origin] = _Named(Cover.of(shield), record)
         upstreams.named[record.origin] = record
         _forget_hosts()
 
@@ -135,11 +134,13 @@ def cover_of(scheme: str, host: str, port: int | None, target: str) -> Cover | N
     current = scope.get()
     if current is None:
         return None if named is None else named.cover
-    if current.path != path_of(target):
+    if current.target != target and path_of(current.target) != path_of(target):
         current.has_others = True
-        return None if named is None else Cover(named.cover.shields, current.cover.held)
+        return None if named is None else Cover.of(*named.cover.shields, held=current.cover.held)
     current.is_reached = True
-    return current.cover if named is None else Cover(current.cover.shields + named.cover.shields, current.cover.held)
+    if named is None:
+        return current.cover
+    return Cover.of(*current.cover.shields, *named.cover.shields, held=current.cover.held)
 
 
 def _forget_calls() -> None:

@@ -4,100 +4,116 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
+from typing import NamedTuple
 
-from .._adapters.http.urls import Target, target_of
 from .._base import checks
+from .._base.bounded import BoundedDict
 from .._base.warn_once import warn_once
 from .._cache.cache import Cache
-from .._native import searched_path
+from .._native import Front
 from .._throttles._throttle import Throttle
+from ._caching import coalescing
 from ._caching.origin_counts import Origin, origin_named
-from ._caching.resources import Resource
+from ._caching.shared_failures import FetchError
+from ._caching.steps import Steps
 from ._caching.store import Store
-from ._keys import hidden_writes
-from ._keys.request_keys import Keys
+from ._keys import aws_signatures, hidden_writes, request_keys, unshared_origins
 from ._model.calls import Call
-from ._model.inference import model_of
-from ._model.records import PathTerms
 from ._model.views import RequestView
 from ._options.options import Options
+from ._options.throttle_patterns import first_fitting
+from ._paths import directory, generations
+from ._sending.turns import MODEL_CHARS_MAX, TURNS_REMEMBERED, Parts, Turn, turn_in
 
-URLS_REMEMBERED = 256
+ORIGINS_REMEMBERED = 256
 
 ThrottleOption = Throttle | Callable[[str], Throttle | None] | None
 
 
-class Shield:
-    """What is added to the requests of one client, or to those for one origin."""
+class Site(NamedTuple):
+    """What all requests of one shield to one origin have in common. The driver reads its items by their positions."""
+
+    counts: Origin
+    label: bytes
+    tag: bytes  # all tags of its generations begin with this one
+    list_key: bytes
+    bit: int  # in that list
+
+
+class Shield(Front):
+    """What is added to the requests of one client, or to those for one origin.
+
+    The driver in native/binding has the options, and calls the methods here when a trigger says that they may apply."""
 
     def __init__(self, cache: Cache | None, options: Options, throttle: ThrottleOption) -> None:
         self.options = options
-        self.keys = Keys(options, "" if cache is None else cache.name)
+        self.keys = request_keys.Keys(options, "" if cache is None else cache.name)
         # The stores, by whether the caller is async.
-        self.stores = {} if cache is None else {each: Store(cache, is_async=each) for each in (False, True)}
-        self.resource_at = functools.lru_cache(URLS_REMEMBERED)(self._make_resource)
-        self._search_at = functools.lru_cache(URLS_REMEMBERED)(self._make_search)
-        self.counts_of = functools.lru_cache(URLS_REMEMBERED)(self._find_counts)
+        self.stores = tuple(Store(cache, is_async=each) for each in (False, True)) if cache is not None else ()
+        self.has_one_throttle = not callable(throttle) and not options.throttle_patterns
+        self.context_for = self.keys.context_for
+        self.site_of = functools.lru_cache(ORIGINS_REMEMBERED)(self._make_site)
         self._throttle = throttle
+        self._turns: dict[tuple[object, ...], Turn] = BoundedDict(TURNS_REMEMBERED)
+        super().__init__(
+            patterns=tuple(options.patterns.listed),
+            stale_s=options.stale_s,
+            force=options.force,
+            cap_s=options.timeout_s or 0.0,
+            ignored=options.ignored,
+            max_body=options.max_body,
+            obeys_callers="cache-control" not in options.ignored_headers,
+            background=options.background,
+            has_failed_function=options.failed is not None,
+            has_ttl_function=options.ttl_function is not None,
+            has_identity=options.identity is not None,
+            steps_type=Steps,
+            fetch_error=FetchError,
+            unshared=unshared_origins.reasons,
+            signatures=aws_signatures.signed,
+            slowest_s=coalescing.slowest_s,
+            stores=self.stores,
+            layout=self.stores[0].layout if self.stores else (),
+        )
 
-    def _find_counts(self, origin: str) -> Origin:
-        store = self.stores[False]
-        return origin_named(store.node, store.names, origin)
+    def _make_site(self, origin: str) -> Site:
+        counts = origin_named(self.stores[0].node, self.stores[0].names, origin)
+        return Site(counts, counts.label, generations.former_tag(origin), *directory.place_of(origin))
 
-    def _make_resource(self, url: str, is_async: bool) -> Resource:
-        store = self.stores[is_async]
-        target = target_of(url)
-        origin = self.counts_of(target.origin)
-        terms = self.options.terms_of(target.path)
-        if hidden_writes.url_may_write(url):
-            terms = terms._replace(ttl_s=0)
-        return Resource(self.options, self.keys, store, target.origin, origin, terms, store.generations_of(target))
+    # Which request is a read.
 
-    def _make_search(self, url: str, is_async: bool) -> Resource:
-        """Return the resource of a POST that reads. A write to the path above it invalidates it too."""
-        resource = self.resource_at(url, is_async)
-        [own] = resource.generations.targets
-        searched = Target(own.origin, searched_path(own.path))
-        return resource._replace(generations=resource.store.generations_of(own, searched))
+    url_may_write = staticmethod(hidden_writes.url_may_write)
 
-    def resource_of(self, call: Call) -> Resource | None:
-        """Return the resource of a GET, a HEAD or a POST that reads, or None for any other POST."""
-        options = self.options
-        if call.method != "POST" and options.ttl_function is None:
-            return self.resource_at(call.url, call.is_async)
-        terms = self._terms_by_patterns(call) if options.ttl_function is None else self._terms_by_function(call)
-        if terms is None or (call.method == "POST" and terms.ttl_s == 0):
-            return None
-        resource = self.resource_at(call.url, call.is_async)
-        if call.method == "POST" and model_of(call) is None:
-            resource = self._search_at(call.url, call.is_async)
-        return resource._replace(terms=terms)
+    def note_fitted(self) -> None:
+        self.options.patterns.has_fitted = True
 
-    def _terms_by_patterns(self, call: Call) -> PathTerms | None:
-        """Return the terms of a POST that a pattern declares a read."""
-        target = target_of(call.url)
-        patterns = self.options.patterns
-        pattern = patterns.first_fitting("POST", target.path)
-        if pattern is None:
-            patterns.note_unfitted_post(target.path)
-            return None
+    def note_unfitted_post(self, path: str) -> bool:
+        return self.options.patterns.note_unfitted_post(path)
+
+    def only_reads(self, call: Call, pattern_index: int) -> bool:
+        """Return whether a POST that a pattern declares a read shows no sign of a write."""
         if hidden_writes.names_its_operation(call):
             warn_once(
                 "A pattern of ttl fits a POST whose header names its operation, as X-Amz-Target does. Such a request "
                 "may write, so it is not cached. Pass a function as ttl= that tells the reads"
             )
-            return None
+            return False
+        patterns = self.options.patterns
         safeguard = hidden_writes.why_may_write(call)
-        patterns.note_fitted_post(pattern, safeguard)
-        return None if safeguard else self.options.terms_of(target.path, "POST")
+        patterns.note_fitted_post(patterns.listed[pattern_index], safeguard)
+        return not safeguard
 
-    def _terms_by_function(self, call: Call) -> PathTerms | None:
-        options = self.options
-        assert options.ttl_function is not None
-        ttl_s = 0.0 if call.body is None else options.ttl_function.ask(RequestView(call), 0.0)
-        if ttl_s is None and call.method == "POST":
-            return None
-        return PathTerms(ttl_s, options.stale_s, options.force, is_named=ttl_s is not None)
+    def ttl_by_function(self, call: Call) -> float | None:
+        assert self.options.ttl_function is not None
+        return 0.0 if call.body is None else self.options.ttl_function.ask(RequestView(call), 0.0)
+
+    # Its key.
+
+    note_login = staticmethod(unshared_origins.note_login)
+    headers_by_secret = staticmethod(aws_signatures.by_secret)
+    digest_of_body = staticmethod(request_keys.digest_of_body)
+
+    # Its throttles.
 
     def throttle_of(self, origin: str) -> Throttle | None:
         if self._throttle is None or isinstance(self._throttle, Throttle):
@@ -106,3 +122,14 @@ class Shield:
         if throttle is not None and not isinstance(throttle, Throttle):
             raise TypeError(f"throttle: its function must return a throttle or None, not {checks.kind(throttle)}")
         return throttle
+
+    def turn_of(self, throttle: Throttle, call: Call) -> Turn:
+        patterns = self.options.throttle_patterns
+        pattern = first_fitting(patterns, call.path, call.model) if patterns else None
+        key = throttle, pattern and pattern.text, call.model
+        turn = self._turns.get(key)
+        if turn is None:
+            turn = turn_in(Parts(throttle, pattern, call.model), self.options)
+            if len(call.model or "") <= MODEL_CHARS_MAX:
+                self._turns[key] = turn
+        return turn

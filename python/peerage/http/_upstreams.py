@@ -24,7 +24,7 @@ from ._model.views import RequestView, ResponseView
 from ._options import throttle_patterns
 from ._options.options import MAX_BODY, Options, check_cache, check_quota, check_throttle
 from ._paths.generations import DEFAULT_CACHE
-from ._sending.throttle_parts import new_throttle, part_of
+from ._sending.turns import new_throttle, part_of
 from ._shield_settings import Shield, ThrottleOption
 
 SUBDOMAINS_REMEMBERED = 256

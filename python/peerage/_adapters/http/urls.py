@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import functools
-import re
 from typing import NamedTuple
 from urllib.parse import unquote, urlsplit
 
+from ..._native import plain_target
+
 _DEFAULT_PORTS = {"http": ":80", "https": ":443"}
-_PLAIN_URL = re.compile(r"(https?)://([a-z0-9.:-]+)(/[!$&->@-~]*)(?:\?|\Z)")  # it has nothing to decode or to remove
-_ORIGINS_REMEMBERED = 256
+_REMEMBERED = 256
 
 
 class Target(NamedTuple):
@@ -19,12 +19,11 @@ class Target(NamedTuple):
     path: str
 
 
-@functools.lru_cache(16)  # each step of a request asks for the same URL
+@functools.lru_cache(_REMEMBERED)
 def target_of(url: str) -> Target:
     """Return the origin and path of a URL. A malformed URL has an empty origin."""
-    if plain := _PLAIN_URL.match(url):
-        scheme, host, path = plain.groups()
-        return Target(f"{scheme}://{host.removesuffix(_DEFAULT_PORTS[scheme])}", path)
+    if plain := plain_target(url):
+        return Target(*plain)
     try:
         parts = urlsplit(url)
     except ValueError:
@@ -33,7 +32,7 @@ def target_of(url: str) -> Target:
     return Target(f"{parts.scheme}://{host}", unquote(parts.path) or "/")
 
 
-@functools.lru_cache(_ORIGINS_REMEMBERED)
+@functools.lru_cache(_REMEMBERED)
 def origin_of(scheme: str, host: str, port: int | None) -> str:
     """Return an origin as `target_of` spells it. An IPv6 address may come with or without its brackets."""
     name = f"[{host}]" if ":" in host and not host.startswith("[") else host

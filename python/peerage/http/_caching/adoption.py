@@ -17,59 +17,50 @@ import time
 
 from ..._adapters.http.headers import value_of
 from ..._cache.terms import new_hit
-from ..._native import Hit
+from ..._native import Hit, encode_headers
 from .._keys.request_keys import digest_of_body, keyed_digest
 from .._model import signing_keys
 from .._model.calls import Call
-from .._model.records import lowered
 from .._paths import directory
-from .resources import Resource
-from .store import GENERATION_FORMAT, Name
+from .store import Store
 
 KEY_FORMAT = 2
 ENTRY_FORMAT = 1
 _KEYED_THEN = "x-stripe-client-user-agent"
 
 
-async def find(resource: Resource, name: Name, call: Call) -> Hit | None:
-    """Return the entry that 0.13.0 has stored for a read, converted, or None."""
-    store = resource.store
-    own_keys = resource.generations.own_keys
-    generation = await store.find_text(own_keys[0], call) if own_keys else name.former_generation
-    if not generation or generation.endswith(GENERATION_FORMAT):
-        return None
-    hit = await store.find_former(_digest_of(resource, name, call) + generation, call)
+async def find(store: Store, call: Call, generation: bytes) -> Hit | None:
+    """Return the entry that 0.13.0 has stored for a read in a generation of its own, converted, or None."""
+    hit = await store.find_former(_digest_of(store, call) + generation, call)
     if hit is None or type(hit.value) is not tuple or hit.value[:1] != (ENTRY_FORMAT,):
         return None
-    origin = resource.origin_name
-    if not await store.read_list(origin, call) or directory.has_changed(store.node, origin):
+    if not await store.read_list(call) or directory.has_changed(store.node, call.origin):
         return None
-    return _converted(hit, name)
+    return _converted(hit, call)
 
 
-def _digest_of(resource: Resource, name: Name, call: Call) -> bytes:
-    options = resource.options
-    keyed = list(name.headers)
+def _digest_of(store: Store, call: Call) -> bytes:
+    options = call.front.options
+    keyed = call.keyed_headers
     if not any(fnmatch.fnmatchcase(_KEYED_THEN, pattern) for pattern in options.ignored_headers):
         keyed += (header for header in call.headers if header[0] == _KEYED_THEN.encode())
         keyed.sort(key=operator.itemgetter(0))
-    body = call.body and digest_of_body(call.body, call.headers)
-    request = call.method, call.url, body, tuple(keyed), (name.tenant, name.terms.ttl_s)
-    route = resource.keys.keyed_route(call.route, resource.origin_name, os.getpid())
+    request = call.method, call.url, call.body and digest_of_body(call), tuple(keyed), (call.tenant or b"", call.ttl_s)
+    route = call.front.keys.keyed_route(call.route, call.origin, os.getpid())
     lifetimes = options.patterns.listed, options.stale_s, options.force
     ignored = options.ignored_headers, options.ignored_cookies
     for_storing = repr((lifetimes, *ignored, options.max_body, options.failed is not None))
-    return keyed_digest(resource.store.node, (KEY_FORMAT, request, route, for_storing))
+    return keyed_digest(store.node, (KEY_FORMAT, request, route, for_storing))
 
 
-def _converted(hit: Hit, name: Name) -> Hit:
+def _converted(hit: Hit, call: Call) -> Hit:
     """Return the entry in format 2 without terms, so that the exchange judges it under its own."""
     _, token, status, reason, version, headers, body, first_age_s, _, _, _, stored_s = hit.value
     left_s = (hit.ttl_ms or 0) / 1000
     resident_s = max(hit.age_ms / 1000, stored_s - left_s)
     arrived_at = time.time() - resident_s
-    has_authorization = bool(value_of(name.headers, b"authorization"))
-    has_signing_keys = signing_keys.are_in(body, lowered(headers))
+    has_authorization = bool(value_of(call.keyed_headers, b"authorization"))
+    has_signing_keys = signing_keys.are_in(body, encode_headers(headers))
     arrival = arrived_at, arrived_at, b"%d" % math.ceil(first_age_s), has_authorization, has_signing_keys
     entry = 2, status, reason, version, headers, body, resident_s, 0, 0, 0, 0, ((), 0.0, arrival), token
     return new_hit(entry, hit.tier, hit.ttl_ms or 0)

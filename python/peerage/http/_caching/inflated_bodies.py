@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from ..._base import between_tests
 from ..._base.interruptions import expected, ignoring
-from .._model.records import Reply
-from .resources import Resource
+from ..._node.node import Node
+from .._model.calls import Reply
 
 SHARE_OF_CACHE = 1 / 8
 BODIES_MAX = 256
@@ -31,24 +31,25 @@ _bodies: collections.OrderedDict[bytes, _Body] = collections.OrderedDict()  # by
 between_tests.resets.append(_bodies.clear)
 
 
-def for_caller(reply: Reply, resource: Resource) -> Reply | None:
+def for_caller(reply: Reply, node: Node) -> Reply | None:
     """Return a stored gzip response with its body inflated and its headers to match, or None if that can't be done."""
-    body = _inflated(reply.body, resource)
+    status, reason, version, given, packed = reply
+    body = _inflated(packed, node)
     if body is None:
         return None
-    headers = [header for header in reply.headers if header[0].lower() not in _OF_PACKED_BODY]
+    headers = [header for header in given if header[0].lower() not in _OF_PACKED_BODY]
     headers.append((b"Content-Length", b"%d" % len(body)))
-    return Reply(*reply[:3], headers, body)
+    return status, reason, version, headers, body
 
 
-def _inflated(packed: bytes, resource: Resource) -> bytes | None:
+def _inflated(packed: bytes, node: Node) -> bytes | None:
     trailer = packed[-_TRAILER_BYTES:]
     known = _bodies.get(trailer)
     if known is not None and known.packed == packed:
         with ignoring(KeyError):
             _bodies.move_to_end(trailer)
         return known.inflated
-    bytes_max = int(resource.store.node.native.stats()["cache_bytes_max"] * SHARE_OF_CACHE)
+    bytes_max = int(node.native.stats()["cache_bytes_max"] * SHARE_OF_CACHE)
     if len(packed) >= bytes_max:
         return None
     inflated = _inflate(packed, bytes_max - len(packed))

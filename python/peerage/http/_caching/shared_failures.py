@@ -6,11 +6,9 @@ import math
 import time
 from typing import Any, NamedTuple
 
-from .._model.calls import SHARED_ERROR, Call
-from .._model.records import Reply
+from .._model.calls import SHARED_ERROR, Call, Reply
 from .._sending.fetch import Fetch
 from .._sending.refusals import refusal_of
-from .._sending.throttling import Limits
 from .._sending.waits import QUEUE_SHARE
 
 SHARED_BYTES_MAX = 40_000  # an exception crosses with at most 64 KiB, which includes its traceback
@@ -36,18 +34,18 @@ class Failure(NamedTuple):
     """
 
     name: str = ""  # for the log; for an error, the name of its class in the library
-    reply: tuple[Any, ...] | None = None  # the fields of a Reply
+    reply: Reply | None = None
     throttle: str = ""  # the name of the throttle that has refused the request
     reason: str = ""  # the reason of that refusal
     # The timeout of the request that has got the error, or has left the queue because of it.
     read_timeout_s: float | None = None
     text: str = SHARED_ERROR  # the text of that error; the library's own text may have a URL or a header
 
-    def concerns(self, call: Call, limits: Limits) -> bool:
+    def concerns(self, call: Call) -> bool:
         """Return whether a waiter would have failed too. With more time left or another throttle, it may not."""
         if self.reason:
             had_less_time = (self.read_timeout_s or math.inf) < (call.read_timeout_s or math.inf)
-            return self.throttle in limits.names and not had_less_time
+            return any(turn.name == self.throttle for turn in call.turns) and not had_less_time
         if self.read_timeout_s is None:
             return self.reply is not None
         return call.is_time_over or self.read_timeout_s >= (call.capped_s(call.read_timeout_s) or math.inf)
@@ -58,16 +56,16 @@ class Failure(NamedTuple):
         return None if is_whole else call.errors.make(call, self.name, self.text)
 
 
-def failure_of(fetch: Fetch, reply: tuple[Any, ...] | None, *, is_shareable: bool) -> Failure:
+def failure_of(fetch: Fetch, reply: Reply | None, *, is_shareable: bool) -> Failure:
     """Return what the waiters learn of a failed fetch. Unless it `is_shareable`, they learn only of a refusal."""
     name = fetch.failure_name()
     if fetch.refusal is not None:
         refusal = refusal_of(fetch.refusal, fetch.call)
         timeout_s = fetch.call.read_timeout_s
-        is_cut_short = timeout_s and timeout_s * QUEUE_SHARE < fetch.limits.wait_s
+        is_cut_short = timeout_s and timeout_s * QUEUE_SHARE < sum(turn.wait_s for turn in fetch.turns)
         reason = fetch.refusal.reason
-        return Failure(name, tuple(refusal), fetch.limits.refused_by, reason, timeout_s if is_cut_short else None)
-    if not is_shareable or (fetch.reply is not None and _size_of(fetch.reply) > SHARED_BYTES_MAX):
+        return Failure(name, refusal, fetch.refused_by, reason, timeout_s if is_cut_short else None)
+    if not is_shareable or (reply is not None and _size_of(reply) > SHARED_BYTES_MAX):
         return Failure()
     if fetch.error is None:
         return Failure(name, reply)
@@ -77,10 +75,10 @@ def failure_of(fetch: Fetch, reply: tuple[Any, ...] | None, *, is_shareable: boo
 def _deciding_timeout_s(fetch: Fetch) -> float | None:
     """Return the timeout to report for a failed request: the shortened one, or the whole one after an early error."""
     left_s = fetch.call.head_timeout_s
-    is_early = left_s and fetch.sent_at and time.time() - fetch.sent_at < left_s / 2
+    is_early = left_s and time.time() - fetch.call.sent_at < left_s / 2
     return fetch.call.capped_s(fetch.call.read_timeout_s) if is_early else left_s
 
 
 def _size_of(reply: Reply) -> int:
-    headers = sum(len(name) + len(value) + HEADER_BYTES for name, value in reply.headers)
-    return len(reply.reason) + headers + len(reply.body)
+    _, reason, _, headers, body = reply
+    return len(reason) + sum(len(name) + len(value) + HEADER_BYTES for name, value in headers) + len(body)

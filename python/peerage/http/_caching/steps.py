@@ -1,146 +1,159 @@
-"""Drives an exchange: it names a step, and the method of that name carries the step out.
+"""The steps of an exchange that the driver leaves to Python (native/binding/http_driver.h).
 
-native/core/http/exchange.h decides, and describes each step. `Fetch` has those that concern the upstream, `Steps` those
-of any request, and `Read` in reads.py those that concern the store.
+An ordinary request has none. `Limits` has those that concern the throttles, `Fetch` the upstream, `Waiter` other
+callers' fetches, and `Steps` the rest.
 """
 
 from __future__ import annotations
 
-from typing import Any, Protocol
+import math
+from typing import Any, NoReturn
 
-from ..._adapters.http.headers import Headers
-from ..._base.interruptions import is_interruption
-from ..._native import Error, Exchange
-from ..._node.writes import new_tuple
-from .._model.calls import Call, encoded, once
-from .._model.inference import model_of
-from .._model.records import Reply
-from .._sending.answers import Answer
-from .._sending.fetch import Fetch
-from .._sending.throttling import Limits
-from . import writes
-from .invalidation import Fleets
-from .origin_counts import Origin
-from .shared_failures import FetchError
-
-UNCACHED, OTHER, READ, UNSEEN = range(4)  # `enum http_role`
-_OF_CACHE, _ERROR, _CANCELLED = range(1, 4)  # `enum http_trouble`
-_FROM_UPSTREAM, _FROM_FAILURE, _FROM_TROUBLE = range(1, 4)  # `enum http_source`
-_FOLLOW, HINT = 1, 2  # the bits of `HTTP_SEQUEL_*`
+from ..._base.interruptions import ignoring
+from ..._base.warn_once import warn_once
+from ..._errors import errors
+from ..._native import Error, Hit, Load, LoadTimeout, encode_headers
+from .._keys import unshared_origins
+from .._model import signing_keys
+from .._model.calls import READ_TIMEOUT, WAITED_TOO_LONG, Reply
+from . import adoption, background, contradictions, inflated_bodies, invalidation, unjudged
+from .coalescing import Waiter
+from .shared_failures import Failure, FetchError, failure_of
 
 
-class Covering(Protocol):
-    """All that applies to one request."""
+class Steps(Waiter):
+    _failure = Failure()  # that of another caller's fetch
 
-    def limits_of(self, call: Call) -> Limits: ...
-    def fleets_of(self, url: str) -> Fleets: ...
+    # Lookups.
 
+    def depend(self) -> None:
+        self.store.depend_on_paths(self.call)
 
-class Steps(Fetch):
-    """One call on its way. For a client without a cache, `origin` is None."""
+    async def is_listed(self) -> bool:
+        return bool(await self.store.read_list(self.call))
 
-    trouble: BaseException | None = None  # the last exception of a step
-    fleets: Fleets  # those in which a write invalidates
+    async def find_own_generations(self) -> tuple[bytes, bytes]:
+        """Return those that 0.14.0 has made in a named cache, joined, and the first of them."""
+        values = await self.store.own_generations(self.call)
+        return b"".join(values), b"".join(values[:1])
 
-    def __init__(self, cover: Covering, call: Call, origin: Origin | None) -> None:
-        self.cover = cover
-        self.call = call
-        self.origin = origin
-
-    @once
-    def limits(self) -> Limits:  # type: ignore[override]
-        return self.cover.limits_of(self.call)
-
-    async def run(self, exchange: Exchange, first_result: object = None) -> Answer:
-        """Carry out all steps, count the request, and return its answer or raise its exception."""
-        try:
-            name, arguments, is_awaited = exchange.resume(first_result)
-            while name is not None:
-                try:
-                    step = getattr(self, name)
-                    name, arguments, is_awaited = exchange.resume(
-                        await step(*arguments) if is_awaited else step(*arguments)
-                    )
-                except BaseException as error:  # the exchange cleans up, and then says whether it is raised
-                    name, arguments, is_awaited = self._take_trouble(exchange, error)
-            reply, source, outcome, forward, detail = arguments
-            if self.origin is not None and not self.call.has_reached_hook:
-                self.origin.request(outcome, forward, detail, source == _FROM_TROUBLE)
-            if self.trouble is not None and source == _FROM_TROUBLE:
-                raise self.trouble
-            shared = self.shared_error() if source == _FROM_FAILURE else None
-            return new_tuple(Answer, (reply and new_tuple(Reply, reply), source == _FROM_UPSTREAM, shared))
-        except BaseException as error:  # an interruption can also come between two steps
-            self.release()
-            self.trouble = error
-            self.count_fetch(True, False, False, False, "")
-            raise
-        finally:
-            self.trouble = None  # its traceback refers to us
-
-    def _take_trouble(self, exchange: Exchange, error: BaseException) -> tuple[Any, ...]:
-        """Tell the exchange of an exception, and return its next step."""
-        self.trouble = error
-        if not isinstance(error, Exception) or is_interruption(error):
-            trouble = _CANCELLED
+    def raise_unavailable(self, error: Error) -> NoReturn:
+        if isinstance(error, LoadTimeout):
+            warn_once(
+                "A shielded client has sent a request uncached, because the other workers have not answered within a "
+                "quarter of a timeout"
+            )
         else:
-            trouble = _OF_CACHE if isinstance(error, (Error, FetchError)) else _ERROR
-        step = exchange.fail(trouble, self.sent_at is not None)
-        # A dropped coroutine may await nothing, and its slots go back when they are freed.
-        while isinstance(error, GeneratorExit) and step[0] is not None:
-            name, arguments, is_awaited = step
-            step = exchange.fail(trouble, True) if is_awaited else exchange.resume(getattr(self, name)(*arguments))
-        return step
+            warn_once(f"Shielded clients send their requests uncached, because the cache fails: {error}")
+        raise error
 
-    def release(self) -> None:
-        """Pass all open loads on. Only a read has any."""
+    async def find(self, key: bytes, refused_token: bytes = b"") -> Hit | None:
+        return await self.store.find(key, self.call, refused_token)
+
+    async def adopt(self, former_generation: bytes | None) -> Hit | None:
+        hit = await self.take_unjudged()
+        return hit or (await adoption.find(self.store, self.call, former_generation) if former_generation else None)
+
+    async def take_unjudged(self) -> Hit | None:
+        return await unjudged.take(self.store, self.call)
+
+    async def prefer_redis(self) -> None:
+        for key in *self.store.generation_keys(self.call), self.call.key:
+            await self.store.prefer_redis(key)
+
+    # Loads.
+
+    def fail(self, load: Load, reply: Reply | None, is_shareable: bool) -> None:
+        """End our load with an exception that has only plain values. The key keeps its value."""
+        error = FetchError(failure_of(self, reply, is_shareable=is_shareable))
+        self.store.node.native.fail(load.load_id, errors.encode(error), None, 0)
+
+    async def drop_copies(self, began: float) -> None:
+        await self.store.drop_copies(self.call, began)
+
+    def detach(self, hit: Hit) -> bool:
+        """Start a revalidation in the background if there is room for one, and return True.
+
+        Return False if this caller must revalidate, because its library can't send the request later."""
+        call = self.call
+        if not background.has_room_for(call.key):
+            return True
+        detached = call.detach()
+        if detached is None:
+            return False
+        unseen = detached.call
+        unseen.keep_cookies = detached.keep_cookies
+        unseen.revalidate_for(call, hit)
+        cover = call.cover
+        start = background.start_task if call.is_async else background.start_thread
+        start(call.key, lambda: unseen.arun(cover), detached.owners)
+        return True
+
+    def keep_cookies(self) -> None:
+        self.call.keep_cookies(self.headers)
+
+    # The failures of other callers.
+
+    async def judge_failure(self, trouble: BaseException | None) -> tuple[Any, ...]:
+        if isinstance(trouble, FetchError):
+            failure = trouble.failure
+        elif isinstance(trouble, LoadTimeout):
+            failure = Failure(READ_TIMEOUT, read_timeout_s=math.inf, text=WAITED_TOO_LONG)
+        else:
+            failure = Failure()
+        self._failure = failure
+        is_timed = failure.read_timeout_s is not None
+        if is_timed:
+            with ignoring(Error):
+                await self.note_wait()
+        return failure.concerns(self.call), is_timed, failure.reply, failure.reason
 
     def shared_error(self) -> Exception | None:
-        """Return the error of another caller's failure. Only a read can share one."""
-        return None
+        return self._failure.error_for(self.call)
 
-    # The steps.
-
-    def send(self, conditions: Headers, cause: int, is_for_cache: bool, _is_awaited: bool) -> Any:
-        if self.origin is not None:
-            model = (model_of(self.call) or "").encode(errors="replace")
-            self.sending = self.origin.begin(encoded(self.call.method), model, cause, is_for_cache)
-        return self.enter_and_send(conditions)
-
-    async def invalidate(self, has_succeeded: bool, is_flowing: bool) -> None:
-        """Invalidate what a write may have changed. A streamed write does that again at its end."""
-        arguments = self.fleets, self.call, self.headers
-        await writes.invalidate_after(*arguments, has_succeeded=has_succeeded)
-        if is_flowing:
-            self.call.incoming.on_end(lambda _error: writes.invalidate_after(*arguments, has_succeeded=has_succeeded))
-
-    def count_fetch(self, is_abandoned: bool, has_failed: bool, is_stored: bool, is_new: bool, why: str) -> int:
-        """Count the fetch, and return the bits of what is left to do."""
-        self.has_failed = has_failed
-        sending = self.sending
-        self.sending = None
-        if sending is None or self.origin is None:
-            return 0
-        sequel = sending.end(
-            is_abandoned=is_abandoned,
-            has_failed=has_failed,
-            is_stored=is_stored,
-            is_new=is_new,
-            unstored=why,
-            url=encoded(self.call.url),
-            error=self.refusal or (self.trouble if is_abandoned else self.error),
-            is_refused=self.refusal is not None,
-            is_limited=self.is_limited,
-            is_declared=self.is_declared,
-            is_flowing=self.is_flowing,
-            is_followed=self.call.incoming.is_followed,
-            is_counted_elsewhere=self.call.has_reached_hook,
-        )
-        if sequel & _FOLLOW:
-            self.origin.follow(sending, self.call)
-        return sequel
-
-    def raise_error(self, is_shared: bool) -> None:
+    def raise_error(self, is_shared: bool) -> NoReturn:
         error = self.shared_error() if is_shared else self.error
         assert error is not None
         raise error
+
+    # This caller's own fetch.
+
+    def ask_failed(self) -> bool | None:
+        """Return whether the option `failed` takes the response for a failure, or None if its function has raised."""
+        verdict: bool | None = self.call.front.options.failed.ask(self.view(), None)
+        self.is_declared = bool(verdict)
+        return verdict
+
+    def has_signing_keys(self, reply: Reply) -> bool:
+        *_, headers, body = reply
+        return signing_keys.are_in(body, encode_headers(headers))
+
+    def note_added_headers(self) -> None:
+        unshared_origins.note_added_headers(self.call.origin)
+
+    def inflate(self, reply: Reply) -> Reply | None:
+        return inflated_bodies.for_caller(reply, self.store.node) if self.call.inflates_all() else None
+
+    async def contradict(self, etag: bytes) -> None:
+        await contradictions.heed(etag, self.store, self.call)
+
+    async def invalidate(self, has_succeeded: bool, is_flowing: bool) -> None:
+        """Invalidate what a write may have changed. A streamed write does that again at its end."""
+        call = self.call
+        paths = invalidation.paths_of_write(call, has_succeeded=has_succeeded)
+        await invalidation.invalidate_for(call, paths)
+        if is_flowing:
+            call.incoming.on_end(lambda _error: invalidation.invalidate_for(call, paths))
+
+    # The log.
+
+    def hint(self, why_unstored: str) -> None:
+        call = self.call
+        if why_unstored:
+            call.site.counts.hints.note_unstored(why_unstored, call.front.options, self.headers)
+        else:
+            call.site.counts.hints.note_new_key(call.url, call.keyed_headers)
+
+    def note_stale(self, age_s: float, is_shared: bool) -> None:
+        failure = self._failure.name if is_shared else self.failure_name()
+        self.call.site.counts.note_hidden_failure(self.call.key, age_s, failure)

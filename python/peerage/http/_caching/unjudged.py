@@ -9,29 +9,26 @@ from __future__ import annotations
 import os
 
 from ..._base.interruptions import ignoring
-from ..._native import Error, Hit
+from ..._native import Error, Hit, encode_headers
 from .._model.calls import Call
-from .._model.records import Reply, lowered
 from .._model.views import ResponseView
-from .resources import Resource
-from .store import Name
+from .store import Store
 
 
-async def take(resource: Resource, name: Name, call: Call) -> Hit | None:
+async def take(store: Store, call: Call) -> Hit | None:
     """Return the entry that a read had without `failed`, or None. The caller must have the load of the read's key."""
-    store = resource.store
-    failed = resource.options.failed
+    failed = call.front.options.failed
     if failed is None:
         return None
-    parts = resource.keys.before_failed.parts_of(store.node, call, resource.origin_name, name.tenant)
-    digest = store.find_here(resource.generations, parts)[0]
-    hit = await store.find(name.key.replace(name.digest, digest, 1), call)
-    if hit is None or not (reply := Reply(*hit.value[1:6])).status:
+    of_route = call.route, call.origin, os.getpid() if call.route.token else 0
+    digest = call.digest_in(call.front.keys.before_failed.context_for(store.node.settings.get("secret"), *of_route))
+    hit = await store.find(call.key.replace(call.digest, digest, 1), call)
+    if hit is None:
         return None
-    if failed.ask(ResponseView(call, reply.status, lowered(reply.headers), reply.body), None) is not False:
+    status, _, _, headers, body = hit.value[1:6]
+    if not status or failed.ask(ResponseView(call, status, encode_headers(headers), body), None) is not False:
         return None
-    claim = os.urandom(8)
     with ignoring(Error):
-        if await store.add_note(b"u" + digest + hit.value[-1].hex().encode(), claim) == claim:
+        if await store.add_note(b"u" + digest + hit.value[-1].hex().encode()):
             return hit
     return None

@@ -17,19 +17,19 @@ from typing import Any, NamedTuple
 
 from ..._adapters.http.headers import Headers
 from ..._adapters.http.urls import origin_of
-from ..._base.interruptions import expected, ignoring
+from ..._base.greenlets import restore
+from ..._base.interruptions import expected
 from ..._base.patches import Changes
-from ..._native import encode_headers, has_body
+from ..._native import decode_headers, has_body
 from ..._node.writes import new_tuple
 from .. import _registry
 from .._caching import background
 from .._dispatch import Cover
 from .._keys import tls
-from .._model.calls import READ_TIMEOUT, Call, Detached, Errors, Total
-from .._model.records import Reply
+from .._model.calls import READ_TIMEOUT, Call, Detached, Errors, Head, Total
 from .._model.routes import Route, foreign_name, is_local
 from .._sending.waits import FLEET_SHARE
-from .aiohttp_bodies import ReaderBody
+from .aiohttp_bodies import ReaderBody, content_in
 from .aiohttp_responses import add_header, made_response
 
 PACKAGES = ("aiohttp",)
@@ -45,6 +45,7 @@ _NEEDED = (
     "helpers.ceil_timeout",
 )
 _SMALL_BODY_BYTES = 65536  # a socket takes this much without a wait
+_ROUTES_REMEMBERED = 256
 _OF_ENCODED_BODY = b"content-encoding", b"content-length"
 
 _call_in_send: contextvars.ContextVar[Call | None] = contextvars.ContextVar("peerage.aiohttp", default=None)
@@ -66,15 +67,16 @@ class _Sending(NamedTuple):
 
     async def _respond(self, cover: Cover, request: Any, handler: Callable[..., Any]) -> Any:
         call = _Call(self, request, handler)
-        answer = await cover.answer(call)
-        if isinstance(call.incoming, ReaderBody) and answer.is_own:
-            add_header(call.response, *answer.reply.headers[-1])
-            await call.incoming.hand_over()
+        reply = await call.arun(cover)
+        if reply is None:
+            add_header(call.response, b"Cache-Status", call.cache_status)
+            if call.opened_body is not None:
+                await call.opened_body.hand_over()
             return call.response
         read_bufsize = self.options.get("read_bufsize")
         if read_bufsize is None:
             read_bufsize = self.session._read_bufsize
-        return made_response(self.module, request, answer, read_bufsize)
+        return made_response(self.module, request, reply, call.shared_error, read_bufsize)
 
 
 def hook(module: Any, patch: Changes) -> None:
@@ -149,44 +151,52 @@ def _connections_of(connector: Any) -> Iterator[object]:
         yield from (protocol for protocol, _ in idle)
 
 
-def _encoded(text: str) -> bytes:
-    return text.encode("utf-8", "surrogateescape")
+@functools.lru_cache(_ROUTES_REMEMBERED)
+def _plain_route(
+    classes: tuple[Any, ...], others: tuple[object, ...], proxy_host: str | None, *, is_unix: bool
+) -> Route:
+    """Return a route without TLS. The classes are those of the connector, the request and perhaps the resolver."""
+    connector, request, *resolver = classes
+    hidden_by = foreign_name(connector, PACKAGES, "proxy" if proxy_host is None else "")
+    hidden_by = hidden_by or foreign_name(request, PACKAGES, "update_")
+    hidden_by = hidden_by or "".join(foreign_name(each, PACKAGES) for each in resolver)
+    return Route(others, is_local=is_unix or (proxy_host is not None and is_local(proxy_host)), hidden_by=hidden_by)
 
 
 class _Call(Call):
     is_async = True
+    response: Any = None
+    _is_detached = False
+    _proxy = ""
 
     def __init__(self, sending: _Sending, request: Any, handler: Callable[..., Any]) -> None:
         self._sending = sending
         self._handler = handler
         self._connector = sending.session.connector
-        self.response: Any = None
-        self._is_detached = False
         decodes = sending.options.get("auto_decompress")
         self._decodes = sending.session.auto_decompress if decodes is None else decodes
-        self._proxy = repr((request.proxy, request.proxy_auth, request.proxy_headers))  # sending changes these
         self.request = request
         self.errors = sending.errors
         url = request.url
-        self.method = request.method
-        self.url = origin_of(url.scheme, url.raw_host, url.port) + url.raw_path_qs
-        self.headers = encode_headers(request.headers.items(), True, "utf-8", "surrogateescape")
+        headers = request.headers.items()
         if request.compress:  # it compresses the body only while it sends it
-            self.headers = [header for header in self.headers if header[0] != b"content-encoding"]
+            headers = [header for header in headers if header[0].lower() != "content-encoding"]
         body = request.body
         if isinstance(body, sending.module.BytesPayload):
             body = body._value
-        self.body = bytes(body) if isinstance(body, (bytes, bytearray, memoryview)) else None
-        self.route = self._read_route()
+        body = bytes(body) if isinstance(body, (bytes, bytearray, memoryview)) else None
+        self.describe(
+            request.method, origin_of(url.scheme, url.raw_host, url.port) + url.raw_path_qs, headers, body, True
+        )
+        if url.scheme != "http":
+            self.route  # noqa: B018  (tls.py must know the pool before any request opens a connection)
 
-    def _read_route(self, *, anew: bool = False) -> Route:
+    def read_route(self, *, anew: bool = False) -> Route:
         request = self.request
         connector = self._connector
         said = vars(connector)
-        hidden_by = foreign_name(type(connector), PACKAGES, "" if request.proxy else "proxy")
-        hidden_by = hidden_by or foreign_name(type(request), PACKAGES, "update_")
-        if (resolver := said.get("_resolver")) is not None:
-            hidden_by = hidden_by or foreign_name(type(resolver), PACKAGES)
+        if not anew:  # sending changes these
+            self._proxy = repr((request.proxy, request.proxy_auth, request.proxy_headers))
         path = said.get("_path")
         others = (
             "aiohttp",
@@ -195,8 +205,11 @@ class _Call(Call):
             request.server_hostname,
             repr((path, said.get("_local_addr_infos"))),
         )
-        is_near = path is not None or (request.proxy is not None and is_local(request.proxy.raw_host or ""))
-        route = Route(others, is_local=is_near, hidden_by=hidden_by)
+        classes: tuple[Any, ...] = type(connector), type(request)
+        if (resolver := said.get("_resolver")) is not None:
+            classes += (type(resolver),)
+        proxy_host = None if request.proxy is None else request.proxy.raw_host or ""
+        route = _plain_route(classes, others, proxy_host, is_unix=path is not None)
         if not request.is_ssl() or not isinstance(connector, self._sending.module.TCPConnector):
             return route
         pinned = connector._get_fingerprint(request)
@@ -223,25 +236,40 @@ class _Call(Call):
         timeout_s = None if self._is_detached else self._timeout.total
         return Total(timeout_s, self._sending.began_at + timeout_s) if timeout_s else None
 
-    async def send(self, conditions: Headers) -> Reply:
+    async def send(self, conditions: Headers) -> Head:
         request = self.request
-        request.headers.extend((name.decode(), value.decode("utf-8", "surrogateescape")) for name, value in conditions)
+        if conditions:
+            request.headers.extend(decode_headers(conditions, True))
         token = _call_in_send.set(self)
         try:
             with request._timer:  # it turns the end of the total timeout into an error, which a stale response can hide
-                response = await (self._send_capped() if self.cap_s else self._within_timeout(self._handler(request)))
+                if self.cap_s:
+                    response = await self._send_capped()
+                elif self._is_detached or (self.waited_s and self._has_lost_time()):
+                    response = await self._within(self.head_timeout_s, self._handler(request), READ_TIMEOUT)
+                else:
+                    response = await self._handler(request)
         finally:
-            with ignoring(ValueError):  # the garbage collector closes a coroutine in another context
-                _call_in_send.reset(token)
+            restore(token)
             for name, _ in conditions:  # a middleware may send this request again
                 request.headers.popall(name.decode(), None)
         self.response = response
-        self.incoming = ReaderBody(response.content)
-        headers = list(response.raw_headers)
+        if not response.content.is_eof():  # the body must know whether it has broken by now
+            self.opened_body = self.open_body()
+        headers = response.raw_headers
         if self._decodes and "Content-Encoding" in response.headers and has_body(self.method, response.status):
             if response.headers["Content-Encoding"].lower() in ("gzip", "deflate", "br", "zstd"):
                 headers = [header for header in headers if header[0].lower() not in _OF_ENCODED_BODY]
-        return Reply(response.status, _encoded(response.reason or ""), b"HTTP/1.1", headers)
+        return response.status, (response.reason or "").encode("utf-8", "surrogateescape"), b"HTTP/1.1", headers
+
+    def arrived_body(self, length: int | None, needs_content: bool) -> bytes | None:
+        reader = self.response.content
+        if not reader.is_eof() or reader.exception() is not None:
+            return None
+        return content_in(reader) if needs_content else b""
+
+    def open_body(self) -> ReaderBody:
+        return ReaderBody(self.response.content)
 
     async def _send_capped(self) -> Any:
         """Send the request under the option `timeout`, which does not limit the wait in aiohttp's pool."""
@@ -270,24 +298,21 @@ class _Call(Call):
                 raise
             raise self.errors.make(self, error_name, "the request has timed out") from error
 
-    async def _within_timeout(self, step: Any) -> Any:
-        """Await a step of the request, and limit it to the time that is left if aiohttp would not.
+    def _has_lost_time(self) -> bool:
+        """Return whether the call has waited for so long that we must limit it, since `sock_read` can't be shortened.
 
-        A detached call needs that, because its total timeout has ended with its caller's response. So does a call that
-        has waited for long, because `sock_read` can't be shortened by itself. But this limit also covers the pool's
-        queue and the upload, so such a call gets it only if its body is small.
+        A detached call needs that limit too, because its total timeout has ended with its caller's response. But it
+        also covers the pool's queue and the upload, so a call that has waited gets it only if its body is small.
         """
         is_small = self.body is not None and len(self.body) <= _SMALL_BODY_BYTES
-        if self._is_detached or (is_small and self.waited_s > (self.read_timeout_s or math.inf) * FLEET_SHARE):
-            return await self._within(self.head_timeout_s, step, READ_TIMEOUT)
-        return await step
+        return is_small and self.waited_s > (self.read_timeout_s or math.inf) * FLEET_SHARE
 
     async def close(self) -> None:
         if self.response is not None and not self.response.content.is_eof():
             self.response.close()
 
     def is_as_keyed(self) -> bool:
-        return self._read_route(anew=True) == self.route
+        return self.read_route(anew=True) == self.route
 
     def detach(self) -> Detached:
         request = copy.copy(self.request)

@@ -29,6 +29,10 @@ _CLOSED_BY_CALLER = ("Connection closed",)  # the arguments of the error that `c
 _running: set[asyncio.Task[None]] = set()
 
 
+def content_in(reader: Any) -> bytes:
+    return b"".join(getattr(reader, "_buffer", ()))  # the reader of an empty body has no buffer
+
+
 class ReaderBody(Body):
     arrives_unread = True
     _ending: asyncio.Task[None] | None = None
@@ -39,9 +43,6 @@ class ReaderBody(Body):
         self._was_broken = reader.exception() is not None
 
     # Reading ahead.
-
-    def has_arrived(self, length: int | None) -> bool:
-        return bool(self._reader.is_eof()) and self._reader.exception() is None
 
     async def read_ahead(self, bytes_max: float, wait_s: float = math.inf, on_wait: Progress | None = None) -> None:
         reader = self._reader
@@ -83,7 +84,7 @@ class ReaderBody(Body):
         self.is_whole = self.error is None and self._reader.is_eof()
 
     def content(self) -> bytes:
-        return b"".join(getattr(self._reader, "_buffer", ()))  # the reader of an empty body has no buffer
+        return content_in(self._reader)
 
     # The caller's reads.
 

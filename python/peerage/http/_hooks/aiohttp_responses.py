@@ -7,8 +7,9 @@ import inspect
 from types import SimpleNamespace
 from typing import Any
 
+from ..._native import decode_headers
 from .._model.bodies import parts_of
-from .._sending.answers import Answer
+from .._model.calls import Reply
 from .aiohttp_bodies import NO_PROTOCOL
 
 
@@ -21,8 +22,9 @@ def add_header(response: Any, name: bytes, value: bytes) -> None:
         response._cache.pop(remembered, None)
 
 
-def made_response(module: Any, request: Any, answer: Answer, read_bufsize: int) -> Any:
+def made_response(module: Any, request: Any, reply: Reply, error: Exception | None, read_bufsize: int) -> Any:
     """Return a new response. `read_bufsize` is the caller's setting, which limits the length of a line."""
+    status, reason, _, headers, body = reply
     response = request.response_class(
         request.method,
         request.original_url,
@@ -36,16 +38,16 @@ def made_response(module: Any, request: Any, answer: Answer, read_bufsize: int) 
         **_further_arguments(module),
     )
     response.version = module.HttpVersion11
-    response.status = answer.reply.status
-    response.reason = answer.reply.reason.decode("utf-8", "surrogateescape")
-    _set_headers(response, request, tuple(answer.reply.headers))
+    response.status = status
+    response.reason = reason.decode("utf-8", "surrogateescape")
+    _set_headers(response, request, tuple(headers))
     response.content = module.StreamReader(NO_PROTOCOL, read_bufsize, loop=request.loop)
-    for part in parts_of(answer.reply.body):
+    for part in parts_of(body):
         response.content.feed_data(part)
-    if answer.error is None:
+    if error is None:
         response.content.feed_eof()
     else:
-        response.content.set_exception(answer.error)
+        response.content.set_exception(error)
     return response
 
 
@@ -57,9 +59,7 @@ def _further_arguments(module: Any) -> dict[str, object]:
 
 
 def _set_headers(response: Any, request: Any, fields: tuple[tuple[bytes, bytes], ...]) -> None:
-    headers = type(request.headers)(
-        (name.decode("utf-8", "surrogateescape"), value.decode("utf-8", "surrogateescape")) for name, value in fields
-    )
+    headers = type(request.headers)(decode_headers(fields, True))
     response._raw_headers = fields
     response._headers = type(response.request_info.headers)(headers)
     cookies = tuple(headers.getall("Set-Cookie", ()))

@@ -6,21 +6,18 @@ import http.client
 from typing import Any
 
 from ..._adapters.http.headers import Headers
+from ..._base.interruptions import expected
 from ..._base.warn_once import warn_once
-from ..._native import encode_headers, has_body
-from .._model.calls import Call, encoded
-from .._model.records import Reply
+from ..._native import has_body
+from .._model.bodies import Body
+from .._model.calls import Call, Head, Reply
 from .._model.routes import foreign_name
-from .._sending.answers import Answer
 from .http_client_bodies import BrokenFile, MadeFile, SocketBody
 from .senders import message_of
 
-# The library makes these headers from parts of the request that are in the key.
-_AUTOMATIC_HEADERS = {b"host", b"accept-encoding", b"user-agent", b"content-length", b"transfer-encoding"}
-
 
 class ClientCall(Call):
-    """A request whose `send` gets a response of `http.client`, and passes it to `reply_of`."""
+    """A request whose `send` gets a response of `http.client`, and passes it to `head_of`."""
 
     low: Any = None  # that response, until its caller has it
     _socket: Any = None
@@ -30,7 +27,7 @@ class ClientCall(Call):
         """Record the lines that a connection sends. Tracers patch its class, which is below the hook."""
         lines: list[bytes] = []
         output = getattr(connection, "_output", None)
-        if output is None or not self.may_be_stored:  # a mock has none
+        if output is None:  # a mock has none
             return
 
         def record_and_output(line: bytes) -> None:
@@ -45,27 +42,55 @@ class ClientCall(Call):
         vars(connection).pop("_output", None)
 
     def added_headers(self) -> Headers:
+        unmatched = self.unmatched_lines(self._sent_lines[1:])
+        if not unmatched:
+            return unmatched
         given = {(name, value.strip()) for name, value in self.headers}
-        parts = (line.partition(b":") for line in self._sent_lines[1:])
-        sent = [(name.lower(), value.strip()) for name, _, value in parts]
-        return [header for header in sent if header not in given and header[0] not in _AUTOMATIC_HEADERS]
+        return [header for header in unmatched if header not in given]
 
-    def reply_of(self, low: Any, headers: Any) -> Reply:
+    def head_of(self, low: Any, headers: Any) -> Head:
         self.low = low
         self._socket = getattr(getattr(getattr(low, "fp", None), "raw", None), "_sock", None)
+        fields = getattr(
+            headers, "_container", None
+        )  # urllib3 keeps each name with its values, and is slow to list them
+        if type(fields) is not dict:
+            fields = None
         # Only urllib3 takes "gzip, chunked" for chunks, so what we would read is not the body.
-        has_raw_chunks = "chunked" in headers.get("transfer-encoding", "").lower() and not getattr(low, "chunked", True)
+        has_raw_chunks = (
+            (fields is None or "transfer-encoding" in fields)
+            and not getattr(low, "chunked", True)
+            and "chunked" in headers.get("transfer-encoding", "").lower()
+        )
         if foreign := foreign_name(type(low), ("http", "botocore")):  # such as vcr's or urllib3-future's
             warn_once(
                 f"Responses of the class {type(low).__module__}.{foreign} are throttled but not cached, because a "
                 "library has put it in the place of http.client's"
             )
-        self.can_read_ahead = not has_raw_chunks and not foreign
-        if self.can_read_ahead:
-            self.incoming = SocketBody(low, self._socket, has_body=has_body(self.method, low.status))
+        self.can_read_ahead = self.can_flow = not has_raw_chunks and not foreign
         if self.has_other_timeouts and self._socket is not None:
             self._socket.settimeout(self.body_timeout_s)
-        return Reply(low.status, encoded(low.reason or ""), b"HTTP/1.1", encode_headers(headers.items(), False))
+        return low.status, low.reason or "", b"HTTP/1.1", headers.items() if fields is None else fields.values()
+
+    def arrived_body(self, length: int | None, needs_content: bool) -> bytes | None:
+        """Look into the buffer of the response's file, and take nothing out."""
+        length = self.low.length
+        if not length or self._socket is None:
+            return b"" if length == 0 else None
+        file = self.low.fp
+        file.raw._timeout_occurred = True  # so that an empty buffer raises, and does not wait for the socket
+        try:
+            buffered: bytes = file.peek()
+        except expected(OSError):
+            return None
+        finally:
+            file.raw._timeout_occurred = False
+        return buffered[:length] if len(buffered) >= length else None
+
+    def open_body(self) -> Body:
+        if not self.can_read_ahead:
+            return Body()
+        return SocketBody(self.low, self._socket, has_body=has_body(self.method, self.low.status))
 
     def hang_up(self) -> None:
         """Close the connection, if the closing of the response does not do that."""
@@ -78,22 +103,22 @@ class ClientCall(Call):
         """Return the response of `send` for its caller. We forget it, so that dropping it closes it."""
         low = self.low
         self.low = None
-        if isinstance(self.incoming, SocketBody):
-            self.incoming.hand_over(low, self.hang_up)
+        if isinstance(self.opened_body, SocketBody):
+            self.opened_body.hand_over(low, self.hang_up)
         return low
 
-    def made_low_response(self, answer: Answer) -> Any:
+    def made_low_response(self, reply: Reply) -> Any:
         """Return a new response of `http.client`."""
-        reply = answer.reply
-        file: Any = MadeFile(reply.body) if answer.error is None else BrokenFile(answer.error)
+        status, reason, _, headers, body = reply
+        file: Any = MadeFile(body) if self.shared_error is None else BrokenFile(self.shared_error)
         low: Any = http.client.HTTPResponse(file, method=self.method)
-        low.headers = message_of(reply.headers)
+        low.headers = message_of(headers)
         low.msg = low.headers
         low.version = 11
-        low.length = len(reply.body) if answer.error is None else None
-        low.status = reply.status
-        low.code = reply.status
-        low.reason = reply.reason.decode("latin-1")
+        low.length = len(body) if self.shared_error is None else None
+        low.status = status
+        low.code = status
+        low.reason = reason.decode("latin-1")
         low.chunked = False
         low.will_close = False
         return low

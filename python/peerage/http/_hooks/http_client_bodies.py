@@ -37,23 +37,12 @@ class SocketBody(Body):
     def __init__(self, low: Any, sock: Any, *, has_body: bool) -> None:
         self.file = low.fp
         self.socket = sock
-        self._length = low.length if has_body else 0
-        self._framing = Framing(self._length, is_chunked=has_body and low.chunked)
+        self._framing = Framing(low.length if has_body else 0, is_chunked=has_body and low.chunked)
         self._received: collections.deque[bytes] = collections.deque()  # read ahead, with framing
         self._parts: list[bytes] = []  # the content of those bytes
         self.is_whole = self._framing.is_at_end
 
     # Reading ahead.
-
-    def has_arrived(self, length: int | None) -> bool:
-        if self._length is None or self.socket is None:
-            return False
-        try:
-            return len(self._within(0, self.file.peek)) >= self._length
-        except expected(OSError) as error:
-            if not self._was_only_silence(error):
-                self.error = self._unpassed_error = error
-            return False
 
     async def read_ahead(self, bytes_max: float, wait_s: float = math.inf, on_wait: Progress | None = None) -> None:
         if wait_s == math.inf or self.socket is not None:  # a read of a mock's file could not be interrupted

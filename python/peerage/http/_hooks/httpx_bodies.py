@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import collections
 import math
-import operator
 from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any
 
@@ -16,8 +15,6 @@ from ..._base.greenlets import run_to_end
 from ..._base.interruptions import expected
 from .._model.bodies import Body, Progress
 from .httpx_helpers import Helper, Task, Thread
-
-_unparsed_bytes_of = operator.attrgetter("_stream._connection._h11_state._receive_buffer")
 
 
 def bytes_of(stream: Any) -> bytes | None:
@@ -46,12 +43,6 @@ class StreamBody(Body):
         return self._iterator is None and self._helper is None and not self.is_followed
 
     # Reading ahead.
-
-    def has_arrived(self, length: int | None) -> bool:
-        try:
-            return length is not None and len(_unparsed_bytes_of(self._stream)) >= length
-        except AttributeError:  # it is no stream of httpcore over HTTP/1.1
-            return False
 
     async def read_ahead(self, bytes_max: float, wait_s: float = math.inf, on_wait: Progress | None = None) -> None:
         if wait_s == math.inf or bytes_of(self._stream) is not None:

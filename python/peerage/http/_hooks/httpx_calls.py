@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import abc
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
-from ..._adapters.http.headers import Headers
-from .._model.calls import Call, Errors
-from .._model.records import Reply
+from .._model.calls import Call, Errors, Head
 from . import senders
 from .httpx_bodies import StreamBody
 from .sockets import NO_SOCKET
@@ -31,20 +28,22 @@ def errors_of(module: Any) -> Errors:
     )
 
 
-def extensions_of(reply: Reply) -> dict[str, object]:
+def extensions_of(reason: bytes, version: bytes) -> dict[str, object]:
     """Return the extensions of a response that peerage makes."""
-    extensions = {"http_version": reply.version or b"HTTP/1.1", "network_stream": NO_SOCKET}
-    if reply.reason:
-        extensions["reason_phrase"] = reply.reason
+    extensions = {"http_version": version or b"HTTP/1.1", "network_stream": NO_SOCKET}
+    if reason:
+        extensions["reason_phrase"] = reason
     return extensions
 
 
 class StreamCall(Call):
-    """A request of httpx or httpcore. Its `response` has a `stream` of raw parts."""
+    """A request of httpx or httpcore. Its `response` has a stream of raw parts."""
 
     request: Any
     response: Any = None
+    stream: Any = None  # that stream, until we have closed it
     _reads_all: bool | None = None
+    _timeouts: dict[str, float | None] | None = None  # those that `extensions_to_send` has put in place
 
     @property
     def timeouts_s(self) -> tuple[float | None, ...]:
@@ -56,29 +55,27 @@ class StreamCall(Call):
             self._reads_all = not senders.arguments_of_send(senders.HTTPX).get("stream", True)
         return self._reads_all
 
-    @abc.abstractmethod
-    async def exchange(self, conditions: Headers, extensions: dict[str, Any]) -> tuple[int, Headers, Any]:
-        """Send the request, set `response`, and return its status, its headers and its stream."""
+    def extensions_to_send(self) -> dict[str, Any]:
+        extensions: dict[str, Any] = self.request.extensions
+        if not self.has_other_timeouts:
+            return extensions
+        timeouts = {name: self.shortened_s(each) for name, each in extensions.get("timeout", {}).items()}
+        self._timeouts = timeouts | {name: self.capped_s(timeouts.get(name)) for name in ("connect", "read")}
+        return {**extensions, "timeout": self._timeouts}
 
-    async def send(self, conditions: Headers) -> Reply:
-        extensions = self.request.extensions
-        if self.has_other_timeouts:
-            timeouts = {name: self.shortened_s(each) for name, each in extensions.get("timeout", {}).items()}
-            timeouts |= {name: self.capped_s(timeouts.get(name)) for name in ("connect", "read")}
-            extensions = {**extensions, "timeout": timeouts}
-        status, headers, stream = await self.exchange(conditions, extensions)
-        if self.has_other_timeouts:
-            extensions["timeout"]["read"] = self.body_timeout_s
-        said = self.response.extensions
-        self.incoming = StreamBody(stream, said, is_async=self.is_async)
-        return Reply(status, said.get("reason_phrase", b""), said.get("http_version", b""), headers)
+    def head_of(self, response: Any, status: int, headers: Iterable[Any], stream: Any) -> Head:
+        self.response = response
+        self.stream = stream
+        if self._timeouts is not None:
+            self._timeouts["read"] = self.body_timeout_s
+        said = response.extensions
+        return status, said.get("reason_phrase", b""), said.get("http_version", b""), headers
 
-    @property
-    def touched_body(self) -> StreamBody | None:
-        """The body of the upstream's response, if that response needs a new stream."""
-        body = self.incoming
-        return body if isinstance(body, StreamBody) and not body.is_untouched else None
+    def open_body(self) -> StreamBody:
+        return StreamBody(self.stream, self.response.extensions, is_async=self.is_async)
 
     async def close(self) -> None:
-        if isinstance(self.incoming, StreamBody):
-            await self.incoming.close()
+        if self.stream is not None:
+            body = self.opened_body or self.open_body()
+            self.stream = None
+            await body.close()

@@ -12,15 +12,11 @@ from typing import Any, NamedTuple
 
 from ..._adapters.http.headers import Headers
 from ..._adapters.http.urls import split_url
-from ..._base.greenlets import run_to_end
 from ..._base.patches import Changes
-from ..._native import encode_headers
 from .. import _registry
 from .._keys import tls
-from .._model.calls import READ_TIMEOUT, Detached, Errors, whole_body
-from .._model.records import Reply
+from .._model.calls import READ_TIMEOUT, Detached, Errors, Head, Reply, whole_body
 from .._model.routes import Route, foreign_name, is_local
-from .._sending.answers import Answer
 from . import senders
 from .http_client import ClientCall
 
@@ -60,7 +56,7 @@ def hook(module: Any, patch: Changes) -> None:
             if cover is None:
                 return original(handler, http_class, req, **options)
             call = _Call(_Opening(original, handler, http_class, options), errors, req)
-            return call.response_of(run_to_end(cover.answer(call)))
+            return call.response_of(call.run(cover))
 
         return functools.wraps(original)(do_open)
 
@@ -79,13 +75,10 @@ class _Call(ClientCall):
         self._opening = opening
         self._request = request
         self.errors = errors
-        self.method = request.get_method()
-        self.url = _url_of(request)
-        self.headers = encode_headers({**request.headers, **request.unredirected_hdrs}.items())
-        self.body = whole_body(request.data)
-        self.route = self._read_route()
+        headers = {**request.headers, **request.unredirected_hdrs}
+        self.describe(request.get_method(), _url_of(request), headers.items(), whole_body(request.data))
 
-    def _read_route(self, *, anew: bool = False) -> Route:
+    def read_route(self, *, anew: bool = False) -> Route:
         _, handler, cls, options = self._opening
         hidden_by = foreign_name(cls, ("http",)) if isinstance(cls, type) else type(handler).__qualname__
         if options.keys() - _KNOWN_OPTIONS:
@@ -107,7 +100,7 @@ class _Call(ClientCall):
         timeout_s = timeout if timeout is None or isinstance(timeout, (int, float)) else socket.getdefaulttimeout()
         return timeout_s, timeout_s
 
-    async def send(self, conditions: Headers) -> Reply:
+    def send(self, conditions: Headers) -> Head:
         do_open, handler, cls, options = self._opening
         request = _copy_of(self._request, conditions)
         if self.has_other_timeouts:
@@ -116,7 +109,8 @@ class _Call(ClientCall):
 
         def connect(*arguments: Any, **named: Any) -> Any:
             connections.append(cls(*arguments, **named))
-            self.watch(connections[-1])
+            if self.may_be_stored:
+                self.watch(connections[-1])
             return connections[-1]
 
         try:
@@ -124,10 +118,10 @@ class _Call(ClientCall):
         finally:
             for connection in connections:
                 self.unwatch(connection)
-        return self.reply_of(low, low.headers)
+        return self.head_of(low, low.headers)
 
     def is_as_keyed(self) -> bool:
-        return self._read_route(anew=True) == self.route
+        return self.read_route(anew=True) == self.route
 
     def detach(self) -> Detached:
         handlers = getattr(getattr(self._opening.handler, "parent", None), "handlers", ())
@@ -135,12 +129,12 @@ class _Call(ClientCall):
         call = _Call(self._opening, self.errors, _copy_of(self._request, []))
         return Detached(call, (), functools.partial(senders.keep_cookies, jar, self.url))
 
-    def response_of(self, answer: Answer) -> Any:
-        if answer.is_own:
+    def response_of(self, reply: Reply | None) -> Any:
+        if reply is None:
             response = self.own_low_response()
-            response.headers["Cache-Status"] = answer.cache_status
+            response.headers["Cache-Status"] = self.cache_status.decode()
             return response
-        response = self.made_low_response(answer)
+        response = self.made_low_response(reply)
         response.url = self._request.get_full_url()
         response.msg = response.reason
         return response

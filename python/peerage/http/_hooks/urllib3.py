@@ -16,20 +16,19 @@ from typing import Any, NamedTuple
 
 from ..._adapters.http.headers import Headers
 from ..._adapters.http.urls import origin_of, split_url
-from ..._base.greenlets import run_to_end
 from ..._base.interruptions import expected
 from ..._base.patches import Changes
-from ..._native import encode_headers
+from ..._native import decode_headers
 from .. import _registry
-from .._model.calls import READ_TIMEOUT, Detached, Errors, whole_body
-from .._model.records import Reply
-from .._sending.answers import Answer
+from .._model.calls import READ_TIMEOUT, Detached, Errors, Head, Reply, whole_body
+from .._model.routes import Route
 from . import senders, urllib3_routes
 from .http_client import ClientCall
 from .http_client_bodies import MadeFile
 from .sockets import NO_SOCKET, shut_down
 
 _OF_RESPONSE = "preload_content", "decode_content", "enforce_content_length", "retries"
+_SECONDS = {int, float, type(None)}
 
 
 class _Library(NamedTuple):
@@ -60,7 +59,7 @@ def hook(module: Any, patch: Changes) -> None:
                     _open_tunnel(library, pool, conn, url)
                 return original(pool, conn, method, url, *more, **options)
             call = _Call(library, pool, conn, (method, url), options)
-            return call.response_of(run_to_end(cover.answer(call)))
+            return call.response_of(call.run(cover))
 
         return functools.wraps(original)(make_request)
 
@@ -118,35 +117,41 @@ def _seconds(timeout: object) -> float | None:
 
 
 class _Call(ClientCall):
+    _response: Any = None  # what `_make_request` has returned
+    _is_as_keyed = True
+    _is_sent = False
+    _is_detached = False
+    _reads_all: bool | None = None
+
     def __init__(
         self, library: _Library, pool: Any, connection: Any, line: tuple[str, str], options: dict[str, Any]
     ) -> None:
         self._library = library
         self._options = options
-        self._response: Any = None  # what `_make_request` has returned
-        self._is_as_keyed = True
-        self._is_sent = False
-        self._is_detached = False
-        self._reads_all: bool | None = None
         self.pool = pool
         self.connection = connection
         self.errors = library.errors
-        self.method, self.target = line
-        is_whole_url = not self.target.startswith("/")
-        self.url = self.target if is_whole_url else origin_of(pool.scheme, pool.host, pool.port) + self.target
-        headers = options.get("headers")
-        self.headers = [] if headers is None else encode_headers(getattr(headers, "lower_items", headers.items)())
-        self.body = whole_body(options.get("body"))
-        self.route = urllib3_routes.route_of(pool, connection)
+        method, self.target = line
+        url = origin_of(pool.scheme, pool.host, pool.port) + self.target if self.target.startswith("/") else self.target
+        headers: Any = options.get("headers")
+        if hasattr(headers, "lower_items") and hasattr(headers, "_store"):  # requests is slow to list them
+            pairs = headers._store.values()
+        else:
+            pairs = () if headers is None else headers.items()
+        self.describe(method, url, pairs, whole_body(options.get("body")))
         if pool.proxy is not None:
             connection._has_connected_to_proxy = True  # or `urlopen` would blame the proxy for a waiter's error
+
+    def read_route(self) -> Route:
+        return urllib3_routes.route_of(self.pool, self.connection)
 
     @property
     def timeouts_s(self) -> tuple[float | None, ...]:
         timeout = self._options.get("timeout", self.pool.timeout)
         if not isinstance(timeout, self._library.module.Timeout):
             timeout = self.pool._get_timeout(timeout)
-        read_s, connect_s, total_s = _seconds(timeout._read), _seconds(timeout._connect), _seconds(timeout.total)
+        given = timeout._read, timeout._connect, timeout.total
+        read_s, connect_s, total_s = given if _SECONDS.issuperset(map(type, given)) else map(_seconds, given)
         if not total_s:
             return read_s or None, connect_s or None
         return min(read_s or total_s, total_s), min(connect_s or total_s, total_s)
@@ -164,10 +169,11 @@ class _Call(ClientCall):
     def inflates_all(self) -> bool:
         return bool(self._options.get("decode_content", True)) if self._preloads else self.reads_all()
 
-    async def send(self, conditions: Headers) -> Reply:
+    def send(self, conditions: Headers) -> Head:
         library = self._library
         connection = self.connection
         is_new = getattr(connection, "sock", None) is None
+        route = self.route if is_new and self.pool.scheme == "https" else None  # a later read may get this socket
         self._is_sent = True
         if self.pool.proxy is not None:
             connection._has_connected_to_proxy = not is_new
@@ -176,7 +182,8 @@ class _Call(ClientCall):
             _open_tunnel(library, self.pool, connection, self.target)
         if library.is_version_1 and self.body != b"" and not is_new:  # it would upload under an earlier fetch's cap
             connection.sock.settimeout(self.head_timeout_s)
-        self.watch(connection)
+        if self.may_be_stored:
+            self.watch(connection)
         try:
             options = self._options_with(conditions)
             response = library.make_request(self.pool, connection, self.method, self.target, **options)
@@ -184,12 +191,13 @@ class _Call(ClientCall):
             shut_down(getattr(connection, "sock", None))
             raise
         finally:
-            self.unwatch(connection)
+            if self.may_be_stored:
+                self.unwatch(connection)
         self._response = response
-        reply = self.reply_of(getattr(response, "_fp", response), response.headers)
-        if is_new:
-            self._is_as_keyed = urllib3_routes.note_opened(self.pool, connection, connection.sock, self.route)
-        return reply
+        head = self.head_of(getattr(response, "_fp", response), response.headers)
+        if route is not None:
+            self._is_as_keyed = urllib3_routes.note_opened(self.pool, connection, connection.sock, route)
+        return head
 
     def _options_with(self, conditions: Headers) -> dict[str, Any]:
         options = dict(self._options)
@@ -197,17 +205,21 @@ class _Call(ClientCall):
             options.update(preload_content=False, response_conn=None)
         if conditions:
             options["headers"] = self._library.module.response.HTTPHeaderDict()
-            for name, value in *self.headers, *conditions:
-                options["headers"].add(name.decode("latin-1"), value.decode("latin-1"))
+            for name, value in decode_headers(self.headers + conditions):
+                options["headers"].add(name, value)
         if self.has_other_timeouts:
             read_s, connect_s = (self.capped_s(self.shortened_s(each)) for each in self.timeouts_s)
             options["timeout"] = self._library.module.Timeout(connect=connect_s, read=read_s)
         return options
 
     async def close(self) -> None:
+        is_cut_off = self.low is not None and not self._has_whole_body()
         await super().close()
-        if self._is_detached or (self.low is not None and not self.incoming.is_whole):
+        if self._is_detached or is_cut_off:
             self.hang_up()
+
+    def _has_whole_body(self) -> bool:
+        return self.body_has_ended or self.incoming.is_whole
 
     def hang_up(self) -> None:
         """Close the connection once, unless its caller has released it and it has a new socket by now."""
@@ -231,42 +243,43 @@ class _Call(ClientCall):
         jar = None if session is None else session.cookies
         return Detached(call, (session,), functools.partial(senders.keep_cookies, jar, self.url))
 
-    def response_of(self, answer: Answer) -> Any:
-        if answer.is_own:
-            return self._own_response(answer)
-        if not self.incoming.is_whole:
+    def response_of(self, reply: Reply | None) -> Any:
+        if reply is None:
+            return self._own_response()
+        if self._is_sent and not self._has_whole_body():
             self.hang_up()  # the late response of a failed request must not answer the next one
-        return self.made_low_response(answer) if self._library.is_version_1 else self._made_response(answer)
+        return self.made_low_response(reply) if self._library.is_version_1 else self._made_response(reply)
 
-    def _own_response(self, answer: Answer) -> Any:
+    def _own_response(self) -> Any:
         """Do what `_make_request` would have done with the options that `send` has withheld."""
         response = self._response
         self._response = None
         self.own_low_response()
+        ours = self.cache_status.decode()
         if self._library.is_version_1:
-            response.headers["Cache-Status"] = answer.cache_status
+            response.headers["Cache-Status"] = ours
             return response
-        earlier = response.headers.get("Cache-Status")
-        response.headers["Cache-Status"] = f"{earlier}, {answer.cache_status}" if earlier else answer.cache_status
+        earlier = response.headers["Cache-Status"] if "Cache-Status" in response.headers else None
+        response.headers["Cache-Status"] = f"{earlier}, {ours}" if earlier else ours
         if self._preloads and isinstance(response, self._library.module.HTTPResponse):  # vcr has its own
             response._body = response.read()
         response._connection = self._options.get("response_conn")
         return response
 
-    def _made_response(self, answer: Answer) -> Any:
-        reply = answer.reply
+    def _made_response(self, reply: Reply) -> Any:
+        status, reason, _, fields, body = reply
         module = self._library.module
-        has_cookies = b"set-cookie" in dict(encode_headers(reply.headers))  # requests reads them from `low`
-        low = self.made_low_response(answer) if answer.error or has_cookies else None
         headers = module.HTTPHeaderDict()
-        for name, value in reply.headers:
-            headers.add(name.decode("latin-1"), value.decode("latin-1"))
+        for name, value in decode_headers(fields):
+            headers.add(name, value)
+        has_cookies = "Set-Cookie" in headers  # requests reads them from `low`
+        low = self.made_low_response(reply) if self.shared_error or has_cookies else None
         response = module.HTTPResponse(
-            MadeFile(reply.body) if low is None else low,
+            MadeFile(body) if low is None else low,
             headers,
-            reply.status,
+            status,
             version=11,
-            reason=reply.reason.decode("latin-1"),
+            reason=reason.decode("latin-1"),
             original_response=low,
             pool=self.pool,
             request_method=self.method,

@@ -11,6 +11,7 @@ import weakref
 from typing import Any
 
 from ..._base.interruptions import ignoring
+from ..._node.writes import new_tuple
 from .._keys import tls
 from .._model.routes import Route, foreign_name, is_local
 
@@ -25,9 +26,10 @@ def route_of(pool: Any, connection: Any) -> Route:
     sock = getattr(connection, "sock", None)
     if sock is None or pool.scheme != "https":
         return read_route(pool, connection)
-    with ignoring(TypeError):
-        if (noted := _of_sockets.get(sock)) is not None:
-            return noted
+    try:
+        return _of_sockets[sock]
+    except (KeyError, TypeError):
+        pass
     route = read_route(pool, connection).adding(*([] if getattr(connection, "is_verified", True) else ["unverified"]))
     route = route.private_to(connection, tls.EARLIER) if route.certificate else route
     with ignoring(TypeError):
@@ -36,9 +38,7 @@ def route_of(pool: Any, connection: Any) -> Route:
 
 
 def note_opened(pool: Any, connection: Any, sock: object, before: Route) -> bool:
-    """Note the route of a new socket, and return whether it is still the one that was read before."""
-    if pool.scheme != "https":
-        return True
+    """Note the route of a new socket with TLS, and return whether it is still the one that was read before."""
     is_same = read_route(pool, connection, anew=True) == before
     with ignoring(TypeError):
         _of_sockets[sock] = before if is_same else before.private_to(connection, tls.CHANGED)
@@ -55,7 +55,7 @@ def read_route(pool: Any, connection: Any, *, anew: bool = False) -> Route:
         socks = said.get("_socks_options", {})
         others += str(proxy), repr(sorted(pool.proxy_headers.items())), repr(socks)
         is_near = is_local(socks.get("proxy_host") or proxy.host)
-    route = Route(others, is_local=is_near, hidden_by=foreign_name(type(connection), PACKAGES))
+    route = new_tuple(Route, (others, b"", is_near, foreign_name(type(connection), PACKAGES), b"", ""))
     if proxy is not None and (context := getattr(pool.proxy_config, "ssl_context", None)) is not None:
         route = tls.with_context(route, context, pool, tuple, anew=anew)
     return _with_tls(route, pool, said, anew=anew) if pool.scheme == "https" else route

@@ -23,7 +23,7 @@ REMEMBERED = 4096
 _FEATURES = re.compile(rb" m/\S*")  # botocore lists the features that it has used in `User-Agent`, in a random order
 
 # For each `Authorization` header that this process has made: the method and URL that were signed, and the signer.
-_signed: collections.OrderedDict[bytes, tuple[str, str, bytes]] = collections.OrderedDict()
+signed: collections.OrderedDict[bytes, tuple[str, str, bytes]] = collections.OrderedDict()
 
 
 def hook_signer(auth: Any, patch: Changes) -> None:
@@ -50,17 +50,17 @@ def _note(signer: Any, request: Any) -> None:
         scope = [getattr(signer, name, None) for name in ("_region_name", "_service_name")]  # version 2 has none
         who = signer.credentials.access_key, signer.credentials.secret_key, *scope
         digest = hashlib.sha256(repr(who).encode()).hexdigest().encode()
-        _signed[encoded(authorization)] = request.method, request.url, digest
-        while len(_signed) > REMEMBERED:
-            _signed.popitem(last=False)
+        signed[encoded(authorization)] = request.method, request.url, digest
+        while len(signed) > REMEMBERED:
+            signed.popitem(last=False)
 
 
 def by_secret(call: Call) -> Headers:
     """Return a call's headers. If this process has signed it, they have its signer, and no signature or time."""
-    signed = _signed.get(value_of(call.headers, b"authorization")) if _signed else None
-    if signed is None or (signed[0], _resource_of(signed[1])) != (call.method, _resource_of(call.url)):
+    known = signed.get(value_of(call.headers, b"authorization"))
+    if known is None or (known[0], _resource_of(known[1])) != (call.method, _resource_of(call.url)):
         return call.headers
-    headers = [(b"authorization", b"signed by " + signed[2])]
+    headers = [(b"authorization", b"signed by " + known[2])]
     for name, value in call.headers:
         if name == b"user-agent":
             headers.append((name, _FEATURES.sub(b"", value)))

@@ -16,7 +16,7 @@ from ..._base.interruptions import expected
 
 # What OpenSSL says if a server has no certificate.
 _NO_CERTIFICATE = {"NO_SHARED_CIPHER", "NO_SUITABLE_SIGNATURE_ALGORITHM"}
-_BUILTIN_CONTEXT = ssl.SSLContext.__mro__[-2]  # the class in C, which no library patches
+BUILTIN_CONTEXT = ssl.SSLContext.__mro__[-2]  # the class in C, which no library patches
 _HANDSHAKE_STEPS = 3
 
 
@@ -55,7 +55,7 @@ def _lenient_context(protocol: int, version: ssl.TLSVersion) -> ssl.SSLContext:
     context.set_ciphers("ALL:!aNULL:@SECLEVEL=0")
     if protocol == ssl.PROTOCOL_TLS_SERVER:
         # gevent's own setter wraps the callback in one that works only for sockets.
-        vars(_BUILTIN_CONTEXT)["sni_callback"].__set__(context, _choose_virtual_host)
+        vars(BUILTIN_CONTEXT)["sni_callback"].__set__(context, _choose_virtual_host)
     return context
 
 

@@ -6,6 +6,7 @@ the cache, and so be lost without a sign. In doubt, a request is therefore a wri
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterator
 from typing import Any
@@ -42,9 +43,10 @@ def is_action_of_aws(call: Call) -> bool:
     return _is_action(_fields_in(call.url) | form)
 
 
+@functools.lru_cache(256)
 def url_may_write(url: str) -> bool:
     """Return whether a URL's query has a GraphQL mutation, an `Action` of AWS or another method."""
-    return "?" in url and bool(_stated_write(_fields_in(url)))
+    return bool(_stated_write(_fields_in(url)))
 
 
 def why_may_write(call: Call) -> str:

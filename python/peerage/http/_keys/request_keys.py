@@ -7,7 +7,6 @@ import functools
 import hashlib
 import os
 import socket
-from typing import Any
 from urllib.parse import urljoin
 
 from ..._adapters.http.headers import Headers
@@ -17,11 +16,9 @@ from ..._base.warn_once import warn_once
 from ..._config import settings
 from ..._native import keyed_headers
 from ..._node.node import Node
-from .._model import content_codings
 from .._model.calls import Call
 from .._model.routes import Route, is_local
 from .._options.options import Options
-from . import aws_signatures
 
 CREDENTIAL_HEADERS = b"authorization", b"x-api-key", b"cookie"
 KEY_FORMAT = 3  # keys of format 1 were made above the transport, and those of format 2 had `ttl` and `stale`
@@ -59,11 +56,11 @@ def _secret_key(hidden: settings.Hidden | None) -> bytes:
     return hashlib.blake2b(first.lower().encode(), person=b"peerage.http", digest_size=32).digest()
 
 
-def digest_of_body(body: bytes, headers: Headers) -> bytes:
+def digest_of_body(call: Call) -> bytes:
     """Return a digest of a request's decoded body, so that no body is kept. gzip's bytes would include the time."""
     with ignoring(ValueError):
-        return hashlib.blake2b(content_codings.decoded(body, headers)).digest()
-    return hashlib.blake2b(body, person=b"undecoded").digest()
+        return hashlib.blake2b(call.decoded_body()).digest()
+    return hashlib.blake2b(call.body or b"", person=b"undecoded").digest()
 
 
 class Keys:
@@ -72,7 +69,7 @@ class Keys:
     def __init__(self, options: Options, cache_name: str) -> None:
         self._options = options
         self._cache_name = cache_name
-        self._context_for = functools.lru_cache(_ROUTES_REMEMBERED)(self._make_context)
+        self.context_for = functools.lru_cache(_ROUTES_REMEMBERED)(self._make_context)
 
     @functools.cached_property
     def before_failed(self) -> Keys:
@@ -85,19 +82,8 @@ class Keys:
         """Return the headers of a request that are part of its key, in the order of their names."""
         return keyed_headers(self._options.ignored, headers)
 
-    def parts_of(self, node: Node, call: Call, origin: str, tenant: bytes) -> tuple[Any, ...]:
-        """Return the parts of a read, as `find_response` takes them. `tenant` is what the cache's `vary` gives."""
-        headers = aws_signatures.by_secret(call)
-        if call.method == "POST":  # its decoded body is keyed, whatever size the compressed one has
-            headers = [header for header in headers if header[0] != b"content-length"]
-        route = call.route
-        secret, context = self._context_for(
-            node.settings.get("secret"), route, origin, os.getpid() if route.token else 0
-        )
-        body_digest = digest_of_body(call.body, call.headers) if call.body else b""
-        return secret, context, self._options.ignored, call.method, call.url, headers, body_digest, tenant
-
     def _make_context(self, secret: settings.Hidden | None, route: Route, origin: str, pid: int) -> tuple[bytes, bytes]:
+        """Return the secret of a digest, and what that covers beside the request. Only a private route has a `pid`."""
         context = KEY_FORMAT, self.keyed_route(route, origin, pid), self._options.for_storing
         return _secret_key(secret), repr(context).encode()
 

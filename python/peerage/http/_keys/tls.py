@@ -19,7 +19,7 @@ from typing import Any
 from ..._base import patches
 from ..._base.interruptions import expected, ignoring
 from .._model.routes import Route
-from .certificates import certificate_in
+from .certificates import BUILTIN_CONTEXT, certificate_in
 
 PATCH = "python.tls"
 CHANGED = "its certificate has changed, and open connections may have the earlier one"
@@ -27,6 +27,9 @@ EARLIER = "it has a connection that is older than its shield, and may have anoth
 UNREADABLE = "peerage can't read the certificate or the trusted authorities of its TLS context"
 _PLAIN_CONTEXTS = {"ssl", "gevent.ssl"}  # the modules whose contexts hold their certificate themselves
 _FILES_REMEMBERED = 64
+_ROUTES_REMEMBERED = 256
+_get_verify_mode = vars(BUILTIN_CONTEXT)["verify_mode"].__get__
+_get_verify_flags = vars(BUILTIN_CONTEXT)["verify_flags"].__get__
 
 
 class Reading:
@@ -110,9 +113,12 @@ def with_context(
     reading = read_context(context, anew=anew)
     if reading is None or reading.certificate is None:
         return route.private_to(pool, UNREADABLE)
-    verifies = context.verify_mode != ssl.CERT_NONE
-    checks = (type(context).__module__, context.check_hostname, int(context.verify_flags), reading.authorities)
-    route = Route((*route.others, verifies and checks), route.certificate + reading.certificate, *route[2:])
+    if type(context).__module__ in _PLAIN_CONTEXTS:  # the properties of `ssl` would make members of enums
+        checks = _get_verify_mode(context), context.check_hostname, _get_verify_flags(context)
+    else:
+        checks = int(context.verify_mode), context.check_hostname, int(context.verify_flags)
+    verifies = checks[0] != 0
+    route = _with_checks(route, type(context).__module__, checks, reading.certificate, reading.authorities)
     if verifies and reading.authorities is None:
         return route.private_to(pool, UNREADABLE)
     if reading.had_none or reading.had_another:
@@ -120,6 +126,15 @@ def with_context(
     if reading.certificate and _has_earlier_connection(reading, pool, connections):
         return route.private_to(pool, EARLIER)
     return route
+
+
+@functools.lru_cache(_ROUTES_REMEMBERED)
+def _with_checks(
+    route: Route, module: str, checks: tuple[int, bool, int], certificate: bytes, authorities: bytes | None
+) -> Route:
+    verify_mode, *others = checks
+    verified = verify_mode != ssl.CERT_NONE and (module, *others, authorities)
+    return route.adding(verified)._replace(certificate=route.certificate + certificate)
 
 
 def _has_earlier_connection(reading: Reading, pool: object, connections: Callable[[], Iterable[object]]) -> bool:

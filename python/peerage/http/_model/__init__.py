@@ -3,8 +3,6 @@
 - `calls.py`: the interface that a hook gives to one request of its library
 - `bodies.py`: its interface to the body of the upstream's response
 - `routes.py`: what a connection adds below HTTP, such as a proxy or a client certificate
-- `records.py`: a response, and what the options say about a path
-- `inference.py`: says to which machine-learning model a request goes
 - `signing_keys.py`: recognizes a set of JSON Web Keys
 - `cookies.py`: names the cookies that keep a response from being shared
 - `views.py`: what the user's functions see of a request or response

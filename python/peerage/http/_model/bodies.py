@@ -54,10 +54,6 @@ class Body:
 
     # Reading ahead.
 
-    def has_arrived(self, length: int | None) -> bool:
-        """Return whether the library is known to have the whole body already. `length` is what the headers state."""
-        return False
-
     async def read_ahead(self, bytes_max: float, wait_s: float = math.inf, on_wait: Progress | None = None) -> None:
         """Read until the end, an error, this size or this time. `on_wait` is called before each read.
 

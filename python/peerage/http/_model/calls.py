@@ -5,45 +5,32 @@ from __future__ import annotations
 import abc
 import enum
 import errno
+import json
 import math
-import time
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import Callable, Coroutine, Iterable, Mapping
+from types import CoroutineType
+from typing import Any, NamedTuple
 
 from ..._adapters.http.headers import Headers
+from ..._adapters.http.urls import target_of
 from ..._base.warn_once import warn_once
+from ..._native import Exchange
+from . import content_codings
 from .bodies import Body
-from .records import Reply
 from .routes import Route
 
 SHARED_ERROR = "another caller's request for the same response has failed"
 WAITED_TOO_LONG = "timed out while waiting for another caller's request for the same response"
 READ_TIMEOUT = "ReadTimeout"  # the name by which each library's `Errors` makes the error of a waiter's own timeout
 LEAST_SHARE = 1 / 20  # the part of its read timeout that a request gets even after a long wait
-UNCOUNTED_S = 0.01  # after a shorter wait, the library keeps its own timeouts
 _SHORTAGES = errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM
 _CAUSES_MAX = 8
 
 Classes = tuple[type[BaseException], ...]
 
-if TYPE_CHECKING:
-    import functools
-
-    once = functools.cached_property
-else:
-
-    class once:  # noqa: N801  (it is used like `property`)
-        """`functools.cached_property` without the lock that it has before Python 3.12, which a fork can leave taken."""
-
-        def __init__(self, function: Callable[[Any], Any]) -> None:
-            self._function = function
-
-        def __get__(self, instance: Any, _class: type) -> Any:
-            if instance is None:
-                return self
-            value = self._function(instance)
-            setattr(instance, self._function.__name__, value)
-            return value
+Head = tuple[int, str | bytes, bytes, Iterable[Any]]  # the status, reason, HTTP version and headers of a response
+# The same with its body, which is still compressed. Its header names have their original case.
+Reply = tuple[int, bytes, bytes, Headers, bytes]
 
 
 class Fault(enum.Enum):
@@ -86,35 +73,59 @@ class Total(NamedTuple):
     ends_at: float  # by `time.monotonic`
 
 
-class Call(abc.ABC):
-    """One request, as its library's lowest layer is about to send it. It is sent again only after a useless 304."""
+class Call(Exchange, metaclass=abc.ABCMeta):
+    """One request, as its library's lowest layer is about to send it. It is sent again only after a useless 304.
+
+    Its constructor calls `describe`, and its hook `run` or `arun`. The driver in native/binding then calls the methods
+    here. _native.pyi has the attributes that the driver keeps."""
 
     is_async = False
-    can_read_ahead = True  # it may turn false in `send`
-    may_be_stored = False  # set before `send`. Otherwise nobody asks for its `added_headers`
     errors: Errors
-    method: str
-    url: str
-    headers: Headers  # with their names in lower case
-    body: bytes | None  # None: it is a stream
-    route: Route
-    incoming = Body()  # the body of the response, once `send` has returned
-    waited_s = 0.0  # the part of the read timeout that has gone to the fleet, a queue or another caller's fetch
-    has_awaited_fetch = False  # some of that time was the upstream's silence towards another caller
+    unlimited_wait_s = 60.0  # without a timeout, it waits this long for another caller's silent fetch
     has_queued_in_pool = False  # it has waited for a connection of its client, in a library with no error for that
     is_in_pool_queue = False  # it has not got that connection
-    is_repeat = False  # it repeats another caller's late fetch
-    cap_s: float | None = None  # the option `timeout`, if the cache fetches with this call
-    has_reached_hook = False  # `send` has led to a hook, which has covered and counted it as a call of its own
+    keep_cookies: Callable[[Headers], None]  # only in the background
+
+    async def arun(self, cover: Any) -> Reply | None:
+        """Do what `run` does for an async client, whose steps may have to wait."""
+        step: Any = self.run(cover)
+        try:
+            while type(step) is CoroutineType:
+                try:
+                    result = await step
+                except BaseException as error:  # the exchange cleans up, and then says whether it is raised
+                    step = self.fail(error)
+                else:
+                    step = self.resume(result)
+        except BaseException:  # an interruption can also come between two steps
+            self.abandon()
+            raise
+        reply: Reply | None = step
+        return reply
+
+    # The request.
+
+    target_of = staticmethod(target_of)
+
+    @abc.abstractmethod
+    def read_route(self) -> Route:
+        """Return the route that the request would take. `route` calls this once."""
+
+    def decoded_body(self) -> bytes:
+        """Return the body without its `Content-Encoding`, or raise ValueError."""
+        return content_codings.decoded(self.body or b"", self.headers)
+
+    @staticmethod
+    def unescaped(text: bytes) -> str:
+        """Return the content of a string of JSON, or raise ValueError."""
+        return str(json.loads(b'"%s"' % text))
+
+    # Its time.
 
     @property
     @abc.abstractmethod
     def timeouts_s(self) -> tuple[float | None, ...]:
         """All timeouts of the request. The first is for how long the caller waits for the response's next bytes."""
-
-    @once
-    def read_timeout_s(self) -> float | None:
-        return self.timeouts_s[0]
 
     @property
     def total(self) -> Total | None:
@@ -125,21 +136,6 @@ class Call(abc.ABC):
         """For how long `send` may wait for the response's headers."""
         timeout_s = self.read_timeout_s
         return self.capped_s(timeout_s and max(timeout_s - self.waited_s, timeout_s * LEAST_SHARE))
-
-    @property
-    def has_other_timeouts(self) -> bool:
-        """Whether `send` must replace the timeouts that its caller has set."""
-        return bool(self.waited_s or self.cap_s)
-
-    def capped_s(self, timeout_s: float | None) -> float | None:
-        """Return a connect or read timeout as the option `timeout` leaves it."""
-        return min(timeout_s or math.inf, self.cap_s) if self.cap_s else timeout_s
-
-    def count_wait(self, began: float) -> None:
-        """Take the time since `began`, by `time.monotonic`, off the read timeout."""
-        waited_s = time.monotonic() - began
-        if waited_s > UNCOUNTED_S and self.read_timeout_s:
-            self.waited_s += waited_s
 
     def shortened_s(self, timeout_s: float | None) -> float | None:
         """Return what is left of any timeout of this call, such as that for connecting."""
@@ -159,14 +155,28 @@ class Call(abc.ABC):
             return self.head_timeout_s
         return self.capped_s(self.read_timeout_s)
 
-    @property
-    def can_flow(self) -> bool:
-        """Whether we can follow the body while its caller reads it, so that we learn of its end."""
-        return self.can_read_ahead
+    # Its fetch.
 
     @abc.abstractmethod
-    async def send(self, conditions: Headers) -> Reply:
-        """Send the request with these further headers, set `incoming`, and return the response without its body."""
+    def send(self, conditions: Headers) -> Head | Coroutine[Any, Any, Head]:
+        """Send the request with these further headers, and return the response without its body."""
+
+    def arrived_body(self, length: int | None, needs_content: bool) -> bytes | Coroutine[Any, Any, bytes] | None:
+        """Return the response's whole body if the library has it already, and otherwise None. This must not wait.
+
+        `length` is what the headers state. Unless the driver `needs_content`, any bytes will do."""
+        return None
+
+    def open_body(self) -> Body:
+        """Return the body of the response that `send` has got, so that it can be awaited or followed."""
+        return Body()
+
+    @property
+    def incoming(self) -> Body:
+        """The body of the response. Most requests need none, so it is opened on demand."""
+        if self.opened_body is None and self.status:
+            self.opened_body = self.open_body()
+        return self.opened_body or Body()
 
     @abc.abstractmethod
     async def close(self) -> None:

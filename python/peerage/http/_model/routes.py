@@ -14,6 +14,7 @@ import ipaddress
 import os
 import socket
 import weakref
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 _REMEMBERED = 256
@@ -56,21 +57,19 @@ def is_local(host: str) -> bool:
     return bool(address.is_loopback or address.is_link_local or address.is_unspecified)
 
 
-def foreign_name(cls: type, packages: tuple[str, ...], unused: str = "") -> str:
+def _foreign_name(cls: Any, packages: tuple[str, ...], unused: str = "") -> str:
     """Return the name of a class that may connect or send otherwise than those of these packages do, or else "".
 
     A subclass is judged by the methods that it defines. Those with the word `unused` in their names don't count."""
-    return _foreign_name(cls, packages, unused)
-
-
-@functools.lru_cache(_REMEMBERED)
-def _foreign_name(cls: type, packages: tuple[str, ...], unused: str) -> str:
     own = [each for each in cls.__mro__ if each.__module__.partition(".")[0] in packages]
     if not own:
-        return cls.__qualname__
+        return str(cls.__qualname__)
     inherited = {base for each in own for base in each.__mro__}
     for each in cls.__mro__:
         methods = {name for name, value in vars(each).items() if callable(value) or isinstance(value, property)}
         if each not in inherited and any(not unused or unused not in name for name in methods - _HARMLESS_METHODS):
-            return cls.__qualname__
+            return str(cls.__qualname__)
     return ""
+
+
+foreign_name: Callable[..., str] = functools.lru_cache(_REMEMBERED)(_foreign_name)

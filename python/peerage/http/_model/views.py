@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from ..._adapters.http.headers import Headers, value_of
-from ..._native import is_event_stream
+from ..._adapters.http.headers import Headers
+from ..._native import decode_headers, is_event_stream
 from . import content_codings
 from .calls import Call
 from .event_streams import Events
@@ -17,7 +17,10 @@ class _HeadersView(Mapping[str, str]):
     """Finds a name in any case. The values of a repeated header are joined by commas."""
 
     def __init__(self, headers: Headers) -> None:
-        self._values = {name.decode("latin-1"): value_of(headers, name).decode("latin-1") for name, _ in headers}
+        values: dict[str, list[str]] = {}
+        for name, value in decode_headers(headers):
+            values.setdefault(name, []).append(value)
+        self._values = {name: ", ".join(each) for name, each in values.items()}
 
     def __getitem__(self, name: str) -> str:
         return self._values[name.lower()]

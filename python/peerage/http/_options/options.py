@@ -12,7 +12,6 @@ from ..._cache.cache import Cache
 from ..._native import ignores_cookie
 from ..._throttles._slots import quota_of
 from ..._throttles._throttle import Throttle
-from .._model.records import PathTerms
 from . import callbacks
 from .throttle_patterns import ThrottlePattern
 from .ttl_patterns import Patterns
@@ -70,26 +69,11 @@ class Options:
         self.ignores_cookie = functools.partial(ignores_cookie, self.ignored)
         self.ignored_headers = headers
         self.ignored_cookies = cookies
-        self.obeys_callers = "cache-control" not in headers  # whether the directives of a request count
-        self.for_exchange = self.ignored, self.max_body, self.obeys_callers, self.background, failed is not None
 
     @property
     def for_storing(self) -> str:
         """The options that are part of the key. `ttl` and `stale` are not, because they judge an entry at each read."""
         return repr((self.force, self.ignored_headers, self.ignored_cookies, self.max_body, self.failed is not None))
-
-    def may_cache_get(self, path: str) -> bool:
-        """Return whether `ttl` may cache the GETs of a path. A function may cache any."""
-        first = next((each for each in self.patterns.listed if each.fits("GET", path)), None)
-        return self.ttl_function is not None or (first is not None and first.ttl_s != 0)
-
-    def terms_of(self, path: str, method: str = "GET") -> PathTerms:
-        """Return what the options say about the responses of a path."""
-        pattern = self.patterns.first_fitting(method, path)
-        if pattern is None:
-            return PathTerms(None, self.stale_s, self.force, is_named=False)
-        is_named = pattern.ttl_s is not None and pattern.path != "*"
-        return PathTerms(pattern.ttl_s, self.stale_s, self.force, is_named)
 
 
 def check_throttle(throttle: object, other_forms: str = "") -> None:

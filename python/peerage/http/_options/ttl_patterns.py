@@ -1,4 +1,4 @@
-"""Checks the patterns of the option `ttl`, and finds the one for a request."""
+"""Checks the patterns of the option `ttl`, and logs those that fit in vain. core/http/front.h finds the fitting one."""
 
 from __future__ import annotations
 
@@ -57,15 +57,10 @@ class Patterns:
                 )
         self.listed.append(pattern)
 
-    def first_fitting(self, method: str, path: str) -> Pattern | None:
-        for pattern in self.listed:
-            if pattern.fits(method, path):
-                self.has_fitted = True
-                return pattern
-        return None
+    def note_unfitted_post(self, path: str) -> bool:
+        """Count a POST that no pattern matches. After many, log an unused POST pattern, or one that lacks `POST`.
 
-    def note_unfitted_post(self, path: str) -> None:
-        """Count a POST that no pattern matches. After many, log an unused POST pattern, or one that lacks `POST`."""
+        Return whether later ones may count."""
         if self._unfitting:
             self._posts += 1
             if self._posts == UNCACHED_POSTS_MIN:
@@ -74,15 +69,16 @@ class Patterns:
                         f"The pattern {pattern.shown} of ttl has fitted none of {UNCACHED_POSTS_MIN} POSTs, so they "
                         "count as writes. A pattern must fit the whole path, including the part that a base URL gives"
                     )
-        if not self.has_fitted and any(
-            each.ttl_s and each.path != "*" and each.fits("GET", path) for each in self.listed
-        ):
+        for_gets = [each for each in self.listed if each.ttl_s and each.path != "*" and each.method == "GET"]
+        if not self.has_fitted and any(each.fits("GET", path) for each in for_gets):
             self._posts_for_gets += 1
             if self._posts_for_gets == UNCACHED_POSTS_MIN:
                 warn_once(
                     "A pattern of ttl has fitted only POSTs, which count as writes. If they only read, put the method "
                     'before the path, as in "POST /search"'
                 )
+        counts_for_gets = for_gets and not self.has_fitted and self._posts_for_gets < UNCACHED_POSTS_MIN
+        return bool(counts_for_gets or (self._unfitting and self._posts < UNCACHED_POSTS_MIN))
 
     def note_fitted_post(self, pattern: Pattern, safeguard: str) -> None:
         """Log a pattern that has made no POST a read. `safeguard` says why this one may write, or is empty."""

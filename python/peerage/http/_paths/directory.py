@@ -17,6 +17,7 @@ from __future__ import annotations
 import functools
 import weakref
 import zlib
+from typing import NamedTuple
 
 from ..._base.durations import FOREVER_MS
 from ..._base.greenlets import restore
@@ -29,6 +30,7 @@ from ..._node.node import Node
 from ..._node.writes import HastyChange, Item, Verb
 from .callers import TimedCaller
 
+NAME = b"peerage.http"  # it stands where a function's name stands in its keys
 FORMAT = 1
 LISTS = 64
 DEFAULT = b"upstreams"  # the cache that has the generations of all caches
@@ -45,48 +47,76 @@ _TERMS = Terms(NAMES, None, 0, 0, 0, None, None, False)
 
 Words = dict[bytes, int]
 
-# All that each node has seen, by the list's key. Workers of 0.14.0 go on using their generations after a list is lost.
-_seen: weakref.WeakKeyDictionary[Node, dict[bytes, Words]] = weakref.WeakKeyDictionary()
+
+class Seen(NamedTuple):
+    """What a node knows of one list. The driver reads the first four items, while the list has this `value`."""
+
+    value: bytes  # empty unless it is this process's copy, and has all paths of the default cache
+    listed: tuple[bytes, ...]  # `start_of_keys` of each cache in it
+    starts: tuple[bytes, ...]  # the same for each cache in `words`
+    changed: int  # its bits under CHANGED
+    words: Words  # all that it has ever had. Workers of 0.14.0 go on using their generations after a list is lost
+
+
+_seen: weakref.WeakKeyDictionary[Node, dict[bytes, Seen]] = weakref.WeakKeyDictionary()
+
+
+def start_of_keys(cache: bytes) -> bytes:
+    """Return what `target_key` takes to make the key of a generation in this cache."""
+    return b"%s:%s:g" % (cache, NAME)
+
+
+def lists_of(node: Node) -> dict[bytes, Seen]:
+    """Return the dict that has what a node knows of each list, by its key."""
+    return _seen.setdefault(node, {})
 
 
 @functools.lru_cache(ORIGINS_REMEMBERED)
-def bit_of(origin: str) -> int:
-    """Return the bit of an origin under CHANGED. Few other origins of its list share it."""
-    return 1 << (_hash_of(origin) // LISTS % ORIGIN_BITS)
-
-
-def peek(node: Node, origin: str) -> Words:
-    """Return this process's copy of an origin's list, which is empty if it has none. This never waits."""
-    hit = node.native.peek(_key_of(origin), _TERMS.reading) if is_ready(node) else None
-    return _parsed(hit.value) if type(hit) is Hit else {}
+def place_of(origin: str) -> tuple[bytes, int]:
+    """Return the key of an origin's list, and its bit under CHANGED. Few other origins of that list share the bit."""
+    rest, number = divmod(zlib.crc32(origin.encode("utf-8", "replace")), LISTS)
+    return b"%s=%d.%d" % (NAMES.prefix, FORMAT, number), 1 << (rest % ORIGIN_BITS)
 
 
 def seen(node: Node, origin: str) -> Words:
     """Return all that this process has read in the list of an origin."""
-    return _seen.get(node, {}).get(_key_of(origin), {})
+    known = lists_of(node).get(place_of(origin)[0])
+    return {} if known is None else known.words
 
 
 def has_changed(node: Node, origin: str) -> bool:
-    return bool(seen(node, origin).get(CHANGED, 0) & bit_of(origin))
+    return bool(seen(node, origin).get(CHANGED, 0) & place_of(origin)[1])
 
 
 async def read(caller: TimedCaller, origin: str, *, is_changed: bool = False) -> Words:
     """Return an origin's list, once it has the default cache, and perhaps that origin under CHANGED.
 
     Raise an Error, or return no words, if that fails."""
-    listed = peek(caller.node, origin)
-    changed = bit_of(origin) if is_changed else 0
-    if listed.get(DEFAULT) != ALL_PATHS or changed & ~listed.get(CHANGED, 0):
-        wanted = {DEFAULT: ALL_PATHS, CHANGED: changed} if is_changed else {DEFAULT: ALL_PATHS}
+    node = caller.node
+    key, bit = place_of(origin)
+    listed = _parsed(_copy_of(node, key))
+    if listed.get(DEFAULT) != ALL_PATHS or (is_changed and not bit & listed.get(CHANGED, 0)):
+        wanted = {DEFAULT: ALL_PATHS, CHANGED: bit} if is_changed else {DEFAULT: ALL_PATHS}
         token = collecting.set(None)  # the result of a cached function does not depend on a list
         try:
-            listed = await _extend(caller, _key_of(origin), wanted)
+            listed = await _extend(caller, key, wanted)
         finally:
             restore(token)
-    known = seen(caller.node, origin)
-    if known != listed:
-        _seen.setdefault(caller.node, {})[_key_of(origin)] = _merged(known, listed)
+    words = _merged(seen(node, origin), listed)
+    value = _copy_of(node, key)
+    of_words = _starts_in(listed), _starts_in(words), listed.get(CHANGED, 0), words
+    lists_of(node)[key] = Seen(value if listed and _parsed(value) == listed else b"", *of_words)
     return listed
+
+
+def _copy_of(node: Node, key: bytes) -> bytes:
+    """Return this process's copy of a list, which is empty if it has none. This never waits."""
+    hit = node.native.peek(key, _TERMS.reading) if is_ready(node) else None
+    return hit.value if type(hit) is Hit else b""
+
+
+def _starts_in(words: Words) -> tuple[bytes, ...]:
+    return tuple([start_of_keys(name) for name in words if name != CHANGED])
 
 
 async def _extend(caller: TimedCaller, key: bytes, wanted: Words) -> Words:
@@ -104,15 +134,6 @@ async def _extend(caller: TimedCaller, key: bytes, wanted: Words) -> Words:
 
 def _merged(words: Words, news: Words) -> Words:
     return words | {name: words.get(name, 0) | bits for name, bits in news.items()}
-
-
-@functools.lru_cache(ORIGINS_REMEMBERED)
-def _key_of(origin: str) -> bytes:
-    return b"%s=%d.%d" % (NAMES.prefix, FORMAT, _hash_of(origin) % LISTS)
-
-
-def _hash_of(origin: str) -> int:
-    return zlib.crc32(origin.encode("utf-8", "replace"))
 
 
 @functools.lru_cache(LISTS)

@@ -20,15 +20,15 @@ from ..._base.greenlets import run_to_end
 from ..._base.interruptions import expected, ignoring
 from ..._cache import asking
 from ..._cache.integration_api import is_ready
-from ..._keys.keys import FullTag, Names, without_versions
-from ..._native import ClosedError, Error, folder_tags, has_former_release, path_spellings, target_key
+from ..._keys.keys import Names, without_versions
+from ..._native import ClosedError, Error, generation_tags, has_former_release, path_spellings, target_key
 from ..._node.node import Node
 from ..._node.writes import DELETE, Change, HastyChange, new_tuple
 from . import directory
 from .callers import TimedCaller
+from .directory import start_of_keys
 
 DEFAULT_CACHE = directory.DEFAULT.decode()
-NAME = b"peerage.http"  # it stands where a function's name stands in its keys
 
 
 class Paths(NamedTuple):
@@ -52,11 +52,6 @@ def cache_of(names: Names) -> bytes:
     return without_versions(names.prefix)
 
 
-def start_of_keys(cache: bytes) -> bytes:
-    """Return what `target_key` takes to make the key of a generation in this cache."""
-    return b"%s:%s:g" % (cache, NAME)
-
-
 def is_mixed(node: Node) -> bool:
     """Return whether the fleet may have a worker of 0.14.0."""
     try:
@@ -65,15 +60,13 @@ def is_mixed(node: Node) -> bool:
         return False
 
 
-def tags_of(node: Node, target: Target) -> FullTag:
+def tags_of(node: Node, origin: str, path: str) -> bytes:
     """Return the tags of a path's generation. In a mixed fleet they include the one that 0.14.0 drops."""
-    former = _former_tag(target.origin)
-    tags = folder_tags(former, target.path.encode("utf-8", "replace"))
-    return FullTag(b",".join([former, *tags] if is_mixed(node) else tags), "latin-1")
+    return generation_tags(former_tag(origin), path, is_mixed(node))
 
 
 @functools.lru_cache(directory.ORIGINS_REMEMBERED)
-def _former_tag(origin: str) -> bytes:
+def former_tag(origin: str) -> bytes:
     return directory.NAMES.tag(target_key(b"", (origin, "")).decode())
 
 
@@ -100,7 +93,7 @@ async def _changes_for(
             listed = await directory.read(caller, origin, is_changed=is_changed)
         seen = directory.seen(node, origin)
         if not seen:  # any cache may have generations of 0.14.0
-            marks.append(Change.mark(_former_tag(origin)))
+            marks.append(Change.mark(former_tag(origin)))
         is_sure = listed and node.enabled and not is_mixed(node)  # a list from Redis may be outdated
         for cache in {directory.DEFAULT, *seen, *(() if is_sure else caches)} - {directory.CHANGED}:
             start = start_of_keys(cache)
@@ -132,7 +125,7 @@ def drop(node: Node, target: Target) -> asking.Report:
         changes = run_to_end(_changes_for(caller, (), Paths({target}), is_changed=True))
     else:
         run_to_end(directory.read(caller, target.origin, is_changed=True))
-        former = _former_tag(target.origin)
-        tags = folder_tags(former, target.path.removesuffix("/*").encode("utf-8", "replace"))
+        former = former_tag(target.origin)
+        tags = generation_tags(former, target.path.removesuffix("/*"), False).split(b",")
         changes = [Change.mark(former), Change.mark(tags[-1])]
     return asking.change(node, *changes).report

@@ -13,16 +13,15 @@ from typing import Any
 
 from ..._adapters.http.headers import CONDITIONS, Headers
 from ..._base.greenlets import refuse, run_to_end
-from ..._native import UnsupportedError
+from ..._native import UnsupportedError, encode_headers
 from .. import _hooks
 from .._hooks.httpx_bodies import MadeStream, OwnStream, bytes_of
 from .._hooks.httpx_calls import StreamCall, errors_of, extensions_of
 from .._model.bodies import parts_of
-from .._model.calls import Errors
-from .._model.records import lowered
-from .._sending.answers import Answer
+from .._model.calls import Errors, Head, Reply
+from .._model.routes import Route
 from .._shield_settings import Shield
-from .transports import Transport, TransportCall
+from .transports import Passage, Transport, TransportCall
 from .wrapping import Wrappers, original_method, replace_attributes
 
 _OF_ENCODED_BODY = b"content-encoding", b"content-length"
@@ -55,18 +54,26 @@ class _Wrapper:
         return getattr(self.inner, name)
 
     def handle_request(self, request: Any) -> Any:
-        return run_to_end(self._handle(request))
+        transport = self.transport
+        if not transport.leads_to_hook:
+            return run_to_end(_Call(self, request).respond())
+        with Passage(transport, transport.cover, request.url.raw_path.decode("latin-1")) as passage:
+            response = self.inner.handle_request(request)
+        if not passage.is_reached:
+            run_to_end(transport.invalidate_unseen(request, response))
+        return response
 
     async def handle_async_request(self, request: Any) -> Any:
         if asyncio._get_running_loop() is None:
             refuse()  # refuse trio before a write is sent that could not invalidate
-        return await self._handle(request)
-
-    async def _handle(self, request: Any) -> Any:
-        if self.transport.leads_to_hook:
-            target = request.url.raw_path.decode("latin-1")
-            return await self.transport.send(request, target, functools.partial(self.send, request))
-        return await _Call(self, request).respond()
+        transport = self.transport
+        if not transport.leads_to_hook:
+            return await _Call(self, request).respond()
+        with Passage(transport, transport.cover, request.url.raw_path.decode("latin-1")) as passage:
+            response = await self.inner.handle_async_request(request)
+        if not passage.is_reached:
+            await transport.invalidate_unseen(request, response)
+        return response
 
     async def send(self, request: Any) -> Any:
         return await self.inner.handle_async_request(request) if self.is_async else self.inner.handle_request(request)
@@ -79,21 +86,17 @@ class _Call(StreamCall, TransportCall):
         self._sent = request
         self.request = request
         self.transport = wrapper.transport
-        self.route = wrapper.transport.route
         self.errors = _errors_of(wrapper.httpx)
         self.is_async = wrapper.is_async
-        self.method = request.method
-        self.url = str(request.url)
-        self.headers = lowered(request.headers.raw)
-        self.body = bytes_of(request.stream)
+        self.describe(request.method, str(request.url), request.headers.raw, bytes_of(request.stream))
 
-    @property
-    def can_flow(self) -> bool:
-        return not self.response.is_stream_consumed
+    def read_route(self) -> Route:
+        return self.transport.route
 
-    async def exchange(self, conditions: Headers, extensions: dict[str, Any]) -> tuple[int, Headers, Any]:
+    async def send(self, conditions: Headers) -> Head:
         httpx = self._httpx
         request = self.request
+        extensions = self.extensions_to_send()
         self._sent = request
         if conditions or extensions is not request.extensions:
             headers = [*request.headers.raw, *conditions]
@@ -102,31 +105,29 @@ class _Call(StreamCall, TransportCall):
             )
             self._sent.read()
         response = await self.send_below(functools.partial(self._wrapper.send, self._sent))
-        self.response = response
-        if not response.is_stream_consumed or isinstance(response.stream, httpx.ByteStream):
-            return response.status_code, response.headers.raw, response.stream
+        self.can_flow = not response.is_stream_consumed
+        if self.can_flow or isinstance(response.stream, httpx.ByteStream):
+            return self.head_of(response, response.status_code, response.headers.raw, response.stream)
         # The transport has read the body itself, so only its decoded form is left.
         headers = [header for header in response.headers.raw if header[0].lower() not in _OF_ENCODED_BODY]
-        return response.status_code, headers, httpx.ByteStream(response.content)
+        return self.head_of(response, response.status_code, headers, httpx.ByteStream(response.content))
 
     def is_as_keyed(self) -> bool:
-        is_same = (
-            lowered(self._sent.headers.raw)[: len(self.headers)] == self.headers and str(self._sent.url) == self.url
-        )
-        added = {name for name, _ in lowered(self._sent.headers.raw)[len(self.headers) :]}
-        return is_same and added <= CONDITIONS and super().is_as_keyed()
+        sent = encode_headers(self._sent.headers.raw)
+        is_same = sent[: len(self.headers)] == self.headers and str(self._sent.url) == self.url
+        return is_same and {name for name, _ in sent[len(self.headers) :]} <= CONDITIONS and super().is_as_keyed()
 
-    def response_of(self, answer: Answer) -> Any:
+    def response_of(self, reply: Reply | None) -> Any:
         httpx = self._httpx
-        reply = answer.reply
-        if not answer.is_own:
-            stream = _accepted(MadeStream, httpx)(parts_of(reply.body), answer.error)
-            return httpx.Response(reply.status, headers=reply.headers, stream=stream, extensions=extensions_of(reply))
+        if reply is not None:
+            status, reason, version, headers, body = reply
+            stream = _accepted(MadeStream, httpx)(parts_of(body), self.shared_error)
+            return httpx.Response(status, headers=headers, stream=stream, extensions=extensions_of(reason, version))
         response = self.response
         if not self.has_reached_hook:
-            response.headers = httpx.Headers([*response.headers.raw, reply.headers[-1]])
-        if (body := self.touched_body) is not None and not response.is_stream_consumed:
-            response.stream = _accepted(OwnStream, httpx)(body)
+            response.headers = httpx.Headers([*response.headers.raw, (b"Cache-Status", self.cache_status)])
+        if self.opened_body is not None and not self.opened_body.is_untouched and not response.is_stream_consumed:
+            response.stream = _accepted(OwnStream, httpx)(self.opened_body)
         return response
 
 

@@ -11,17 +11,16 @@ from typing import Any
 from ..._adapters.http.headers import CONDITIONS, Headers
 from ..._base.greenlets import run_to_end
 from ..._base.interruptions import expected
-from ..._native import encode_headers
+from ..._native import decode_headers, encode_headers
 from .. import _hooks
 from .._caching import background
 from .._hooks.http_client_bodies import MadeFile
 from .._model.bodies import Body
-from .._model.calls import READ_TIMEOUT, Errors, encoded, whole_body
-from .._model.records import Reply
-from .._sending.answers import Answer
+from .._model.calls import READ_TIMEOUT, Errors, Head, Reply, whole_body
+from .._model.routes import Route
 from .._shield_settings import Shield
 from .environment import RememberedSettings
-from .transports import Transport, TransportCall
+from .transports import Passage, Transport, TransportCall
 from .wrapping import Wrappers, original_method, replace_attributes
 
 _OF_ENCODED_BODY = "content-encoding", "content-length"
@@ -62,9 +61,12 @@ class _Adapter:
         setattr(self._inner, name, value)
 
     def send(self, request: Any, **options: Any) -> Any:
-        if self._transport.leads_to_hook:
-            sending = self._transport.send(request, request.path_url, functools.partial(self._send, request, options))
-            response = run_to_end(sending)
+        transport = self._transport
+        if transport.leads_to_hook:
+            with Passage(transport, transport.cover, request.path_url) as passage:
+                response = self._inner.send(request, **options)
+            if not passage.is_reached:
+                run_to_end(transport.invalidate_unseen(request, response))
         else:
             response = run_to_end(_Call(self, request, options).respond())
         response.connection = self  # Digest authentication repeats the request through it
@@ -101,15 +103,12 @@ class _Call(TransportCall):
         self._options = options
         self._response: Any = None
         self.transport = adapter._transport
-        self.route = adapter._transport.route.adding(
-            repr([options.get(name) for name in ("verify", "cert", "proxies")])
-        )
         self.errors = _errors_of(adapter._requests.exceptions)
+        self.describe(request.method, request.url, request.headers.items(), whole_body(request.body))
         self.can_read_ahead = not options.get("stream")
-        self.method = request.method
-        self.url = request.url
-        self.headers = encode_headers(request.headers.items())
-        self.body = whole_body(request.body)
+
+    def read_route(self) -> Route:
+        return self.transport.route.adding(repr([self._options.get(name) for name in ("verify", "cert", "proxies")]))
 
     @property
     def timeouts_s(self) -> tuple[float | None, ...]:
@@ -120,7 +119,7 @@ class _Call(TransportCall):
     def reads_all(self) -> bool:
         return True
 
-    async def send(self, conditions: Headers) -> Reply:
+    async def send(self, conditions: Headers) -> Head:
         sent = self._request
         options = self._options
         if conditions:
@@ -130,10 +129,12 @@ class _Call(TransportCall):
             options = options | {"timeout": (self.shortened_s(self.timeouts_s[1]), self.head_timeout_s)}
         response = await self.send_below(functools.partial(self._adapter._send, sent, options))
         self._response = response
-        self.incoming = _Content(response)
+        self.can_flow = self.can_read_ahead
         fields = [field for field in response.headers.items() if field[0].lower() not in _OF_ENCODED_BODY]
-        headers = encode_headers(fields, False)
-        return Reply(response.status_code, encoded(response.reason or ""), b"HTTP/1.1", headers)
+        return response.status_code, response.reason or "", b"HTTP/1.1", fields
+
+    def open_body(self) -> Body:
+        return _Content(self._response)
 
     async def close(self) -> None:
         if getattr(self._response, "raw", None) is not None:
@@ -145,18 +146,18 @@ class _Call(TransportCall):
         is_same = sent.url == self.url and headers == [each for each in self.headers if each[0] not in CONDITIONS]
         return is_same and super().is_as_keyed()
 
-    def response_of(self, answer: Answer) -> Any:
-        if (error := self.incoming.error if answer.is_own else answer.error) is not None:
+    def response_of(self, reply: Reply | None) -> Any:
+        if (error := self.incoming.error if reply is None else self.shared_error) is not None:
             raise error
-        if answer.is_own:
+        if reply is None:
             headers = self._response.headers
             if not self.has_reached_hook:
-                headers["Cache-Status"] = ", ".join(filter(None, (headers.get("Cache-Status"), answer.cache_status)))
+                ours = self.cache_status.decode()
+                headers["Cache-Status"] = ", ".join(filter(None, (headers.get("Cache-Status"), ours)))
             return self._response
-        reply = answer.reply
-        fields = [(name.decode("latin-1"), value.decode("latin-1")) for name, value in reply.headers]
+        status, reason, _, fields, body = reply
         low = sys.modules["urllib3"].HTTPResponse(
-            MadeFile(reply.body), fields, reply.status, reason=reply.reason.decode("latin-1"), preload_content=False
+            MadeFile(body), decode_headers(fields), status, reason=reason.decode("latin-1"), preload_content=False
         )
         return self._adapter._requests.adapters.HTTPAdapter.build_response(self._adapter._inner, self._request, low)
 

@@ -19,13 +19,14 @@ from ..._adapters.http.urls import split_url, target_of
 from ..._base.greenlets import restore
 from .. import _registry
 from .._caching.invalidation import invalidate
-from .._dispatch import SAFE_METHODS, Cover
-from .._model.calls import Call
+from .._dispatch import Cover
+from .._model.calls import Call, Reply
 from .._model.routes import Route
 from .._paths.generations import Paths
 from .._registry import Scope
-from .._sending.answers import Answer
 from .._shield_settings import Shield
+
+SAFE_METHODS = "GET", "HEAD", "OPTIONS", "TRACE"
 
 _reaches_hook: weakref.WeakKeyDictionary[type, bool] = weakref.WeakKeyDictionary()  # by the class of a transport
 
@@ -34,44 +35,55 @@ class Transport:
     """What is known of one transport or adapter of a shielded client."""
 
     def __init__(self, shield: Shield, inner: object, *, is_of_library: bool, is_async: bool) -> None:
-        self.cover = Cover((shield,))
+        self.cover = Cover.of(shield)
         self.route = Route(("transport",), hidden_by=type(inner).__qualname__)
         self._shield = shield
         self._class = type(inner)
         self._is_async = is_async
-        self._has_reached = False
+        self.has_reached = False
         self.leads_to_hook = _reaches_hook.get(self._class, is_of_library)
 
-    async def send(self, request: Any, target: str, send: Callable[[], Awaitable[Any]]) -> Any:
-        """Send a request that is expected to reach a hook, and return the library's response."""
-        scope = Scope(self.cover, target)
-        response = await self.send_in(scope, send)
-        if not scope.is_reached and request.method not in SAFE_METHODS:
+    async def invalidate_unseen(self, request: Any, response: Any) -> None:
+        """Invalidate after a request that was expected to reach a hook, and has not."""
+        if request.method not in SAFE_METHODS:
             url = str(request.url)
             own = target_of(url)
             changed = Paths({own}, child=own if response.status_code < 400 else None)
             await invalidate(self.cover.fleets_of(url), changed, None, is_async=self._is_async)
-        return response
 
-    def scope_below_turn(self, url: str) -> Scope:
-        """Return the scope for a request that has already got its turn in the client's throttle."""
+    def passage_below_turn(self, url: str) -> Passage:
+        """Return the passage of a request that has already got its turn in the client's throttle."""
         throttle = self._shield.throttle_of(target_of(url).origin)
-        return Scope(self.cover._replace(held="" if throttle is None else throttle.name), split_url(url)[3])
+        return Passage(self, Cover.of(self._shield, held="" if throttle is None else throttle.name), split_url(url)[3])
 
-    async def send_in(self, scope: Scope, send: Callable[[], Awaitable[Any]]) -> Any:
-        token = _registry.scope.set(scope)
-        try:
-            response = await send()
-        finally:
-            restore(token)
-            if scope.is_reached and not self._has_reached:
-                self._has_reached = True
-                self.leads_to_hook = True
-                _reaches_hook[self._class] = True
-        self.leads_to_hook = self._has_reached
-        if not self._has_reached:
+    def learn(self, *, has_reached: bool) -> None:
+        """Note whether a request has reached a hook, until one has."""
+        self.has_reached = self.leads_to_hook = self.has_reached or has_reached
+        if self.has_reached:
+            _reaches_hook[self._class] = True
+        else:
             _reaches_hook.setdefault(self._class, False)
-        return response
+
+
+class Passage(Scope):
+    """The scope of one request, for the `with` statement in which its transport runs."""
+
+    __slots__ = ("_token", "_transport")
+
+    def __init__(self, transport: Transport, cover: Cover, target: str) -> None:
+        self._transport = transport
+        self.cover = cover
+        self.target = target
+        self.is_reached = self.has_others = False
+
+    def __enter__(self) -> Passage:
+        self._token = _registry.scope.set(self)
+        return self
+
+    def __exit__(self, error_class: object, _error: object, _trace: object) -> None:
+        restore(self._token)
+        if not self._transport.has_reached and (self.is_reached or error_class is None):
+            self._transport.learn(has_reached=self.is_reached)
 
 
 class TransportCall(Call):
@@ -82,26 +94,26 @@ class TransportCall(Call):
     _is_uncached = False
 
     @abc.abstractmethod
-    def response_of(self, answer: Answer) -> Any:
+    def response_of(self, reply: Reply | None) -> Any:
         """Return the library's response."""
 
-    @property
-    def has_reached_hook(self) -> bool:  # type: ignore[override]
-        return self.scope is not None and self.scope.is_reached
-
     async def respond(self) -> Any:
-        answer = await self.transport.cover.answer(self)
+        reply = await self.arun(self.transport.cover)
         if self._is_uncached and self.scope is not None and not self.has_reached_hook:
             super().note_hidden()
-        return self.response_of(answer)
+        return self.response_of(reply)
 
     def note_hidden(self) -> None:
         self._is_uncached = True
 
     async def send_below(self, send: Callable[[], Awaitable[Any]]) -> Any:
-        self.scope = self.transport.scope_below_turn(self.url)
-        response = await self.transport.send_in(self.scope, send)
-        self.can_read_ahead = self.can_read_ahead and not self.scope.is_reached
+        self.scope = passage = self.transport.passage_below_turn(self.url)
+        try:
+            with passage:
+                response = await send()
+        finally:
+            self.has_reached_hook = passage.is_reached
+        self.can_read_ahead = self.can_read_ahead and not passage.is_reached
         return response
 
     def is_as_keyed(self) -> bool:

@@ -11,13 +11,12 @@ from collections.abc import Iterator
 
 from ... import _native
 from ..._adapters.http.headers import Headers, value_of
-from ..._adapters.http.urls import target_of
 from ..._node.throttle_names import BUCKET_MARK, CORE_BUCKET, ROUTE_MARK, of_credentials, of_scope
 from .._keys.request_keys import keyed_digest
 from .._model.calls import Call
 from .credentials import Credentials, Holder
 from .pauses import Pause, bucket_of
-from .throttle_parts import Parts
+from .turns import Parts
 
 ROUTES_TO_WIDEN = 4
 
@@ -30,7 +29,7 @@ class Scopes:
 
     def __init__(self, parts: Parts, call: Call, credentials: Credentials) -> None:
         self._parts = parts
-        self._node = parts.declared._node
+        self._node = parts.node
         self._call = call
         self._credentials = credentials
         self._all_routes = self._name_of(credentials.holder)
@@ -41,7 +40,7 @@ class Scopes:
         names = [self._all_routes, parts.outage_name]
         if parts.outer:
             return names + [each.name for each in (parts.own, *parts.outer)]
-        if not _OUTSIDE_CORE.match(target_of(self._call.url).path):
+        if not _OUTSIDE_CORE.match(self._call.path):
             names.append(of_scope(self._all_routes, BUCKET_MARK, CORE_BUCKET))
         route = self._route_digest()
         return names + [of_scope(self._all_routes, mark, route) for mark in (ROUTE_MARK, BUCKET_MARK)]

@@ -9,8 +9,7 @@ import json
 import math
 
 from ..._errors.throttled import ThrottledError
-from .._model.calls import Call
-from .._model.records import Reply
+from .._model.calls import Call, Reply
 from . import aws_errors
 
 
@@ -33,5 +32,5 @@ def refusal_of(error: ThrottledError, call: Call) -> Reply:
         (b"Content-Length", b"%d" % len(body)),
     ]
     if is_limit:
-        return Reply(429, b"Too Many Requests", b"HTTP/1.1", headers, body)
-    return Reply(503, b"Service Unavailable", b"HTTP/1.1", headers, body)
+        return 429, b"Too Many Requests", b"HTTP/1.1", headers, body
+    return 503, b"Service Unavailable", b"HTTP/1.1", headers, body

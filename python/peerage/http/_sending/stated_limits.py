@@ -21,7 +21,6 @@ from ..._base.durations import DAY_S
 from ..._base.interruptions import expected
 from .._model import content_codings
 from .._model.calls import Call
-from .._model.inference import model_of
 from .aws_errors import is_of_sdk
 from .pauses import LEAST_S, UNTIMED
 
@@ -74,7 +73,7 @@ def pause_s(call: Call, status: int, headers: Headers, body: bytes) -> float | N
     if status == 200:
         return None if fields.get("data") else _of_github(fields)
     if not _CODES_OF_AWS.isdisjoint(_codes_of_aws(headers, body, fields)):
-        return LEAST_S if status == 429 and (model_of(call) or not is_of_sdk(call)) else UNTIMED
+        return LEAST_S if status == 429 and (call.model or not is_of_sdk(call)) else UNTIMED
     if status == 429 and (delay_s := _of_google(fields)) is not None:
         return delay_s or LEAST_S
     return _of_github(fields) if status in (403, 429) else None

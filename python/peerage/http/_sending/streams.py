@@ -23,7 +23,7 @@ from ..._base.interruptions import expected, is_interruption
 from ..._native import is_event_stream
 from ..._throttles._slots import FAILED, NEITHER, SUCCEEDED
 from .._model.bodies import Body, Watcher
-from .._model.calls import Call, Fault
+from .._model.calls import Fault
 from .._model.content_codings import Decoder
 from .._model.event_streams import Events
 from .._model.views import ResponseView
@@ -39,10 +39,9 @@ class Stream(Watcher):
 
     _is_open = False
 
-    def __init__(self, call: Call, limits: Limits, status: int, headers: Headers) -> None:
-        self._call = call
+    def __init__(self, limits: Limits, headers: Headers) -> None:
+        self._call = limits.call
         self._limits = limits
-        self._status = status
         self._headers = headers
         self._events = Events() if is_event_stream(headers) else None
         self._decoder = Decoder(headers)
@@ -117,7 +116,7 @@ class Stream(Watcher):
     def _settle(self) -> None:
         if self._limits.settles:
             body = bytes(self._kept)
-            self._limits.settle(ResponseView(self._call, self._status, self._headers, body, self._events))
+            self._limits.settle(ResponseView(self._call, self._call.status, self._headers, body, self._events))
 
     @property
     def is_open(self) -> bool:

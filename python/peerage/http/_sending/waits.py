@@ -1,13 +1,7 @@
-"""Decides how long a request may wait for peerage. Its read timeout cuts only what can be skipped without harm.
+"""Decides how long a request waits until the fleet has its *news*: an invalidation, or the beginning of a pause.
 
-    the fleet     a quarter of the timeout, for all lookups. The request is then sent uncached
-    a queue       until a quarter of the timeout is left. With less, an overloaded upstream would get only requests
-                  that time out
-    a pause       the whole timeout. Its end is known, so a longer one refuses at once
-
-The node's start has no limit. Nor has news, which is an invalidation or the beginning of a pause, unless the library
-itself would cancel a request that the upstream has answered. `_caching/coalescing.py` counts the wait for another
-caller's fetch.
+That has no limit, unless the library itself would cancel a request that the upstream has answered.
+native/core/http/waits.h divides the read timeout among all other waits.
 """
 
 from __future__ import annotations
@@ -21,27 +15,14 @@ from typing import Any
 from ..._node.node import Node
 from .._model.calls import Call
 
-FLEET_SHARE = 1 / 4
+FLEET_SHARE = 1 / 4  # these three are as in waits.h
 QUEUE_SHARE = 3 / 4
-PAUSE_SHARE = 1.0
-LOOKUP_S_MIN = 0.1  # a caller with little time left may still find what is stored
+LOOKUP_S_MIN = 0.1
 PEER_TIMEOUT_S = 0.25  # the default of that setting
 NEWS_ROUNDS = 2  # one reaches the key's owner, and one the holders of its copies
 TOTAL_RESERVE = 1 / 10  # the part of a total timeout that news leaves to its caller
 
 _tasks: set[asyncio.Task[object]] = set()  # a loop refers to its tasks only weakly
-
-
-def fleet_s(call: Call) -> float | None:
-    """Return for how long a call may wait for a lookup. None: it has no timeout."""
-    timeout_s = call.read_timeout_s
-    return max(timeout_s * FLEET_SHARE - call.waited_s, LOOKUP_S_MIN) if timeout_s else None
-
-
-def queue_s(call: Call, share: float = QUEUE_SHARE) -> float | None:
-    """Return for how long a call may wait in a throttle, which may use up this share of its timeout."""
-    timeout_s = call.read_timeout_s
-    return max(timeout_s * share - call.waited_s, 0.0) if timeout_s else None
 
 
 def news_s(call: Call) -> float | None:
