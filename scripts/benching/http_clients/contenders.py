@@ -25,8 +25,13 @@ UNCACHED = "httpx", "requests"
 OTHER_LIBRARIES = "ours urllib3", "urllib3", "ours aiohttp", "aiohttp-client-cache memory", "aiohttp"
 CANNED = "canned httpx", "canned requests"  # their transports answer at once, without a socket
 
+OPTIONS: dict[str, dict[str, Any]] = {
+    "readme": {"ttl": {"POST /v1/embeddings": "1d"}, "stale": "1h", "throttle": {"failures": 10}},
+    "limited": {"background": True, "throttle": {"concurrency": 8, "failures": 10}},
+}
 
-def make_clients(peers: peerage.Peers, redis_port: int, folder: Path) -> dict[str, Any]:
+
+def make_clients(peers: peerage.Peers, options: dict[str, Any], redis_port: int, folder: Path) -> dict[str, Any]:
     import cachecontrol
     import hishel
     import hishel.httpx
@@ -36,8 +41,8 @@ def make_clients(peers: peerage.Peers, redis_port: int, folder: Path) -> dict[st
     import requests_cache
 
     def shielded(client: Any, name: str) -> Any:
-        throttle = peers.throttle(name, concurrency=8, failures=10)
-        return peerage.http.shield(client, peers.cache(name), throttle=throttle, background=True)
+        given: dict[str, Any] = {**options, "throttle": peers.throttle(name, **options["throttle"])}
+        return peerage.http.shield(client, peers.cache(name), **given)
 
     def with_hishel(storage: Any) -> Any:
         return hishel.httpx.CacheClient(storage=storage, rfc=True)
@@ -55,7 +60,7 @@ def make_clients(peers: peerage.Peers, redis_port: int, folder: Path) -> dict[st
         "requests-cache SQLite": with_requests_cache(requests_cache.SQLiteCache(folder / "requests.db", wal=True)),
         "requests-cache memory": with_requests_cache("memory"),
         "CacheControl memory": cachecontrol.CacheControl(requests.Session()),
-        **other_clients(peers),
+        **other_clients(peers, options),
         "httpx": httpx.Client(),
         "requests": requests.Session(),
         "canned httpx": _canned_httpx(),

@@ -30,7 +30,7 @@ LINES = {case.label: f"http_clients_cpu_{name}" for name, case in CASES.items()}
 
 
 def http_clients_cpu(size: Size) -> Iterator[Row]:
-    with site(size) as running:
+    with site(size, "readme") as running:
         for name, case in CASES.items():
             others = _median_costs(running, case, size)
             ours = others.pop("ours")

@@ -27,7 +27,7 @@ class Client:
             raise RuntimeError(f"the upstream has answered {self._status}")
 
 
-def other_clients(peers: peerage.Peers) -> dict[str, Client]:
+def other_clients(peers: peerage.Peers, options: dict[str, Any]) -> dict[str, Client]:
     import aiohttp
     import aiohttp_client_cache
     import urllib3
@@ -36,7 +36,7 @@ def other_clients(peers: peerage.Peers) -> dict[str, Client]:
 
     @functools.cache
     def name(origin: str) -> None:
-        peerage.http.upstream(origin, peers.cache("named"), throttle={"concurrency": 8, "failures": 10})
+        peerage.http.upstream(origin, peers.cache("named"), **options)
 
     def covered(send: Send) -> Client:
         """Call the upstream by another name of its host, so that `upstream` covers no other contender."""

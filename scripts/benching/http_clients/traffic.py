@@ -37,7 +37,7 @@ class Played(NamedTuple):
 
 
 def http_clients_traffic(size: Size) -> Iterator[Row]:
-    with site(size) as running:
+    with site(size, "limited") as running:
         for scenario in _users, _stampedes, _ban, _hang:  # the hang comes last, because it opens our breaker
             for name, counts in scenario(running):
                 others: dict[str, float] = dict(counts)

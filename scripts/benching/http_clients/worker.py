@@ -20,7 +20,7 @@ from .. import rivals
 from ..measure import Size
 from ..nodes import Process, owners
 from ..verbs import fleet
-from .contenders import make_clients
+from .contenders import OPTIONS, make_clients
 from .upstream import Upstream, serving
 
 WORKERS = 4
@@ -47,7 +47,8 @@ class Site(NamedTuple):
 
 
 @contextlib.contextmanager
-def site(size: Size) -> Iterator[Site]:
+def site(size: Size, options: str) -> Iterator[Site]:
+    """`options` is a key of `OPTIONS`."""
     import aiohttp_client_cache  # noqa: F401 (if a rival is missing, nothing starts)
     import cachecontrol  # noqa: F401
     import hishel  # noqa: F401
@@ -59,7 +60,7 @@ def site(size: Size) -> Iterator[Site]:
         upstream = stack.enter_context(serving())
         workers = stack.enter_context(fleet(size, ["http_clients"] * WORKERS, WORKERS))
         for worker in workers:  # in turn, because the first creates the tables of SQLite
-            worker("open", redis.port, folder)
+            worker("open", options, redis.port, folder)
         yield Site(workers, upstream, redis.pid)
 
 
@@ -68,8 +69,8 @@ class Clients:
         self._peers = peers
         self._by_contender: dict[str, Any] = {}
 
-    def open(self, redis_port: int, folder: str) -> None:
-        self._by_contender = make_clients(self._peers, redis_port, Path(folder))
+    def open(self, options: str, redis_port: int, folder: str) -> None:
+        self._by_contender = make_clients(self._peers, OPTIONS[options], redis_port, Path(folder))
 
     def send_in_turn(self, contender: str, method: str, urls: list[str]) -> None:
         client = self._by_contender[contender]
