@@ -76,7 +76,7 @@ def test_a_read_passes_the_cache_by_while_another_worker_fails_to_make_its_gener
     has_begun = threading.Event()
 
     def hang():
-        (key,) = blocked.generation_keys(SimpleNamespace(targets=[target_of(server.url + "/")]))
+        key, *_ = blocked.generation_keys(SimpleNamespace(targets=[target_of(server.url + "/")]))
         load = run_to_end(blocked.load(blocked._question(key, LOADS, None)))
         has_begun.set()
         process.release.wait()
@@ -203,3 +203,14 @@ def test_a_pause_that_ends_within_the_timeout_is_waited_out(process):
     assert caller.get(server.url).status == 429
     assert caller.get(server.url, timeout=1).cache_status == "detail=paused"
     assert caller.get(server.url, timeout=5).status == 200
+
+
+def test_an_unconfirmed_invalidation_does_not_let_a_total_timeout_fail_its_write(monkeypatch, caplog):
+    with peerage.testing.fleet(1) as nodes, Process("aiohttp", nodes) as process:
+        server = process.named(fresh)
+        caller = process.caller()
+        assert [caller.request(method, server.url).text for method in ("PUT", "GET")] == ["1", "2"]
+        monkeypatch.setattr(invalidation._Confirmation, "set_result", lambda *_: None)
+        assert caller.request("PUT", server.url, timeout=3).status == 200
+        assert "returned before all workers had its invalidation" in caplog.text
+        assert caller.get(server.url).text == "4"

@@ -24,6 +24,7 @@ from . import s3_addresses
 from .s3_deletes import listed_targets
 
 Fleets = Mapping[Node, Collection[bytes]]  # the nodes of a request's shields, each with the names of their caches
+_RETURNED_EARLY = "A write has returned before all workers had its invalidation, because its timeout was running out"
 
 
 def paths_of_write(call: Call, *, has_succeeded: bool) -> Paths:
@@ -41,7 +42,8 @@ async def invalidate_for(call: Call, paths: Paths) -> None:
 
 async def invalidate(fleets: Fleets, paths: Paths, wait_s: float | None, *, is_async: bool) -> None:
     """Invalidate paths in each fleet. That goes on if an async caller is cancelled, or leaves after `wait_s`."""
-    await _tell(_invalidate_all(fleets, paths, is_async=is_async), wait_s, is_async=is_async)
+    if not await waits.tell(_invalidate_all(fleets, paths, is_async=is_async), wait_s, is_async=is_async):
+        warn_once(_RETURNED_EARLY)
 
 
 def delete_places(node: Node, places: list[Place], call: Call) -> bool | Coroutine[Any, Any, bool]:
@@ -51,34 +53,58 @@ def delete_places(node: Node, places: list[Place], call: Call) -> bool | Corouti
     batch: tuple[Any, ...] = places, [], True, True  # quiet and hasty
     try:
         if call.is_async:
-            loop = asyncio.get_running_loop()
-            client = node.loops.client(loop)
-            confirmed: asyncio.Future[Any] = asyncio.Future(loop=loop)
-            client.change_many(batch, confirmed)
-            contextvars.Context().run(client.run)  # on one host, that spares a turn of the loop
-            if not confirmed.done():
-                return _tell(_confirm(node, confirmed), waits.news_s(call), is_async=True)
-            confirmed.result()
-        else:
-            node.ready().change_many(*batch)
+            client = node.loops.client(asyncio.get_running_loop())
+            confirmation: Any = _Confirmation(node)
+            client.change_many(batch, confirmation)
+            contextvars.Context().run(client.run)  # on one host without a journal, that spares a turn of the loop
+            return confirmation.done() or confirmation.wait(waits.news_s(call))
+        node.ready().change_many(*batch)
         node.note_write()
     except expected(Error) as error:
         _warn(error)
     return True
 
 
-async def _confirm(node: Node, confirmed: asyncio.Future[Any]) -> None:
-    try:
-        await confirmed
-        node.note_write()
-    except expected(Error) as error:
+class _Confirmation:
+    """Takes the engine's answer as a future would, but outlasts the cancellation of its caller."""
+
+    _is_done = False
+    _waiter: asyncio.Future[None] | None = None
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+
+    def done(self) -> bool:
+        return self._is_done
+
+    def set_result(self, _report: object) -> None:
+        self._end()
+        self._node.note_write()
+
+    def set_exception(self, error: BaseException) -> None:
+        self._end()
         _warn(error)
 
+    def _end(self) -> None:
+        self._is_done = True
+        self._wake()
 
-async def _tell(news: Coroutine[Any, Any, None], wait_s: float | None, *, is_async: bool) -> bool:
-    if not await waits.tell(news, wait_s, is_async=is_async):
-        warn_once("A write has returned before all workers had its invalidation, because its timeout was running out")
-    return True
+    def _wake(self) -> None:
+        if self._waiter is not None and not self._waiter.done():
+            self._waiter.set_result(None)
+
+    async def wait(self, wait_s: float | None) -> bool:
+        loop = asyncio.get_running_loop()
+        self._waiter = loop.create_future()
+        timer = None if wait_s is None else loop.call_later(wait_s, self._wake)
+        try:
+            await self._waiter
+        finally:
+            if timer is not None:
+                timer.cancel()
+        if not self._is_done:
+            warn_once(_RETURNED_EARLY)
+        return True
 
 
 async def _invalidate_all(fleets: Fleets, paths: Paths, *, is_async: bool) -> None:
@@ -97,7 +123,7 @@ async def _invalidate(node: Node, caches: Collection[bytes], paths: Paths, *, is
         _warn(error)
 
 
-def _warn(error: Error) -> None:
+def _warn(error: BaseException) -> None:
     if isinstance(error, ClosedError):
         warn_once("A write through a shielded client has invalidated nothing, because this worker has left the fleet")
     else:
