@@ -26,9 +26,8 @@ OBSERVE = "observe"
 CHECKED = b"_PEERAGE_CHECKED_UPSTREAMS"  # the file's path, a line break, and its text
 WRONG_FILE = 2  # the exit status
 
-COVERED = "aiohttp", "botocore.auth", "httpcore", "httpcore2", "urllib.request", "urllib3"
+COVERED = "aiohttp", "botocore.auth", "curl_cffi", "httpcore", "httpcore2", "urllib.request", "urllib3"
 UNCOVERED = {
-    "curl_cffi": "curl_cffi",
     "grpc": "gRPC",
     "httplib2": "httplib2",
     "osgeo": "GDAL",

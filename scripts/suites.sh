@@ -38,7 +38,7 @@ needs_build
 need redis-server redis-server has_command redis-server
 need pgrep procps has_command pgrep
 [[ " $* " != *" http_cache "* ]] || need npm npm has_command node npm
-if [[ " $* " == *" upstream_"* ]]; then
+if [[ " $* " == *" upstream_"* || " $* " == *" yfinance "* ]]; then
     need "ip (network namespaces)" iproute2 has_command ip
     need unshare util-linux has_command unshare
 fi

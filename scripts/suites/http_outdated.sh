@@ -2,7 +2,7 @@
 # Real clients of search engines, S3 and logins must get no outdated response. See scripts/suites.sh.
 # starts its own fleet
 set -euo pipefail
-"$PYTHON" -m pip install pytest-timeout awscrt elasticsearch 'pyjwt[crypto]' qdrant-client requests s3fs
+"$PYTHON" -m pip install pytest-timeout pytest-xdist awscrt elasticsearch 'pyjwt[crypto]' qdrant-client requests s3fs
 # s3fs lags behind the newest botocore, so it chooses that version, and boto3 takes the same.
 "$PYTHON" -m pip install "boto3==$("$PYTHON" -c 'import botocore; print(botocore.__version__)')"
 

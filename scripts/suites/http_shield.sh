@@ -17,10 +17,10 @@ try()
         [ $? -eq 1 ]
 }
 
-try oldest test httpx==0.25.2 httpx2==2.0.0 requests==2.26.0 urllib3==1.26.18 aiohttp==3.12.0
+try oldest test httpx==0.25.2 httpx2==2.0.0 requests==2.26.0 urllib3==1.26.18 aiohttp==3.12.0 curl_cffi==0.7.4
 try oldest-urllib3-2 "requests or urllib3" requests==2.30.0 urllib3==2.0.2
 try common-context test_http_certificates requests==2.32.3
-try newest test httpx httpcore httpx2 requests urllib3 aiohttp boto3 respx vcrpy
+try newest test httpx httpcore httpx2 requests urllib3 aiohttp curl_cffi boto3 respx vcrpy
 try newest-urllib3-1 "requests or urllib3 or aws or boto3 or s3" "urllib3<2"
 
 {

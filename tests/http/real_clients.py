@@ -1,13 +1,14 @@
 """Real clients get current answers through `upstream`: against mocks of Qdrant, Elasticsearch and a login provider, and
 against a real MinIO. scripts/suites/http_outdated.sh installs them."""
 
+import contextlib
 import datetime
+import functools
 import io
 import itertools
 import json
 import os
 import subprocess
-import sys
 import urllib.request
 
 import boto3
@@ -15,6 +16,7 @@ import boto3.s3.transfer
 import botocore.auth
 import botocore.config
 import elasticsearch
+import fsspec
 import jwt
 import pytest
 import qdrant_client
@@ -22,19 +24,16 @@ import s3fs
 from cryptography.hazmat.primitives.asymmetric import ec
 from ports import Ports
 from rig import until
-from rig.shielded import Site, outcome
+from rig.shielded import Site, outcome, status_of
 
 import peerage.http
 import peerage.testing
+from peerage._native import forget_served_heads
 
 JSON = {"Content-Type": "application/json"}
 KEY = "fake-key"
 SECRET = "fake-secret"
 MB = 1_000_000
-WRITER = """
-import sys, boto3
-boto3.client("s3", endpoint_url=sys.argv[1]).put_object(Bucket="media", Key=sys.argv[2], Body=b"n" * int(sys.argv[3]))
-"""
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -199,10 +198,9 @@ def test_each_signer_of_botocore_gets_hits_for_the_same_secret_only(site, versio
     assert [read(SECRET), read(SECRET), read("wrong")] == [b"1", b"1", b"2"]
 
 
-@pytest.fixture(scope="module")
-def minio(tmp_path_factory):
-    """The URL of a MinIO with the bucket "media"."""
-    folder = tmp_path_factory.mktemp("minio")
+@contextlib.contextmanager
+def running_minio(folder):
+    """Give the URL of a MinIO with the bucket "media", whose objects anybody may read."""
     ports = Ports()
     url = f"http://127.0.0.1:{ports.base}"
     settings = {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET, "HOME": str(folder)}
@@ -211,11 +209,20 @@ def minio(tmp_path_factory):
     with subprocess.Popen(command, env=os.environ | settings) as server:
         try:
             until(lambda: not isinstance(outcome(urllib.request.urlopen, url + "/minio/health/cluster"), Exception))
-            boto3.client("s3", endpoint_url=url).create_bucket(Bucket="media")
+            s3 = boto3.client("s3", endpoint_url=url)
+            s3.create_bucket(Bucket="media")
+            rule = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::media/*"}
+            s3.put_bucket_policy(Bucket="media", Policy=json.dumps({"Version": "2012-10-17", "Statement": [rule]}))
             yield url
         finally:
             server.kill()
             ports.close()
+
+
+@pytest.fixture(scope="module")
+def minio(tmp_path_factory):
+    with running_minio(tmp_path_factory.mktemp("minio")) as url:
+        yield url
 
 
 def download_by_boto3(url, key, _folder):
@@ -243,22 +250,119 @@ def get_by_s3fs(url, key, folder):
     return (folder / key).read_bytes()
 
 
+def read_by_fsspec(url):
+    with fsspec.filesystem("http", skip_instance_cache=True).open(url, block_size=4 * MB) as file:
+        return b"".join(iter(lambda: file.read(4 * MB), b""))
+
+
+def open_public_url(url, key, _folder):
+    return read_by_fsspec(f"{url}/media/{key}")
+
+
+@functools.cache
+def presigned(url, key):
+    s3 = boto3.client("s3", endpoint_url=url)
+    return s3.generate_presigned_url("get_object", {"Bucket": "media", "Key": key})
+
+
+def open_presigned_url(url, key, _folder):
+    """The URL allows no HEAD, so fsspec takes the size from a GET."""
+    return read_by_fsspec(presigned(url, key))
+
+
+READERS = download_by_boto3, open_by_s3fs, cat_by_s3fs, get_by_s3fs, open_public_url, open_presigned_url
+
+
 @pytest.mark.parametrize(("before", "after"), [(MB, 2 * MB), (9 * MB, 18 * MB), (18 * MB, 9 * MB), (60 * MB, 61 * MB)])
-@pytest.mark.parametrize("read", [download_by_boto3, open_by_s3fs, cat_by_s3fs, get_by_s3fs])
-def test_after_another_programs_write_the_second_try_gets_a_whole_object(site, minio, tmp_path, read, before, after):
+@pytest.mark.parametrize("max_body", [8 * MB, 20 * MB])
+@pytest.mark.parametrize("read", READERS)
+def test_after_another_programs_write_a_reader_gets_a_whole_object_or_one_error(
+    site, minio, tmp_path, read, max_body, before, after
+):
     key = site.name
     old, new = b"o" * before, b"n" * after
-    boto3.client("s3", endpoint_url=minio).put_object(Bucket="media", Key=key, Body=old)
-    name(site, minio, ttl={"/media/*": "10m"}, stale="1h")
+    writer = boto3.client("s3", endpoint_url=minio)
+    writer.put_object(Bucket="media", Key=key, Body=old)
+
+    def named():
+        return peerage.http.upstream(minio, site.nodes[0].cache(key), ttl={"/media/*": "10m"}, max_body=max_body)
 
     def try_to_read():
-        got = outcome(read, minio, key, tmp_path)
+        with named():
+            got = outcome(read, minio, key, tmp_path)
         if isinstance(got, Exception):
-            return type(got).__name__
-        assert not (b"o" in got and b"n" in got), "a mix"
-        return "whole" if got in (old, new) else "cut"
+            return "error"
+        return "whole" if got in (old, new) else "cut or mixed"
 
     assert try_to_read() == "whole"
-    subprocess.run([sys.executable, "-c", WRITER, minio, key, str(after)], check=True)
-    _, *later = (try_to_read() for _ in range(3))
-    assert later == ["whole", "whole"]
+    forget_served_heads()  # so the next reader is like a new process, which finds the first one's HEAD
+    writer.put_object(Bucket="media", Key=key, Body=new)  # no upstream is named now, so peerage does not see this
+    first, *later = (try_to_read() for _ in range(3))
+    assert first in ("whole", "error") and later == ["whole", "whole"]
+    writer.delete_object(Bucket="media", Key=key)
+
+
+def watched_client(url, statuses):
+    """Return a client that checks checksums and tries once, and appends each `Cache-Status` to a list."""
+    config = botocore.config.Config(retries={"total_max_attempts": 1}, response_checksum_validation="when_supported")
+    s3 = boto3.client("s3", endpoint_url=url, config=config)
+    s3.meta.events.register("after-call", lambda http_response, **_: statuses.append(status_of(http_response)))
+    return s3
+
+
+def download(s3, key, folder):
+    config = boto3.s3.transfer.TransferConfig(preferred_transfer_client="classic")
+    s3.download_file("media", key, folder / "download", {"ChecksumMode": "ENABLED"}, Config=config)
+    return (folder / "download").read_bytes()
+
+
+@pytest.mark.moves_clock
+def test_a_second_download_of_a_large_object_sends_no_request_and_outlasts_an_outage(site, tmp_path):
+    model = os.urandom(20 * MB)
+    statuses = []
+
+    def download_in(worker):
+        statuses.clear()
+        options = {"ttl": {"/media/*": "10m"}, "stale": "1h", "max_body": 25 * MB}
+        with peerage.http.upstream(url, site.nodes[worker].cache(site.name), **options):
+            assert download(watched_client(url, statuses), "model", tmp_path) == model
+        assert len(statuses) == 4  # a HEAD and three parts
+
+    with running_minio(tmp_path) as url:
+        uploader = boto3.client("s3", endpoint_url=url)
+        uploader.upload_fileobj(io.BytesIO(model), "media", "model", {"ChecksumAlgorithm": "CRC32"})
+        download_in(0)
+        download_in(1)
+        assert all(status.startswith("hit") for status in statuses)
+    peerage.testing.advance("11m")
+    download_in(2)
+    assert all("stale-if-error" in status for status in statuses)
+
+
+def test_a_download_above_max_body_evicts_no_small_response(site, minio, tmp_path):
+    statuses = []
+    writer = boto3.client("s3", endpoint_url=minio)
+    small = [f"small/{number}" for number in range(50)]
+    for key in small:
+        writer.put_object(Bucket="media", Key=key, Body=os.urandom(20_000))
+    writer.put_object(Bucket="media", Key="huge", Body=bytes(160 * MB))
+    s3 = watched_client(minio, statuses)
+    with peerage.Peers() as alone:
+        with peerage.http.upstream(minio, alone.cache(site.name), ttl={"/media/*": "10m"}, max_body=25 * MB):
+            for key in small:
+                s3.get_object(Bucket="media", Key=key)["Body"].read()
+            assert len(download(s3, "huge", tmp_path)) == 160 * MB
+            statuses.clear()
+            for key in small:
+                s3.get_object(Bucket="media", Key=key)["Body"].read()
+        assert all(status.startswith("hit") for status in statuses)
+
+
+def test_a_listing_is_cached_until_an_object_is_written(site, minio):
+    statuses = []
+    s3 = watched_client(minio, statuses)
+    name(site, minio, ttl={"/media": "1m", "/media/*": "10m"})
+    for count in range(2):
+        assert [s3.list_objects_v2(Bucket="media", Prefix=site.name)["KeyCount"] for _ in range(2)] == [count, count]
+        assert statuses[-1].startswith("hit")
+        s3.put_object(Bucket="media", Key=f"{site.name}/{count}", Body=b"")

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from curl_callers import CURL_LIBRARIES, CurlProcess, seen_of
 from every_client import LIBRARIES, Process
 from rig import DEADLINE_S, until
 from rig.seeds import seeds
@@ -210,3 +211,38 @@ def test_a_response_that_peerage_does_not_answer_is_as_without_it(library, setti
             assert covered == bare, f"seed {seed}: {plan}"
             until(lambda: not throttle.stats()["running"])
         assert callers[1].get(servers[1].url + "/previous").cache_status
+
+
+def observe_curl(caller, url, plan):
+    try:
+        seen = seen_of(caller.request(plan.method, url)), None
+    except Exception as error:
+        seen = seen_of(error.response), (type(error), error.code)
+    origin, _, path = url.rpartition("/")
+    is_reused = caller.get(origin + "/previous").text == "/" + path
+    # By itself, an older libcurl may close the connection of a refused write, depending on when the refusal arrives.
+    return seen, is_reused or (plan.method in ("POST", "PUT") and plan.status >= 400)
+
+
+@pytest.mark.timeout(60 + 3 * len(SEEDS))
+@pytest.mark.parametrize("setting", SETTINGS)
+@pytest.mark.parametrize("library", CURL_LIBRARIES)
+def test_a_response_of_curl_cffi_is_as_without_peerage(library, setting, monkeypatch):
+    """Its caller always gets the whole body, or what has arrived before an error."""
+    monkeypatch.setenv("no_proxy", "*")
+    scripts = {}
+    with peerage.Peers() as alone, CurlProcess(library, [alone]) as process:
+        servers = [process.enter_context(Scripted(scripts)) for _ in range(2)]
+        options = dict(SETTINGS[setting])
+        throttle = process.throttle(**options.pop("limits", {}))
+        process.enter_context(upstream(servers[1].url, alone.cache(process.name), throttle=throttle, **options))
+        callers = [process.caller() for _ in servers]
+        for seed in SEEDS:
+            rng = random.Random(f"{library} {setting} {seed}")
+            plan = draw(rng, process.kind)
+            plan = plan._replace(fault=plan.fault.replace("stalled", "cut"))
+            scripts[f"/{seed}"] = script_of(plan, rng)
+            bare, covered = (observe_curl(callers[at], f"{servers[at].url}/{seed}", plan) for at in range(2))
+            assert covered == bare, f"seed {seed}: {plan}"
+            until(lambda: not throttle.stats()["running"])
+        assert callers[1].get(servers[1].url + "/previous").headers["Cache-Status"]

@@ -11,6 +11,8 @@ CATALOG |= {
     "aiohttp.observing": Patch(_COUNTS.format("aiohttp"), _UNOBSERVED.format("aiohttp")),
     "aiohttp.requests": Patch(_COVERS.format("aiohttp"), _UNCOVERED.format("aiohttp") + ". Use aiohttp 3.12 or newer"),
     "botocore.signatures": Patch("notes who has signed each request", "Signed requests share no responses"),
+    "curl_cffi.observing": Patch(_COUNTS.format("curl_cffi"), _UNOBSERVED.format("curl_cffi")),
+    "curl_cffi.requests": Patch(_COVERS.format("curl_cffi"), _UNCOVERED.format("curl_cffi")),
     "httpcore.observing": Patch(_COUNTS.format("httpx"), _UNOBSERVED.format("httpx")),
     "httpcore.requests": Patch(_COVERS.format("httpx"), _UNCOVERED.format("httpx") + ". Use httpx 0.25.2 or newer"),
     "httpcore2.observing": Patch(_COUNTS.format("httpx2"), _UNOBSERVED.format("httpx2")),

@@ -78,8 +78,8 @@ def upstream(
 ) -> Upstream:
     """Cache, coalesce and throttle the requests of this process to an origin.
 
-    `upstream` covers the clients and SDKs that use httpx, httpx2, requests, urllib3, urllib or aiohttp, even if those
-    libraries are imported later.
+    `upstream` covers the clients and SDKs that use httpx, httpx2, requests, urllib3, urllib, aiohttp or curl_cffi, even
+    if those libraries are imported later.
 
     | parameter | meaning |
     |---|---|

@@ -470,6 +470,7 @@ NAMES_UPSTREAM = "import peerage.http; peerage.http.upstream('https://api.exampl
 OBSERVES = "from peerage.http._observing import hooks; hooks._hooks.ALL = (); hooks.switch(is_on=True)"
 OTHERS = [
     ("aiohttp.observing", OBSERVES, "import aiohttp; del aiohttp.ClientMiddlewareType"),
+    ("curl_cffi.observing", OBSERVES, "import curl_cffi; curl_cffi.Curl.perform = None"),
     ("httpcore.observing", OBSERVES, "import httpcore; httpcore.ConnectionPool.handle_request = None"),
     ("httpcore2.observing", OBSERVES, "import httpcore2; httpcore2.ConnectionPool.handle_request = None"),
     ("python.urllib_observing", OBSERVES, "import urllib.request as u; del u.AbstractHTTPHandler.do_open"),
@@ -481,6 +482,7 @@ OTHERS = [
     ),
     ("aiohttp.requests", NAMES_UPSTREAM, "import aiohttp; del aiohttp.ClientSession._request"),
     ("botocore.signatures", NAMES_UPSTREAM, "import botocore.auth; botocore.auth.SigV4Auth.add_auth = None"),
+    ("curl_cffi.requests", NAMES_UPSTREAM, "import curl_cffi; del curl_cffi.Curl._ensure_cacert"),
     ("httpcore.requests", NAMES_UPSTREAM, "import httpcore; httpcore.AsyncConnectionPool.aclose = None"),
     ("httpcore2.requests", NAMES_UPSTREAM, "import httpcore2; httpcore2.ConnectionPool.handle_request = None"),
     ("python.imports", NAMES_UPSTREAM, "import sys; sys.meta_path = tuple(sys.meta_path)"),

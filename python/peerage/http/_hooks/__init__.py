@@ -16,7 +16,7 @@ from ..._base import patches
 from ..._base.after_import import after_import
 from ..._native import UnsupportedError
 from .._keys import aws_signatures, tls
-from . import aiohttp, httpx_pools, mocks, urllib, urllib3
+from . import aiohttp, curl_cffi, httpx_pools, mocks, urllib, urllib3
 
 
 class Hook(NamedTuple):
@@ -32,6 +32,7 @@ _HOOKS = {
     "urllib3": Hook("urllib3.requests", urllib3.hook, ("HTTPConnectionPool", "HTTPSConnectionPool")),
     "urllib.request": Hook("python.urllib", urllib.hook, ("AbstractHTTPHandler",)),
     "aiohttp": Hook("aiohttp.requests", aiohttp.hook, ("ClientSession",)),
+    "curl_cffi": Hook("curl_cffi.requests", curl_cffi.hook, ("Curl", "AsyncCurl")),
     "botocore.auth": Hook("botocore.signatures", aws_signatures.hook_signer, ("SigV4Auth",)),
 }
 ALL = tuple(_HOOKS)

@@ -22,6 +22,7 @@ from ..._base.warn_once import warn_once
 from ..._native import encode_headers
 from ..._peers.default import get_peers
 from .. import _hooks
+from .._hooks.curl_transfers import Transfer
 from .._hooks.httpx_bodies import bytes_of
 from .._hooks.urllib import _url_of
 from .._model.calls import whole_body
@@ -179,6 +180,35 @@ def _hook_aiohttp(module: Any, patch: patches.Changes, observer: Observer) -> No
     patch.wrap(module.ClientSession, "_request", adding_middleware)
 
 
+def _hook_curl(module: Any, patch: patches.Changes, observer: Observer) -> None:
+    def note(transfer: Transfer, began: float, _future: object = None) -> None:
+        try:
+            if transfer.is_of_session:
+                request = split_url(transfer.url), transfer.method, tuple(transfer.headers), transfer.body
+                head = next(iter(transfer.heads()), None)
+                observer.note(request, operator.itemgetter(0, 3), head, perf_counter() - began)
+        except expected(Exception) as error:
+            _warn(error)
+
+    def observing(send: Method, is_async: bool) -> Method:
+        def observed(owner: Any, *arguments: Any, **options: Any) -> Any:
+            transfer = Transfer(options.get("curl") or arguments[0] if is_async else owner)
+            end = functools.partial(note, transfer, perf_counter())
+            future = None
+            try:
+                return (future := send(owner, *arguments, **options))
+            finally:
+                if future is None:
+                    end()
+                else:
+                    future.add_done_callback(end)
+
+        return _standing_for(send, observed)
+
+    patch.wrap(module.Curl, "perform", lambda send: observing(send, False))
+    patch.wrap(module.AsyncCurl, "add_handle", lambda send: observing(send, True), takes=["curl"])
+
+
 def _raw(response: Any) -> Outcome:
     return response.status, response.headers
 
@@ -193,6 +223,7 @@ def _decoded(response: Any) -> Outcome:
 
 _HOOKS = {
     "aiohttp": Hook("aiohttp.observing", _hook_aiohttp),
+    "curl_cffi": Hook("curl_cffi.observing", _hook_curl),
     "httpcore": Hook("httpcore.observing", _hook_httpcore),
     "httpcore2": Hook("httpcore2.observing", _hook_httpcore),
     "urllib.request": Hook("python.urllib_observing", _hook_urllib),
