@@ -344,7 +344,7 @@ static PyObject *reset(struct counts_object *self, PyObject *unused)
     Py_RETURN_NONE;
 }
 
-/* The methods of `Counts` that report. Their results have the fields of the records in _monitoring/diagnosis/traffic.py. */
+/* The methods of `Counts` that report. _monitoring/diagnosis/traffic.py and http_health.c read their results. */
 
 #define COUNT(n) ((unsigned long long)(n))
 
@@ -447,7 +447,7 @@ static PyObject *describe_kind(const struct http_kind *kind, double now)
     const uint64_t *ended = kind->totals;
 
     return Py_BuildValue(
-        "{sN sO sO sK sK sK sd sd sN sd sd s(KKKNN) sN s(KKKK) sN si s(KNN)}",
+        "{sN sO sO sK sK sK sd sd sN sd sd s(KKKNN) sN sK sK sK sK sN sN sN sK sN}",
         "kind", text_of(http_kind_name(kind)), "is_model", http_flag(kind->is_model), "is_stream", http_flag(kind->is_stream),
         "waiting", COUNT(report.waiting), "overdue", COUNT(report.overdue), "given_up", COUNT(report.given_up),
         "oldest_seconds", rounded(report.oldest_s), "silent_seconds", rounded(report.silent_s),
@@ -456,12 +456,14 @@ static PyObject *describe_kind(const struct http_kind *kind, double now)
         "latest_runs", COUNT(report.latest.ended), COUNT(report.latest.failed), COUNT(kind->failed_in_a_row),
         ago_or_none(kind->failed_s, now), ago_or_none(kind->succeeded_s, now),
         "samples", list_samples(kind, report.sample_count, now),
-        "fates", COUNT(ended[HTTP_FATE_GOOD]), COUNT(ended[HTTP_FATE_DECLINED]), COUNT(ended[HTTP_FATE_REJECTED]), COUNT(ended[HTTP_FATE_FAILED]),
-        "failure", text_of(span_text(kind->failure)), "rejection", kind->rejection,
-        "refusals", COUNT(kind->refused_in_a_row), ago_or_none(kind->refused_s, now), text_of(span_text(kind->refusal)));
+        "good", COUNT(ended[HTTP_FATE_GOOD]), "declined", COUNT(ended[HTTP_FATE_DECLINED]),
+        "rejected", COUNT(ended[HTTP_FATE_REJECTED]), "failed", COUNT(ended[HTTP_FATE_FAILED]),
+        "failure", text_of(span_text(kind->failure)), "rejection", PyUnicode_FromFormat("HTTP %d", kind->rejection),
+        "refusal", text_of(span_text(kind->refusal)), "refused_in_a_row", COUNT(kind->refused_in_a_row),
+        "refused_ago_seconds", ago_or_none(kind->refused_s, now));
 }
 
-/* kinds() -> a dict for each kind that has been used */
+/* kinds() -> a dict for each kind that has been used. If there were requests but no fetches, one is idle. */
 static PyObject *kinds(struct counts_object *self, PyObject *unused)
 {
     double now = now_s(self);
@@ -473,6 +475,8 @@ static PyObject *kinds(struct counts_object *self, PyObject *unused)
         if (!isinf(counts->kinds[i]->used_s) || !list_empty(&counts->kinds[i]->open))
             append(&list, describe_kind(counts->kinds[i], now));
     }
+    if (list && !PyList_GET_SIZE(list) && (counts->totals.hits || counts->totals.waited || counts->totals.tally_count))
+        append(&list, describe_kind(&counts->nameless[0], now));
     return list;
 }
 
@@ -526,5 +530,5 @@ int http_counts_add(PyObject *module)
     bool is_done = (text_tracer = PyUnicode_InternFromString("tracer")) && (counts_type = type_add(module, &counts_spec, "Counts")) &&
                    (sending_type = type_add(module, &sending_spec, "Sending"));
 
-    return is_done ? 0 : -1;
+    return is_done ? http_health_add(module) : -1;
 }

@@ -17,6 +17,7 @@
 #include "http.h"
 
 int http_counts_add(PyObject *module);
+int http_health_add(PyObject *module);  /* http_health.c, which http_counts_add calls */
 
 /* Return whether an object is a `Counts`. The class `Origin` in http/_caching/origin_counts.py derives from that. */
 bool http_counts_check(PyObject *);

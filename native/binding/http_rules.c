@@ -193,6 +193,19 @@ static PyObject *path_fits(PyObject *module, PyObject *args)
     return http_loan_end(&loan, PyBool_FromLong(http_path_fits(pattern, path)));
 }
 
+/* goes_to_model(path) */
+static PyObject *goes_to_model(PyObject *module, PyObject *args)
+{
+    struct http_loan loan = {0};
+    struct span path;
+    PyObject *text;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "U", &text) || !http_lend_text(&loan, text, &path))
+        return http_loan_end(&loan, NULL);
+    return http_loan_end(&loan, PyBool_FromLong(http_model_in_path(path, false).bytes || http_is_inference(path)));
+}
+
 static PyMethodDef functions[] = {
     {"header_names", list_names, METH_VARARGS, NULL},
     {"end_to_end", end_to_end, METH_O, NULL},
@@ -209,6 +222,7 @@ static PyMethodDef functions[] = {
     {"ignores_cookie", ignores_cookie, METH_VARARGS, NULL},
     {"forget_served_heads", forget_served_heads, METH_NOARGS, NULL},
     {"path_fits", path_fits, METH_VARARGS, NULL},
+    {"goes_to_model", goes_to_model, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 

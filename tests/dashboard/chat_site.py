@@ -3,6 +3,7 @@
 It is a Django application as `wsgi`, and one of Starlette as `asgi`. Operators have a cookie, or a token in the query.
 """
 
+import json
 import os
 import ssl
 
@@ -24,9 +25,9 @@ from peerage.dashboard import Dashboard
 from peerage.dashboard.django import dashboard
 
 ORIGINS = os.environ["ORIGINS"].split()
-LIMITS = {"concurrency": 64, "model big*": {"quota": "90000/d"}}
+OPTIONS = {"ttl": {"POST /v1/embeddings": "1h"}, "throttle": {"concurrency": 64, "model big*": {"quota": "90000/d"}}}
 
-peerage.http.upstream(ORIGINS[0], ttl={"POST /v1/embeddings": "1h"}, throttle=LIMITS)
+peerage.http.upstream(ORIGINS[0], **OPTIONS | json.loads(os.environ["OPTIONS"]))
 peerage.http.upstream(ORIGINS[1], ttl={"POST /v1/embeddings": "1h"})
 client = httpx.Client(verify=ssl.create_default_context(cafile=os.environ["AUTHORITY"]), trust_env=False)
 
@@ -34,18 +35,22 @@ client = httpx.Client(verify=ssl.create_default_context(cafile=os.environ["AUTHO
 def call(query):
     """Call an origin through its SDK, and return what has become of that."""
     url = f"{ORIGINS[int(query['origin'])]}/v1"
-    sdk = openai.OpenAI(api_key="hidden", base_url=url, http_client=client, max_retries=0, timeout=60)
+    sdk = openai.OpenAI(api_key=query.get("key", "hidden"), base_url=url, http_client=client, max_retries=0, timeout=60)
     asked = {"model": query["model"], "messages": [{"role": "user", "content": "hidden"}]}
     try:
         if query["kind"] == "embedding":
             response = sdk.embeddings.with_raw_response.create(model=query["model"], input="hidden")
             return "hit" if "stored" not in response.headers["Cache-Status"] else "answered"
-        if query["kind"] == "stream":
+        if query["kind"] == "get":
+            sdk.models.retrieve(os.urandom(8).hex())
+        elif query["kind"] == "stream":
             list(sdk.chat.completions.create(**asked, stream=True))
         else:
             sdk.chat.completions.create(**asked)
     except openai.APIStatusError as error:
         return "failed" if "fwd=" in error.response.headers["Cache-Status"] else "refused"
+    except (openai.APITimeoutError, httpx.TimeoutException):
+        return "failed"
     return "answered"
 
 

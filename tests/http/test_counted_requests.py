@@ -16,12 +16,11 @@ import peerage
 import peerage.http
 from peerage import metrics
 from peerage._monitoring import usage_text
-from peerage._monitoring.diagnosis import inquiry, origins, traffic
+from peerage._monitoring.diagnosis import inquiry, kinds, origins
 from peerage._native import HTTP_DETAILS
 from peerage._node import tracing
 from peerage.http._caching import origin_counts
 from peerage.http._caching.miss_hints import PASSED_MIN
-from peerage.http._options.ttl_patterns import UNCACHED_POSTS_MIN
 
 httpx = pytest.importorskip("httpx")
 
@@ -132,7 +131,7 @@ def test_a_stream_that_breaks_is_a_failure_of_its_origin(process, peers):
 @pytest.mark.parametrize("process", LIBRARIES, indirect=True)
 @pytest.mark.parametrize("method", ["GET", "POST"])
 def test_a_request_hangs_until_its_response_begins(process, peers, monkeypatch, method):
-    monkeypatch.setattr(traffic, "HANG_S", 0.05)
+    monkeypatch.setattr(kinds, "HANG_S", 0.05)
     released = threading.Event()
     server = process.named(lambda _: released.wait(DEADLINE_S) and (200, {}, ""), throttle={"concurrency": 1})
     calls = [begin(process.caller().request, method, f"{server.url}/{number}") for number in range(2)]
@@ -144,14 +143,14 @@ def test_a_request_hangs_until_its_response_begins(process, peers, monkeypatch, 
 
 
 def test_callers_who_leave_a_hanging_upstream_do_not_hide_it(process, peers, monkeypatch):
-    monkeypatch.setattr(traffic, "HANG_S", 1e-9)
+    monkeypatch.setattr(kinds, "HANG_S", 1e-9)
     released = threading.Event()
     server = process.named(lambda _: released.wait(DEADLINE_S) and None)
     process.callback(released.set)
 
     async def leave():
         async with httpx.AsyncClient(trust_env=False) as client:
-            for number in range(traffic.SEVERAL):
+            for number in range(3):
                 task = asyncio.create_task(client.post(server.url))
                 await asyncio.to_thread(until, lambda number=number: server.count("POST") > number)
                 await asyncio.sleep(0.6)  # a caller who leaves within half a second has not waited in vain
@@ -218,7 +217,7 @@ def test_the_log_says_why_a_pattern_of_posts_yields_no_read(process, caplog, pat
     pattern = "POST /search/*" if "search" in path else "POST /hint"
     server = process.named(lambda _: (200, {}, ""), ttl={pattern: "1h"})
     caller = process.caller()
-    for _ in range(2 * UNCACHED_POSTS_MIN):
+    for _ in range(2 * origins.DOUBTS_MIN):
         caller.post(server.url + path, body)
     (line,) = (record.getMessage() for record in caplog.records if record.name == "peerage")
     assert (pattern in line, words in line, "hidden" in line) == (True, True, False)
@@ -228,7 +227,7 @@ def test_writes_beside_a_pattern_that_yields_reads_get_no_line(process, caplog):
     server = process.named(by_path, ttl={"POST /search/api": "1h"})
     caller = process.caller()
     caller.post(f"{server.url}/search/api", {"query": "{ a }"})
-    for _ in range(2 * UNCACHED_POSTS_MIN):
+    for _ in range(2 * origins.DOUBTS_MIN):
         caller.post(f"{server.url}/search/api", {"query": "mutation { a }"})
         caller.post(f"{server.url}/chat", {})
     assert not [record for record in caplog.records if record.name == "peerage"]

@@ -128,6 +128,31 @@ def test_the_monitors_show_each_pause_once_and_no_path(crawler, caplog):
     assert "hidden" not in shown + str(crawler.paused_rows()) + caplog.text
 
 
+@pytest.mark.parametrize("limit", [WAIT, SPENT | {"X-RateLimit-Resource": "core"}])
+def test_the_statistics_and_the_log_count_a_widened_pause_once(crawler, caplog, limit):
+    def pauses():
+        return crawler.site.nodes[0].stats()["throttles_pauses"]
+
+    before = pauses()
+    assert crawler.crawl(limit) == 4
+    until(lambda: "now covers all routes" in caplog.text and pauses() == before + 1)
+    assert caplog.text.count(" is paused for ") == 1
+
+
+@pytest.mark.parametrize(
+    ("limit", "cause"),
+    [
+        ({"x-ratelimit-remaining-tokens": "0", "x-ratelimit-reset-tokens": "6m0s"}, "x-ratelimit-reset-tokens"),
+        ({"retry-after-ms": "600000"}, "retry-after-ms"),
+        ({"RateLimit": "remaining=0, reset=600"}, "RateLimit"),
+    ],
+)
+def test_a_pause_names_the_header_that_has_begun_it(crawler, limit, cause):
+    crawler.is_sent("/hidden", limit)
+    (row,) = crawler.paused_rows()
+    assert (row["paused_by"], "The upstream has asked" in throttle_text.trouble(row).fix) == (cause, True)
+
+
 @pytest.mark.parametrize("is_async", [False, True])
 def test_a_resume_ends_all_pauses_below_its_throttle_and_no_other(crawler, is_async):
     def chat(limit=None):

@@ -93,8 +93,8 @@ def test_an_open_breaker_hides_no_other_origin_with_the_same_status(simulate):
     fleet.throttles = {FEED: {"breaker_open": True, "failure": "HTTP 500", "failure_ago_seconds": 40}}
     fleet.upstreams[CHAT].status = 500
     fleet.wait(SHOWN_S)
-    assert f"after failures with HTTP 500, 40 s ago. {CHAT} fails in" in fleet.verdict()[1]
-    assert state_of(fleet, FEED) == ("bad", "breaker open (HTTP 500, 40 s ago)")
+    assert f"after failures with HTTP 500, 40 s ago. It waits for a request. {CHAT} fails in" in fleet.verdict()[1]
+    assert state_of(fleet, FEED) == ("care", "breaker open (HTTP 500, 40 s ago), waits for a request")
 
 
 def test_a_hang_that_turns_into_failures_gets_their_status(simulate):

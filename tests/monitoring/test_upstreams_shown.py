@@ -14,7 +14,7 @@ from rig.shielded import FRESH, Upstream
 import peerage
 import peerage.http
 from peerage._monitoring import throttle_rows, throttle_text, upstream_rows
-from peerage._monitoring.diagnosis import traffic
+from peerage._monitoring.diagnosis import kinds
 from peerage._monitoring.fleet import Fleet
 from peerage._throttles._reports import SHIELDED
 
@@ -72,7 +72,7 @@ def test_a_stream_counts_as_open_until_its_reader_closes_it(peers, stack):
 @pytest.fixture(params=["limits", "a throttle"])
 def site(request, peer_env, stack, monkeypatch):
     """Return a worker and its upstream's origin. That has had three hits, has a request open, and is paused."""
-    monkeypatch.setattr(traffic, "hang_of", lambda _: None)
+    monkeypatch.setattr(kinds, "HANG_S", 3600)
     done = threading.Event()
     server = stack.enter_context(Upstream(lambda visit: ("slow" not in visit.path or done.wait()) and (200, FRESH, "")))
     stack.callback(server.shutdown)

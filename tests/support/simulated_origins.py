@@ -45,13 +45,14 @@ class Fetch:
 class FleetWithOrigins(SimulatedFleet):
     """`outcomes` has what the callers of each origin have got. An origin whose throttle is paused refuses them.
 
-    `upstreams` has one kind for each origin, under its name. A test may add others."""
+    `upstreams` has one kind for each origin, under its name, unless the test passes `kinds`."""
 
-    def __init__(self, peers, monkeypatch, random):
-        self.upstreams = {
+    def __init__(self, peers, monkeypatch, random, kinds=None):
+        self.upstreams = kinds or {
             origin: Upstream(origin, method) for origin, method in zip(ORIGINS, ("POST", "GET"), strict=True)
         }
         self.outcomes = {origin: Counter() for origin in ORIGINS}
+        self.sent = Counter()  # by kind
         self.timeout_s = 60
         self._open = []
         named = {origin: upstreams.NamedUpstream(origin, "c", is_called=True) for origin in ORIGINS}
@@ -72,10 +73,12 @@ class FleetWithOrigins(SimulatedFleet):
     def send(self, kind, takes_s=None):
         upstream = self.upstreams[kind]
         counts = self._random.choice(self.workers).counts[upstream.origin]
+        self.sent[kind] += 1
         sending = counts.begin(upstream.method.encode(), upstream.model.encode(), 0, upstream.method == "GET")
         factor = upstream.spread ** self._random.uniform(-1, 1)
         fetch = Fetch(upstream, counts, sending, self.clock.now, takes_s, factor)
-        is_paused = self.throttles.get(upstream.origin, {}).get("paused_seconds")
+        names = upstream.origin, f"{upstream.origin}#model {upstream.model}"
+        is_paused = any(self.throttles.get(name, {}).get("paused_seconds") for name in names)
         if is_paused or upstream.is_refused:
             error = ThrottledError("refused", reason="paused" if is_paused else "rate", retry_after=1)
             self._end(fetch, traffic.REFUSED, error=error, is_refused=True)

@@ -79,6 +79,13 @@ def test_a_limit_that_refuses_is_named_in_the_advice(peers, limit):
     assert line.endswith(f"raise {option}= or wait=")
 
 
+def test_a_spent_quota_is_not_called_a_rate_limit(peers):
+    origin = peers.throttle("origin", wait=0, quota="1/h")
+    with origin, pytest.raises(peerage.ThrottledError, match=r"its quota is spent$") as refused, origin:
+        pass
+    assert refused.value.reason == "rate"
+
+
 @pytest.mark.parametrize("is_cached", [False, True])
 def test_a_kept_slot_is_named_in_place_of_a_higher_limit(peers, monkeypatch, is_cached):
     monkeypatch.setattr(throttle_rows, "LONG_BLOCK_S", -1)

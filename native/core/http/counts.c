@@ -222,7 +222,6 @@ bool http_counts_end(struct http_counts *counts, struct http_counted *fetch, con
                                                     : http_fate_of(fetch->status);
 
     if (end->is_refused) {
-        counts->totals.failed_in_a_row++;
         http_open_refuse(&fetch->open, end->cause, now_s);
     } else if (fetch->is_sent) {
         count_run(&counts->totals, fetch, fate, now_s);

@@ -31,7 +31,7 @@ struct http_tally {
 struct http_totals {
     uint64_t hits, waited;
     uint64_t returned, raised;  /* the other requests */
-    uint64_t runs, failed, failed_in_a_row;     /* the last also counts refusals */
+    uint64_t runs, failed, failed_in_a_row;
     uint64_t broken;            /* streams that have broken off. They are among `failed`, after a good run */
     double seconds, longest_s;
     bool has_succeeded, has_stored;

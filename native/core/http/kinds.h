@@ -2,7 +2,7 @@
  * with one method. The streamed bodies of a kind are a kind of their own, because they may stall while heads still come.
  *
  * A process sees only its share of the traffic. So it keeps facts, and a monitor judges those of all workers together
- * (python/peerage/_monitoring/diagnosis/kinds.py).
+ * (health.h).
  *
  * A hang must show before its timeouts do. So a kind lists its open fetches, and says for how long the upstream has been
  * silent: since the oldest wait began, or since the first of a series of fetches that have given up waiting.

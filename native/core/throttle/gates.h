@@ -53,6 +53,7 @@ struct throttle_gate {
     uint64_t refundable;        /* the sum of their costs */
     enum gate_kind kind;
     bool is_paused, is_open;    /* as last reported in the log and the statistics */
+    bool is_covered;            /* it is among the statistic `covered` */
     bool was_used_at_close;     /* if so, its callers go on, and must not add a share to what the other workers use */
     uint8_t name_bytes;
     uint8_t name[];

@@ -5,6 +5,7 @@
 #include "core/throttle/admission.h"
 #include "core/throttle/gates.h"
 #include "core/throttle/shards.h"
+#include "core/throttle/widening.h"
 
 static void log_news(struct throttles *t, enum throttle_news news, const struct throttle_gate *g)
 {
@@ -25,18 +26,27 @@ static void announce(struct throttles *t, struct throttle_gate *g, enum throttle
         log_news(t, news, g);
 }
 
+static void announce_pause(struct throttles *t, struct throttle_gate *g, bool is_paused)
+{
+    t->stats.paused = t->stats.paused - g->is_paused + is_paused;
+    g->is_paused = is_paused;
+    enum widening_news news = widening_note(t, g);
+    if (news == WIDENING_NO_NEWS)
+        gates_show(t, g);
+    else
+        announce(t, g, news == WIDENING_WIDENED ? THROTTLE_PAUSE_WIDENED : is_paused ? THROTTLE_PAUSE_BEGAN : THROTTLE_PAUSE_ENDED);
+}
+
 static void announce_changes(struct throttles *t, struct throttle_gate *g)
 {
     bool is_paused = t->now_ms < g->memo.pause.until_ms;
     bool is_open = breaker_is_open(&g->memo.breaker);
 
     if (is_paused != g->is_paused)
-        announce(t, g, is_paused ? THROTTLE_PAUSE_BEGAN : THROTTLE_PAUSE_ENDED);
+        announce_pause(t, g, is_paused);
     if (is_open != g->is_open)
         announce(t, g, is_open ? THROTTLE_BREAKER_OPENED : THROTTLE_BREAKER_CLOSED);
-    t->stats.paused = t->stats.paused - g->is_paused + is_paused;
     t->stats.open = t->stats.open - g->is_open + is_open;
-    g->is_paused = is_paused;
     g->is_open = is_open;
 }
 

@@ -15,7 +15,7 @@ import socket
 import time
 import weakref
 from array import array
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Callable, Iterable
 from functools import reduce
 from itertools import zip_longest
@@ -355,12 +355,10 @@ class Figures:
         """Return the latest runs of each of these functions that has had any lately."""
         from .diagnosis import latest_runs
 
-        refusals = {(origin.cache, origin.function): origin.refusals_by_step() for origin in self._origins()}
         found = {}
         for name in names:
             steps = reversed(self.history(*name, self._step - LATEST_STEPS))
-            refused = Counter(refusals.get(name))
-            tries = ((runs + refused[step], failed + refused[step]) for step, _, _, runs, failed, *_ in steps)
+            tries = ((runs, failed) for _, _, _, runs, failed, *_ in steps)
             if (counted := latest_runs.count(tries)).runs:
                 found[name] = counted
         now = time.monotonic()

@@ -5,13 +5,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Literal, NamedTuple
 
 from .._node.processes import _unknown_server
 from .._node.throttle_names import facts_of
 from . import failure_advice, replica_health, throttle_rows, throttle_text, upstream_rows, usage_text
 from .diagnosis import origins, refusals
+from .diagnosis.failures import PRESENT_S, RECENT_S
 from .diagnosis.rows import RecentFailure, is_origin
 from .usage_text import ago, span
 
@@ -20,8 +21,7 @@ Row = Mapping[str, Any]
 Level = Literal["bad", "care", "note"]  # a note is too small for the top line
 
 LONG_S = 10  # a run that takes longer than this is reported
-PRESENT_S = 6  # a function that has not run for longer may have recovered
-UNTRIED_S = 60  # how long the top line names such a function
+UNTRIED_S = 60  # how long the top line names a function that has failed, and has not run since
 LOOP_DEATHS_MIN = 3
 ORIGINS_NAMED = 3  # the most origins that the top line names for problems of one kind
 BLOCKED = "breaker-open", "paused"  # the kinds that the line on blocked throttles names
@@ -40,6 +40,7 @@ class Problem(NamedTuple):
     fix: str = ""
     origin: str = ""  # the origin that it is about, also if it is about a throttle of that name
     state: str = ""  # for a failure or a hang, the words for that origin's row
+    part: str = ""  # the kind of that origin's requests that they are about
 
 
 class Judgement(NamedTuple):
@@ -56,25 +57,26 @@ def judge(fleet: Snapshot) -> Judgement:
     The top line names the blocked throttles, and then the first bad problem of each kind, so that none hides another.
     It goes on with the other origins that need care. Without any of those, it names the first problem that needs care.
     """
+    judged = _list_judged(fleet)
     problems = [
         *_of_workers(fleet),
-        *_of_hangs(fleet),
-        *_of_functions(fleet),
+        *_of_hangs(judged),
+        *_of_functions(judged),
         *_of_the_past(fleet),
         *_of_schedules(fleet),
     ]
-    problems += [*_of_throttles(fleet), *_of_hidden_failures(fleet), *_of_resources(fleet), *_of_idle_functions(fleet)]
-    problems += _of_upstreams(fleet)
+    problems += [*_of_throttles(fleet), *_of_hidden_failures(fleet, judged), *_of_resources(fleet)]
+    problems += [*_of_idle_functions(fleet, judged), *_of_upstreams(fleet)]
     named = [problem for problem in problems if problem.level == "bad"]
     is_bad = bool(named)
     for problem in problems:
-        is_new = problem.origin and all(problem.origin != each.origin for each in named)
+        is_new = problem.origin and all((problem.origin, problem.part) != (each.origin, each.part) for each in named)
         if is_new and problem.level == "care" and problem.kind not in BLOCKED:
             named.append(problem)
     sentences = _first_of_each_kind(named)
     if blocked := throttle_text.blocked_line(fleet["throttles"]):
-        is_bad = is_bad or any(row["breaker_open"] for row in fleet["throttles"])
-        is_bad = is_bad or any(_fails_now(row) and _is_shut_out(row, fleet["throttles"]) for row in fleet["functions"])
+        is_bad = is_bad or any(map(throttle_rows.is_failing, fleet["throttles"]))
+        is_bad = is_bad or any(_fails_now(row) and _is_shut_out(row) for row in judged)
         sentences.insert(0, blocked)
     elif not sentences:
         sentences = _first_of_each_kind([problem for problem in problems if problem.level == "care"][:1])
@@ -169,55 +171,78 @@ def _of_the_past(fleet: Snapshot) -> Iterator[Problem]:
         yield Problem("bad", "workers", "values-lost", f"{loss} (in the last five minutes)")
 
 
+def _list_judged(fleet: Snapshot) -> list[Row]:
+    """Return the functions and the kinds of requests that have trouble, with the throttles that may explain it."""
+    functions = [
+        {**row, "failure": _present_failure(row, fleet)}
+        for row in fleet["functions"]
+        if row["failing"] and not is_origin(row["name"])
+    ]
+    kinds = [{**row, "label": "", **kind, "part": kind["kind"]} for row in fleet["usage"] for kind in row["kinds"]]
+    judged = [_with_throttles(row, fleet) for row in (*functions, *kinds)]
+    for row in judged:
+        if row.get("ends_with_block") and row["throttles"] and not row["blocked"]:
+            row["failing"] = None
+    return sorted(judged, key=lambda row: (row["name"], row["cache"]))
+
+
+def _with_throttles(row: Row, fleet: Snapshot) -> dict[str, Any]:
+    """Add the throttles that may explain a failure. Those that `upstream` has made concern only their origin."""
+    throttles: list[throttle_rows.Row] = fleet["throttles"]
+    if is_origin(row["name"]):
+        own = [each for each in throttles if row["name"] in (each["name"], each["part_of"])]
+        throttles = own or [each for each in throttles if not is_origin(each["name"])]
+    if "model" in row:
+        throttles = [each for each in throttles if each["model"] in (None, row["model"])]
+    blocked = list(filter(throttle_rows.is_blocked, throttles))
+    return {"part": "", "hang": None, **row, "throttles": throttles, "blocked": blocked}
+
+
 def _fails_now(function: Row) -> bool:
     """Return whether a function is failing now. A run that still waits for its timeout is no sign of a recovery."""
     failing = function["failing"]
     return bool(failing and (failing["ago_seconds"] <= PRESENT_S or function["running"]))
 
 
-def _is_shut_out(function: Row, throttles: Sequence[throttle_rows.Row]) -> bool:
-    """Return whether an origin fails behind a blocked throttle of its own name. The line on that throttle says it all.
+def _own_blocks(function: Row) -> list[throttle_rows.Row]:
+    """Return the blocked throttles that are those of this very origin or model."""
+    whole = [row for row in function["blocked"] if not row["parent"] and row["model"] == function.get("model")]
+    return [row for row in whole if function["name"] == (row["part_of"] if row["model"] else row["name"])]
 
-    A blocked model, path or set of credentials explains only its 429 and its refusals."""
-    blocked = list(filter(throttle_rows.is_blocked, throttles))
-    if any(row["name"] == function["name"] for row in blocked):
-        return True
-    failure = function["failure"]
-    is_of_pause = origins.is_limit(failure) or refusals.is_refusal(failure)
-    return is_of_pause and any(row["part_of"] == function["name"] for row in blocked)
+
+def _is_shut_out(function: Row) -> bool:
+    """Return whether an origin fails behind a blocked throttle of its own. The line on that throttle says it all.
+
+    Any other blocked throttle of the origin explains only its 429 and its refusals."""
+    is_of_pause = origins.is_limit(function["failure"]) or refusals.is_refusal(function["failure"])
+    others = (row for row in function["blocked"] if function["name"] in (row["name"], row["part_of"]))
+    return bool(_own_blocks(function)) or (is_of_pause and any(others))
 
 
 def _origin_of(name: str) -> str:
     return name if is_origin(name) else ""
 
 
-def _throttles_of(function: Row, fleet: Snapshot) -> list[throttle_rows.Row]:
-    """Return the throttles that may explain a failure. Those that `upstream` has made concern only their origin."""
-    throttles: list[throttle_rows.Row] = fleet["throttles"]
-    if not is_origin(function["name"]):
-        return throttles
-    own = [row for row in throttles if function["name"] in (row["name"], row["part_of"])]
-    return own or [row for row in throttles if not is_origin(row["name"])]
+def _part_of(function: Row) -> str:
+    return f" ({function['part']})" if function["part"] else ""
 
 
-def _of_hangs(fleet: Snapshot) -> Iterator[Problem]:
-    """Yield the origins that keep their callers waiting, unless that is only the trial of an open breaker."""
-    for row in filter(lambda row: row["hang"], fleet["usage"]):
-        if any(each["name"] == row["name"] and each["breaker_open"] for each in fleet["throttles"]):
-            continue
-        hang = row["hang"]
-        state = usage_text.hang(row)
-        said = f"{row['name']} has sent {state}"
-        if hang["is_total"] and hang["waiting"]:
-            said += f", and {usage_text.counted(hang['waiting'], 'request waits', 'requests wait')}"
-        fix = origins.failure_advice(None)
-        yield Problem("bad" if hang["is_serious"] else "care", "upstreams", "hangs", said, fix, row["name"], state)
+def _of_hangs(judged: Sequence[Row]) -> Iterator[Problem]:
+    """Yield the kinds that keep their callers waiting, unless that is only the trial of an open breaker."""
+    for row in judged:
+        if (hang := row["hang"]) and not any(each["breaker_open"] for each in _own_blocks(row)):
+            state = usage_text.hang(row)
+            said = f"{row['name']} has sent {state}{_part_of(row)}"
+            if hang["is_total"] and hang["waiting"]:
+                said += f", and {usage_text.counted(hang['waiting'], 'request waits', 'requests wait')}"
+            level: Level = "bad" if hang["is_serious"] else "care"
+            fix = origins.failure_advice(None)
+            yield Problem(level, "upstreams", "hangs", said, fix, row["name"], state, row["part"])
 
 
-def _of_functions(fleet: Snapshot) -> Iterator[Problem]:
-    """Yield a problem for each function or origin that fails. Those that another problem explains come last."""
-    failing = sorted(filter(_fails_now, fleet["functions"]), key=lambda row: row["name"])
-    yield from sorted((_of_failing(function, fleet) for function in failing), key=lambda problem: not problem.fix)
+def _of_functions(judged: Sequence[Row]) -> Iterator[Problem]:
+    """Yield a problem for each function or kind that fails. Those that another problem explains come last."""
+    yield from sorted(map(_of_failing, filter(_fails_now, judged)), key=lambda problem: not problem.fix)
 
 
 def _present_failure(function: Row, fleet: Snapshot) -> RecentFailure | None:
@@ -229,68 +254,66 @@ def _present_failure(function: Row, fleet: Snapshot) -> RecentFailure | None:
     return failure
 
 
-def _of_failing(function: Row, fleet: Snapshot) -> Problem:
+def _of_failing(function: Row) -> Problem:
     """Return the problem of a function that fails. Behind a blocked throttle, only the advice on that one helps."""
     name = usage_text.label_of(function)
-    function = {**function, "failure": _present_failure(function, fleet)}
     failure = function["failure"]
-    throttles = _throttles_of(function, fleet)
-    blocked = list(filter(throttle_rows.is_blocked, throttles))
-    causes = {row["failure"]["exception"] for row in blocked if row["breaker_open"] and row["failure"]}
-    said = f"{name} fails in {100 * function['failing']['share']:.0f} % of its runs"
+    blocked = function["blocked"]
+    breakers = [row for row in blocked if row["breaker_open"] and row["model"] == function.get("model")]
+    causes = {row["failure"]["exception"] for row in breakers if row["failure"]}
+    said = f"{name} fails in {100 * function['failing']['share']:.0f} % of its runs{_part_of(function)}"
     state = "fails"
     if failure:
         said += f", last with {usage_text.failure(function)}"
         state = "refuses callers" if refusals.is_refusal(failure) else f"fails with {failure['exception']}"
         if failure["ago_seconds"] > PRESENT_S:
             state += f", {ago(failure['ago_seconds'])}"
-    problem = Problem("bad", "functions", "function-fails", said, "", _origin_of(name), state)
-    hangs = any(row["name"] == name and row["hang"] and row["hang"]["is_serious"] for row in fleet["usage"])
-    if _is_shut_out(function, throttles) or (hangs and refusals.is_refusal(failure)):
+    problem = Problem("bad", "functions", "function-fails", said, "", _origin_of(name), state, function["part"])
+    hangs = function["hang"] and function["hang"]["is_serious"]
+    if _is_shut_out(function) or (hangs and refusals.is_refusal(failure)):
         return problem._replace(level="note")
     if refusals.have_followed(failure) and any(row["part_of"] != name for row in blocked):
-        return problem._replace(said=f"{name} fails. A throttle refuses its runs", state="refuses callers")
+        said = f"{name} fails{_part_of(function)}. A throttle refuses its runs"
+        return problem._replace(said=said, state="refuses callers")
     if failure and failure["exception"] in causes:
         return problem._replace(level="note")
-    return problem._replace(fix=failure_advice.of_function(function, throttles))
+    return problem._replace(fix=failure_advice.of_function(function, function["throttles"]))
 
 
-def _unnamed_failures(fleet: Snapshot) -> list[Row]:
-    """Return the usage rows whose last run has failed or whose stale results hide failures, unless they fail now."""
-    named = {(row["cache"], row["name"]) for row in fleet["functions"] if _fails_now(row)}
-    return [
-        row
-        for row in fleet["usage"]
-        if row["failure"]
-        and (row["failure"]["stale_seconds"] or not row["has_recovered"])
-        and usage_text.function_of(row) not in named
-    ]
-
-
-def _of_failure(level: Level, row: Row, fleet: Snapshot) -> Problem:
-    (said,) = usage_text.failure_lines([row])
-    fix = failure_advice.of_function(row, _throttles_of(row, fleet))
+def _of_failure(level: Level, row: Row) -> Problem:
+    name = row.get("label") or usage_text.short_name({"kind": "", **row})
+    said = f"{name}{_part_of(row)} last failed with {usage_text.failure(row)}"
+    fix = failure_advice.of_function(row, row["throttles"])
     state = f"last failed with {usage_text.failure(row).partition(';')[0]}"
     if row["failure"]["stale_seconds"]:
         state = f"stale responses hide {row['failure']['exception']}"
-    if _is_shut_out(row, fleet["throttles"]) and not row["failure"]["stale_seconds"]:
+    elif _is_shut_out(row):
         level = "note"
-    return Problem(level, "functions", "function-fails", said, fix, _origin_of(row["name"]), state)
+    return Problem(level, "functions", "function-fails", said, fix, _origin_of(name), state, row["part"])
 
 
-def _of_hidden_failures(fleet: Snapshot) -> Iterator[Problem]:
-    for row in _unnamed_failures(fleet):
+def _failed_besides(fleet: Snapshot, named: Iterable[Row]) -> list[Row]:
+    """Return the usage rows with a recent failure, but for those of these functions and kinds."""
+    names = {(row["cache"], row["name"]) for row in named}
+    rows = [row for row in fleet["usage"] if row["failure"] and usage_text.function_of(row) not in names]
+    return [_with_throttles(row, fleet) for row in sorted(rows, key=usage_text.identity)]
+
+
+def _of_hidden_failures(fleet: Snapshot, judged: Sequence[Row]) -> Iterator[Problem]:
+    for row in _failed_besides(fleet, filter(_fails_now, judged)):
         if row["failure"]["stale_seconds"]:
-            yield _of_failure("care", row, fleet)
+            yield _of_failure("care", row)
 
 
-def _of_idle_functions(fleet: Snapshot) -> Iterator[Problem]:
-    """Yield the functions whose last run has failed, and of which nothing newer is known."""
-    in_outage = {(row["cache"], row["name"]) for row in fleet["functions"] if row["failing"]}
-    for row in _unnamed_failures(fleet):
-        if not row["failure"]["stale_seconds"]:
-            is_recent = usage_text.function_of(row) in in_outage and row["failure"]["ago_seconds"] <= UNTRIED_S
-            yield _of_failure("care" if is_recent else "note", row, fleet)
+def _of_idle_functions(fleet: Snapshot, judged: Sequence[Row]) -> Iterator[Problem]:
+    """Yield the functions and kinds whose last run has failed, and of which nothing newer is known."""
+    failing = [row for row in judged if row["failing"] and row["failure"] and row["failure"]["ago_seconds"] <= RECENT_S]
+    for row in failing:
+        if not _fails_now(row) and not row["failure"]["stale_seconds"]:
+            yield _of_failure("care" if row["failure"]["ago_seconds"] <= UNTRIED_S else "note", row)
+    for row in _failed_besides(fleet, failing):
+        if not row["failure"]["stale_seconds"] and not row["has_recovered"]:
+            yield _of_failure("note", row)
 
 
 def _of_schedules(fleet: Snapshot) -> Iterator[Problem]:
@@ -315,7 +338,7 @@ def _of_throttles(fleet: Snapshot) -> Iterator[Problem]:
 
 def _of_upstreams(fleet: Snapshot) -> Iterator[Problem]:
     for row in fleet["upstreams"]:
-        if not row["is_called"]:
+        if row["says"] == upstream_rows.NEVER_CALLED:
             said = f"The running workers have not called the upstream {row['origin']}"
             yield Problem("note", "upstreams", "never-called", said, upstream_rows.ADVICE)
 

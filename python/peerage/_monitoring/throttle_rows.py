@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, TypedDict
 
 from .._node.throttle_names import BUCKET_MARK, CORE_BUCKET, ROUTE_MARK, Facts, facts_of, parent_of
+from .._throttles._arguments import quota as read_quota
 from .diagnosis.internal import RETRY_AFTER
 from .usage_text import span
 
@@ -18,6 +19,7 @@ QUESTION = "throttles"
 RECENT_S = 60.0  # the monitors show a refusal for this long
 LONG_BLOCK_S = 10.0  # a block that runs longer while callers are refused may have leaked its slot
 SAME_PAUSE_S = 2.0  # workers answer at different moments, so their views of one pause differ by up to this
+TRIAL_S = 10  # while callers come, an open breaker refuses or tries one within this time
 SPENT_SHARE = 0.01  # a quota refills all the time, so it counts as spent until it has more than this
 LIMIT_REASONS = ("rate", "concurrency")  # the refusals that a higher limit would prevent
 
@@ -63,7 +65,8 @@ class Row(TypedDict):
     entered: int
     refused: int
     paused_seconds: float
-    paused_by: str | None  # the file and line of the call, or RETRY_AFTER, if a running process has made it
+    paused_by: str | None  # the file and line of the call, or the upstream's header, if that is known
+    holder: str | None  # for a pause of credentials, a digest that they have under all models, if that is known
     breaker_open: bool
     says: str  # the state in words
     failure: Failure | None
@@ -113,7 +116,7 @@ def sum_up(name: str, reports: list[Report]) -> Row:
     paused_s = max((report["paused_seconds"] for report in reports), default=0.0)
     is_open = any(report["breaker_open"] for report in reports)
     limits = _limits(reports)
-    quota, quota_left = _quota(reports)
+    quota, quota_left = _quota(reports, limits)
     facts = facts_of(name)
     if limits and facts.credentials:  # only the application gives such a name limits
         facts = Facts(name)
@@ -129,6 +132,7 @@ def sum_up(name: str, reports: list[Report]) -> Row:
         refused=sum(report["refused"] for report in reports),
         paused_seconds=paused_s,
         paused_by=_place_of_pause(reports, paused_s),
+        holder=next((report["holder"] for report in reports if report.get("holder")), None),
         breaker_open=is_open,
         says=_state(paused_s, is_open=is_open),
         failure=_last_failure(reports),
@@ -143,6 +147,17 @@ def sum_up(name: str, reports: list[Report]) -> Row:
 def is_blocked(row: Row) -> bool:
     """Return whether a pause or an open breaker keeps callers out."""
     return row["breaker_open"] or row["paused_seconds"] > 0
+
+
+def is_failing(row: Row) -> bool:
+    """Return whether the breaker is open, unless it only waits for a request, which may well close it."""
+    agos_s = [event["ago_seconds"] for event in (row["failure"], row["refusal"]) if event]
+    return row["breaker_open"] and bool(row["running"] or min(agos_s, default=0) <= TRIAL_S)
+
+
+def is_paused_by_upstream(row: Row) -> bool:
+    """Return whether a shielded client has obeyed its upstream. The place of any other pause ends with a line."""
+    return bool(row["parent"] or (row["paused_by"] and not row["paused_by"].rpartition(":")[2].isdigit()))
 
 
 def is_spent(row: Row) -> bool:
@@ -167,9 +182,10 @@ def slot_keeper(row: Row) -> Block | None:
     return None
 
 
-def _urgency(row: Row) -> tuple[bool, bool, bool, int, str]:
-    refused = row["refused"] if is_blocked(row) else 0
-    return not row["breaker_open"], not row["paused_seconds"], bool(row["parent"]), -refused, row["name"]
+def _urgency(row: Row) -> tuple[bool, bool, bool, bool, str]:
+    """Return a sort key without any count, so that the sentences on two throttles keep their order."""
+    has_refused = is_blocked(row) and row["refused"]
+    return not row["breaker_open"], not row["paused_seconds"], bool(row["parent"]), not has_refused, row["name"]
 
 
 def _state(paused_s: float, *, is_open: bool) -> str:
@@ -225,8 +241,9 @@ def _limits(reports: list[Report]) -> dict[str, Any]:
     return dict(busiest["limits"]) if busiest else {}
 
 
-def _quota(reports: list[Report]) -> tuple[int | None, int | None]:
+def _quota(reports: list[Report], limits: Mapping[str, Any]) -> tuple[int | None, int | None]:
     """Return the quota and what is left of it. The decider knows that exactly, and the others have copies."""
     having = [report for report in reports if report.get("quota")]
     best = min(having, key=lambda report: (not report["decides"], report["quota_left"]), default=None)
-    return (best["quota"], best["quota_left"]) if best else (None, None)
+    unused = read_quota(limits.get("quota"))[0] or None
+    return (best["quota"], best["quota_left"]) if best else (unused, unused)

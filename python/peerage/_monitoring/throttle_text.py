@@ -13,12 +13,19 @@ from typing import NamedTuple
 from .._base.log_lines import printable
 from .._node.throttle_names import BUCKET_MARK, CORE_BUCKET, facts_of
 from .._throttles._reports import SHIELDED
-from .diagnosis.internal import RETRY_AFTER
-from .throttle_rows import Row, is_blocked, is_spent, refusing_limit, slot_keeper
+from .diagnosis.failures import PRESENT_S
+from .throttle_rows import (
+    TRIAL_S,
+    Row,
+    is_blocked,
+    is_failing,
+    is_paused_by_upstream,
+    is_spent,
+    refusing_limit,
+    slot_keeper,
+)
 from .usage_text import ago, span
 
-PRESENT_S = 6  # a refusal that is older than this is shown with its time
-TRIAL_S = 10  # so is an older failure of an open breaker, whose trials are some seconds apart
 NAME_CHARS_MAX = 80  # the longest name within a sentence, so that the state after it fits on a phone
 
 
@@ -73,6 +80,8 @@ def _of_breaker(row: Row) -> Trouble:
     said = f"The circuit breaker of the throttle {_quoted(row['name'])} is open"
     if row["failure"]:
         said += f", after failures with {last_failure(row)}"
+    if not is_failing(row):
+        said += ". It waits for a request"
     if row["paused_seconds"]:
         said += f". It is also paused for {span(row['paused_seconds'])}"
     return Trouble("breaker-open", said, "Check its upstream. The breaker closes by itself once a trial succeeds")
@@ -85,7 +94,7 @@ def _of_pause(row: Row) -> Trouble:
     if row["parent"]:
         said += f". That concerns only {_scope(row)}"
     resume = command(row["name"], "resume")
-    if row["parent"] or row["paused_by"] == RETRY_AFTER:
+    if is_paused_by_upstream(row):
         return Trouble("paused", said, f"The upstream has asked for this pause. To end it anyway, run: {resume}")
     return Trouble("paused", said, f"If the upstream has not asked for this pause, end it with: {resume}")
 
@@ -94,7 +103,7 @@ def _refusing_options(row: Row) -> list[str]:
     """Return the options that may have refused callers lately. A quota refuses with the same reason as a rate."""
     limit = refusing_limit(row)
     if limit == "rate" and row["quota"]:
-        return ["rate", "quota"] if "rate" in row["limits"] else ["quota"]
+        return ["rate", "quota"] if "rate" in row["limits"] and not is_spent(row) else ["quota"]
     return [limit] if limit else []
 
 
@@ -141,8 +150,8 @@ def last_failure(row: Row) -> str:
 
 def _cause_of_pause(row: Row) -> str:
     if row["parent"]:
-        return f"{RETRY_AFTER} for {_scope(row)}"
-    if row["paused_by"] in (None, RETRY_AFTER):
+        return f"{row['paused_by'] or 'a rate limit'} for {_scope(row)}"
+    if not row["paused_by"] or is_paused_by_upstream(row):
         return row["paused_by"] or ""
     return f"pause() at {row['paused_by']}"
 

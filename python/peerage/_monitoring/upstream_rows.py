@@ -5,6 +5,7 @@ A row's state comes from the problems of the top line, and from the rules by whi
 
 from __future__ import annotations
 
+import copy
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, TypedDict
@@ -28,7 +29,7 @@ class Part(TypedDict):
     """A model, a pattern or a subdomain with a throttle of its own."""
 
     name: str  # such as "model gpt-4o" or "/files/*"
-    throttle: str
+    throttle: str  # it is empty for a pattern that no request has fitted
     level: str
     says: str
     open: int | None
@@ -70,25 +71,47 @@ def merge(
         recent = [row["recent"] for row in usage if row["recent"] and naming(row["name"], by_origin) == origin]
         given = {record.get("throttle") for record in records}
         own = [row for row in throttles if _declared(row) in given or naming(_declared(row), by_origin) == origin]
-        rows.append(_sum_up(origin, counts, recent, own, is_called=any(record["is_called"] for record in records)))
+        row = _sum_up(origin, counts, recent, own, is_called=any(record["is_called"] for record in records))
+        rows.append(_with_unused_quotas(row, records[0].get("quotas", {}), own))
     return rows
+
+
+def _with_unused_quotas(row: Row, quotas: Mapping[str, str], throttles: Sequence[throttle_rows.Row]) -> Row:
+    """Add the quotas that no request has used, and that therefore have no throttle yet. `quotas` is by pattern."""
+    for pattern in sorted(quotas.keys() - {each["pattern"] for each in throttles}):
+        idle = throttle_rows.idle_report("") | {"limits": {"quota": quotas[pattern]}}
+        quota_says = throttle_text.quota_line(throttle_rows.sum_up("", [idle]))
+        if pattern:
+            row["parts"] += [
+                Part(name=pattern, throttle="", level="well", says=ACTIVE, open=None, quota_says=quota_says)
+            ]
+        else:
+            row["quota_says"] = row["quota_says"] or quota_says
+    return row
 
 
 def with_problems(rows: Sequence[Row], problems: Iterable[Mapping[str, Any]]) -> list[Row]:
     """Return the rows with the failures and hangs that the top line names."""
-    by_origin = {row["origin"]: row.copy() for row in rows}
+    by_origin = {row["origin"]: copy.deepcopy(row) for row in rows}
     for problem in problems:
         origin = naming(problem["origin"], by_origin)
         if origin is not None and problem["state"] and problem["level"] != "note":
             row = by_origin[origin]
-            state = problem["state"]
-            if problem["origin"] != origin:
-                state = f"{_host(problem['origin'])}: {state}"
-            states = [] if row["level"] == "well" else row["says"].split("; ")
-            row["says"] = "; ".join([*states, state][:STATES_MAX])
-            row["level"] = max(row["level"], problem["level"], key=LEVELS.index)
+            name = " ".join(filter(None, [problem["origin"] != origin and _host(problem["origin"]), problem["part"]]))
+            is_named = not name or f"{name}: " in row["says"].rpartition("; ")[2]
+            _add_state(row, problem["state"] if is_named else f"{name}: {problem['state']}", problem["level"])
             row["advice"] = row["advice"] or (problem["fix"] and f"{problem['fix']}.")
+            for own in [each for each in row["parts"] if each["name"] == name]:
+                _add_state(own, problem["state"], problem["level"])
     return list(by_origin.values())
+
+
+def _add_state(line: Row | Part, state: str, level: str) -> None:
+    """Add a state to a line. A worse one than all others comes first."""
+    states = [] if line["level"] == "well" else line["says"].split("; ")
+    is_worst = LEVELS.index(level) > LEVELS.index(line["level"])
+    line["says"] = "; ".join(([state, *states] if is_worst else [*states, state])[:STATES_MAX])
+    line["level"] = level if is_worst else line["level"]
 
 
 def _declared(throttle: throttle_rows.Row) -> str:
@@ -121,13 +144,13 @@ def _sum_up(
         hits=sum(min(hits, requests) for requests, hits in counts),
         outcomes=commonest_first(sum((Counter(each["outcomes"]) for each in recent), Counter())),
         reasons=reasons,
-        reasons_say=listed(reasons),
+        reasons_say=listed(dict(sorted(reasons.items()))),  # by name, so that they keep their places
         open=_count_open(declared),
         paused_seconds=max((row["paused_seconds"] for row in declared), default=0.0),
         quota_says=throttle_text.quota_line(least) if least else "",
         level=level,
         says="; ".join(states) or (ACTIVE if is_called else NEVER_CALLED),
-        advice="" if is_called else f"The running workers have not called it. {ADVICE}.",
+        advice="" if is_called or states else f"The running workers have not called it. {ADVICE}.",
         parts=_list_parts(origin, throttles),
     )
 
@@ -167,7 +190,8 @@ def _describe_part(name: str, throttles: Sequence[throttle_rows.Row]) -> Part:
 def _trouble_of(throttle: throttle_rows.Row) -> str:
     """Return in a few words why a throttle keeps callers out, or ""."""
     if throttle["breaker_open"] and throttle["failure"]:
-        return f"{throttle['says']} ({throttle_text.last_failure(throttle)})"
+        waits = "" if throttle_rows.is_failing(throttle) else ", waits for a request"
+        return f"{throttle['says']} ({throttle_text.last_failure(throttle)}){waits}"
     if throttle_rows.is_blocked(throttle):
         return throttle["says"]
     if throttle_rows.is_spent(throttle):
@@ -176,7 +200,7 @@ def _trouble_of(throttle: throttle_rows.Row) -> str:
 
 
 def _level_of(throttle: throttle_rows.Row) -> str:
-    if throttle["breaker_open"]:
+    if throttle_rows.is_failing(throttle):
         return "bad"
     return "care" if _trouble_of(throttle) else "well"
 
@@ -194,7 +218,9 @@ def _of_keys(throttles: Sequence[throttle_rows.Row]) -> list[str]:
     if not paused:
         return []
     left = span(max(row["paused_seconds"] for row in paused))
-    keys = len({facts_of(row["name"]).credentials for row in paused})
+    # The same key has another digest under each model, and only a worker that has paused it knows that it is the same.
+    digests = Counter(parent for parent, _ in {(row["parent"], facts_of(row["name"]).credentials) for row in paused})
+    keys = max(*digests.values(), len({row["holder"] for row in paused} - {None}))
     return [f"a key is paused for {left}" if keys == 1 else f"{keys:,} keys are paused for up to {left}"]
 
 
@@ -210,7 +236,7 @@ def with_parts(rows: Iterable[Row]) -> list[Mapping[str, Any]]:
     for row in rows:
         lines.append({**row, "id": row["origin"], "name": row["origin"]})
         lines += [
-            {**each, "id": f"{row['origin']}\0{each['throttle']}", "name": f"  {each['name']}"} for each in row["parts"]
+            {**each, "id": f"{row['origin']}\0{each['name']}", "name": f"  {each['name']}"} for each in row["parts"]
         ]
     return lines
 
@@ -218,7 +244,7 @@ def with_parts(rows: Iterable[Row]) -> list[Mapping[str, Any]]:
 def summary(line: Mapping[str, Any]) -> list[str]:
     """Return the full name, the counts and the advice of the line selected in `peerage top`."""
     if "throttle" in line:
-        return [f"{line['throttle']}: {line['says']}"]
+        return [f"{line['throttle'] or line['name'].strip()}: {line['says']}"]
     outcomes = "".join(f", {count:,} {outcome}" for outcome, count in line["outcomes"].items())
     counts = f"{counted(line['requests'], 'request')} in five minutes: {counted(line['hits'], 'hit')}{outcomes}"
     if line["reasons"]:

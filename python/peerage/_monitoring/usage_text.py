@@ -157,11 +157,16 @@ def failure(row: Row) -> str:
 
 
 def hang(row: Row) -> str:
-    """Return in a few words how an origin hangs."""
+    """Return in a few words how an origin, or one kind of its requests, hangs."""
     found = row["hang"]
     if found["is_total"]:
         return f"no answer for {span(found['seconds'])}"
     return f"no answer to {counted(found['waiting'], 'request')} for up to {span(found['seconds'])}"
+
+
+def trouble(kind: Row) -> str:
+    """Return in a few words what is wrong with one kind of request."""
+    return hang(kind) if kind["hang"] else f"failed with {failure(kind)}"
 
 
 def failure_lines(rows: Sequence[Row]) -> list[str]:
@@ -235,7 +240,7 @@ def report(row: Row) -> list[str]:
         + (f", {duration(row['seconds'] / row['runs'])} on average" if row["runs"] else "")
         + (f"; {row['failed']:,} failed" if row["failed"] else ""),
         **({"last failure": failure(row)} if row["failure"] else {}),
-        **({"hangs": hang(row)} if row.get("hang") else {}),
+        **{f"{kind['kind'] or 'trouble'} ": trouble(kind) for kind in row.get("kinds", ())},
         **_reasons(row),
         "net gain": _net_gain(row),
         **({"break-even": _break_even(row["pays_from"])} if row.get("pays_from") else {}),

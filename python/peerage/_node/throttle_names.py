@@ -66,13 +66,16 @@ def is_of_visitor(name: str) -> bool:
 
 
 def of_part(declared: str, path_pattern: str | None, model: str | None) -> str:
-    """Return the name for a pattern of paths, a model, or a model under that pattern.
-
-    A model's name is shown, so an unusual one is replaced by a digest."""
+    """Return the name for a pattern of paths, a model, or a model under that pattern."""
     end = "" if path_pattern is None else PATH_MARK + _abridged(path_pattern, PATH_BYTES_MAX)
     if model is not None:
-        end += MODEL_MARK + (_abridged(model, MODEL_BYTES_MAX) if _PLAIN_MODEL.fullmatch(model) else _digest(model))
+        end += MODEL_MARK + shown_model(model)
     return _abridged(declared, _PART_BYTES_MAX - len(end.encode())) + end
+
+
+def shown_model(model: str) -> str:
+    """Return the name under which a model is shown. A visitor may have chosen it, so an unusual one is a digest."""
+    return _abridged(model, MODEL_BYTES_MAX) if _PLAIN_MODEL.fullmatch(model) else _digest(model)
 
 
 def of_others(name: str) -> str:

@@ -92,7 +92,7 @@ class Block(_native.Blocks):
             raise self._refusal(*verdict)
 
     def _refusal(self, answer: int, retry_after_ms: int) -> ThrottledError:
-        error = refusal(self.name, answer, retry_after_ms)
+        error = refusal(self.name, answer, retry_after_ms, self._limits)
         _reports.note_refusal(self.name, self._limits, error.reason)
         _hints.after_refusal(self._node, self.name, error.reason)
         return error

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from .._base import checks
 from .._errors.throttled import UNKNOWN_RETRY_S, ThrottledError
 from .._native import wall_ms
@@ -19,9 +21,11 @@ _REASONS = {
 }
 
 
-def refusal(name: str, answer: int, retry_after_ms: int) -> ThrottledError:
+def refusal(name: str, answer: int, retry_after_ms: int, limits: Container[str]) -> ThrottledError:
     """Return the exception for a refusal. Its text has no time, so that the log can tell repeated ones."""
     reason, explanation = _REASONS[answer]
+    if reason == "rate" and "quota" in limits:  # the engine has one answer for both
+        explanation = f"its quota is spent, or {explanation}" if "rate" in limits else "its quota is spent"
     text = f"the throttle {checks.shown(name)} has refused this call: {explanation}"
     error = ThrottledError(text, name=name, reason=reason, retry_after=retry_after_ms / 1000 or UNKNOWN_RETRY_S)
     if retry_after_ms:

@@ -38,6 +38,7 @@ class History:
     refusal: Event | None = None
     pause: Event | None = None  # the cause of the pause that ends last, and that end
     pattern: str | None = None  # the pattern of the `throttle` dict that has given it its limits
+    holder: str | None = None  # the digest that its paused credentials have under all models
 
 
 # The histories by name, with the most recently used one last. Those of models and users are kept apart, so that they
@@ -159,8 +160,7 @@ def rows(native: _native.Node) -> list[dict[str, Any]]:
 def _describe(history: History) -> dict[str, Any]:
     now_ms = _native.wall_ms()
     fields: dict[str, Any] = {"limits": history.limits}
-    if history.pattern is not None:
-        fields["pattern"] = history.pattern
+    fields |= {field: text for field in ("pattern", "holder") if (text := getattr(history, field))}
     for field, event in ("failure", history.failure), ("refusal", history.refusal):
         if event is not None:
             fields[field] = printable(event.text[:LABEL_CHARS_MAX])

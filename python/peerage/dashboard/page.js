@@ -283,6 +283,16 @@ function recognize(members) {
   });
 }
 
+/* Says which time the counts of upstreams cover. A worker takes its counts along when it ends, so they fall at a reload. */
+function showPeriod({ members, time, history: { kept, step_s: stepS } }) {
+  const starts = members.filter((row) => row.started && !row.ended && row.role !== "guest").map((row) => row.started);
+  const young = starts.filter((started) => time - started < kept * stepS);
+  let words = "in the last five minutes";
+  if (young.length && young.length < starts.length) words += ", but for those of workers that have ended";
+  else if (young.length) words = `since the workers started at ${clock(Math.min(...young))}`;
+  write(find("#period"), words);
+}
+
 function show(seen) {
   seen.members = recognize(seen.members).map((row) => ({ ...row, time: seen.time }));
   hosts = new Set(seen.members.map((row) => row.host).filter(Boolean));
@@ -292,6 +302,7 @@ function show(seen) {
   workers.update(seen.members);
   functions.update(seen.functions);
   caches.update(seen.caches);
+  showPeriod(seen);
   showSchedules(seen);
   showThrottles(seen);
   showUncached(seen);

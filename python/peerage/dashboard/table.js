@@ -41,16 +41,22 @@ export function writeLines(element, text) {
 export const withCode = (sentence) =>
   sentence.split(/`([^`]+)`/).map((words, at) => (at % 2 ? make("code", {}, words) : visible(words)));
 
-/* Writes a sentence with code like writeLines. */
-function writeSentence(element, sentence) {
-  if (element.dataset.sentence === sentence) return;
-  element.dataset.sentence = sentence;
-  writeLines(element, "");
-  element.append(...withCode(sentence));
+/* Writes a sentence with code. It keeps its room while the page is read, or if only its figures have changed. */
+function writeSentence(element, sentence, still = true) {
+  if (element.dataset.sentence !== sentence) {
+    element.dataset.sentence = sentence;
+    writeLines(element, "");
+    element.append(...withCode(sentence));
+  }
+  const shape = `${innerWidth} ${sentence.replace(/\d[\d,.]*/g, "")}`;
+  if (!still && element.dataset.shape !== shape) {
+    element.dataset.shape = shape;
+    element.style.minHeight = "";
+  }
 }
 
 /* Lets a name wrap after its dots, colons and slashes, rather than within a word. */
-function allowBreaks(name) {
+export function allowBreaks(name) {
   const parts = name.textContent.split(/(?<=[.:/])(?![.:/])/);
   if (parts.length > 1 && !name.childElementCount) name.replaceChildren(...parts.flatMap((part) => [part, make("wbr")]));
 }
@@ -175,7 +181,7 @@ export class Table {
       item.note.remove();
       item.note = null;
     }
-    if (item.note) writeSentence(item.note.querySelector("p"), words);
+    if (item.note) writeSentence(item.note.querySelector("p"), words, still);
   }
 
   /* Fits notes and details to the table's width. They span the visible columns, of which a phone has fewer. */

@@ -1,7 +1,7 @@
 /* The table of named upstreams, each followed by its models and patterns. It is hidden if the application has named none. */
 
 import { count, part, text } from "./say.js";
-import { Table, make, write, writeLines } from "./table.js";
+import { Table, allowBreaks, make, write, writeLines } from "./table.js";
 
 const section = document.querySelector("#upstreams");
 
@@ -16,7 +16,7 @@ function describeRequests({ requests, hits, outcomes }) {
 }
 
 const facts = (line) => [
-  isPart(line) ? `throttle ${line.throttle}` : describeRequests(line),
+  isPart(line) ? (line.throttle ? `throttle ${line.throttle}` : "no request has fitted this pattern") : describeRequests(line),
   line.open !== null && `${count(line.open)} open`,
   line.quota_says && `quota left: ${line.quota_says}`,
 ].filter(Boolean).join(" · ");
@@ -32,6 +32,7 @@ function writeName(line, cell) {
 
 function writeState(line, cell) {
   write(cell, line.says);
+  allowBreaks(cell);
   cell.className = `whole ${line.level === "bad" ? "bad" : needsCare(line) ? "care" : "soft"}`;
 }
 
@@ -41,7 +42,7 @@ const saying = (say) => (line, cell) => write(cell, say(line));
 const hitRate = (line) => (isPart(line) ? "" : line.requests ? text(part(line.hits / line.requests)) : "–");
 
 const table = new Table(section, {
-  id: (line) => JSON.stringify([line.upstream.origin, line.throttle]),
+  id: (line) => JSON.stringify([line.upstream.origin, line.name]),
   order: (line) => line.upstream.origin,
   then: (line) => `${line.upstream.origin}\0${isPart(line) ? line.name : ""}`,
   first: (line) => needsCare(line) || needsCare(line.upstream),

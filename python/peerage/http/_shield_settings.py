@@ -78,6 +78,7 @@ class Shield(Front):
 
     def _make_site(self, origin: str) -> Site:
         counts = origin_named(self.stores[0].node, self.stores[0].names, origin)
+        counts.usage.doubters.add(self.options.patterns)
         return Site(counts, counts.label, generations.former_tag(origin), *directory.place_of(origin))
 
     # Which request is a read.

@@ -179,6 +179,33 @@ tests:
           - {labels: '{alertname="PeerageUpstreamFails", function="breaks"}', value: 1}
           - {labels: '{alertname="PeerageUpstreamHangs", function="hangs"}', value: 1}
 
+  - name: one kind of request alerts beside healthy ones, but not if it is slow or some visitors get a 401
+    interval: 30s
+    input_series:
+      - {series: 'peerage_function_fetches_total{job="web", function="api", kind="GET", outcome="good"}', values: 0+900x20}
+      - {series: 'peerage_function_fetches_total{job="web", function="api", kind="GET", outcome="rejected"}', values: 0+300x20}
+      - {series: 'peerage_function_fetches_total{job="web", function="api", kind="model down", outcome="failed"}', values: 0+10x20}
+      - {series: 'peerage_function_failure_age_seconds{job="web", function="api", kind="model down", cause="HTTP 500"}', values: 1x20}
+      - {series: 'peerage_function_fetches_total{job="web", function="api", kind="model shut", outcome="rejected"}', values: 0+10x20}
+      - {series: 'peerage_function_hang_seconds{job="web", function="api", kind="model hangs"}', values: 0+30x20}
+      - {series: 'peerage_function_hang_seconds{job="web", function="api", kind="model slow"}', values: 90x20}
+      - {series: 'peerage_function_fetches_total{job="web", function="api", kind="model slow", outcome="good"}', values: 0+1x20}
+    promql_expr_test:
+      - expr: count by (alertname, kind) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="PeerageUpstreamFails", kind="model down"}', value: 1}
+          - {labels: '{alertname="PeerageUpstreamRejects", kind="model shut"}', value: 1}
+          - {labels: '{alertname="PeerageUpstreamHangs", kind="model hangs"}', value: 1}
+    alert_rule_test:
+      - alertname: PeerageUpstreamFails
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: web, function: api, kind: model down}
+            exp_annotations:
+              summary: 100% of the requests to api (model down) fail, last with HTTP 500
+              action: Check that upstream, and the network to it
+
   - name: a breaker alerts once for all workers, also if trials close it for moments, but not if it was open briefly
     interval: 30s
     input_series:

@@ -31,6 +31,7 @@ class Window(NamedTuple):
 
     remaining: str
     reset: str
+    header: str = "RateLimit"  # the one that has the reset
 
     @property
     def is_spent(self) -> bool:
@@ -48,9 +49,9 @@ def windows_of(headers: Headers) -> list[Window]:
     """Return all limits that the headers report on."""
     windows = _windows_of_ietf(text_of(headers, "ratelimit"))
     for count, *resets in _COUNTS_AND_RESETS:
-        reset = next(filter(None, (text_of(headers, name) for name in resets)), "")
-        windows.append(Window(text_of(headers, count), reset))
-    return [window for window in windows if any(window)]
+        header = next((name for name in resets if text_of(headers, name)), resets[0])
+        windows.append(Window(text_of(headers, count), text_of(headers, header), header))
+    return [window for window in windows if window.remaining or window.reset]
 
 
 def text_of(headers: Headers, name: str) -> str:

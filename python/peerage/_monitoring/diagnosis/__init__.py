@@ -16,7 +16,8 @@ and whoever wants a verdict adds these descriptions up:
     failures.py     the last failure of a function, and the stale results that hide it
     latest_runs.py  its latest runs, which show whether it fails now
     refusals.py     recognizes the failures that are a throttle's refusals
-    traffic.py      the outcomes of an origin's requests, and whether it hangs
+    traffic.py      the outcomes of an origin's requests
+    kinds.py        whether a model or a method of an origin fails or hangs
     upstreams.py    the origins that `upstream` has named
     origins.py      the verdict on an origin of a shielded HTTP client, in words
     queries.py      the queries that cause the misses

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from .rows import RecentFailure, WorkerRow
 
 RECENT_S = 300.0  # a failure counts as recent for as long as the dashboard counts the failed run
+PRESENT_S = 6  # what has not run for longer may have recovered, and is shown with its time
 MOMENT_S = 3.0  # a failure this recent counts as the present, even if another run has succeeded since
 NAME_LENGTH_MAX = 120
 

@@ -16,4 +16,4 @@ CACHES = frozenset(
     }
 )
 
-RETRY_AFTER = "Retry-After"  # the cause of a pause that an upstream has asked for
+RETRY_AFTER = "Retry-After"  # the usual cause of a pause that an upstream has asked for

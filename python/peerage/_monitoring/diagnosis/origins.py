@@ -6,10 +6,12 @@ and its upstream decides most of what is stored. So its verdict has sentences of
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from . import cures, refusals, traffic
+from .failures import PRESENT_S, RECENT_S
 from .traffic import DETAIL
 
 if TYPE_CHECKING:
@@ -25,8 +27,7 @@ STALE = "outdated"
 CACHE_CONTROL = "cache-control"
 UPLOAD = "upload"
 
-PRESENT_S = 6.0  # a reason that is older than this is shown with its time
-RECENT_S = 300.0  # a reason that is older than this gets no advice
+DOUBTS_MIN = 20  # this many POSTs that a pattern should perhaps have made reads get advice
 
 # Why a response is not stored, by the `detail` of its `Cache-Status`. Each text continues the words "Most responses".
 UNSTORED = {
@@ -51,8 +52,7 @@ UNSTORED = {
 # Why the cache may not answer a request. Each text continues the words "Most requests".
 _WITH_HEADER = "have the header `{}`, which only the upstream can answer."
 UNCACHED = {
-    "method": "count as writes. If a POST only reads, name it in `ttl=`, with its method and its whole path. The log "
-    "says why such a pattern has no effect.",
+    "method": "count as writes. If a POST only reads, name it in `ttl=`, with its method and its whole path.",
     CACHE_CONTROL: "have a `Cache-Control` header that rules stored responses out, such as `no-cache`. If the client "
     "sends it without need, put that header into `ignore_headers=`.",
     UPLOAD: "stream their body, so that no key can be made of it. Pass the body as bytes.",
@@ -85,7 +85,11 @@ def name_of_limit(status: str) -> str:
 
 def is_limit(failure: RecentFailure | None) -> bool:
     """Return whether this failure is a rate limit of the upstream."""
-    return failure is not None and failure["exception"].endswith((TOO_MANY_REQUESTS, _AS_LIMIT))
+    return failure is not None and is_name_of_limit(failure["exception"])
+
+
+def is_name_of_limit(name: str) -> bool:
+    return name.endswith((TOO_MANY_REQUESTS, _AS_LIMIT))
 
 
 def only_reads(row: WorkerRow) -> WorkerRow:
@@ -120,6 +124,25 @@ def without_ended(counts: Mapping[str, int], total: WorkerRow) -> dict[str, int]
     """Return the counts without the reasons that no request has had for long."""
     agos_s = {reason: traffic.reason_ago_s(total["traffic"], reason) or 0.0 for reason in counts}
     return {reason: count for reason, count in counts.items() if agos_s[reason] <= RECENT_S}
+
+
+def without_models(uncached: dict[str, int], total: WorkerRow) -> dict[str, int]:
+    """Return the counts without the POSTs to models, which few applications want to cache."""
+    kinds = [each for each in total["traffic"] if not each["is_stream"] and each["kind"] not in ("GET", "HEAD")]
+    if "method" not in uncached or not any(each["is_model"] for each in kinds):
+        return uncached
+    writes = sum(sum(traffic.fates_of(each).values()) for each in kinds if not each["is_model"])
+    return traffic.commonest_first(uncached | {"method": min(uncached["method"], writes)})
+
+
+def explain_patterns(total: WorkerRow) -> str:
+    """Return why patterns of `ttl` cache no POST in any worker, or ""."""
+    doubts = [doubt for each in total["traffic"] for doubt in each["doubts"]]
+    working = {digest for digest, _, sentence in doubts if not sentence}
+    posts: Counter[str] = Counter()
+    for digest, count, sentence in doubts:
+        posts[sentence] += 0 if digest in working else count
+    return " ".join(f"{sentence}." for sentence, count in sorted(posts.items()) if count >= DOUBTS_MIN)
 
 
 def explain_uncached(uncached: Mapping[str, int], total: WorkerRow) -> str:
@@ -165,4 +188,6 @@ def failure_advice(failure: RecentFailure | None) -> str:
     """Return what to do about an origin that fails."""
     if is_limit(failure):
         return "The upstream asks for fewer requests: give the client a throttle, or lower that throttle's rate"
+    if failure and failure["exception"] in ("HTTP 401", "HTTP 402", "HTTP 403", "HTTP 407"):
+        return "Check the credentials of these requests, and their account"
     return "Check that upstream, and the network to it"

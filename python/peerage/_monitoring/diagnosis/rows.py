@@ -5,15 +5,16 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING, Literal, NamedTuple, TypedDict, cast
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypedDict, cast
 from urllib.parse import unquote
 
 from ..._keys.keys import MANY_END, without_versions
 from ..._node.usage import shown
-from . import refusals
+from . import refusals, traffic
 
 if TYPE_CHECKING:
-    from .traffic import Hang, TrafficRow
+    from .kinds import Hang
+    from .kinds import Kind as KindOfRequest
 
 # The causes of a miss, in the order of `enum miss_cause` in native/core/store/tallies.h.
 CAUSE_TEXTS = {
@@ -208,7 +209,7 @@ class WorkerRow(_Counted):
     following_seconds: float  # these three are explained in call_costs.py
     preparing_seconds: float
     deferred_seconds: float
-    traffic: list[TrafficRow]  # for an origin, one row from each worker
+    traffic: list[traffic.TrafficRow]  # for an origin, one row from each worker for each kind of request
 
 
 class Row(_Counted):
@@ -225,7 +226,8 @@ class Row(_Counted):
     outcomes: dict[str, int]  # for an origin, the requests that were no hits, by outcome
     reasons: dict[str, int]  # the same requests, by reason
     recent: dict[str, dict[str, int]]  # those "outcomes" and "reasons" for the last five minutes
-    hang: Hang | None
+    kinds: list[KindOfRequest]  # for an origin, those that have trouble
+    hang: Hang | None  # that of the worst of them
     new_arguments: list[str]  # the parameters that make the keys new
     queries: list[BlamedQuery]
     says: str  # the verdict and its cure in words
@@ -347,7 +349,7 @@ def add_row(total: WorkerRow, row: WorkerRow) -> None:
         total["slices"][table] = min(read, total["slices"].get(table, read))
     total["queries"] += row.get("queries", ())
     total["polled"] = sorted({*total["polled"], *row.get("polled", ())})
-    total["traffic"] += row.get("traffic", ())
+    total["traffic"] += [traffic.DEFAULTS | each for each in row.get("traffic", ())]
     total["caller"] = total["caller"] or row.get("caller", "")
     total["failure"] = merge_failures([total["failure"], row.get("failure")])
     total["succeeded_ago_seconds"] = latest_of(total["succeeded_ago_seconds"], row.get("succeeded_ago_seconds"))
@@ -361,6 +363,7 @@ def latest_of(*agos: float | None) -> float | None:
 def aged(row: WorkerRow, seconds: float) -> WorkerRow:
     """Return a row with its ages increased by some seconds, so that the times of all workers can be compared."""
     later = row.copy()
+    later["traffic"] = cast("Any", [{**each, "age_seconds": seconds} for each in row.get("traffic", ())])
     if failure := row.get("failure"):
         refused_ago_s = failure["refused_ago_seconds"]
         later["failure"] = {

@@ -12,12 +12,13 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from . import origins, traffic
+from . import failures, kinds, origins, traffic
 from .rows import CAUSES, OWN_CACHES, WorkerRow
 
 NAMES_MAX = 200
+KINDS_MAX = 100  # of all origins together
 OTHER = ("(other)", "(other)")  # the labels `cache` and `function` of all names beyond NAMES_MAX
 
 
@@ -39,10 +40,17 @@ METRICS = {
     "requests": Metric(True, "An origin's requests in this worker, by their outcome", "outcome"),
     "broken_streams": Metric(True, "An origin's streams in this worker that broke off after they had begun"),
     "silent_seconds": Metric(False, "For how long this worker's requests to an origin have got no response"),
+    "fetches": Metric(True, "What this worker has sent to an origin, by its kind and by how it has ended", "outcome"),
+    "hang_seconds": Metric(False, "For how long one kind of request has hung in this worker, while it does"),
+    "failure_age_seconds": Metric(False, "The age of the last failure of a kind that fails in this worker"),
     "entries": Metric(False, "Entries in this worker's memory, including backups and copies"),
     "bytes": Metric(False, "The memory that the entries take in this worker"),
     "stale_age_seconds": Metric(False, "The age of the oldest stale result that hides failed runs, while there is one"),
 }
+
+_AGES = "stale_age_seconds", "hang_seconds", "failure_age_seconds"  # they have a series only while they apply
+
+Series = tuple[str, str, str, str, str]  # the fields of a Point, but for its value
 
 
 class Point(NamedTuple):
@@ -53,6 +61,7 @@ class Point(NamedTuple):
     function: str
     cause: str
     value: float
+    kind: str = ""  # of an origin's requests
 
 
 class MetricSeries:
@@ -62,21 +71,26 @@ class MetricSeries:
         self._read_rows = read_rows
         self._lock = threading.Lock()  # Prometheus and OpenTelemetry may read at the same time
         self._labelled: set[tuple[str, str]] = set()
-        self._values: dict[tuple[str, str, str, str], float] = {}
+        self._kinds: set[tuple[str, str, str]] = set()  # those that have a label
+        self._values: dict[Series, float] = {}
 
     def read(self) -> list[Point]:
         """Return the present value of each series. Except for the ages, one that has appeared is always returned."""
         rows = self._read_rows()
         with self._lock:
             sums = dict.fromkeys(self._values, 0.0)
+            ages: dict[Series, float] = {}
             # If one reading finds more names than have room, those with the most memory and traffic come first.
             for row in _by_importance(rows):
                 if _is_idle(row) and len(self._labelled) >= NAMES_MAX // 2:
                     continue
                 cache, function = self._labels_of(row)
-                for metric, cause, value in _values_of(row):
-                    series = metric, cache, function, cause
-                    sums[series] = sums.get(series, 0.0) + value
+                for metric, cause, value, *kind in (*_values_of(row), *_ages_of(row)):
+                    series = metric, cache, function, cause, self._label_of_kind(cache, function, *kind) if kind else ""
+                    if metric in _AGES:
+                        ages[series] = max(ages.get(series, 0.0), value)
+                    else:
+                        sums[series] = sums.get(series, 0.0) + value
             # Threads count without a lock, so a count can fall slightly. That must not look like a restart.
             for series, value in sums.items():
                 is_counter = METRICS[series[0]].is_counter
@@ -84,15 +98,12 @@ class MetricSeries:
                     self._values[series] = max(value, self._values.get(series, 0.0))
                 else:
                     self._values[series] = value
-            return [Point(*series, value) for series, value in (self._values | self._stale_ages(rows)).items()]
+            return [Point(*series[:4], value, series[4]) for series, value in (self._values | ages).items()]
 
-    def _stale_ages(self, rows: list[WorkerRow]) -> dict[tuple[str, str, str, str], float]:
-        ages: dict[tuple[str, str, str, str], float] = {}
-        for row in rows:
-            if (failure := row["failure"]) and failure["stale_seconds"]:
-                series = "stale_age_seconds", *self._labels_of(row), failure["exception"]
-                ages[series] = max(ages.get(series, 0.0), failure["stale_seconds"])
-        return ages
+    def _label_of_kind(self, cache: str, function: str, kind: str) -> str:
+        if len(self._kinds) < KINDS_MAX:
+            self._kinds.add((cache, function, kind))
+        return kind if kind and (cache, function, kind) in self._kinds else OTHER[0]
 
     def _labels_of(self, row: WorkerRow) -> tuple[str, str]:
         """Return the labels `cache` and `function` of a row, and reserve them if there is room."""
@@ -103,7 +114,7 @@ class MetricSeries:
 
 
 def _is_idle(row: WorkerRow) -> bool:
-    return not any(value for _, _, value in _values_of(row))
+    return not any(value for _, _, value, *_ in _values_of(row))
 
 
 def _by_importance(rows: list[WorkerRow]) -> list[WorkerRow]:
@@ -113,7 +124,7 @@ def _by_importance(rows: list[WorkerRow]) -> list[WorkerRow]:
     return sorted(rows, key=lambda row: -row["bytes"] / size - row["requests"] / requests)
 
 
-def _values_of(row: WorkerRow) -> Iterable[tuple[str, str, float]]:
+def _values_of(row: WorkerRow) -> Iterable[tuple[Any, ...]]:
     """Return (metric, cause, value) for each series of a row."""
     causes: tuple[str, ...] = ()
     if not row["cache"].startswith(OWN_CACHES):
@@ -132,18 +143,34 @@ def _values_of(row: WorkerRow) -> Iterable[tuple[str, str, float]]:
     ]
 
 
-def _of_origin(row: WorkerRow) -> Iterable[tuple[str, str, float]]:
+def _of_origin(row: WorkerRow) -> Iterable[tuple[Any, ...]]:
     """Return (metric, cause, value) for each series that only an origin has.
 
     A reason's series begins with its first request, because most origins have only one or two of the many reasons.
+    Those of a kind have that too, unless its upstream has only declined it, as it does a model that a visitor invents.
     """
     requests = row["traffic"]
     outcomes = traffic.count_by(requests, "outcome")
+    fates = [(kinds.name_of(each), traffic.fates_of(each)) for each in requests]
+    fates = [(name, counts) for name, counts in fates if sum(counts.values()) > counts["declined"]]
     return [
         ("requests", "hit", row["hits"]),
         ("requests", "waited", row["waited"]),
         *(("requests", outcome, outcomes.get(outcome, 0)) for outcome in traffic.OUTCOMES),
         *(("uncached", reason, count) for reason, count in origins.count_uncached(row).items()),
         ("broken_streams", "", sum(each["broken"] for each in requests)),
-        ("silent_seconds", "", traffic.silence_s(requests)),
+        ("silent_seconds", "", kinds.verdict_on(requests).silent_s),
+        *(("fetches", fate, count, name) for name, counts in fates for fate, count in counts.items()),
     ]
+
+
+def _ages_of(row: WorkerRow) -> Iterable[tuple[Any, ...]]:
+    """Yield the same for the present troubles of a row."""
+    if (failure := row["failure"]) and failure["stale_seconds"]:
+        yield "stale_age_seconds", failure["exception"], failure["stale_seconds"]
+    for each in row["traffic"]:
+        found = kinds.verdict_on([each])
+        if found.hang and found.hang["is_total"]:
+            yield "hang_seconds", "", found.hang["seconds"], kinds.name_of(each)
+        if found.failing and not found.is_refusal and found.failing["ago_seconds"] <= failures.RECENT_S:
+            yield "failure_age_seconds", found.cause, found.failing["ago_seconds"], kinds.name_of(each)

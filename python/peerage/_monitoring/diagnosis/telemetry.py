@@ -54,7 +54,7 @@ class _Collected:
         """Begin without a reading. `metrics` has the name of each metric's third label."""
         self._api = api
         self._metrics = metrics
-        self._unread: dict[str, dict[tuple[str, str, str, str], float]] = {}
+        self._unread: dict[str, dict[tuple[str, ...], float]] = {}
 
     def observe(self, metric: str, _options: object) -> list[Any]:
         """Return the observations of one metric. A metric that is asked for again begins a new reading."""
@@ -67,19 +67,17 @@ class _Collected:
         return [self._api.Observation(value, _attributes(label, *labels)) for labels, value in values.items()]
 
 
-def _read_all(metrics: list[str]) -> dict[str, dict[tuple[str, str, str, str], float]]:
-    """Return each metric's values by address, cache, function and cause. Nodes without an address are added up."""
-    values: dict[str, dict[tuple[str, str, str, str], float]] = {metric: defaultdict(float) for metric in metrics}
+def _read_all(metrics: list[str]) -> dict[str, dict[tuple[str, ...], float]]:
+    """Return each metric's values by address and labels. Nodes without an address are added up."""
+    values: dict[str, dict[tuple[str, ...], float]] = {metric: defaultdict(float) for metric in metrics}
     for source, native in list(_sources.items()):
         address = native.address()
         for point in source.read_series():
-            values[point.metric][address, point.cache, point.function, point.cause] += point.value
+            values[point.metric][address, point.cache, point.function, point.cause, point.kind] += point.value
     return values
 
 
-def _attributes(label: str, address: str, cache: str, function: str, cause: str) -> dict[str, str]:
+def _attributes(label: str, address: str, cache: str, function: str, cause: str, kind: str) -> dict[str, str]:
     """Return the attributes of a series. The cache and the function have the same attribute names as in spans."""
     attributes = {"peerage.address": address, "peerage.cache": cache, "code.function.name": function}
-    if cause:
-        return attributes | {f"peerage.{label}": cause}
-    return attributes
+    return attributes | {f"peerage.{name}": value for name, value in ((label, cause), ("kind", kind)) if value}

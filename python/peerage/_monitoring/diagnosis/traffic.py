@@ -1,16 +1,16 @@
 """Reports the requests of this process to one origin (native/core/http/counts.h), and adds up those of a fleet.
 
 A request has one outcome. Unless it is a hit, it also has one reason: the `detail` of its `Cache-Status`, or one of
-those in origins.py. A fetch that was sent counts as a function's run does, so the same rules say whether an origin
-fails. One that a throttle has refused is no run, and only those rules count it as a failure.
+those in origins.py. A fetch that was sent counts as a function's run does. kinds.py judges the origin's health.
 """
 
 from __future__ import annotations
 
 import time
+import weakref
 from collections import Counter, deque
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple, TypedDict
+from typing import TYPE_CHECKING, Any, NamedTuple, TypedDict
 
 from ..._node.usage import Totals, Usage
 from . import failures
@@ -30,11 +30,6 @@ CANCELLED = "cancelled"  # its caller has left
 OUTCOMES = ANSWERED, FAILED, HIDDEN, REFUSED, CANCELLED
 _FIRST_OUTCOME = 3  # the number of the first of them in `enum http_outcome`
 
-HANG_S = 4.0  # a request that waits this long hangs; a monitor learns of that up to six seconds later
-HANG_USUAL_TIMES = 3  # a slow upstream hangs only after this many times its usual duration
-LONG_S = 10.0  # the limit if fewer than SEVERAL requests wait, and the upstream answers others
-SEVERAL = 3
-
 
 class Requests(NamedTuple):
     """The requests with one outcome and one reason."""
@@ -47,28 +42,23 @@ class Requests(NamedTuple):
 
 
 class TrafficRow(TypedDict):
-    """What one worker knows about one kind of request to an origin. The first row has the counts of all kinds."""
+    """What one worker knows about one kind of request to an origin. The first row has the counts of all kinds.
+
+    It has further fields, which go from one engine to another (native/binding/http_health.c)."""
 
     requests: list[Requests]
     broken: int  # the streams that have broken off after their request was counted
     passed: tuple[int, int, float]  # the number, failures and seconds of the fetches that were not for the cache
-    waiting: int  # the requests that were sent to the upstream, and are not answered yet
-    overdue: int  # those of them that are older than HANG_S
-    given_up: int  # the requests that have given up waiting, in the present series
-    oldest_seconds: float  # the age of the oldest waiting request
-    silent_seconds: float
-    heard_ago_seconds: float | None  # since the last response with any status
-    usual_seconds: float  # the median duration of the successful fetches
-    slowest_seconds: float  # the longest successful fetch in the recent steps
+    doubts: list[tuple[int, int, str]]  # see `Patterns.doubts` in http/_options/ttl_patterns.py
+    kind: str  # the name of a model or a method
+    is_model: bool
+    is_stream: bool
 
 
-class Hang(TypedDict):
-    """How an origin keeps its callers waiting."""
-
-    seconds: float
-    waiting: int
-    is_total: bool  # it has answered no other request meanwhile
-    is_serious: bool
+FATES = "good", "declined", "rejected", "failed"  # the fields that count a kind's fetches, by `enum http_fate`
+# The fields that a row may lack: those that only the first has, and those that the previous release has not.
+DEFAULTS: Any = {"requests": (), "broken": 0, "passed": (0, 0, 0), "doubts": (), "kind": ""}
+DEFAULTS |= dict.fromkeys(("is_model", "is_stream", *FATES), 0)
 
 
 class Reading(NamedTuple):
@@ -91,20 +81,15 @@ class Reading(NamedTuple):
     has_stored: bool
 
 
-class _Step(NamedTuple):
-    number: int
-    requests: Counter[tuple[int, str]]
-    refusals: int
-
-
 class Traffic(Usage):
     """The usage of an origin. The engine counts, and `totals` copies its counts into the fields."""
 
-    __slots__ = ("_counts", "_refusals", "_stepped", "_steps")
+    __slots__ = ("_counts", "_stepped", "_steps", "doubters")
 
     def __init__(self, names: Names, origin: str, counts: Counts) -> None:
         super().__init__(names, origin)
         self._counts = counts
+        self.doubters: weakref.WeakSet[Any] = weakref.WeakSet()  # the `Patterns` of its clients
         self.reset()
 
     def reset(self) -> None:
@@ -113,8 +98,7 @@ class Traffic(Usage):
         self.notes = {}
         self.last_failure = self.last_fault = self.last_refusal = None
         self._stepped: Counter[tuple[int, str]] = Counter()  # the requests that earlier steps have counted
-        self._steps: deque[_Step] = deque()
-        self._refusals = 0  # in this step
+        self._steps: deque[tuple[int, Counter[tuple[int, str]]]] = deque()  # the number and the requests of each
 
     def read(self) -> Reading:
         return Reading._make(self._counts.totals())
@@ -136,12 +120,8 @@ class Traffic(Usage):
 
     def note_cause(self, cause: type[BaseException] | str) -> str:
         """Note the class or the status with which a fetch has failed or was refused, and return its name."""
-        self.note_failure(cause, now := time.monotonic())
-        self._refusals += self.last_refusal == now
+        self.note_failure(cause, time.monotonic())
         return failures.name_of(cause)
-
-    def refusals_by_step(self) -> dict[float, int]:
-        return {step.number: step.refusals for step in list(self._steps)}
 
     def take_longest(self) -> float:
         return self._counts.take_longest()
@@ -153,42 +133,27 @@ class Traffic(Usage):
     def end_step(self, number: int, kept: int) -> None:
         """End a time step, which gets the requests since the last one. Keep only the last `kept` steps."""
         counted = Counter({(outcome, reason): total for outcome, reason, total, _ in self._counts.tallies()})
-        if (new := counted - self._stepped) or self._refusals:
-            self._steps.append(_Step(number, new, self._refusals))
-            self._refusals = 0
+        if new := counted - self._stepped:
+            self._steps.append((number, new))
             self._stepped = counted
-        while self._steps and not number - kept < self._steps[0].number <= number:
+        while self._steps and not number - kept < self._steps[0][0] <= number:
             self._steps.popleft()
 
     def describe(self) -> list[TrafficRow]:
         """Return a row for each kind of request. The previous release takes those for the rows of several workers."""
         recent: Counter[tuple[int, str]] = Counter()
-        for step in list(self._steps):
-            recent.update(step.requests)
+        for _, of_step in list(self._steps):
+            recent.update(of_step)
         requests = [
             Requests(OUTCOMES[outcome - _FIRST_OUTCOME], reason, total, recent[outcome, reason], ago_s)
             for outcome, reason, total, ago_s in self._counts.tallies()
         ]
         now = self.read()
-        rows = [_IDLE | kind for kind in self._counts.kinds() or [{}] * bool(requests or now.hits or now.waited)]
+        rows = [DEFAULTS | kind for kind in self._counts.kinds()]
         for first in rows[:1]:
-            first.update(requests=requests, broken=now.broken, passed=now.passed)
+            doubts = [doubt for patterns in self.doubters.copy() for doubt in patterns.doubts()]
+            first.update(requests=requests, broken=now.broken, passed=now.passed, doubts=doubts)
         return rows
-
-
-_IDLE = TrafficRow(
-    requests=[],
-    broken=0,
-    passed=(0, 0, 0.0),
-    waiting=0,
-    overdue=0,
-    given_up=0,
-    oldest_seconds=0.0,
-    silent_seconds=0.0,
-    heard_ago_seconds=None,
-    usual_seconds=0.0,
-    slowest_seconds=0.0,
-)
 
 
 def _requests_of(workers: Sequence[TrafficRow]) -> list[Requests]:
@@ -204,6 +169,11 @@ def count_by(workers: Sequence[TrafficRow], name: str, count: str = "total") -> 
     return commonest_first(counts)
 
 
+def fates_of(row: Any) -> dict[str, int]:
+    """Return the number of a kind's fetches by how they have ended."""
+    return {fate: row[fate] for fate in FATES}
+
+
 def commonest_first(counts: dict[str, int]) -> dict[str, int]:
     """Return the counts that are not zero, the greatest first."""
     return dict(sorted((item for item in counts.items() if item[1]), key=lambda item: (-item[1], item[0])))
@@ -212,26 +182,3 @@ def commonest_first(counts: dict[str, int]) -> dict[str, int]:
 def reason_ago_s(workers: Sequence[TrafficRow], reason: str) -> float | None:
     """Return the seconds since the last request with this reason."""
     return min((each.ago_seconds for each in _requests_of(workers) if each.reason == reason), default=None)
-
-
-def silence_s(workers: Sequence[TrafficRow]) -> float:
-    """Return for how long requests have waited while no worker has got a response."""
-    heard_s = [each["heard_ago_seconds"] for each in workers if each["heard_ago_seconds"] is not None]
-    return min([max((each["silent_seconds"] for each in workers), default=0.0), *heard_s])
-
-
-def hang_of(workers: Sequence[TrafficRow]) -> Hang | None:
-    """Return how an origin hangs, or None. While it answers some requests, a wait must be far longer than theirs."""
-    if not workers:
-        return None
-    silent_s = silence_s(workers)
-    if silent_s >= max(HANG_S, HANG_USUAL_TIMES * max(each["usual_seconds"] for each in workers)):
-        waiting = sum(each["waiting"] for each in workers)
-        is_serious = waiting + sum(each["given_up"] for each in workers) >= SEVERAL
-        return Hang(seconds=silent_s, waiting=waiting, is_total=True, is_serious=is_serious)
-    overdue = sum(each["overdue"] for each in workers)
-    oldest_s = max(each["oldest_seconds"] for each in workers)
-    slowest_s = max(each["slowest_seconds"] for each in workers)
-    if oldest_s >= max(HANG_S if overdue >= SEVERAL else LONG_S, 2 * slowest_s):
-        return Hang(seconds=oldest_s, waiting=overdue, is_total=False, is_serious=False)
-    return None

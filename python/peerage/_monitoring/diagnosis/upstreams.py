@@ -17,6 +17,7 @@ class NamedUpstream:
     cache: str
     # The throttle's name, if the caller has passed one; others are named after their origin.
     throttle: str | None = None
+    quotas: dict[str, str] = dataclasses.field(default_factory=dict)  # by pattern; its own is under ""
     is_called: bool = False  # a request of this process has gone to it, or was answered for it
 
 

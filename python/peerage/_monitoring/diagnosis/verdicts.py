@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Literal, TypeVar
 
-from . import failures, gain, origins, queries, sentences, traffic
+from . import failures, gain, kinds, origins, queries, sentences, traffic
 from .rows import (
     CAUSES,
     OTHER,
@@ -94,6 +94,7 @@ def _judge(subject: Subject, rows: list[WorkerRow]) -> Row:
     blamed = queries.blame(total) if is_judged else []
     errors = total["errors"]
     requests = total["traffic"] if subject.kind == "origin" else []
+    troubled = kinds.judge(requests, total["failure"])
     waited = bounded_waits(total["waited"], total["requests"] - total["hits"] - errors)
     return Row(
         cache=subject.cache,
@@ -125,7 +126,8 @@ def _judge(subject: Subject, rows: list[WorkerRow]) -> Row:
         outcomes=traffic.count_by(requests, "outcome"),
         reasons=traffic.count_by(requests, "reason"),
         recent={f"{name}s": traffic.count_by(requests, name, "recent") for name in ("outcome", "reason") if requests},
-        hang=traffic.hang_of(requests),
+        kinds=troubled,
+        hang=next((kind["hang"] for kind in troubled if kind["hang"]), None),
         new_arguments=sampled["changing"] if sampled and why == "new" else [],
         says=f"{says} {loss}".strip(),
     )
@@ -149,7 +151,9 @@ def _find_verdict_of_origin(total: WorkerRow) -> tuple[str | None, str]:
     if says := origins.explain_refusals(total):
         return "not_stored", says
     why, says = _find_verdict_of_reads(origins.only_reads(total), origins.count_unstored(total))
-    uncached = origins.without_ended(origins.count_uncached(total), total)
+    if doubt := origins.explain_patterns(total):
+        return why or "uncached", f"{says} {doubt}".strip()
+    uncached = origins.without_models(origins.without_ended(origins.count_uncached(total), total), total)
     count = sum(uncached.values())
     if count >= MISSES_MIN and not _is_good(total["hits"], count):
         return why or "uncached", f"{says} {origins.explain_uncached(uncached, total)}".strip()

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import functools
 import re
+import zlib
 from collections.abc import Mapping
 from typing import NamedTuple
 
 from ..._base import checks, durations
+from ..._base.suggestions import nearest
 from ..._base.warn_once import warn_once
-from ..._native import path_fits
+from ..._monitoring.diagnosis.origins import DOUBTS_MIN
+from ..._native import model_in_path, path_fits
 from .path_patterns import checked_path
 
-UNCACHED_POSTS_MIN = 20  # this many POSTs that a pattern should perhaps have made reads get a line in the log
+SIMILARITY_MIN = 0.65
+POSTS_MAX = 500  # only a worker's first unmatched POSTs are compared with the patterns
 _METHOD = re.compile(r"([A-Za-z]+) +(?=[/*])")
 
 
@@ -41,11 +46,11 @@ class Patterns:
                 self._add(_parsed(text, duration))
         elif ttl is not None:
             self._add(Pattern("GET", "*", durations.duration("ttl", ttl)))
-        # The patterns of POSTs that have fitted no request, and those that have yielded no read, with their requests.
-        self._unfitting = {each for each in self.listed if each.method == "POST" and each.ttl_s}
-        self._overruled = dict.fromkeys(self._unfitting, 0)
-        self._posts = 0  # the POSTs that no pattern has matched
-        self._posts_for_gets = 0  # those of them whose path a pattern for GETs matches
+        self._unfitting = {each for each in self.listed if each.method == "POST" and each.ttl_s}  # so far
+        self._posts = 0  # those that no pattern has matched
+        self._working: set[Pattern] = set()  # the patterns that have made a POST a read
+        # For each pattern, the POSTs that it should perhaps have made reads, and the latest reason why it has not.
+        self._doubts: dict[Pattern, tuple[int, str]] = {}
 
     def _add(self, pattern: Pattern) -> None:
         path = pattern.path if pattern.path.startswith("/") else "/" + pattern.path
@@ -58,40 +63,61 @@ class Patterns:
         self.listed.append(pattern)
 
     def note_unfitted_post(self, path: str) -> bool:
-        """Count a POST that no pattern matches. After many, log an unused POST pattern, or one that lacks `POST`.
+        """Count a POST that no pattern matches against those that are unused or lack `POST`.
 
-        Return whether later ones may count."""
-        if self._unfitting:
-            self._posts += 1
-            if self._posts == UNCACHED_POSTS_MIN:
-                for pattern in list(self._unfitting):
-                    warn_once(
-                        f"The pattern {pattern.shown} of ttl has fitted none of {UNCACHED_POSTS_MIN} POSTs, so they "
-                        "count as writes. A pattern must fit the whole path, including the part that a base URL gives"
-                    )
-        for_gets = [each for each in self.listed if each.ttl_s and each.path != "*" and each.method == "GET"]
-        if not self.has_fitted and any(each.fits("GET", path) for each in for_gets):
-            self._posts_for_gets += 1
-            if self._posts_for_gets == UNCACHED_POSTS_MIN:
-                warn_once(
-                    "A pattern of ttl has fitted only POSTs, which count as writes. If they only read, put the method "
-                    'before the path, as in "POST /search"'
+        Return whether later POSTs still count."""
+        self._posts += 1
+        if self._posts > POSTS_MAX or (self.has_fitted and not self._unfitting):
+            return False
+        unused = [each for each in self._unfitting.copy() if _may_be_meant(each.path, path)]
+        for pattern in unused:
+            self._doubt(
+                pattern,
+                "has fitted none of the POSTs, so they count as writes. A pattern must fit the whole path, including "
+                "the part that a base URL gives",
+            )
+        of_gets = [] if self.has_fitted else [each for each in self.listed if each.ttl_s and each.fits("GET", path)]
+        for pattern in of_gets:
+            if pattern.path != "*":
+                self._doubt(
+                    pattern,
+                    "has fitted only POSTs, which count as writes. If they only read, put the method before the path, "
+                    'as in "POST /search"',
                 )
-        counts_for_gets = for_gets and not self.has_fitted and self._posts_for_gets < UNCACHED_POSTS_MIN
-        return bool(counts_for_gets or (self._unfitting and self._posts < UNCACHED_POSTS_MIN))
+        return bool(self.listed)
 
     def note_fitted_post(self, pattern: Pattern, safeguard: str) -> None:
-        """Log a pattern that has made no POST a read. `safeguard` says why this one may write, or is empty."""
-        self._unfitting.discard(pattern)
+        """Count a POST that a pattern matches. `safeguard` says why it may write, or is empty."""
+        if pattern in self._unfitting:
+            self._unfitting.discard(pattern)
+            self._doubts.pop(pattern, None)
         if not safeguard:
-            self._overruled.pop(pattern, None)
-        elif (count := self._overruled.get(pattern)) is not None:
-            self._overruled[pattern] = count + 1
-            if count + 1 == UNCACHED_POSTS_MIN:
-                warn_once(
-                    f"The pattern {pattern.shown} of ttl fits only POSTs that may write, so none is cached: "
-                    f"{safeguard}. Pass a function as ttl= that tells the reads"
-                )
+            self._working.add(pattern)
+        elif pattern.ttl_s and pattern not in self._working:
+            fix = "Pass a function as ttl= that tells the reads"
+            self._doubt(pattern, f"fits only POSTs that may write, so none is cached: {safeguard}. {fix}")
+
+    def _doubt(self, pattern: Pattern, why: str) -> None:
+        count = self._doubts.get(pattern, (0, ""))[0] + 1
+        sentence = f"The pattern {pattern.shown} of ttl {why}"
+        self._doubts[pattern] = count, sentence
+        if count == DOUBTS_MIN:
+            warn_once(sentence)
+
+    def doubts(self) -> list[tuple[int, int, str]]:
+        """Return a digest of each pattern that is in doubt, its POSTs, and why. One that works has no sentence.
+
+        A worker gets only a share of the POSTs, so the monitors add these up."""
+        working = self._working | {each for each in self.listed if each.method == "GET" and self.has_fitted}
+        doubts = self._doubts | dict.fromkeys(working, (0, ""))
+        return [(zlib.crc32(pattern.shown.encode()), count, why) for pattern, (count, why) in doubts.items()]
+
+
+@functools.lru_cache(256)
+def _may_be_meant(pattern: str, path: str) -> bool:
+    """Return whether a pattern may be meant for a path. A model's API has many, so there the ends must be alike."""
+    ends = [text.rstrip("/*").rpartition("/")[2] for text in (path, pattern)]
+    return model_in_path(path, False) is None or nearest(ends[0], ends[1:], SIMILARITY_MIN) is not None
 
 
 def _parsed(text: object, duration: object) -> Pattern:

@@ -11,7 +11,8 @@ from collections.abc import Iterator
 
 from ... import _native
 from ..._adapters.http.headers import Headers, value_of
-from ..._node.throttle_names import BUCKET_MARK, CORE_BUCKET, ROUTE_MARK, of_credentials, of_scope
+from ..._node.throttle_names import BUCKET_MARK, CORE_BUCKET, DIGEST_CHARS, ROUTE_MARK, of_credentials, of_scope
+from ..._throttles import _reports
 from .._keys.request_keys import keyed_digest
 from .._model.calls import Call
 from .credentials import Credentials, Holder
@@ -55,6 +56,8 @@ class Scopes:
             yield self._parts.outage_name, pause.duration
         elif is_mixed or self._parts.outer or len(holders) > 1:  # with ever new cookies, no routes would add up
             for holder in holders:
+                digest = keyed_digest(self._node, (self._parts.declared.name, holder))
+                _reports.note_limits(self._name_of(holder), {}).holder = digest[:DIGEST_CHARS].decode()
                 yield self._name_of(holder), pause.duration
         elif bucket not in ("", CORE_BUCKET):
             yield of_scope(self._all_routes, BUCKET_MARK, self._route_digest()), pause.duration

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from ..._adapters.http.headers import Headers
 from ..._adapters.http.limits import is_limit, text_of, windows_of
 from ..._base.interruptions import ignoring
+from ..._monitoring.diagnosis.internal import RETRY_AFTER
 from ..._throttles import _retry_after
 
 LEAST_S = 1.0  # the pause for a limit that states no time, or whose reset has passed by our clock
@@ -21,6 +22,7 @@ _RFC_3339 = re.compile(r"([0-9-]{10}T[0-9:]{5,8})(?:\.[0-9]+)?(Z|[+-][0-9:]{5})"
 class Pause(NamedTuple):
     duration: str | float | None  # as `Throttle.pause` takes it
     is_for_all: bool  # otherwise it concerns only the credentials of its request
+    cause: str  # what has stated the duration, for the monitors
 
 
 def pause_of(
@@ -39,17 +41,18 @@ def pause_of(
         return None
     if retry_after := text_of(headers, "retry-after"):
         is_readable = _retry_after.is_readable(retry_after)  # or the log would show the header
-        return Pause(retry_after if is_readable else None, is_outage)
+        return Pause(retry_after if is_readable else None, is_outage, RETRY_AFTER)
     for name in _HEADERS_OF_MILLISECONDS:
         if _MILLISECONDS.fullmatch(milliseconds := text_of(headers, name)):
-            return Pause(f"{float(milliseconds) / 1000:.3f}", is_outage)
+            return Pause(f"{float(milliseconds) / 1000:.3f}", is_outage, name)
     # Some APIs send the reset with each response. While calls remain, it says nothing of this failure.
     if is_limited and not spent:
         spent = [window for window in windows if not window.remaining]
-    resets_s = [seconds for window in spent if (seconds := _seconds_until(window.reset)) is not None]
-    if not resets_s and (not is_limited or stated_s == UNTIMED):
+    resets = [(seconds, window.header) for window in spent if (seconds := _seconds_until(window.reset)) is not None]
+    if not resets and (not is_limited or stated_s == UNTIMED):
         return None
-    return Pause(max(resets_s, default=0) or stated_s or LEAST_S, is_for_all=False)
+    reset_s, header = max(resets, default=(0, ""))
+    return Pause(reset_s or stated_s or LEAST_S, False, header if reset_s else f"HTTP {status}")
 
 
 def bucket_of(headers: Headers) -> str:

@@ -14,7 +14,6 @@ from collections.abc import Iterator
 from ..._adapters.http.headers import Headers
 from ..._base.interruptions import expected, ignoring
 from ..._errors.throttled import ThrottledError
-from ..._monitoring.diagnosis.internal import RETRY_AFTER
 from ..._native import Error, paused_ms
 from ..._throttles import _slots, _waits
 from ..._throttles._throttle import PLAIN_COST, Throttle
@@ -154,9 +153,9 @@ class Limits:
             throttle = new_throttle(turn.parts.node, name, rest=turn.parts.own._rest_ms / 1000)
             with ignoring(Error):
                 if self.call.is_async:
-                    await _slots.apause(throttle, duration, RETRY_AFTER)
+                    await _slots.apause(throttle, duration, pause.cause)
                 else:
-                    _slots.pause(throttle, duration, RETRY_AFTER)
+                    _slots.pause(throttle, duration, pause.cause)
 
 
 def _bounded(cost: int | None, throttle: Throttle) -> int | None:

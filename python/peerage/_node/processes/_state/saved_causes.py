@@ -5,6 +5,7 @@ of that call, and only one whose block has failed knows the exception's class. S
 
 All workers of a reload write at once, and a write replaces its key's value. So each kind of cause has a key for each
 shard of the names. If two workers write one key, a cause may be lost, but none is given to another name.
+Visitors can block any number of models and credentials, so those never share a key with a blocked declared throttle.
 """
 
 from __future__ import annotations
@@ -45,9 +46,11 @@ def save(native: _native.Node, role: Role, read_reports: Callable[[], Iterable[R
         return
     now_ms = _native.wall_ms()
     causes: dict[bytes, dict[str, tuple[str, int]]] = {}
-    for report in read_reports():
+    reports = [report for report in read_reports() if report["paused_seconds"] or report["breaker_open"]]
+    reserved = {key_of(PAUSE, report["name"]) for report in reports if not is_of_visitor(report["name"])}
+    for report in sorted(reports, key=lambda report: is_of_visitor(report["name"])):
         name = report["name"]
-        if is_of_visitor(name):  # its write could replace the cause of a declared throttle
+        if is_of_visitor(name) and key_of(PAUSE, name) in reserved:
             continue
         if report["paused_seconds"] and "pause_place" in report:
             until_ms = now_ms + round(1000 * report["pause_left_seconds"])
