@@ -136,6 +136,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "holder_memory": holder.holder_memory,
     "grow_get": fleet.grow_get,
     "grow_owner": owner.grow_owner,
+    "coalescing": fleet.coalescing,
     "grow_nodes": fleet.grow_nodes,
 }
 

@@ -179,6 +179,20 @@ def _load_test(count: int, coordination: str, size: Size) -> Any:
     return said
 
 
+def coalescing(size: Size) -> Iterator[Row]:
+    """The same load on six workers: without coordination, with a lease in Redis, and as peers."""
+    import peerage_demo.load.run  # noqa: F401 (what is missing is said before anything starts)
+
+    runs = {coordination: _load_test(6, coordination, size) for coordination in ("none", "redis", "peers")}
+    for name, field, unit in (
+        ("fetches", "fetches_per_key_per_ttl", "fetches per key and TTL"),
+        ("p50", "p50_ms", "ms"),
+        ("p99", "p99_ms", "ms"),
+    ):
+        others = {coordination: said[field] for coordination, said in runs.items()}
+        yield Row(f"coalescing_{name}", unit, others.pop("peers"), others, "redis")
+
+
 def grow_nodes(size: Size) -> Iterator[Row]:
     """How often a fleet fetches a key within its TTL, with more and more nodes
     (scripts/coalescing_load.py)."""
@@ -186,8 +200,6 @@ def grow_nodes(size: Size) -> Iterator[Row]:
 
     for count in (2,) if size.quick else (2, 6, 12, 24):
         said, others = _load_test(count, "peers", size), {"allowed": 1.1}
-        if count == 6:
-            others["no peerage"] = _load_test(count, "none", size)["fetches_per_key_per_ttl"]
         note = (
             f"{said['requests'] / said['seconds']:,.0f} requests/s, {said['distinct']} keys, "
             f"{said['errors']} errors, {said['wrong']} wrong; "

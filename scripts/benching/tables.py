@@ -45,9 +45,9 @@ UNITS = {
 
 
 class Table(NamedTuple):
-    """`columns` maps a heading to a contender of the row, to "ratio", "p99" or "against", or to "/CONTENDER" for
-    the ratio to that one. With "PATTERN:" before it, the cell comes from another row: the pattern with the line's name
-    in place of {}."""
+    """`columns` maps a heading to a contender of the row, to "ratio", "p99", "against" or "rival", or to
+    "/CONTENDER" for the ratio to that one. With "PATTERN:" before it, the cell comes from another row: the pattern with
+    the line's name in place of {}."""
 
     only: str  # the arguments of `bench.py --only` that measure it
     columns: dict[str, str]
@@ -96,6 +96,14 @@ HTTP_CACHES = {
     "requests-cache, memory": "requests-cache memory",
     "CacheControl, memory": "CacheControl memory",
 }
+COORDINATIONS = {"no coordination": "none", "a Redis lease": "redis", "peers": "ours"}
+COALESCING = {
+    "fetches per key and TTL": "coalescing_fetches",
+    "median latency": "coalescing_p50",
+    "99th percentile": "coalescing_p99",
+}
+# The README compares each row with the best of these that it has.
+RIVALS = "cachebox", "cachetools", "hishel SQLite", "hishel Redis", "django-redis", "django-vcache", "diskcache"
 
 TABLES = {
     "http_clients_traffic": Table("http_clients_traffic", HTTP_CACHES, http_traffic.LINES),
@@ -113,19 +121,20 @@ TABLES = {
         },
         http_cpu.LINES,
     ),
-    "http_clients_headline": Table(
+    "coalescing": Table("coalescing", COORDINATIONS, COALESCING),
+    "coalescing_headline": Table("", COORDINATIONS, COALESCING),
+    "headline": Table(
         "",
+        {"peerage": "ours", "rival": "rival"},
         {
-            heading: HTTP_CACHES[heading]
-            for heading in ("peerage, httpx", "hishel, SQLite", "peerage, requests", "CacheControl, memory")
-        },
-        {
-            **{
-                http_traffic.LABELS[name]: f"http_clients_traffic_{name}"
-                for name in ("cold", "ban", "hang_at_once", "changing_header")
-            },
-            "CPU time of a hit": "http_clients_cpu_hit",
-            "CPU time of a miss": "http_clients_cpu_miss",
+            "function: hit": "local_hit_decorated",
+            "function: miss": "miss_cost_4_plain",
+            "httpx: hit": "http_clients_cpu_hit",
+            "httpx: miss": "http_clients_cpu_miss",
+            "httpx: POST": "http_clients_cpu_post",
+            "httpx: fetches for 32 callers": "http_clients_traffic_cold",
+            "httpx: fetches for 20 visits with a changing header": "http_clients_traffic_changing_header",
+            **{f"Django: `{verb}`": f"verbs_4_{verb}" for verb in ("get", "set", "incr", "delete_many")},
         },
     ),
     "shielding": Table("shielding", beside("nginx", "Varnish"), shielding.lines()),
@@ -358,6 +367,9 @@ def cell(row: dict[str, Any], who: str) -> str:
         return f"{row['ours'] / row['others'][who[1:]]:.2f}"
     if who == "against":
         return f"{cell(row, row['against'])} ({row['against']})"
+    if who == "rival":
+        best = min((rival for rival in RIVALS if rival in row["others"]), key=row["others"].get)
+        return f"{cell(row, best)} ({best.split()[0]})"
     value = {"ours": row["ours"], "p99": row["p99"].get("ours"), **row["others"]}.get(who)
     if value is None:
         return UNMEASURED

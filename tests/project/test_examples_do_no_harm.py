@@ -26,6 +26,7 @@ def first_examples():
     for page in PAGES:
         naming = [source for _, source in blocks(ROOT / page, "python") if re.search(r"upstream\(|UPSTREAMS", source)]
         sources += [re.split(r"\n(?:app|llm) = ", source)[0] for source in naming[:2]]
+    sources += [source for _, source in blocks(ROOT / "docs/shield/recipes.md", "python") if "UPSTREAMS" in source]
     found = []
     for source in sources:
         names = {"INSTALLED_APPS": [], "peerage": peerage}

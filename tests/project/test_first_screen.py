@@ -20,8 +20,8 @@ from rig.manual import ROOT, blocks
 
 pytestmark = pytest.mark.timeout(900)
 
-_, INSTALL, SERVE, ASK = (source for _, source in blocks(ROOT / "README.md", "sh"))
-_, APPLICATION, *_ = (source for _, source in blocks(ROOT / "README.md", "python"))
+SERVE, ASK, _, INSTALL = (source for _, source in blocks(ROOT / "README.md", "sh"))
+APPLICATION, _ = (source for _, source in blocks(ROOT / "README.md", "python"))
 _, FROM_GIT, FROM_WHEEL = (source for _, source in blocks(ROOT / "docs/start/install.md", "sh"))
 NEW_PROJECT = "python3 -m venv venv && . venv/bin/activate\npip install flask gunicorn\n"
 

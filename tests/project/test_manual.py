@@ -54,18 +54,20 @@ def test_links_lead_to_files_and_headings_that_exist():
     ]
 
 
+def words(pages):
+    return sum(len(page.read_text().split()) for page in pages)
+
+
 @pytest.mark.quick
-def test_a_new_user_needs_to_read_at_most_3500_words():
-    pages = "README.md", "docs/concepts/how-it-works.md", "docs/start/shield-an-upstream.md"
-    words = {page: len((ROOT / page).read_text().split()) for page in pages}
-    assert sum(words.values()) <= 3500, f"move a topic to another page: {words}"
+def test_a_new_user_needs_a_short_readme_and_seven_pages():
+    first = re.findall(r"^\d\. \[.*?\]\((.*?)\)", text_of("README"), re.MULTILINE)
+    assert words([ROOT / "README.md"]) <= 1000, "move a topic to another page"
+    assert len(first) == 7
+    assert words(ROOT / "docs" / page for page in first) <= 8000, f"move a topic out of one of {first}"
 
 
 @pytest.mark.quick
 def test_the_manual_stays_within_its_budget():
-    def words(pages):
-        return sum(len(page.read_text().split()) for page in pages)
-
     manual = [page for page in FOR_USERS if page != ROOT / "deploy/README.md"]
     assert len(manual) <= 37
     assert words(manual) <= 70_000, "drop a topic"

@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from rig import PATIENT_S, Server, changed, clean_environment, output_of, until
 from rig.manual import ROOT, blocks
 
-_, _, SERVE, _ = (source for _, source in blocks(ROOT / "README.md", "sh"))
-_, APPLICATION, *_ = (source for _, source in blocks(ROOT / "README.md", "python"))
+SERVE, *_ = (source for _, source in blocks(ROOT / "README.md", "sh"))
+APPLICATION, _ = (source for _, source in blocks(ROOT / "README.md", "python"))
 SESSIONS = """
 sessions = peerage.cache("sessions", ttl="1d", copies=False)
 USERS = [f"user-{number}" for number in range(100)]

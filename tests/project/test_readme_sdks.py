@@ -1,4 +1,4 @@
-"""The README's examples with real SDKs, as they stand, against mocks of OpenAI and S3."""
+"""The README's examples and the recipe for Django with real SDKs, as they stand, against mocks of OpenAI and S3."""
 
 import json
 import os
@@ -10,11 +10,17 @@ from itertools import islice
 
 import pytest
 from rig import changed, output_of, until
-from rig.manual import ROOT, blocks
+from rig.manual import ROOT, blocks, examples
 from rig.shielded import Upstream
 
-FIRST, _, SETTINGS, CLIENTS = (source for _, source in blocks(ROOT / "README.md", "python"))
-[SERVE] = re.findall(r"`(gunicorn .*?)`", (ROOT / "README.md").read_text())
+RECIPES = ROOT / "docs/shield/recipes.md"
+[ONE_LINE] = examples(ROOT / "README.md", "upstream(")
+SETTINGS, CLIENTS = examples(RECIPES, "PEERAGE_UPSTREAMS", "max_retries=0")
+[SERVE] = re.findall(r"`(gunicorn .*?)`", RECIPES.read_text())
+EMBEDDINGS = """
+import openai
+for text in "aba": print(openai.OpenAI(api_key="fake").embeddings.create(model="m", input=text).data[0].embedding)
+"""
 NEW_SETTINGS = """
 SECRET_KEY = "of a test"
 ALLOWED_HOSTS = ["*"]
@@ -65,9 +71,8 @@ class Api(Upstream):
         if visit.command == "PUT":
             return 200, {}, b""
         headers = {"Content-Type": "application/json"} | ({"Retry-After": "600"} if self.status == 429 else {})
-        output = [{"type": "message", "content": [{"type": "output_text", "text": "short"}]}]
         key = visit.headers["Authorization"].split()[1]
-        return self.status, headers, json.dumps({"model": key, "data": [{"embedding": [0.5]}], "output": output})
+        return self.status, headers, json.dumps({"model": key, "data": [{"embedding": [0.5]}]})
 
     def __exit__(self, *_):
         self.gate.set()
@@ -83,7 +88,7 @@ def apis():
 
 @pytest.fixture
 def start(apis, serve, tmp_path):
-    """start() -> a server of the README's site. Only its origins differ, and the pattern as the README says."""
+    """start() -> a server of the recipe's site. Only its origins differ, and the pattern as the recipe for S3 says."""
     model, bucket = (api.url for api in apis.values())
     settings = SETTINGS.replace("https://api.openai.com", model).replace("/thumbnails/", "/photos/thumbnails/")
     (tmp_path / "mysite").mkdir()
@@ -117,12 +122,11 @@ def statuses(site, paths):
     return {answer.status for answer in visit(site, paths)}
 
 
-def test_the_first_example_asks_once_for_each_embedding_and_summary(apis):
+def test_the_one_line_shares_each_embedding(apis):
     model = apis["embed"]
-    calls = "for text in 'aba': print(llm.embeddings.create(model='m', input=text).data[0].embedding, summary(text))"
-    program = FIRST.replace("https://api.openai.com", model.url) + calls
-    assert output_of("-c", program, env=changed(os.environ, OPENAI_BASE_URL=f"{model.url}/v1")) == "[0.5] short\n" * 3
-    assert [path for _, path, _ in model.visits] == ["/v1/embeddings", "/v1/responses"] * 2
+    program = ONE_LINE.replace("https://api.openai.com", model.url) + EMBEDDINGS
+    assert output_of("-c", program, env=changed(os.environ, OPENAI_BASE_URL=f"{model.url}/v1")) == "[0.5]\n" * 3
+    assert model.count("POST") == 2
 
 
 def test_the_file_shields_a_program_that_never_names_peerage(apis, tmp_path):
@@ -130,10 +134,8 @@ def test_the_file_shields_a_program_that_never_names_peerage(apis, tmp_path):
     [(_, text)] = blocks(ROOT / "README.md", "toml")
     file = tmp_path / "upstreams.toml"
     file.write_text(text.replace("https://api.openai.com", model.url))
-    program = """import openai
-for text in "aba": print(openai.OpenAI(api_key="fake").embeddings.create(model="m", input=text).data[0].embedding)"""
     env = changed(os.environ, OPENAI_BASE_URL=f"{model.url}/v1", PEER_UPSTREAMS=str(file))
-    assert output_of("-c", program, env=env) == "[0.5]\n" * 3
+    assert output_of("-c", EMBEDDINGS, env=env) == "[0.5]\n" * 3
     assert model.count("POST") == 2
 
 
