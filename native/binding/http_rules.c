@@ -1,6 +1,7 @@
 /* Single rules of core/http, for `ResponseCache`, for the checks of options, and for what a shield does in Python. */
 #include "http.h"
 
+#include "core/http/inference.h"
 #include "core/http/dates.h"
 #include "core/http/patterns.h"
 

@@ -12,7 +12,7 @@ from ..._base import checks, durations
 from ..._base.suggestions import nearest
 from ..._base.warn_once import warn_once
 from ..._monitoring.diagnosis.origins import DOUBTS_MIN
-from ..._native import model_in_path, path_fits
+from ..._native import goes_to_model, path_fits
 from .path_patterns import checked_path
 
 SIMILARITY_MIN = 0.65
@@ -117,7 +117,7 @@ class Patterns:
 def _may_be_meant(pattern: str, path: str) -> bool:
     """Return whether a pattern may be meant for a path. A model's API has many, so there the ends must be alike."""
     ends = [text.rstrip("/*").rpartition("/")[2] for text in (path, pattern)]
-    return model_in_path(path, False) is None or nearest(ends[0], ends[1:], SIMILARITY_MIN) is not None
+    return not goes_to_model(path) or nearest(ends[0], ends[1:], SIMILARITY_MIN) is not None
 
 
 def _parsed(text: object, duration: object) -> Pattern:
