@@ -138,7 +138,9 @@ class ServerAdapter:
         failure = failures.get(f"{self.package}.names") or failures.get(f"{self.package}.shutdown")
         if not failure or self.development_module:  # the package of such a server also runs under other servers
             return None
-        return f"peerage can't detect a shutdown ({failure}). Upgrade peerage, or use an earlier version of {self.package}"
+        return (
+            f"peerage can't detect a shutdown ({failure}). Upgrade peerage, or use an earlier version of {self.package}"
+        )
 
     def is_stop_unannounced(self) -> bool:
         """Return whether this worker must stop, under a server that calls no hook until its last request has ended."""
