@@ -52,7 +52,7 @@ def stored_by(call):
 
 
 def test_only_a_star_is_a_wildcard_and_a_pattern_is_spelled_as_a_path(node):
-    cover = cover_of(node, ttl={"/a[1]": 1, "/caf%C3%A9/*": 2, "/v1/jobs:list": 3})
+    cover = cover_of(node, ttl={"/a%5B1%5D": 1, "/caf%C3%A9/*": 2, "/v1/jobs:list": 3})
     paths = "/a[1]", "/a1", "/café/7", "/v1/jobs:list"
     assert [ran(cover, "http://a" + path).ttl_s for path in paths] == [1, None, 2, 3]
 
