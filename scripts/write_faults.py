@@ -8,7 +8,9 @@ In the end, the simulator's checker judges the history of every key.
     scripts/faults.py writes --seconds 600 --redis --redis-full volatile-lru
     scripts/faults.py writes --seconds 60 --fault split --longest 3
     scripts/faults.py writes --seconds 300 --fault torn-write --old-workers 3
+    scripts/faults.py writes --seconds 300 --disks --hosts 2
 
+With `--disks`, each host keeps a journal, and `kill-hosts` kills all workers at once.
 `torn-write` kills a worker in the middle of a write, and needs a C compiler. `--old-workers` runs some workers on
 0.7.0, which promises less about such a crash. So in a mixed fleet they write and are killed, but only new workers read.
 The hosts are network namespaces, so it needs root, ip and nft. Several runs can run concurrently. All hosts share one
@@ -136,6 +138,7 @@ def parse_arguments() -> argparse.Namespace:
         help="how many of the six workers run the last release",
     )
     parser.add_argument("--hosts", type=int, choices=(2, 3), default=3, help="how many hosts share the six workers")
+    parser.add_argument("--disks", action="store_true", help="with a state directory on each host")
     parser.add_argument("--redis", action="store_true", help="with a Redis server, which fails too")
     parser.add_argument("--redis-full", choices=POLICIES, help="another program keeps it full, under this policy")
     parser.add_argument("--timeout", default="0.25", metavar="SECONDS", help="PEER_TIMEOUT; raise it on a busy machine")
@@ -146,9 +149,11 @@ def parse_arguments() -> argparse.Namespace:
     possible = [name for name in KINDS if arguments.redis or not name.startswith("redis")]
     if arguments.hosts == 2:
         possible.remove("three-way")
+    if arguments.old_workers or not arguments.disks:
+        possible.remove("kill-hosts")
     arguments.fault = arguments.fault or possible
     if not set(arguments.fault) <= set(possible):
-        parser.error("a fault of Redis needs --redis, and three-way needs three hosts")
+        parser.error("a fault of Redis needs --redis, kill-hosts needs --disks, and three-way needs three hosts")
     if arguments.redis and not PROGRAM:
         parser.error("redis-server is not installed")
     if arguments.keep and arguments.keep.exists():
@@ -169,7 +174,7 @@ def main() -> int:
         folder.mkdir(parents=True, exist_ok=True)
         stack.callback(lambda: (folder / "history").write_text(history.text()))
         env |= fatal_sends(folder) if "torn-write" in arguments.fault else {}
-        cluster = stack.enter_context(contextlib.closing(Cluster(env, folder, arguments.hosts)))
+        cluster = stack.enter_context(contextlib.closing(Cluster(env, folder, arguments.hosts, arguments.disks)))
         policy = arguments.redis_full
         redis = stack.enter_context(contextlib.closing(start_redis(cluster, policy))) if arguments.redis else None
         if redis and policy:

@@ -48,6 +48,19 @@ static void copy_names(struct disk_names *to, const struct disk_names *from)
         add_name(to, from->at[i].path, from->at[i].inode);
 }
 
+void disk_copy(struct disk *to, const struct disk *from)
+{
+    disk_deinit(to);
+    disk_init(to, from->inode_count);
+    FOREACH_NAME(from, n) {
+        const struct disk_inode *original = &from->inodes[n->inode];
+        int inode = new_inode(to, original->is_folder);
+        add_name(&to->names, n->path, inode);
+        disk_write(to, inode, 0, span_of(original->at, original->bytes));
+    }
+    disk_write_back(to);
+}
+
 static int note_change(struct disk *d)
 {
     if (prng_below(&d->prng, COMMIT_ODDS) == 0)

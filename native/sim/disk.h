@@ -34,6 +34,8 @@ struct disk {
 
 void disk_init(struct disk *, uint64_t seed);
 void disk_deinit(struct disk *);
+/* Replace the contents of a disk by what another has now, as a backup or its restore does. */
+void disk_copy(struct disk *to, const struct disk *from);
 
 int disk_list(const struct disk *, port_found *, void *argument);
 bool disk_exists(const struct disk *, const char *path);

@@ -20,16 +20,15 @@ static void work_a_while(struct write_run *r) { clients_work(r, run_below(r, 1u 
 static bool is_whole(struct write_run *r)
 {
     FLEET_EACH(i, workers(r) & r->journal->nodes) {
-        if (fleet_journal_stats(r->fleet, i).state != JOURNAL_WHOLE)
+        if (fleet_journal_stats(r->fleet, i).of_fleet != JOURNAL_WHOLE)
             return false;
     }
     return true;
 }
 
-void faults_await_journal(struct write_run *r)
+static void await_whole(struct write_run *r)
 {
-    faults_await_members(r);
-    for (uint32_t ms = 0; site_has(r, NEEDS_JOURNAL) && !is_whole(r); ms += 500) {
+    for (uint32_t ms = 0; !is_whole(r); ms += 500) {
         if (ms > WHOLE_MS_MAX) {
             run_fail(r, 0, "the journal never became whole");
             return;
@@ -37,6 +36,13 @@ void faults_await_journal(struct write_run *r)
         clients_work(r, 50);
         fleet_run(r->fleet, 450);
     }
+}
+
+void faults_await_journal(struct write_run *r)
+{
+    faults_await_members(r);
+    if (site_has(r, NEEDS_JOURNAL))
+        await_whole(r);
 }
 
 static void boot(struct write_run *r, uint32_t nodes) { fleet_boot(r->fleet, nodes & ~running(r)); }
@@ -351,6 +357,45 @@ static void rollback(struct write_run *r, struct fault_period *p)
     r->busy_keys = 0;
     lose_values(r);
 }
+
+/* Return the keys whose last write was never answered. GUARANTEES: "a write that a crash has cut short may cost its key
+ * the value at the next recovery". */
+static uint32_t cut_short(const struct write_run *r)
+{
+    uint32_t keys = 0;
+
+    for (unsigned key = 0; key < RUN_KEYS; key++) {
+        const struct history *h = &r->keys[key];
+        uint64_t set_ms = 0, cut_ms = 0;
+        for (const struct op *op = h->ops; op < h->ops + h->count; op++) {
+            if (op->verb >= OP_SET && op->verb <= OP_MARK && op->result == RESULT_UNKNOWN)
+                cut_ms = max_u64(cut_ms, op->end_ms);
+            else if (op->confirmed && (op->verb == OP_SET || (op->verb == OP_ADD && op->result == RESULT_YES)))
+                set_ms = max_u64(set_ms, op->begin_ms);
+        }
+        keys |= (uint32_t)(cut_ms > set_ms) << key;
+    }
+    return keys;
+}
+
+/* Kill all hosts as soon as their workers say that this would lose nothing. GUARANTEES: "One-time codes are dropped". */
+static void kill_hosts(struct write_run *r, struct fault_period *p)
+{
+    await_whole(r);
+    /* A code that is dropped would uncover what an emptied side has once written to Redis. So spend them all. */
+    FLEET_EACH(key, r->config.tier ? RUN_CODE_KEYS : 0)
+        clients_call(r, run_pick(r, workers(r)), key, OP_DELETE);
+    clients_finish(r);
+    p->has_journal = true;
+    uint32_t in_doubt = cut_short(r);
+    faults_crash_at_effect(r, p, running(r));
+    clients_finish(r);
+    /* A cached function waits for no host. GUARANTEES: "A preset result can be replaced" */
+    run_forfeit(r, RUN_CODE_KEYS | in_doubt | r->function_keys);
+    boot(r, r->workers);
+}
+
+const struct fault_kind journal_fault_of_hosts = {"kill-hosts", LEVEL_LOSS, NEEDS_HOSTS_AND_DISK, kill_hosts};
 
 const struct fault_kind journal_faults[] = {
     {"kill-idle", LEVEL_LOSS, NEEDS_JOURNAL, kill_idle},

@@ -51,6 +51,10 @@ void write_waits_check(struct write_run *r, const struct client_call *call, uint
     if (end_ms <= begin_ms + bound_ms || call->is_outer)
         return;
     enum wait wait = wait_of(r, call, fleet_awaited_files(r->fleet, begin_ms, end_ms));
+    /* GUARANTEES: "A read or an atomic write may also wait 20 s" */
+    bool is_atomic = call->op.verb >= OP_ADD && call->op.verb <= OP_TOUCH;
+    if (is_atomic && r->options->with_disks && fleet_awaited_hosts(r->fleet, begin_ms, end_ms))
+        wait = WAIT_PATIENT;
     uint64_t waited_ms = wait == WAIT_PATIENT ? fleet_longest_standstill_ms(r->fleet, begin_ms, end_ms) : end_ms - begin_ms;
     if (waited_ms <= bound_ms + (wait == WAIT_FAILOVERS ? 0 : r->config.load_timeout_ms))
         return;

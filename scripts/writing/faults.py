@@ -176,6 +176,15 @@ class Faults:
             period.first_side, period.loss_ms = bits(self._nodes_of(host)), now_ms()
             time.sleep(self._length_s())
 
+    def kill_hosts(self, period: Period) -> None:
+        """Kill all workers amid their calls, once they say that this would lose nothing, and start them again."""
+        workers = list(self.running.values())
+        until(lambda: {worker("stats")["journal_state"] for worker in workers} == {1}, 180, "a journal never filled")
+        with stalled(self._withdraw(NODES)):
+            self.cluster.kill(workers)
+        period.first_side, period.loss_ms = bits(NODES), now_ms()
+        self.start_missing()
+
     def stall(self, period: Period) -> None:
         self._stall(period, [self.random.choice(NODES)])
 
@@ -266,6 +275,7 @@ KINDS: dict[str, tuple[Level, Callable[[Faults, Period], None]]] = {
     "crash": (Level.LOSS, Faults.crash),
     "torn-write": (Level.LOSS, Faults.torn_write),
     "host-loss": (Level.LOSS, Faults.host_loss),
+    "kill-hosts": (Level.LOSS, Faults.kill_hosts),
     "stall": (Level.STALL, Faults.stall),
     "stall-host": (Level.STALL, Faults.stall_host),
     "stall-all": (Level.STALL, Faults.stall_all),

@@ -17,8 +17,8 @@ MARKS = "\0marks"  # the owner of this channel tells the others of each `clear` 
 
 
 class Cluster:
-    def __init__(self, env, folder, hosts=1):
-        self.env, self.folder = env, folder
+    def __init__(self, env, folder, hosts=1, has_disks=False):
+        self.env, self.folder, self.has_disks = env, folder, has_disks
         self.hosts = Hosts(hosts) if hosts > 1 else None
         self.workers = []
         self._numbers = itertools.count()
@@ -43,6 +43,8 @@ class Cluster:
             address = self.hosts.address(host)
             env = {"PEERS": self.hosts.peers} | env | {"PEER_LISTEN": address, "PEER_ADVERTISE_ADDR": address}
             command = self.hosts.command(host, *command)
+        if self.has_disks:
+            env = env | {"PEER_STATE_DIR": str(self.folder / f"state{host}")}
         self.workers.append(Worker(env, self.folder / f"worker-{next(self._numbers)}.log", command))
         return self.workers[-1]
 

@@ -133,8 +133,11 @@ static bool make_room(struct journal *j, struct port *port, uint64_t bytes)
         return true;
     if (!names_list(port, l->digest, l) || !l->has_live)
         return true;
-    uint64_t cap_bytes = room_cap(j, port, l);
+    /* Appends can't wait for a purge, which waits for appends. It needs little room for its base, so they get that. */
+    bool awaits_purge = l->stray_ms != NEVER_MS;
+    uint64_t cap_bytes = room_cap(j, port, l) * (awaits_purge ? 2 : 1);
     enum room room = room_for(cap_bytes, l, bytes);
+    room = awaits_purge && room == ROOM_AFTER_COMPACTION ? ROOM_NONE : room;
     j->log.allowance = room == ROOM_FREE ? bytes + room_allowance(j, cap_bytes, l, bytes) : 0;
     if (room == ROOM_NONE)
         lineage_fail(j, port, NEWS_FULL);

@@ -8,7 +8,7 @@
 
 static const char *const kinds[FILE_KINDS] = {
     "member", "holder", "recovered", "seeded", "trash", "new", "lineage", "whole", "generation",
-    "log", "base", "results", "partial", "kept",
+    "log", "base", "results", "partial", "kept", "stray", "forgot",
 };
 static const char *const places[] = {"", PATH_LIVE "/", PATH_CURRENT "/", PATH_OLDER "/"};
 static const char hex[] = "0123456789abcdef";
@@ -125,8 +125,15 @@ static void add_file(void *argument, const char *path, uint64_t bytes)
         l->digest += names_mix(f.id + f.generation, (uint64_t)f.kind << 2 | f.place);
     if (f.kind == FILE_LINEAGE)
         l->lineage = f.id;
-    if (f.kind == FILE_GENERATION)
+    if (f.kind == FILE_GENERATION && f.place != PLACE_LIVE)
         *(f.place == PLACE_CURRENT ? &l->current : &l->older) = f.id;
+    l->has_roll |= f.kind == FILE_GENERATION && f.place == PLACE_LIVE;
+    l->names += f.kind == FILE_KEPT && f.place == PLACE_LIVE;
+    if (f.kind == FILE_STRAY) {
+        *(f.place == PLACE_CURRENT ? &l->has_strays : &l->purges) = true;
+        l->stray_ms = min_u64(l->stray_ms, f.id);
+    }
+    l->forgot_ms = max_u64(l->forgot_ms, f.kind == FILE_FORGOT ? f.id : 0);
     l->log_bytes += f.kind == FILE_LOG ? bytes : 0;
     l->base_bytes += f.kind == FILE_BASE ? bytes : 0;
     l->bytes += file_is_in_generation(f.kind) ? bytes : 0;
@@ -135,7 +142,7 @@ static void add_file(void *argument, const char *path, uint64_t bytes)
 bool names_list(struct port *port, uint64_t known, struct listing *out)
 {
     for (unsigned i = 0; i < LISTINGS_MAX; i++) {
-        *out = (struct listing){.files = out->files, .room = out->room, .digest = 1};
+        *out = (struct listing){.files = out->files, .room = out->room, .digest = 1, .stray_ms = NEVER_MS};
         int rc = port->call->list(port, add_file, out);
         if (rc < 0 || out->error) {
             *out = (struct listing){.files = out->files, .room = out->room, .error = rc < 0 ? rc : out->error};

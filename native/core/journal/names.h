@@ -6,11 +6,13 @@
  *     RANDOM.trash                     to be removed
  *     live/                            goes by one rename when the files are void
  *         LINEAGE.lineage, LINEAGE.whole
+ *         0.generation/LINEAGE.kept    the roll: another host's files, without which these don't count (roll_names.c)
  *         current/RANDOM.generation/   open for appends
  *             NODE.KEY.log             KEY is the id of the secret
  *             RANDOM.KEY.base          the generations before, merged. NODE.partial until it is complete
  *             NODE.KEY.results         function results and counts, from a graceful stop
  *             ID.kept                  says that the log or base ID must exist
+ *             TIME.stray, TIME.forgot  with a roll: it has strays since then, or lacks older tombstones (strays.c)
  *         older/RANDOM.generation/     closed, and being merged
  *
  * A path never comes back once it has gone. So a process that stalls between a decision and its effect
@@ -32,7 +34,7 @@ enum file_place { PLACE_TOP, PLACE_LIVE, PLACE_CURRENT, PLACE_OLDER };
 enum file_kind {
     FILE_MEMBER, FILE_HOLDER, FILE_RECOVERED, FILE_SEEDED, FILE_TRASH, FILE_NEW,
     FILE_LINEAGE, FILE_WHOLE, FILE_GENERATION,
-    FILE_LOG, FILE_BASE, FILE_RESULTS, FILE_PARTIAL, FILE_KEPT,     /* these five lie in the folder of a generation */
+    FILE_LOG, FILE_BASE, FILE_RESULTS, FILE_PARTIAL, FILE_KEPT, FILE_STRAY, FILE_FORGOT,    /* these lie in the folder of a generation */
     FILE_KINDS
 };
 
@@ -59,7 +61,10 @@ struct listing {
     struct file *files;
     uint32_t count, room;
     uint64_t lineage, current, older;       /* the ids of the lineage and of its two generations; 0: there is none */
-    bool has_live, is_whole;
+    bool has_live, is_whole, has_roll;
+    bool has_strays, purges;                /* whether the current generation has a mark of strays, and the older one */
+    unsigned names;                         /* on the roll */
+    uint64_t stray_ms, forgot_ms;           /* the oldest such mark, or NEVER_MS, and the latest time of forgetting */
     uint64_t log_bytes, base_bytes, bytes;  /* the sizes of the logs, of the bases, and of all files */
     uint64_t digest;                        /* a digest of the holder markers, and of the names below `live` */
     int error;                              /* the port's error if the listing has failed, and is empty; else 0 */
@@ -67,6 +72,9 @@ struct listing {
 
 #define FOREACH_FILE(listing, f) \
     for (const struct file *f = (listing)->files; f && f < (listing)->files + (listing)->count; f++)
+
+#define ROLL_FOLDER ((struct file){FILE_GENERATION, .place = PLACE_LIVE})
+#define FOREACH_NAME(listing, f) FOREACH_FILE(listing, f) if (f->kind == FILE_KEPT && f->place == PLACE_LIVE)
 
 /* List the journal's files into `out`, which is all zero or an earlier listing. Returns false on failure. A directory
  * can't be read in one step, so this repeats until two listings agree, or one has the digest `known`. */

@@ -1,12 +1,10 @@
-/* An outsider is a worker that does not share the files. Its writes bypass them, so they must go.
+/* An outsider is a worker that neither shares the files, nor keeps others on another host. Its writes bypass them, so they must go.
  *
  * A member without a marker need not be one. Its marker may be on its way. Or it has left and removed the marker,
  * and this node has not heard of that yet, as after a stall. So it counts only once it has answered a request that
  * was sent after its marker was missed, or has stayed a member for longer than a dead one does.
  */
 #include "core/journal/journal_state.h"
-
-static bool lacks_marker(const struct peer *p) { return !p->is_insider && !p->is_guest; }
 
 enum journal_state outsiders_follow(struct journal *j, struct port *port, const struct scan *s)
 {
@@ -19,7 +17,7 @@ enum journal_state outsiders_follow(struct journal *j, struct port *port, const 
         return found;
     }
     FOREACH_PEER(s, p)
-        digest += lacks_marker(p) ? names_mix(p->node_id, 3) : 0;
+        digest += scan_is_in_the_way(s, p) ? names_mix(p->node_id, 3) : 0;
     lock(port);
     /* Begin to observe the outsiders anew after a stall, or without files. What was seen before proves nothing then. */
     bool begins = !j->outsiders.since_ms || j->outsiders.since_ms < j->woke_ms;
@@ -29,7 +27,7 @@ enum journal_state outsiders_follow(struct journal *j, struct port *port, const 
         j->outsiders.same_ms = port->now_ms;
     j->outsiders.digest = digest;
     FOREACH_PEER(s, p) {
-        if (may_have_files && lacks_marker(p))
+        if (may_have_files && scan_is_in_the_way(s, p))
             has_answer |= wal_probe(j->replication, p->node_id, j->outsiders.same_ms, port->now_ms);
     }
     unlock(port);

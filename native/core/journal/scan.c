@@ -32,6 +32,8 @@ static bool copy_members(const struct journal *j, struct scan *s)
     s->alarms = j->alarms;
     s->access = j->view->directory.access;
     s->wal = *wal_status(j->replication);
+    s->barrier = barrier_status(j->replication, s->now_ms);
+    s->marked_ms = j->roll.marked_ms;
     s->is_listed = self;
     s->is_candidate = self && self->candidate;
     s->is_guest = self && self->guest;
@@ -45,9 +47,10 @@ static bool copy_members(const struct journal *j, struct scan *s)
         if (!peers)
             return false;
         s->peers = peers;
-        if (!m->observer)
-            peers[s->count++] = (struct peer){m->node_id, m->hash, m->self, m->candidate, m->guest,
-                                              addr_same_host(&m->addr, &self->addr), false};
+        struct peer *p = &peers[s->count];
+        *p = (struct peer){m->node_id, m->hash, m->self, m->candidate, m->guest, addr_same_host(&m->addr, &self->addr), .addr = m->addr};
+        p->report = barrier_report_of(j->replication, m->node_id, &p->is_met);
+        s->count += !m->observer;
     }
     return true;
 }
@@ -67,8 +70,8 @@ bool scan_take(struct journal *j, struct port *port, struct scan *s)
     for (unsigned tries = 0;; tries++) {
         lock(port);
         bool is_current = tries && s->alarms == j->alarms;
-        bool is_copied = is_current || tries == TRIES_MAX || copy_members(j, s);
         s->now_ms = port->now_ms;
+        bool is_copied = is_current || tries == TRIES_MAX || copy_members(j, s);
         unlock(port);
         if (is_current || tries == TRIES_MAX)
             break;
@@ -113,15 +116,41 @@ bool scan_has_dead(const struct journal *j, const struct scan *s)
     return false;
 }
 
+bool scan_has_others(const struct scan *s)
+{
+    FOREACH_PEER(s, p) {
+        if (!p->is_insider && !p->is_guest)
+            return true;
+    }
+    return false;
+}
+
 /* A guest is no outsider, although it may own keys without the files while there is no worker. Its writes are
  * recorded by whoever gets them next (replication/wal.h). */
+bool scan_is_in_the_way(const struct scan *s, const struct peer *p)
+{
+    const struct listing *l = &s->files;
+    bool keeps = p->report.files.flags & ROLL_KEEPS, is_heard = p->report.step != ROLL_UNHEARD;
+
+    if (p->is_self || p->is_guest)
+        return false;
+    if (p->is_insider)          /* a worker of release 0.14.0 can't share files that have a roll */
+        return is_heard && !keeps && scan_has_others(s);
+    if (p->is_near || (l->error && (l->error != PORT_SCARCE || scan_is_running(s))))
+        return true;
+    /* It may be a container that has left, or a host that has these very files, by a mount or a copy. */
+    if (names_find(l, FILE_MEMBER, p->node_id) || names_find(l, FILE_HOLDER, p->node_id))
+        return true;
+    return is_heard ? !keeps || (l->lineage && p->report.files.lineage == l->lineage) : l->has_live && !l->has_roll;
+}
+
 enum journal_state scan_outsiders(const struct scan *s)
 {
     enum journal_state found = JOURNAL_OFF;
 
     FOREACH_PEER(s, p) {
-        if (!p->is_insider && !p->is_guest && found != JOURNAL_OTHER_HOSTS)
-            found = p->is_near ? JOURNAL_OUTSIDER : JOURNAL_OTHER_HOSTS;
+        if (scan_is_in_the_way(s, p) && found != JOURNAL_OTHER_HOSTS)
+            found = p->is_near && !p->is_insider ? JOURNAL_OUTSIDER : JOURNAL_OTHER_HOSTS;
     }
     return found;
 }

@@ -30,8 +30,10 @@ static bool seed(struct journal *j, struct port *port, struct scan *s, uint64_t 
 static bool may_seed(const struct journal *j, const struct scan *s)
 {
     return s->files.has_live && s->is_candidate && s->is_settled && !scan_has_dead(j, s) && !scan_outsiders(s) &&
-           s->wal.trouble == WAL_FINE;
+           s->wal.trouble == WAL_FINE && scan_is_running(s) && !s->barrier.is_provisional;
 }
+
+bool seed_all(struct journal *j, struct port *port, struct scan *s) { return may_seed(j, s) && seed(j, port, s, 0); }
 
 void seed_unfiled(struct journal *j, struct port *port, struct scan *s)
 {

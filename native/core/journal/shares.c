@@ -13,7 +13,7 @@
 /* Return whether the files have all set values, and each candidate can compute its share from the listing. */
 static bool is_shared(const struct scan *s)
 {
-    return s->is_candidate && !s->is_guest && s->files.is_whole && !s->has_zones && !scan_outsiders(s);
+    return s->is_candidate && !s->is_guest && s->files.is_whole && !s->has_zones && !scan_has_others(s);
 }
 
 void shares_hold_handoff(struct journal *j, struct port *port, const struct scan *s, uint64_t task)

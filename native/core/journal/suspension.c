@@ -56,8 +56,10 @@ bool suspension_follow(struct journal *j, struct port *port, const struct scan *
         struct file marker = member_marker(j);
         lineage_touch(port, &marker);
     }
-    if (s->access == ACCESS_APART && j->apart_ms == NEVER_MS)
+    if (s->access == ACCESS_APART && j->apart_ms == NEVER_MS) {
+        roll_describe(j, port, s, false);
         part(j, port, s);
+    }
     if (s->access == ACCESS_GRANTED)
         resume(j, port, s);
     lock(port);

@@ -40,6 +40,8 @@ struct journal *journal_new(const struct journal_config *config, uint64_t now_ms
     j->has_live = j->has_orphans = true;
     wal_set_mode(j->replication, keeps_rule(j, JOURNAL_RULE_APPEND) ? WAL_ON : WAL_UNAWAITED);
     wal_expect_clock(j->replication, true, now_ms);
+    barrier_enter(j->replication, &(struct roll_report){.step = ROLL_RUNNING}, ROLL_UNREADY, now_ms);
+    barrier_describe(j->replication, &(struct roll_files){.flags = config->is_wanted ? ROLL_KEEPS : 0}, now_ms);
     journal_set_waits(j, VIEW_ALL_WAIT, now_ms);
     return j;
 }
@@ -150,10 +152,11 @@ unsigned journal_take_lanes(struct journal *j)
     j->lanes = 0;
     if (wal->is_awaited && !j->is_appending && !j->room_retry_ms)
         lanes |= LANE_APPEND;
-    if (wal->trouble != j->trouble_told || wal->holds != j->holds_told)
+    if (wal->trouble != j->trouble_told || wal->holds != j->holds_told || wal->reports != j->reports_told)
         lanes |= LANE_WATCH;
     j->trouble_told = wal->trouble;
     j->holds_told = wal->holds;
+    j->reports_told = wal->reports;
     return lanes;
 }
 
@@ -166,8 +169,13 @@ struct journal_stats journal_stats(const struct journal *j)
         stats.state = JOURNAL_FAILING;
     else if (trouble != WAL_FINE && stats.state == JOURNAL_WHOLE)
         stats.state = JOURNAL_FILLING;
+    if (stats.state != JOURNAL_OTHER_HOSTS)
+        stats.of_fleet = stats.state;
+    stats.is_recovering |= j->view->is_provisional;
     return stats;
 }
+
+struct journal_hosts journal_awaited_hosts(const struct journal *j) { return j->roll.awaited; }
 
 void journal_interrupt(struct journal *j) { j->is_interrupted = true; }
 

@@ -30,7 +30,8 @@ bool listing_must_wait(struct node *n, const struct listing *l)
 {
     const struct view *view = cache_view(node_cache(n));
 
-    return l->when_settled && view->list && (!view->settled || view->awaits_hosts || view->waits == VIEW_ALL_WAIT);
+    return view->is_provisional ||
+           (l->when_settled && view->list && (!view->settled || view->awaits_hosts || view->waits == VIEW_ALL_WAIT));
 }
 
 static bool is_listed(struct cache *cache, const struct listing *l, struct span key,

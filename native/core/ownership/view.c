@@ -13,8 +13,8 @@ void view_deinit(struct view *v)
 {
     forget_past(v);
     mem_free(v->list);
-    *v = (struct view){.settled = true, .witness_since_ms = v->witness_since_ms, .directory = v->directory,
-                       .patience = v->patience};
+    *v = (struct view){.settled = true, .is_provisional = v->is_provisional, .witness_since_ms = v->witness_since_ms,
+                       .directory = v->directory, .patience = v->patience};
 }
 
 void view_follow(struct view *v, struct member_list *list, uint64_t now_ms)
@@ -139,7 +139,7 @@ bool view_is_source(const struct view *v, uint64_t channel_hash, const struct li
 
 bool view_is_sure(const struct view *v, uint64_t channel_hash)
 {
-    if (v->waits == VIEW_ALL_WAIT)
+    if (v->waits == VIEW_ALL_WAIT || v->is_provisional)
         return false;
     if (view_is_calm(v, channel_hash))
         return true;

@@ -175,7 +175,7 @@ void awaited_hosts_tick(struct replication *r)
     bool lacks_values = lacks_host(r) || (has_stopped && spares_are_pending(r));
     if (r->now_ms >= r->hosts.wait_until_ms || !keeps_rule(r, RULE_AWAIT_HOSTS))
         return;
-    r->hosts.waits = v->awaits_hosts = has_stopped && lacks_values;
+    r->hosts.waits = v->awaits_hosts = (has_stopped && lacks_values) || barrier_awaits_hosts(r);
     FOREACH_PARTNER(r, p)
         v->awaits_hosts |= p->sync.waits && wall_ms(r) < p->member->started_ms + START_WAIT_MS + POLL_MS;
     if (v->awaits_hosts) {

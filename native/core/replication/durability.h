@@ -28,6 +28,7 @@
  *   2. Files keep a tombstone for longer than an older record can be on its way to them.
  *   3. Files that a delete has bypassed are void (A5).
  *   4. A write that Redis may lack is sent again by the backup or by a recovery, or else the epoch rises (tier.h).
+ *   5. The files of several hosts count only together, and keep each other's tombstones (journal/roll.c, barrier.h).
  *
  * No process is assumed to be fast. It measures its own delays, on a clock that goes on while it is stopped, and
  * takes the safe way if one is too long. The lines that begin with "Assumed" are what it can't measure.
@@ -102,6 +103,16 @@ static_assert(OUTSIDER_MARKER_MS < JOINING_MS, "a new worker owns nothing while 
 static_assert(STALLED_MS < WAL_FRESH_MS, "a stall that makes a write too old for a record is noticed");
 static_assert(SIDE_RECORD_EVERY_MS < TOMBSTONE_MS_MIN, "a compaction keeps the side's record, which is a tombstone");
 static_assert(TOMBSTONE_MS_MIN <= HORIZON_MS && 2 * SUSPICION_MS <= HORIZON_MS, "the horizon is the longest memory");
+
+/* Time limits for the files of several hosts (B5 above, and journal/strays.c). A recovery compares the times that the
+ * files show, so these limits only decide whether it finds them usable.
+ *
+ * Assumed: within STRAY_SLACK_MS, a delete reaches the files of both replicas, or some host marks its strays. */
+#define STRAY_SLACK_MS 30000u
+#define JOURNAL_HEARTBEAT_MS 30000u /* the interval between the records of an idle host */
+#define TOMBSTONE_MARGIN_MS 180000u /* a compaction keeps all tombstones since so long before any host's oldest stray */
+
+static_assert(STRAY_SLACK_MS + JOURNAL_HEARTBEAT_MS + SUSPICION_MS < TOMBSTONE_MARGIN_MS, "the files of a host that died first still count");
 
 /* Time limits for repairing writes that may not have reached Redis (B4 above).
  *

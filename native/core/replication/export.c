@@ -32,7 +32,7 @@ static bool export_next(struct replication *r, struct export_cursor *cursor, str
     if (t) {
         e = replica_of_tombstone(r, t);
     } else {
-        cursor->entries = store_walk(r->store, cursor->entries, r->now_ms, &key, &channel_hash, &hit);
+        cursor->entries = r->view->is_provisional ? 0 : store_walk(r->store, cursor->entries, r->now_ms, &key, &channel_hash, &hit);
         if (!cursor->entries || hit.gone || hit.value_type == VALUE_ERROR || hit.bytes.bytes > VALUE_BYTES_MAX)
             return cursor->entries;
         e = replica_of_hit(r, key, &hit);

@@ -36,7 +36,7 @@ static uint64_t accord_at(const struct replication *r, uint64_t now_ms)
 {
     const struct view *v = r->view;
     bool has_missed_nothing = !v->doubts && v->waking == WAKING_AWAKE && now_ms >= v->emptying_until_ms;
-    bool needs_no_file = !r->journals && v->waits == VIEW_NONE_WAIT && v->directory.access == ACCESS_GRANTED;
+    bool needs_no_file = !r->journals && v->waits == VIEW_NONE_WAIT && !v->is_provisional && v->directory.access == ACCESS_GRANTED;
 
     if (!is_settled_worker(r) || !has_missed_nothing || !needs_no_file || knowledge_of_share(v, now_ms) != KNOWLEDGE_FULL)
         return 0;

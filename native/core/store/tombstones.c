@@ -84,6 +84,7 @@ static void forget_oldest(struct tombstones *d)
     const struct tombstone *oldest = at_link(d->all.all.next);
 
     d->forgotten_ms = max_u64(d->forgotten_ms, oldest->at_ms);
+    d->forgotten++;
     tombstones_remove(d, oldest);
 }
 
@@ -113,6 +114,7 @@ void tombstones_put(struct tombstones *d, uint64_t hash, const struct tombstone 
     struct kept_tombstone *k = mem_alloc(sizeof *k + t->name.bytes);
     if (!k) {
         d->forgotten_ms = max_u64(d->forgotten_ms, t->at_ms);
+        d->forgotten++;
         return;
     }
     uint8_t *at = (uint8_t *)(k + 1);

@@ -31,6 +31,7 @@ struct tombstones {
     uint64_t kept_ms, bytes, bytes_max;
     uint64_t overdraft_until_ms;    /* until then it is full only at several times bytes_max */
     uint64_t forgotten_ms;      /* the time of the latest one that went early; 0: none did */
+    uint64_t forgotten;         /* how many went early */
     bool is_overfull;           /* an overdraft has ended, and tombstones_trim has more to do */
 };
 

@@ -9,6 +9,8 @@ static const char *why_unused(enum journal_news news, int why)
     switch (news) {
     case NEWS_OUTDATED:
         return "is older than the horizon, and other hosts have run since";
+    case NEWS_LEFT_BEHIND:
+        return "counts only with those of the other hosts, which have gone on without it or have not come back";
     case NEWS_FILE_MISSING:
         return "lacks a file";
     case NEWS_DAMAGED:

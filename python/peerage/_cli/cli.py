@@ -244,22 +244,23 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         own = observer.address
         coordinator = getattr(observer.coordinator(), "address", None)
         schedules = schedule_status.merge(schedule_status.ask(observer._node))
-        answers = observer._node.native.inquire("counters", b"", True)
-        replication = replica_health.total([told_stats.read(said)[1] for _, said in answers if said])
+        ask = observer._node.native.inquire
+        replication = replica_health.total([told_stats.numbers(said) for _, said in ask("counters", b"", True)])
+        awaited = [host for _, said in ask("awaited", b"", True) for host in told_stats.numbers(said)]
     told = [describe(address, tables, differences) | {"role": roles[address]} for address in members]
     others_there = not_joined(env, tables) + of_other_release
     well = agree(tables, differences) and not others_there
     told = [one | {"coordinator": one["address"] == coordinator} for one in told + others_there]
     if options.json:
         print_json({"observer": own, "release": _native.VERSION, "coordinator": coordinator, "agree": well, "members": told,
-                    "schedules": schedules, "replication": replication})
+                    "schedules": schedules, "replication": replication | {"awaited": sorted(set(awaited))}})
     else:
         print_table(("MEMBER", "STATE", "UP", "PROTOCOL", "SEES", "ROLE", "DIFFERS"), [row(t) for t in told])
         print(f"{len(members)} members, {'all see the same members' if well else 'SOME SEE OTHER MEMBERS'}; "
               f"coordinator: {coordinator or 'none'}; asked from {own}")
         workers = list(roles.values()).count("worker")
-        for line in filter(None, (replica_health.missing_hosts(replication), replica_health.loss(replication),
-                                  replica_health.risk(replication, workers))):
+        for line in filter(None, (replica_health.missing_hosts(replication), replica_health.awaited_hosts(awaited),
+                                  replica_health.loss(replication), replica_health.risk(replication, workers))):
             print(line)
         print(replica_health.crash_cost(replication))
         if schedules:

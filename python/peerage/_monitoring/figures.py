@@ -25,7 +25,7 @@ from .. import _native
 from .diagnosis.ledger import UsageLedger
 from .diagnosis.rows import WorkerRow, for_sending, latest_of, table_of
 from .._keys.keys import Names
-from .._node import tracing
+from .._node import told_stats, tracing
 from .._node.usage import NAMES_MAX, Findings, Totals, Uncached, Usage
 
 if TYPE_CHECKING:
@@ -341,6 +341,7 @@ class Figures:
             "uncached": self.uncached.recent(SHOWN), "unfollowed": self.unfollowed.recent(SHOWN),
             "usage": self.usage_rows(), "upstreams": upstreams.rows(),
             "unreachable": [member.line for member in _unreachable.of_node(self._native)],
+            "awaited": list(told_stats.numbers(self._native.own_stats("awaited", b""))),
             "unknown_server": self._has_unknown_server(),
             "waited": [[*name, count] for name, count in waited.items() if count],
             "caches": caches,

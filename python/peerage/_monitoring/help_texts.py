@@ -71,8 +71,8 @@ TEXTS = {
     "replica_pairs_lost": "Times that a worker vanished while another was gone or stalled, so that writes may be lost",
     "sets_at_risk": "This worker's share of the set values that a crash of all workers would lose now. "
                     "journal_state says why",
-    "journal_state": "The journal is 0 off, 1 complete, 2 still filling, 3 paused by other hosts, 4 paused by a worker "
-                     "that does not share it, 5 unwritable, or 6 full. At 5 or 6, look at the log",
+    "journal_state": "The journal is 0 off, 1 complete, 2 still filling, 3 lacking on another host, 4 paused by a "
+                     "worker that does not share it, 5 unwritable, or 6 full. At 5 or 6, look at the log",
     "state_dir": "0 no state directory, 1 this worker uses it, 2 it looks for the directory's other workers, "
                  "3 it can't join them. At 3, look at the log",
     "journal_durable": "1 if the journal is in a state directory. Otherwise it lasts only while the server's master lives",

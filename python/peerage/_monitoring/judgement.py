@@ -133,7 +133,8 @@ def _of_workers(fleet: Snapshot) -> Iterator[Problem]:
     if fleet["missing"]:
         fix = "Check for a stall, a crash or a partition"
         yield Problem("bad", "workers", "missing", _describe_missing(fleet), fix)
-    if missing := replica_health.missing_hosts(fleet["total"]):
+    awaited = replica_health.awaited_hosts(host for member in _running(fleet) for host in member.get("awaited", ()))
+    if missing := awaited or replica_health.missing_hosts(fleet["total"]):
         yield Problem("bad", "workers", "hosts-missing", missing)
 
 

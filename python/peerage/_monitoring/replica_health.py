@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from .figures import REPLICA_STATS as STATS
@@ -13,7 +13,7 @@ WHY_AT_RISK = {
     "off": "there is no journal",
     "on": "a worker has no journal",
     "filling": "the journal is still being filled",
-    "other hosts": "there is no journal while workers run on several hosts",
+    "other hosts": "another host keeps no journal, or is not back yet",
     "not shared": "a worker of this host does not share the journal",
     "failing": "the journal can't be written",
     "full": "the journal has no room",
@@ -49,6 +49,11 @@ def missing_hosts(counts: Mapping[str, float]) -> str | None:
     if counts["hosts_missing"]:
         return f"{counts['hosts_missing']:.0f} hosts of PEERS are missing: if they serve, the fleet is split"
     return None
+
+
+def awaited_hosts(addresses: Iterable[str]) -> str | None:
+    hosts = ", ".join(sorted(set(addresses)))
+    return f"The recovery waits for {hosts}: set values return if all hosts start within 5 minutes" if hosts else None
 
 
 def crash_cost(counts: Mapping[str, float]) -> str:

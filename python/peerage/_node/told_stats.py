@@ -15,3 +15,8 @@ def read(said: bytes) -> tuple[str, dict[str, float]]:
         (numbers[said[at + 1 : end].decode()],) = struct.unpack_from(">d", said, end)
         at = end + 8
     return release, numbers
+
+
+def numbers(said: bytes | None) -> dict[str, float]:
+    """Return only the statistics. A worker that has not answered gives none."""
+    return read(said)[1] if said else {}

@@ -10,7 +10,7 @@ import time
 from typing import TYPE_CHECKING
 
 from ..._native import Node
-from ..._node.told_stats import read
+from ..._node.told_stats import numbers
 from ..._node.usage import Usage, shown
 from . import refusals
 
@@ -83,8 +83,7 @@ def note_if_stale(native: Node, usage: Usage, key: bytes, negative_ms: int) -> N
 
 def _describe_entry(native: Node, key: bytes) -> dict[str, float]:
     """Return `age_ms` and `ttl_ms` of the key's entry in this process, or nothing if it has none."""
-    said = native.own_stats("entry", key)
-    return read(said)[1] if said else {}
+    return numbers(native.own_stats("entry", key))
 
 
 def _is_served(native: Node, key: bytes, stale: StaleResult) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from ... import _native
-from ..told_stats import read
+from ..told_stats import numbers
 
 QUESTION = "unreachable"
 METRIC = "peerage_unreachable"
@@ -61,10 +61,8 @@ class Unreachable(NamedTuple):
 
 
 def decode(said: bytes | None) -> list[Unreachable]:
-    """Return the members in a node's answer to QUESTION. A node that has not answered gives none."""
-    if not said:
-        return []
-    return [Unreachable(address, CAUSES.get(int(fault), UNKNOWN)) for address, fault in read(said)[1].items()]
+    """Return the members in a node's answer to QUESTION."""
+    return [Unreachable(address, CAUSES.get(int(fault), UNKNOWN)) for address, fault in numbers(said).items()]
 
 
 def of_node(native: _native.Node) -> list[Unreachable]:

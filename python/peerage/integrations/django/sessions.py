@@ -27,7 +27,7 @@ def warnings(backend: type) -> list[CheckMessage]:
     if not keeps_set_values(node.settings):
         risk = "when the server ends, because no state directory is in use"
     elif node.settings.get("peers") or node.has_redis:
-        risk = "by a network partition, or if two hosts crash at once"
+        risk = "by a network partition, or if all hosts crash and one of them does not return"
     else:
         return []
     return [Warning(

@@ -1,8 +1,8 @@
 """Starts and closes a native node so that its cache outlives it (docs/operate/restarts.md).
 
-On one host the engine's journal does that, and this module only opens it. Where there is none, a node that has nobody
-to hand off to writes a snapshot, and the next owner claims it: it merges and removes it. A guest only borrows it:
-the file stays until its first write.
+On one host the engine's journal does that, and this module only opens it. Without one, and on several hosts, a node
+that has nobody to hand off to writes a snapshot, and the next owner claims it: it merges and removes it. A guest only
+borrows it: the file stays until its first write.
 """
 
 from __future__ import annotations

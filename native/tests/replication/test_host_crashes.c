@@ -1,0 +1,42 @@
+/* The journal on several hosts (core/journal/roll.c), under crashes of all hosts. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "core/journal/journal.h"
+#include "sim/host_crashes.h"
+
+static void no_logout_is_undone_and_no_promised_session_is_lost(void **state)
+{
+    (void)state;
+    assert_int_equal(host_crashes(1, 8, 0, stderr, NULL), 0);
+}
+
+/* One host ends its recovery and stalls. The other confirms a set alone, and then gives its attempt up. */
+static void a_set_during_a_failed_recovery_lasts(void **state)
+{
+    (void)state;
+    assert_int_equal(host_crashes(11572, 1, 0, stderr, NULL), 0);
+}
+
+static void the_seeds_miss_the_roll(void **state)
+{
+    uint64_t seed = 1;
+
+    (void)state;
+    while (seed <= 40 && !host_crashes(seed, 1, JOURNAL_RULE_ROLL, NULL, NULL))
+        seed++;
+    assert_true(seed <= 40);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(no_logout_is_undone_and_no_promised_session_is_lost),
+        cmocka_unit_test(a_set_during_a_failed_recovery_lasts),
+        cmocka_unit_test(the_seeds_miss_the_roll),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
