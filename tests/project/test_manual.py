@@ -70,7 +70,7 @@ def test_a_new_user_needs_a_short_readme_and_seven_pages():
 def test_the_manual_stays_within_its_budget():
     manual = [page for page in FOR_USERS if page != ROOT / "deploy/README.md"]
     assert len(manual) <= 37
-    assert words(manual) <= 70_000, "drop a topic"
+    assert words(manual) <= 68_000, "drop a topic"
     assert words([ROOT / "CHANGELOG.md"]) <= 2500, "move the rarer steps to the page on upgrading"
     assert words(set(PAGES) - set(FOR_USERS)) <= 59_000, "drop a topic of the developers' pages"
 
