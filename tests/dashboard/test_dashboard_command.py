@@ -109,6 +109,12 @@ def test_it_is_in_no_count_and_adds_to_none(dashboard, program, upstream):
     assert (board.returncode, len(board.log.read_text().splitlines())) == (0, 1)
 
 
+def test_the_doctor_takes_it_for_no_worker(dashboard, peer_env, state):
+    await_workers(dashboard(), 0)
+    doctor = run_python("-m", "peerage", "doctor", env=peer_env(**state))
+    assert doctor.returncode == 1 and "no worker answers" in doctor.stdout, doctor.stdout
+
+
 @pytest.mark.parametrize("end", [signal.SIGTERM, signal.SIGKILL])
 def test_health_follows_the_workers_and_a_restart_loses_no_session(dashboard, program, peer_env, state, end):
     env = peer_env(**state)

@@ -395,6 +395,8 @@ class Doctor:
             # Docker accepts and closes connections at a published port that no worker has.
             if found.node_id in self.met or (found.stage == SHUT and has_ours):
                 continue
+            if any(m.node_id == found.node_id and m.observer for m in found.seen or ()):      # such as `peerage dashboard`
+                continue
             if found.node_id:
                 self.met.add(found.node_id)
             if found.stage == OTHER_LABEL and shared:
