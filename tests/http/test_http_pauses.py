@@ -33,7 +33,8 @@ pytestmark = pytest.mark.quick
     ],
 )
 def test_the_pause_of_a_response(status, headers, pause):
-    assert pauses.pause_of(status, [(name.encode(), value.encode()) for name, value in headers.items()]) == pause
+    found = pauses.pause_of(status, [(name.encode(), value.encode()) for name, value in headers.items()])
+    assert (found and found[:2]) == pause
 
 
 def jwt(user, number):

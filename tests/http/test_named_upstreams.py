@@ -39,10 +39,11 @@ def numbered(visit):
 def test_an_earlier_client_is_covered_until_the_close_and_only_for_that_origin(process):
     caller = process.caller()
     named, other = process.named(numbered), process.upstream(numbered)
-    assert {"origin": named.url, "cache": process.name, "throttle": None, "is_called": False} in upstreams.rows()
+    row = {"origin": named.url, "cache": process.name, "throttle": None, "quotas": {}}
+    assert row | {"is_called": False} in upstreams.rows()
     assert [each.get(named.url).text for each in (caller, process.caller())] == ["1", "1"]
     assert [caller.get(other.url) for _ in range(2)] == [(200, "", "1"), (200, "", "2")]
-    assert {"origin": named.url, "cache": process.name, "throttle": None, "is_called": True} in upstreams.rows()
+    assert row | {"is_called": True} in upstreams.rows()
     caller.request("POST", named.url)
     assert caller.get(named.url) == (200, "fwd=uri-miss; stored", "3")
     named.handle.close()

@@ -2,7 +2,8 @@
 #include "core/http/counts.h"
 
 #include <math.h>
-#include <stdlib.h>
+
+#include "core/base/memory.h"
 
 #define IDLE_S 300.0            /* a kind that has had good responses keeps its place for so long */
 #define LEFT_WAITING_S 1.0      /* a caller who closes a stream after such a wait has given up on it */
@@ -22,7 +23,7 @@ void http_counts_init(struct http_counts *counts)
 void http_counts_deinit(struct http_counts *counts)
 {
     for (size_t i = ARRAY_COUNT(counts->nameless); i < counts->kind_count; i++)
-        free(counts->kinds[i]);
+        mem_free(counts->kinds[i]);
 }
 
 void http_counts_reset(struct http_counts *counts)
@@ -107,7 +108,7 @@ static struct http_kind *find_room(struct http_counts *counts, double now_s)
     struct http_kind *oldest = NULL;
 
     if (counts->kind_count < ARRAY_COUNT(counts->kinds)) {
-        struct http_kind *kind = malloc(sizeof *kind);
+        struct http_kind *kind = mem_alloc(sizeof *kind);
         if (kind)
             counts->kinds[counts->kind_count++] = kind;
         return kind;

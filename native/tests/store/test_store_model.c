@@ -6,7 +6,7 @@
 static void a_million_overwrites_keep_the_byte_count(void **state)
 {
     static uint8_t bytes[1400];
-    struct store *s = store_new(5000, shelf_hash_key);
+    struct store *s = store_new(5200, shelf_hash_key);
     struct store_stats stats;
     struct prng prng;
 

@@ -31,6 +31,8 @@ NO_PATCHES = {
     "_adapters/django/connections.py": {"mock.patch.object"},
     "_node/processes/_exits.py": {"signal.signal"},
     "_coordination/owned/_upstream/holder.py": {"signal.signal", "loop.add_signal_handler"},  # a program of its own
+    "_cli/cli.py": {"dashboard_command.listen"},  # it opens a socket
+    "_cli/dashboard.py": {"signal.signal"},  # a program of its own
     "http/_hooks/mocks.py": {"owner.__getattribute__"},  # a step of `Changes.wrap`, so it runs inside of `install`
     "integrations/django/_pages/declarations.py": {"receiver"},
     "integrations/django/_definitions.py": {"setting_changed.connect"},
