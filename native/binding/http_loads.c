@@ -290,7 +290,7 @@ bool driver_ask(struct driver *x)
         RETURN;
     UNWINDING(take_answer(x));
     if (x->result.yes && plan == HTTP_PLAN_REFRESH && x->request.options.has_failed_function)
-        AWAIT(driver_call_steps(x, "take_unjudged", "()"));     /* so that it can't follow the newer answer */
+        AWAIT(driver_call_steps(x, "take_unjudged", "()"));     /* so that the older entry can't replace this answer */
     END;
 }
 
