@@ -7,7 +7,7 @@ Others log in and out all through each fault, one call at a time, so that every 
     scripts/faults.py windows --seconds 300
     scripts/faults.py windows --seconds 300 --redis
     scripts/faults.py windows --seconds 300 --journal               all workers are also killed at once, and recover
-    scripts/faults.py windows --seconds 300 --beside 75810a49       one worker is of that release
+    scripts/faults.py windows --seconds 300 --beside 381aca17       one worker is of that release
 
 It needs Linux. Exit status: 0 if every promise held, 1 if not or if windows have answered no hit, miss or `add`.
 With Redis they answer no miss.
