@@ -263,6 +263,14 @@ bool barrier_admits(struct replication *r, const struct message *m)
     return true;
 }
 
+bool barrier_recovers_with(const struct replication *r, const struct partner *p)
+{
+    const struct roll_report *own = &r->barrier.own, *theirs = &p->roll.report;
+
+    return own->files.flags & ROLL_NAMES && own->files.digest == theirs->files.digest && own->step <= ROLL_SHARING &&
+           theirs->step <= ROLL_SHARING;
+}
+
 bool barrier_awaits_hosts(const struct replication *r)
 {
     return r->barrier.own.step >= ROLL_PARKED && r->barrier.own.step <= ROLL_SHARING;

@@ -109,6 +109,8 @@ bool barrier_lets_send(const struct replication *, const struct partner *);
 uint64_t barrier_page_id(const struct replication *);
 /* Return whether this node may take a HANDOFF, and if so apply rule 2. */
 bool barrier_admits(struct replication *, const struct message *);
+/* Return whether this node and the partner have files with the same roll, and neither runs yet. */
+bool barrier_recovers_with(const struct replication *, const struct partner *);
 /* Return whether this node expects values from its own or other hosts' files. */
 bool barrier_awaits_hosts(const struct replication *);
 /* Apply rules 3 to 5. Call it at each tick, and after each change of the members. */

@@ -21,6 +21,14 @@ static void a_set_during_a_failed_recovery_lasts(void **state)
     assert_int_equal(host_crashes(11572, 1, 0, stderr, NULL), 0);
 }
 
+/* The clocks step by an hour, and only one host has booted, so the two disagree on the age of their files. A worker joins
+ * while they read. */
+static void a_late_worker_does_not_judge_the_files_by_their_age(void **state)
+{
+    (void)state;
+    assert_int_equal(host_crashes(10960, 1, 0, stderr, NULL), 0);
+}
+
 static void the_seeds_miss_the_roll(void **state)
 {
     uint64_t seed = 1;
@@ -36,6 +44,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_logout_is_undone_and_no_promised_session_is_lost),
         cmocka_unit_test(a_set_during_a_failed_recovery_lasts),
+        cmocka_unit_test(a_late_worker_does_not_judge_the_files_by_their_age),
         cmocka_unit_test(the_seeds_miss_the_roll),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
