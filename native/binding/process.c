@@ -1,4 +1,4 @@
-/* Methods of Node that concern its process: its role, its counts, and forks that Python does not know of. */
+/* Methods of Node for its process: they set its role, read its counters, and guard forks that bypass os.fork. */
 #include "process.h"
 
 #include <pthread.h>
@@ -81,8 +81,8 @@ PyObject *process_flush_messages(struct node_object *self, PyObject *unused)
     Py_RETURN_NONE;
 }
 
-/* Forks of a server that embeds Python (python/peerage/_node/processes/_servers/uwsgi.py). The handlers
- * do what os.fork does around fork(). */
+/* Fork handlers for a server that embeds Python (python/peerage/_node/processes/_servers/uwsgi.py). They do what
+ * os.fork does before and after fork(). */
 
 static struct {
     PyObject *before;
@@ -104,7 +104,7 @@ static void before_fork(void)
         return;
     forking.gil = PyGILState_Ensure();
     if (PyEval_GetFrame())
-        return;         /* Python code forks, and knows how */
+        return;         /* Python code is forking, and runs the hooks itself */
     PyObject *done = PyObject_CallNoArgs(guard.before);
     if (!done)
         PyErr_WriteUnraisable(guard.before);
@@ -129,7 +129,7 @@ static void end_child(int number)
     _exit(0);
 }
 
-/* Run Python's hooks in the child, and end it if the master stops or reloads meanwhile. A hook would swallow the
+/* Run Python's hooks in the child, and end the child if the master stops or reloads meanwhile. A hook would swallow the
  * KeyboardInterrupt, so the master would wait until it kills the child. The child has nothing to save yet. */
 static void run_child_hooks(void)
 {

@@ -16,17 +16,17 @@
 struct ticket_object {
     PyObject_HEAD
     struct native_node *node;
-    struct throttle_ticket *native;     /* NULL: it was given back */
-    /* The frame of its with statement; only compared, since the ticket holds no reference. */
+    struct throttle_ticket *native;     /* NULL once the ticket has been given back */
+    /* The frame of the ticket's with statement. The pointer is only compared, since the ticket holds no reference. */
     const void *frame;
     uint32_t real_cost;
     bool is_slot;
     bool has_entered;
-    struct list of_running;             /* in `running_tickets`, while its block runs */
+    struct list of_running;             /* links the ticket into `running_tickets` while its block runs */
     struct block_origin {
-        PyObject *name;                 /* bytes */
-        PyCodeObject *code;             /* NULL: unknown, as for a slot */
-        int offset;                     /* of the with statement in that code */
+        PyObject *name;                 /* a bytes object */
+        PyCodeObject *code;             /* NULL if the code is unknown, as for a slot */
+        int offset;                     /* the offset of the with statement in `code` */
         uint64_t began_ms;
     } origin;
 };
@@ -110,7 +110,7 @@ static int init_blocks(struct blocks_object *self, PyObject *args, PyObject *kwa
     return self->running ? 0 : -1;
 }
 
-/* Return a ticket that the engine does not know yet. */
+/* Create a ticket, without registering it with the engine. */
 static struct ticket_object *new_ticket(struct blocks_object *self, const struct throttle_request *request)
 {
     if (!self->running) {
@@ -151,7 +151,7 @@ static void note_running(struct ticket_object *ticket)
     list_add_tail(&running_tickets, &ticket->of_running);
 }
 
-/* Return the caller of a frame, or NULL. It is borrowed, since it lives for as long as it runs. */
+/* Return the calling frame of `frame`, or NULL. The reference is borrowed, since a frame lives while it runs. */
 static PyFrameObject *caller_of(PyFrameObject *frame)
 {
     PyFrameObject *caller = frame ? PyFrame_GetBack(frame) : NULL;
@@ -166,7 +166,7 @@ static bool is_exit_stack(const PyCodeObject *code)
            PyUnicode_CompareWithASCIIString(code->co_name, "enter_async_context") == 0;
 }
 
-/* Note where the application enters the block. Finding the line would be slower, so Python does that when it needs it. */
+/* Record where the application enters the block. Finding the line number is slower, so Python does that on demand. */
 static void note_place(struct block_origin *origin, PyFrameObject *frame)
 {
     origin->code = PyFrame_GetCode(frame);
@@ -289,8 +289,7 @@ static PyObject *pop_ticket(struct blocks_object *self, const void *frame)
     return ticket;
 }
 
-/* End one running block. Returns whether its caller should wait until the decider knows of the end, or -1 on an
- * error. */
+/* End one running block. Returns whether the caller should wait until the decider knows of that, or -1 on an error. */
 static int end_block(struct blocks_object *self, const void *frame, enum throttle_outcome outcome)
 {
     PyObject *ticket = pop_ticket(self, frame);
@@ -333,7 +332,7 @@ static PyObject *correct_cost(struct blocks_object *self, PyObject *args)
     Py_RETURN_TRUE;
 }
 
-/* _abandon(ticket): its block will not run */
+/* _abandon(ticket) gives up a ticket whose block will not run. */
 static PyObject *abandon(struct blocks_object *self, PyObject *given)
 {
     struct ticket_object *ticket = as_ticket(given);

@@ -101,7 +101,7 @@ static PyObject *load_in_place(struct span packed)
     return value;
 }
 
-/* Return whether this is a result with rows of format 1, of which one may have loaded more after its query. */
+/* Return whether the pickle is a result with rows in format 1, where a row may have loaded more after its query. */
 static bool may_show_unselected_columns(struct span packed)
 {
     static const char start[] = "\200\4X\10\0\0\0builtinsX\7\0\0\0getattr";
@@ -111,7 +111,7 @@ static bool may_show_unselected_columns(struct span packed)
            memmem(packed.at, packed.bytes, flag, sizeof flag - 1) != NULL;
 }
 
-/* Unpickle with one of our functions for the pickles of earlier releases. */
+/* Unpickle with the named function of old_pickles, which reads the pickles of earlier releases. */
 static PyObject *load_by(const char *function, struct span packed)
 {
     PyObject *load = module_attribute("peerage._values.old_pickles", function);
