@@ -1,4 +1,4 @@
-/* Claiming loads, and following the claims of others. The numbers of the rules are those of claims.h. */
+/* Claims loads for this node, and waits for loads that others have claimed. The rule numbers refer to claims.h. */
 #include "core/cache/claims.h"
 
 #include "core/cache/cache_state.h"
@@ -120,7 +120,7 @@ bool claims_decode_result(const struct cache *s, const struct post *post, struct
     return true;
 }
 
-/* Return whether this node has heard, and still remembers, every write since the post was made (rule 6). */
+/* Return whether this node has received, and still remembers, every write since the post was made (rule 6). */
 static bool remembers_writes_since(struct cache *s, const struct post *post, uint64_t now_ms)
 {
     const struct posts *posts = windows_posts(s);
@@ -231,8 +231,8 @@ static bool claim(struct cache *s, const struct flight *f, const struct listed_m
 
 /* Return the version that the result of a claimed load gets (rule 5).
  *
- * This node remembers a write for two timeouts more than a renewal goes back. The clock of another worker may not have
- * followed a step of the wall clock yet, but it is beyond the version on that worker's board. */
+ * This node remembers writes for two timeouts longer than a renewal reaches back. The clock of another worker may not
+ * have followed a step of the wall clock yet, but that clock is above the version on that worker's board. */
 static uint64_t version_of_claim(struct cache *s, const struct flight *f, uint64_t now_ms)
 {
     uint64_t back_ms = deletes_remembered_ms(s) - s->config.timeout_ms;
@@ -290,8 +290,8 @@ void claims_pass_failure(struct cache *s, struct flight *f, struct effects *fx)
 
 /* Following (rule 3). */
 
-/* Return the next worker that has a pending claim. They are taken in the order of their ids, because one may be about to
- * withdraw its claim, or run a load that a write has outdated. */
+/* Return the next worker that has a pending claim. The workers are tried in the order of their ids, because any one of
+ * them may be about to withdraw its claim, or be running a load that a write has outdated. */
 static const struct listed_member *next_claimer(struct cache *s, const struct flight *f, uint64_t now_ms)
 {
     const struct posts *posts = windows_posts(s);
@@ -329,7 +329,7 @@ bool claims_follow(struct cache *s, struct flight *f, uint64_t now_ms, struct ef
     s->stats.loads_joined += !f->claimer_id;
     f->claimer_id = claimer->node_id;
     f->state = FLIGHT_PEEKING;
-    f->until_ms = now_ms + WORKING_SILENCE_MS;      /* as long as the holder of a permit may be silent */
+    f->until_ms = now_ms + WORKING_SILENCE_MS;      /* the silence allowed to the holder of a fill lease */
     due_by(s, f->until_ms);
     effects_call(fx, f->id, &claimer->addr, claimer->node_id, s->config.timeout_ms + load_timeout_of(s, f), &peek, NULL);
     cache_load_seen(s, f, now_ms, fx);
@@ -337,8 +337,8 @@ bool claims_follow(struct cache *s, struct flight *f, uint64_t now_ms, struct ef
     return true;
 }
 
-/* End a following flight with the claimer's result or error. The claimer sends its result to the replicas itself, so
- * the follower stores nothing. */
+/* End a flight that waits for a claim, with the claimer's result or error. The claimer sends its result to the replicas
+ * itself, so the follower stores nothing. */
 static void end_with_outcome(struct cache *s, struct flight *f, const struct message *m, struct blob *value, uint64_t now_ms,
                              struct effects *fx)
 {
@@ -365,7 +365,7 @@ void claims_answered(struct cache *s, struct flight *f, const struct message *m,
     }
     if (m && m->kind == MESSAGE_LOST && m->flags & MESSAGE_SECOND && !f->failed) {
         f->failed = true;
-        f->claimer_id--;        /* so that the same worker is next, if it repeats the run */
+        f->claimer_id--;        /* ask the same worker next, in case it repeats the load */
     }
     if (!claims_follow(s, f, now_ms, fx))
         peek_begin(s, f, f->wants != TIER_WANT_NONE, now_ms, fx);

@@ -4,8 +4,8 @@
  * names the token of the value that it has found outdated. Any other value is a hit. Otherwise the lookup is a refresh,
  * except that all callers with the same token share one load, even if that load has already begun.
  *
- * The load replaces the value at the replicas and at its callers. Other nodes keep their copies, which their callers
- * find outdated too, unless a renewal follows (refreshes.h).
+ * The load replaces the value at the replicas and at its callers. Other nodes keep their copies unless a renewal
+ * follows (refreshes.h). Their callers find those copies outdated too.
  *
  * The answer can still be the refused value. A manifest lacks the token, and a flight that was already looking for any
  * value may find that one. */

@@ -1,4 +1,4 @@
-/* Taking, seizing and freeing latches. The numbers of the rules are those of latches.h. */
+/* Takes, seizes and frees latches. The rule numbers refer to latches.h. */
 #include "core/cache/latches.h"
 
 static_assert(BELL_LATCHES <= UINT16_MAX, "posts.seized has room for a latch's number");
@@ -7,7 +7,7 @@ static uint64_t load(const _Atomic uint64_t *word) { return atomic_load_explicit
 static uint16_t number_of(uint64_t channel_hash) { return (uint16_t)(channel_hash % BELL_LATCHES); }
 static uint64_t held_by_self(const struct posts *all) { return LATCH_HELD | all->own.head->id; }
 
-/* A held latch is above the number of every ring. */
+/* A held latch never counts as current, because its value is greater than any count of the bell. */
 bool latches_is_current(const struct bell *bell, uint64_t channel_hash)
 {
     return bell_has_answered(bell, load(&bell->latches[number_of(channel_hash)]));

@@ -1,9 +1,11 @@
-/* Latches: any worker of a host sets, deletes or adds a key without copies, and wakes nobody.
+/* Latches: revocable write locks in shared memory. They let any worker of a host set, delete or add a key that has no
+ * local copies, without waking another process.
  *
  * The writer posts the write for both replicas (posts.h). That alone would leave two things to the owner: to order the
  * writes of a key, and to hide the old value in its window (windows.h). A *latch* does both. It is one of BELL_LATCHES
- * words beside the owner's bell, which the hash of the key's channel selects. It is either held by a node, or free, and
- * then has the number of the ring that followed its last write. It is *current* if the owner has answered that ring.
+ * words beside the owner's bell, which the hash of the key's channel selects. A latch is held by a node, or free. A
+ * free latch stores the number of the bell's ring that followed its last write, and is *current* if the owner has
+ * answered that ring.
  *
  * No worker ever waits for a latch, and nothing here rests on a timeout. A holder may stall or die at any instruction,
  * so others can *revoke* its write, as in an obstruction-free transaction (Herlihy et al., "Software Transactional
@@ -13,8 +15,8 @@
  *       ^                            |
  *       +--- a neighbour revokes ----+
  *
- * Both ways out of OPEN are a compare-and-swap. Readers of a board take a committed post as published, even if its writer
- * has come no further. So whoever shuts a gate and then reads that board has seen the write, or it never takes effect.
+ * Both ways out of OPEN are a compare-and-swap. Readers of a board take a committed post as published, even if its
+ * writer has come no further. So whoever shuts a gate and then reads that board sees the write if it ever takes effect.
  *
  * The writer (replication/latching.c), in one locked section:
  *
@@ -27,11 +29,11 @@
  *
  * These rules make such a write equal to one that the owner has run at the moment of the commit:
  *
- * 1. A reader trusts the owner's window only while the key's latch is current. Otherwise it sends a request, before which
- *    the owner applies its posts. Step 3 is such a read, with the word that the writer has found in the latch.
+ * 1. A reader trusts the owner's window only while the key's latch is current. Otherwise it sends a request, and the
+ *    owner first applies its posts. Step 3 is such a read, with the word that the writer has found in the latch.
  *
- * 2. A writer that finds a latch held leaves the key to the owner. So does one that is in any other doubt, or is revoked.
- *    It has changed nothing then, so the write does not run twice.
+ * 2. A writer that finds a latch held leaves the key to the owner. So does a writer that fails any other check, or is
+ *    revoked. The writer has changed nothing by then, so the write does not run twice.
  *
  * 3. The owner *seizes* the latch for each write that it runs. It revokes the holder, and applies all posted writes unless
  *    the latch was current. It frees the latch at the end of its step, once its board shows the write's version. A
@@ -57,8 +59,8 @@
 
 /* A latch that this node has taken at another node's bell. */
 struct latch {
-    _Atomic uint64_t *word;     /* NULL: it has none */
-    uint64_t found;             /* the free latch that this node has replaced */
+    _Atomic uint64_t *word;     /* NULL if no latch was taken */
+    uint64_t found;             /* the value that the free latch had before this node took it */
 };
 
 /* Return whether the window of the bell's node shows all writes of this channel that have returned (rule 1). */
@@ -66,9 +68,9 @@ bool latches_is_current(const struct bell *, uint64_t channel_hash);
 /* Return whether a note attests this version in place of the backup's window (rule 5). */
 bool latches_attest(const struct posts *, uint64_t backup_id, uint64_t channel_hash, uint64_t version);
 
-/* Take the channel's latch at its owner's bell, after the gate is open. Returns false if it is held, also by this node. */
+/* Take the channel's latch at its owner's bell, after opening the gate. Returns false if any node already holds it. */
 bool latches_take(struct posts *, struct bell *owner, uint64_t channel_hash, struct latch *out);
-/* Free a latch, with the number of the owner's ring after a commit, or else with `found`. A latch that was seized or
+/* Free a latch. Pass the number of the owner's ring after a commit, and `found` otherwise. A latch that was seized or
  * freed meanwhile stays as it is. */
 void latches_free(struct posts *, struct latch, uint64_t ring);
 /* Note a committed version beside the backup's bell (rule 5). */
@@ -78,7 +80,6 @@ void latches_note_version(struct bell *backup, uint64_t channel_hash, uint64_t v
 bool latches_seize(struct posts *, uint64_t channel_hash);
 /* Seize all latches that are held (rule 4). Apply the posts afterwards. */
 void latches_seize_held(struct posts *);
-/* Free the latches that this node has seized. */
 void latches_free_seized(struct posts *);
 
 #endif

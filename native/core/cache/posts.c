@@ -1,9 +1,9 @@
-/* Delivering posts. The numbers of the rules are those of posts.h. */
+/* Delivers posts (invalidation records) through shared memory. The rule numbers refer to posts.h. */
 #include "core/cache/posts.h"
 
 #include "core/base/memory.h"
 
-#define RING_PARTS 8u           /* the eighths of rule 4 */
+#define RING_PARTS 8u           /* rule 4 divides the ring into eighths */
 
 /* The board and the bell of another node. */
 struct neighbour_board {
@@ -11,10 +11,10 @@ struct neighbour_board {
     const struct window_head *window;
     struct board board;
     struct bell *bell;
-    uint64_t writes_read;               /* this node has applied its posts of writes up to this position */
-    uint64_t woken_for;                 /* the number of the ring for which it was last woken, or is to be */
-    struct board_slot *ours;            /* on this node's board */
-    const struct board_slot *theirs;    /* on the neighbour's board; NULL: it has not been found there yet */
+    uint64_t writes_read;               /* this node has applied the neighbour's write posts up to this position */
+    uint64_t woken_for;                 /* the bell's count for which the neighbour was, or will be, last woken */
+    struct board_slot *ours;            /* the neighbour's slot on this node's board */
+    const struct board_slot *theirs;    /* this node's slot on the neighbour's board; NULL until it is found */
 };
 
 #define neighbour_at(l) MAP_ELEMENT(l, struct neighbour_board, of_node)
@@ -34,7 +34,7 @@ static bool has_ended(const struct neighbour_board *n)
     return atomic_load_explicit(&n->window->life, memory_order_seq_cst) & WINDOW_ENDED;
 }
 
-/* Return the position after the neighbour's last post. That may be one which it has committed, and yet to publish. */
+/* Return the position after the neighbour's last post, even if that post is committed but not yet published. */
 static uint64_t end_of(const struct neighbour_board *n)
 {
     uint64_t prepared = atomic_load_explicit(&n->board.head->prepared, memory_order_seq_cst);
@@ -77,7 +77,7 @@ void posts_create_own(struct posts *all, const struct posts_memory *memory, uint
     atomic_store_explicit(&all->rung, &all->bell->rung, memory_order_release);
 }
 
-/* A neighbour may still ring, and nobody would answer. */
+/* Stop watching the bell too, because a neighbour may still ring it, and nobody would answer. */
 void posts_end_own(struct posts *all)
 {
     all->own.head = NULL;
@@ -142,8 +142,8 @@ bool posts_attach(struct posts *all, const struct posts_memory *memory, uint64_t
     return true;
 }
 
-/* Return the position of the neighbour's first post that this node has yet to apply, or UINT64_MAX if it keeps none
- * for this node. Load the board's end first: the neighbour sets `kept_from` before it posts. */
+/* Return the position of the neighbour's first post that this node has yet to apply, or UINT64_MAX if the neighbour
+ * keeps no posts for this node. Load the board's end first: the neighbour sets `kept_from` before it posts. */
 static uint64_t first_unread(const struct posts *all, struct neighbour_board *n)
 {
     uint64_t kept_from = is_mutual(all, n) ? load_acquire(&n->theirs->kept_from) : 0;
@@ -151,8 +151,8 @@ static uint64_t first_unread(const struct posts *all, struct neighbour_board *n)
     return kept_from ? max_u64(kept_from, load_relaxed(&n->ours->read)) : UINT64_MAX;
 }
 
-/* Return whether a neighbour has ended, and all its posts are read (rule 4). It may have died before it has rung the
- * bell, so this node rings its own bell if posts are left. */
+/* Return whether a neighbour has ended, and all its posts are read (rule 4). The neighbour may have died before ringing
+ * the bell, so this node rings its own bell if posts are left. */
 static bool may_forget(struct posts *all, struct neighbour_board *n)
 {
     if (!has_ended(n))
@@ -199,7 +199,7 @@ static uint64_t read_by(const struct neighbour_board *n)
     return max_u64(load_relaxed(&n->ours->kept_from), load_acquire(&n->theirs->read));
 }
 
-/* This also makes each neighbour a reader that has mapped this node's board since the last call (rule 4). */
+/* This also registers as readers the neighbours that have mapped this node's board since the last call (rule 4). */
 uint64_t posts_oldest_unread(struct posts *all)
 {
     uint64_t end = board_end(&all->own), oldest = end;

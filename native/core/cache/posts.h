@@ -1,8 +1,9 @@
-/* Posts: a worker tells its neighbours of a write through shared memory, without waking them.
+/* Posts: invalidation records in shared memory. A worker tells its *neighbours*, the other workers of its host, of a
+ * write without waking them.
  *
  * A message costs a wake-up at both ends. But a worker need not know of a write when the write returns, only before the
- * worker next answers anything. So the writer appends a *post* to its *board*, a ring that only it can write
- * (store/board.h), and rings each neighbour's *bell*, a counter in a memory of its own.
+ * worker next answers anything. So the writer appends a *post* to its *board*, a ring buffer that only it can write
+ * (store/board.h), and rings each neighbour's *bell*, a doorbell counter in a separate shared mapping.
  *
  *     writer --- appends ---> its board <--- reads --- neighbour, when it next takes its lock
  *            `-- rings -----> the neighbour's bell
@@ -15,17 +16,19 @@
  *    bell as answered. Its loop thread takes the lock once in each PEER_TIMEOUT, so an idle node reads too.
  *
  * 2. A member counts as *told* only if it reads this board, has not ended, and shows the writer's *accord* after the
- *    post. Every other member gets the usual message, or is told through a post on its own host (replication/gateways.h).
- *    The accord is a digest of the member list, and of the use of the journal and Redis. A node shows it only while it
- *    would do nothing but merge a write: it is a settled worker that has missed nothing, and awaits or saves no file.
+ *    post. Every other member gets the usual message, or is told through a post on its own host
+ *    (replication/gateways.h). The accord is a digest of the member list, and of the use of the journal and Redis. A
+ *    node shows its accord only while it would do nothing but merge a write: the node is a settled worker that has
+ *    missed nothing, and awaits or saves no file.
  *
  * 3. Before its member list changes, a node withdraws its accord, and then reads all boards. So a post that has counted
  *    as told is applied under the writer's placement. That also brings all survivors the last post of a writer that was
  *    killed before it had rung all bells.
  *
- *    A reader ignores only the posts of another placement. It can't count as told of those: to show the writer's accord
- *    it must first settle, which needs the writer's answer, and the writer holds its lock from the post until it has
- *    looked. A guest comes and goes without that wait, so a post must be applied whichever guests the reader lists.
+ *    A reader ignores only the posts of another placement. The reader can't count as told of those: to show the
+ *    writer's accord it must first settle, which needs the writer's answer, and the writer holds its lock from the post
+ *    until it has read the accords. A guest comes and goes without that wait, so a post must be applied whichever
+ *    guests the reader lists.
  *
  * 4. A writer overwrites no post that a living reader has yet to apply. Without room it sends messages, which make the
  *    readers take their locks. So a stalled worker loses nothing, and applies all when it resumes. A node unmaps a
@@ -35,14 +38,15 @@
  *    each eighth of the ring, the writer rings all bells. It also wakes the readers that are half a ring behind, unless
  *    that eighth had fewer posts than there are readers. Messages are cheaper than such large posts.
  *
- * 5. A replica takes a post only if that is the whole write, and Redis is not in use. A post for all has only marks, or
- *    deletes of keys with copies. Any other write is posted for the backup alone, once the owner has stored it:
+ * 5. A replica takes a post only if the post is the whole write, and Redis is not in use. A post for all has only
+ *    marks, or deletes of keys with copies. Any other write is stored by the owner, and then posted for the backup
+ *    alone:
  *
- *      a. The backup's window lags until it has applied the post. That is safe, because the owner's has changed
+ *      a. The backup's window lags until it has applied the post. That is safe, because the owner's window has changed
  *         (windows.h, rule 1b). A reader whom the lag sends to the owner wakes the backup.
- *      b. The backup must have run within two PEER_TIMEOUTs. So a stalled one gets a stand-in, as without posts.
+ *      b. The backup must have run within two PEER_TIMEOUTs. So a stalled backup gets a stand-in, as without posts.
  *      c. The backup can't refuse a posted atomic write. The accord shows that it agrees on the owner. Its board must
- *         also show that it is not *ahead*: it has no write that has gone around the owner, and has yet to arrive there.
+ *         also show that it is not *ahead*: it has no write that has bypassed the owner, and has yet to arrive there.
  *      d. A value's ttl counts from its post, so both nodes must have one clock.
  *
  *    A write under a latch is posted for both replicas. latches.h has its further rules.
@@ -66,7 +70,7 @@
 #include "core/store/board.h"
 #include "core/store/window.h"
 
-/* What a post's payload means. That of a write is a page of replica records (replication/replica.h). */
+/* The kinds of posts. The payload of a posted write is a page of replica records (replication/replica.h). */
 enum post_kind {
     POST_NONE,
     POST_NOTICES,               /* only notices; a key's replicas get a message, and ignore its notice */
@@ -76,7 +80,7 @@ enum post_kind {
     POST_LATCHED,               /* a write that its caller has made under a latch (latches.h) */
 };
 
-/* The tests take these rules out, one at a time, to show that each is needed. */
+/* The tests turn these rules off, one at a time, to show that each is needed. */
 enum posts_rule {
     POSTS_RULE_BELL = 1,        /* rule 1 */
     POSTS_RULE_ACCORD = 2,      /* rule 2 */
@@ -100,7 +104,7 @@ enum posts_rule {
 
 /* The shared memory of one node, as this process has mapped it. */
 struct posts_memory {
-    const struct window_head *window;       /* it has the node's id, and says whether the node has ended */
+    const struct window_head *window;       /* has the node's id, and says whether the node has ended */
     void *board;
     size_t board_bytes;
     struct bell *bell;
@@ -114,16 +118,16 @@ struct posts {
     struct board own;           /* own.head is NULL while this node has none */
     struct map neighbours;      /* by node id */
     uint64_t node_id;
-    uint64_t placement;         /* of this node's member list */
-    uint64_t accord_since_ms;   /* when its accord last changed */
-    uint64_t sleepers[BOARD_SLOTS];         /* the ids of the neighbours that are to be woken (windows_wake_sleepers) */
-    uint16_t seized[BELL_LATCHES];          /* the latches at its own bell that it has seized in this step (latches.h) */
+    uint64_t placement;         /* the placement of this node's member list */
+    uint64_t accord_since_ms;   /* when this node's accord last changed */
+    uint64_t sleepers[BOARD_SLOTS];         /* the ids of the neighbours to wake (windows_wake_sleepers) */
+    uint16_t seized[BELL_LATCHES];          /* the latches that this node has seized in this step (latches.h) */
     unsigned sleeper_count, seized_count;
     unsigned posts_in_part;     /* how many posts this node has written into the current eighth of its ring */
-    unsigned broken_rules;      /* enum posts_rule */
+    unsigned broken_rules;      /* the bits of enum posts_rule that a test has turned off */
     uint64_t added, refused;    /* how many posts this node has made, and for how many it had no room */
-    uint64_t latched, revoked;  /* how many keys it has written under a latch, and how many of its commits have failed */
-    uint64_t notices_passed_on, deletes_passed_on;      /* how many posts of each kind it has made as a gateway */
+    uint64_t latched, revoked;  /* how many keys this node has written under a latch, and how many commits failed */
+    uint64_t notices_passed_on, deletes_passed_on;      /* how many posts of each kind this node made as a gateway */
     uint64_t staged_end;        /* the position after the posts that wait for their commit */
     /* The simulator's hook, which stops this node between two steps of a latched write; else NULL. */
     void (*at_step)(void *context);
@@ -150,7 +154,7 @@ static inline void posts_step(const struct posts *all)
         all->at_step(all->step_context);
 }
 
-/* Begin without a board or neighbours. Don't move the struct afterwards. */
+/* Initialize the struct, without a board or neighbours. Don't move the struct afterwards. */
 void posts_init(struct posts *);
 void posts_deinit(struct posts *);
 
@@ -158,13 +162,14 @@ void posts_deinit(struct posts *);
 void posts_create_own(struct posts *, const struct posts_memory *, uint64_t board_id);
 /* Stop writing this node's board. Call it once the node has read all posts without an accord, and its window has ended. */
 void posts_end_own(struct posts *);
-/* Show this node's accord, or withdraw it with 0, and whether it is ahead (rule 5c). An accord's end revokes all writers. */
+/* Publish this node's accord (0 withdraws it), and whether the node is ahead (rule 5c). Withdrawing or changing an
+ * accord revokes all writers. */
 void posts_show_accord(struct posts *, uint64_t accord, bool is_ahead, uint64_t now_ms);
 uint64_t posts_accord(const struct posts *);
 /* Raise the version that this node's board shows. */
 void posts_show_version(struct posts *, uint64_t version);
 
-/* Exchange posts with this node from now on. Returns false if it has no board, or this node has no board or no room. */
+/* Start exchanging posts with `node_id`. Returns false if either node has no board, or this node has no room. */
 bool posts_attach(struct posts *, const struct posts_memory *, uint64_t node_id);
 bool posts_has_neighbour(const struct posts *, uint64_t node_id);
 /* Return the board of a neighbour that has not ended, or NULL. */
@@ -177,29 +182,29 @@ bool posts_detach_next(struct posts *);
 
 /* Return the position of the first post that a reader has yet to apply. */
 uint64_t posts_oldest_unread(struct posts *);
-/* Return whether a post with so many bytes of payload would overwrite nothing that is unread. */
+/* Return whether a post with a payload of this size would overwrite nothing that is unread. */
 bool posts_have_room(struct posts *, size_t payload_bytes);
 /* Return how many bytes of posts for replicas, with their heads, the ring can take (rule 4). */
 uint64_t posts_room_for_replicas(struct posts *);
 /* Append a post with this node's id and `placement`, and ring the bells. Returns false if there is no room. */
 bool posts_add(struct posts *, struct post, struct span payload);
-/* Return whether the last post has told that node, or, before a post, whether the next one would (rule 2). */
+/* Return whether the last post has told `node_id` (rule 2). Before a post, return whether the next one would. */
 bool posts_reach(const struct posts *, uint64_t node_id, uint64_t accord);
 /* Return the greatest version that a neighbour shows. */
 uint64_t posts_greatest_version(const struct posts *);
 /* Return the lowest version that the board of this node or of a living neighbour shows. */
 uint64_t posts_least_version(const struct posts *);
 
-/* The posts of a latched write (latches.h). Open the gate, stage posts that fit into posts_room_for_replicas, and commit
- * them in the same locked section. The commit returns false if nothing is staged, or the write was revoked. The caller
- * rings the replicas. */
+/* These functions post a latched write (latches.h). Open the gate, stage posts that fit into posts_room_for_replicas,
+ * and commit them in the same locked section. The commit returns false if nothing is staged, or the write was revoked.
+ * The caller rings the replicas. */
 void posts_open_gate(struct posts *);
 void posts_stage(struct posts *, struct post, struct span payload);
 bool posts_commit(struct posts *);
 /* Revoke the write of the neighbour that `latch` names as its holder, or those of all neighbours if `latch` is 0. */
 void posts_revoke(struct posts *, uint64_t latch);
 
-/* Note that a neighbour should be woken if it has posts to apply. That happens once, until it has answered its bell. */
+/* Ask to wake a neighbour if it has posts to apply. It is not woken again until it has answered its bell. */
 void posts_want_awake(struct posts *, uint64_t node_id);
 
 /* Apply a post, and return false if its payload is malformed. */
@@ -207,7 +212,7 @@ typedef bool posts_reader(void *context, const struct post *, struct span payloa
 /* Pass each new post that is for this node to `apply`, and answer the bell. Returns false if a board was malformed, so
  * that posts may be lost. */
 bool posts_read(struct posts *, posts_reader *apply, void *context);
-/* Pass only the new posts of writes to `apply`, in the middle of a step. The next posts_read does the rest. */
+/* Pass only the new posts of writes to `apply`, during a step of the node. The next posts_read does the rest. */
 void posts_read_writes(struct posts *, posts_reader *apply, void *context);
 
 #endif
