@@ -1,4 +1,4 @@
-/* Decoding a request for keys, and filling its page (see listing.h). */
+/* Decodes a request to list keys, and fills the page of its answer (see listing.h). */
 #include "core/node/listing.h"
 
 #include "core/replication/restarts.h"

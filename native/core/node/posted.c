@@ -1,4 +1,4 @@
-/* Passing each post of the neighbours to the part of the node that its message would go to (see node.h). */
+/* Passes each post of a neighbour to the part of the node that would handle the equivalent message (see node.h). */
 #include "core/node/node_state.h"
 
 #include "core/cache/claims.h"
