@@ -1,4 +1,4 @@
-/* Following the member list, and deciding whose store is authoritative (see view.h). */
+/* Tracks the member list, and decides whose store is authoritative (see view.h). */
 #include "core/ownership/view.h"
 
 #include "core/base/memory.h"
