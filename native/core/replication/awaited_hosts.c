@@ -44,7 +44,7 @@ static void add_host(struct replication *r, const struct known_host *host)
         *place = *host;
 }
 
-/* Return whether a worker owns keys and does not overstay. Overstaying workers then keep no snapshots. */
+/* Return whether some worker owns keys and is not overstaying. If so, overstaying workers keep no snapshots. */
 static bool has_staying_owner(const struct member_list *list)
 {
     for (const struct listed_member *m = list->members; m < list->members + list->count; m++) {

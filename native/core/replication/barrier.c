@@ -1,8 +1,8 @@
-/* The barrier of a recovery on several hosts. The numbers of the rules are those of barrier.h. */
+/* The barrier of a recovery on several hosts. The rule numbers refer to barrier.h. */
 #include "core/replication/replication_state.h"
 
 #define PROGRESS_EVERY_MS 250u
-#define REST_TIMEOUTS 2u        /* after rule 5, a node serves for so many PEER_LOAD_TIMEOUTs */
+#define REST_TIMEOUTS 2u        /* after rule 5, a node serves for this many PEER_LOAD_TIMEOUTs */
 
 /* Reports. */
 
@@ -21,7 +21,7 @@ static void set_step(struct replication *r, enum roll_step step)
     awaited_hosts_tick(r);
 }
 
-/* Look for elders, and decide whether the files must get all that this node stores. */
+/* Look for elders (barrier.h), and decide whether the journal must record everything that this node stores. */
 static void follow_reports(struct replication *r)
 {
     struct barrier *b = &r->barrier;
@@ -62,7 +62,7 @@ void barrier_put_report(const struct replication *r, struct writer *w)
     put_u8(w, (uint8_t)own->files.flags);
     put_u32(w, own->serial);
     put_u32(w, own->attempt);
-    /* The files of a node that has emptied itself are about to go, and must get onto no roll meanwhile. */
+    /* An emptied node's files are about to be removed, so report no lineage, which keeps them off all rolls. */
     put_u64(w, r->wal.status.trouble == WAL_EMPTIED ? 0 : own->files.lineage);
     put_u64(w, own->files.former);
     put_u64(w, own->files.digest);
@@ -123,7 +123,7 @@ static void note_progress(struct replication *r)
     patience_note_progress(&r->view->patience, r->now_ms);
 }
 
-/* However old a value is, its eviction must leave a floor now, because another host may have an older one. */
+/* Make each evicted value, however old, leave a floor (a tombstone), because another host may have an older value. */
 static void keep_all_floors(struct replication *r)
 {
     r->floors_since_ms = 0;
@@ -140,7 +140,7 @@ static void hold(struct replication *r)
         b->has_lost_owner = false;
         b->losses = count_losses(r);
         b->begun_ms = r->now_ms;
-        /* For the same reason, the tombstones in the files get a new lifetime (merge.c). */
+        /* Another host may have older values, so the tombstones in the files get a new lifetime too (merge.c). */
         r->hosts.renews_until_ms = r->now_ms + r->config.horizon_ms / 2;
     }
     r->view->is_provisional = true;
@@ -149,7 +149,7 @@ static void hold(struct replication *r)
     keep_all_floors(r);
 }
 
-/* Drop all values that may have come from files. Those that were set since this node became provisional stay: another
+/* Drop all values that may have come from files. Values that were set since this node became provisional stay: another
  * host may have finished meanwhile, and its earlier value would return. */
 static void drop_values(struct replication *r)
 {
@@ -191,7 +191,7 @@ void barrier_hear(struct replication *r, struct partner *p, const struct roll_re
     if (report->attempt > r->barrier.own.attempt)
         begin_attempt(r, report->attempt);
     if (report->attempt > before.attempt && before.step != ROLL_UNHEARD)
-        partners_owe(r, p, (struct hint){true, 0});     /* it may have dropped its values */
+        partners_owe(r, p, (struct hint){true, 0});     /* the partner may have dropped its values */
     if (report->serial != before.serial && r->view->is_provisional)
         note_progress(r);
     follow_reports(r);
@@ -276,7 +276,7 @@ bool barrier_awaits_hosts(const struct replication *r)
     return r->barrier.own.step >= ROLL_PARKED && r->barrier.own.step <= ROLL_SHARING;
 }
 
-/* The tombstones that a recovery has renewed last for another half of the horizon, so no attempt may take longer. */
+/* Limit an attempt to half of the horizon, because the tombstones that a recovery has renewed last only that long. */
 static bool is_overdue(const struct replication *r)
 {
     return r->now_ms >= r->barrier.progress_ms + r->config.patience_ms || r->now_ms >= r->barrier.begun_ms + r->config.horizon_ms / 2;

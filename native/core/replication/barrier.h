@@ -1,14 +1,15 @@
 /* The barrier of a recovery on several hosts, and the report that each node makes of its journal.
  *
  * One host's files may have a value whose delete is only in another's (core/journal/roll.c). So a node that has values
- * from such files is *provisional*: it serves nothing, until it has all that the other hosts have read.
+ * from such files is *provisional*: it serves nothing, until it has everything that the other hosts have read.
  *
  *   1. A provisional node hands nothing off until every host has read its files. It then begins a new round of SYNCs.
  *   2. Its pages name its *attempt*, and make their receiver provisional too, even if that is a new host. They are
  *      taken only within the same attempt and placement.
- *   3. It stops being provisional when its handoff is over. All that it then holds has met every host's records.
- *   4. If an owner goes before that, or a tombstone finds no room, the node drops the values that it had, and begins the next
- *      attempt. So does each provisional node that hears of that attempt. Tombstones stay, since they are always true.
+ *   3. It stops being provisional when its handoff is over. By then it has merged every host's records.
+ *   4. If an owner is lost before that, or a tombstone finds no room, the node drops the values that it had, and begins
+ *      the next attempt. So does each provisional node that hears of that attempt. Tombstones stay, since they are
+ *      always true.
  *   5. It does the same after PEER_LOAD_TIMEOUT without progress at any node, and then serves for a while.
  *
  * Call these functions under the node's lock.
@@ -24,30 +25,30 @@
 enum roll_step {
     ROLL_UNHEARD,               /* the member has sent no report yet */
     ROLL_UNREADY,               /* the node has yet to check its files, or rests after rule 5 */
-    ROLL_PARKED,                /* it waits for the other hosts, or reads its share */
+    ROLL_PARKED,                /* the node waits for the other hosts, or reads its share */
     ROLL_READ,                  /* all workers of its host have read their shares */
-    ROLL_SHARING,               /* all hosts have, and the handoff runs */
-    ROLL_FOLLOWING,             /* it reads nothing, because an *elder* hands it the entries */
-    ROLL_RUNNING,               /* its memory counts, and the files follow that */
+    ROLL_SHARING,               /* all hosts have read their files, and the handoff runs */
+    ROLL_FOLLOWING,             /* the node reads nothing, because an *elder* hands it the entries */
+    ROLL_RUNNING,               /* the node's memory is authoritative, and the files track it */
 };
 
 enum roll_flags {
     ROLL_KEEPS = 1,             /* the node appends its writes whenever there are files */
-    ROLL_NAMES = 2,             /* its files have a roll */
+    ROLL_NAMES = 2,             /* the node's files have a roll (core/journal/roll.c) */
     ROLL_WHOLE = 4,
     ROLL_DURABLE = 8,
 };
 
 /* What a node says of its host's files. Times are those of the version clock. */
 struct roll_files {
-    uint64_t lineage, former;   /* the present lineage, and the last one that the node has seen end; 0: none */
-    uint64_t digest;            /* of the lineage and all on its roll */
-    uint64_t stray_ms;          /* they may have values that deletes since this time have missed; NEVER_MS: none */
-    uint64_t forgot_ms;         /* they may lack the tombstones from before this time */
+    uint64_t lineage, former;   /* the current lineage, and the last one that the node has seen end; 0: none */
+    uint64_t digest;            /* a digest of the lineage and of everything on its roll */
+    uint64_t stray_ms;          /* the files may have values that deletes since this time have missed; NEVER_MS: none */
+    uint64_t forgot_ms;         /* the files may lack the tombstones from before this time */
     uint64_t flags;
 };
 
-/* A part of each SYNC. A node without a journal, or of release 0.14.0, counts as ROLL_RUNNING without any flag. */
+/* The report in each SYNC. A node without a journal, or of release 0.14.0, counts as ROLL_RUNNING with no flags. */
 struct roll_report {
     enum roll_step step;
     uint32_t serial, attempt;   /* `serial` grows with each change, and with each sign of progress */
@@ -62,8 +63,8 @@ struct barrier {
     enum elder elder;
     bool has_lost_owner;
     uint64_t elder_lost_ms, rest_until_ms;
-    uint64_t begun_ms, progress_ms;     /* of the present attempt */
-    uint64_t losses;                    /* how often tombstones had been lost when that began */
+    uint64_t begun_ms, progress_ms;     /* when the current attempt began, and last made progress */
+    uint64_t losses;                    /* how often tombstones had been lost when the attempt began */
     uint64_t reads, work, work_ms;      /* the steps of reading, and all steps that the last report at work_ms covers */
 };
 
@@ -72,9 +73,9 @@ struct barrier_status {
     struct roll_report own;
     enum elder elder;
     bool is_provisional, rests;
-    bool is_placed;             /* it holds just its own keys, and owes nobody a write */
-    uint64_t cleaned_ms;        /* when it last began to drop the entries of other replicas */
-    uint64_t waited_ms;         /* for how long its side has run without an elder */
+    bool is_placed;             /* the node holds only its own keys, and owes nobody a write */
+    uint64_t cleaned_ms;        /* when the node last began to drop the entries of other replicas */
+    uint64_t waited_ms;         /* how long the node's partition has run without an elder */
     uint64_t clock_ms;
 };
 
@@ -82,21 +83,21 @@ struct message;
 struct partner;
 struct replication;
 
-/* For the journal. */
+/* Functions that the journal calls. */
 
 struct barrier_status barrier_status(struct replication *, uint64_t now_ms);
-/* Return a member's last report, and say whether the two nodes may exchange entries. */
+/* Return a member's last report, and set *is_met to whether the two nodes may exchange entries. */
 struct roll_report barrier_report_of(const struct replication *, uint64_t node_id, bool *is_met);
 /* Set what this node says of its files. Returns whether that has changed. */
 bool barrier_describe(struct replication *, const struct roll_files *, uint64_t now_ms);
-/* Take a step, unless the node has taken another, or begun a new attempt, since its report was `seen`. */
+/* Enter a step, unless the node has changed its step or begun a new attempt since it made the report `seen`. */
 void barrier_enter(struct replication *, const struct roll_report *seen, enum roll_step, uint64_t now_ms);
-/* Make the node provisional, because it is about to read. Returns false on the condition of barrier_enter. */
+/* Make the node provisional before it reads its files. Returns false if `seen` is outdated, as in barrier_enter. */
 bool barrier_begin_reading(struct replication *, const struct roll_report *seen, uint64_t now_ms);
-/* Note that a reading has a further page, and return whether the store may take it. */
+/* Note that another page has been read from the files, and return whether the store may take it. */
 bool barrier_takes_page(struct replication *, const struct roll_report *seen);
 
-/* For this folder. */
+/* Functions that only this folder calls. */
 
 void barrier_put_report(const struct replication *, struct writer *);
 struct roll_report barrier_take_report(struct reader *);

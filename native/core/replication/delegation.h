@@ -29,7 +29,7 @@
 /* delegation_owner.c */
 /* Return whether the owner may leave the replication of this write to its caller. */
 bool delegation_is_possible(const struct replication *, const struct run *);
-/* Return whether the write that has left this state is certainly in the journal's files.
+/* Return whether the write that has produced this state of a key is certainly in the journal's files.
  *
  * Only then may a caller append an atomic write that builds on that write. Otherwise the earlier write could be lost
  * with both replicas, and the caller's late record would replace values that the new replicas have confirmed. */
@@ -40,7 +40,7 @@ void delegation_offer(struct replication *, struct run *);
 /* Keep the result of a delegated write that the owner has finished itself, until the caller asks for it by HANDBACK.
  * Returns false, and keeps nothing, if the write was never delegated or the caller has asked already. */
 bool delegation_keeps_result(struct replication *, struct run *);
-/* Return whether the run waits for a caller that is no member any more. */
+/* Return whether the run waits for a caller that has left the member list. */
 bool delegation_has_lost_caller(const struct replication *, const struct run *);
 /* Check a run that waits for its caller. If the wait has timed out or the caller has gone, the owner replicates the
  * write itself. If the owner has done that already and only keeps the result, the timeout frees the run. */

@@ -1,41 +1,41 @@
 /* Why a confirmed write lasts and a confirmed delete stays, and what that assumes about time.
  * docs/concepts/guarantees.md has the promises, and docs/dev/JOURNAL.md the files.
  *
- * Each write has a version, and the greater one wins wherever two meet: in a store, in the files and in Redis. So it
- * does no harm to repeat a write. Two things remain to be shown.
+ * Each write has a version, and the greater one wins wherever two versions meet: in a store, in the files and in Redis.
+ * So it does no harm to repeat a write. Two things remain to be shown.
  *
  * A. Somebody keeps the write.
  *
  *   1. It is confirmed only when the owner has it, the backup or a stand-in has it if one answers, and its record is
  *      in a file if the journal is on (spread.c, wal.h). That includes a write which Redis has decided (tier.h).
- *   2. Readers may see it before that, and its caller may die meanwhile. So the owner keeps a delegated write until
- *      it hears that it is finished, and takes it over if the caller is dead or silent (delegation.h). The owner may
- *      die too, so survivors record their recent entries when a caller vanishes (wal_lose_caller). If the node that
- *      runs a write dies, the write may be lost, and torn_writes.h makes the survivors agree on that.
+ *   2. Readers may see it before that, and its caller may die meanwhile. So the owner keeps a delegated write until the
+ *      caller reports it as finished, and takes the write over if the caller is dead or silent (delegation.h). The
+ *      owner may die too, so survivors record their recent entries when a caller vanishes (wal_lose_caller). If the
+ *      node that runs a write dies, the write may be lost, and torn_writes.h makes the survivors agree on that.
  *   3. A node keeps a hint of what a replica may lack, until a handoff has delivered that (partner_state.h).
  *   4. A node that ends without a handoff leaves its marker, and the owners read all files (journal.h). A process
  *      that can't reach the directory's living workers does not take them for dead (roster.h).
- *   5. Files are voided only if a confirmed write bypasses them, if one that may hold deletes is spoiled, or if an
+ *   5. Files are voided only if a confirmed write bypasses them, if a file that may hold deletes is spoiled, or if an
  *      older release may have run without them. A process that only reads removes nothing.
  *   6. Memory that is short only because workers are still starting evicts nothing (shell/runtime/overdraft.h).
  *   7. Without a whole journal, a worker hands off before gunicorn times it out (_state/step_back.py).
  *
  * B. No older value outlives the tombstone that replaces it.
  *
- *   1. Replicas keep a tombstone for the horizon. After a longer absence, one side empties itself (sides.c). Files
- *      carry their side, so a restart does not hide the absence (side_record.h). They keep their side and their age
- *      until they are recovered.
+ *   1. Replicas keep a tombstone for the horizon. After a longer absence, one *side* (partition) empties itself
+ *      (sides.c). Files record their side, so a restart does not hide the absence (side_record.h). They keep their side
+ *      and their age until they are recovered.
  *   2. Files keep a tombstone for longer than an older record can be on its way to them.
  *   3. Files that a delete has bypassed are void (A5).
  *   4. A write that Redis may lack is sent again by the backup or by a recovery, or else the epoch rises (tier.h).
  *   5. The files of several hosts count only together, and keep each other's tombstones (journal/roll.c, barrier.h).
  *
- * No process is assumed to be fast. It measures its own delays, on a clock that goes on while it is stopped, and
- * takes the safe way if one is too long. The lines that begin with "Assumed" are what it can't measure.
+ * No process is assumed to be fast. It measures its own delays, on a clock that goes on while it is stopped, and fails
+ * safe if a delay is too long. The lines that begin with "Assumed" are what it can't measure.
  *
  * Two bounds are settings. A request does nothing after its budget of a few PEER_TIMEOUTs, which assumes that the
  * clocks of versions agree within a round trip (clock.c). And an append counts as failed after half of
- * PEER_LOAD_TIMEOUT, so "recent" in A2 goes back a whole one.
+ * PEER_LOAD_TIMEOUT, so "recent" in A2 goes back a whole PEER_LOAD_TIMEOUT.
  */
 #ifndef PEERAGE_REPLICATION_DURABILITY_H
 #define PEERAGE_REPLICATION_DURABILITY_H
@@ -110,7 +110,7 @@ static_assert(TOMBSTONE_MS_MIN <= HORIZON_MS && 2 * SUSPICION_MS <= HORIZON_MS, 
  * Assumed: within STRAY_SLACK_MS, a delete reaches the files of both replicas, or some host marks its strays. */
 #define STRAY_SLACK_MS 30000u
 #define JOURNAL_HEARTBEAT_MS 30000u /* the interval between the records of an idle host */
-#define TOMBSTONE_MARGIN_MS 180000u /* a compaction keeps all tombstones since so long before any host's oldest stray */
+#define TOMBSTONE_MARGIN_MS 180000u /* compaction keeps all tombstones from this long before any host's oldest stray */
 
 static_assert(STRAY_SLACK_MS + JOURNAL_HEARTBEAT_MS + SUSPICION_MS < TOMBSTONE_MARGIN_MS, "the files of a host that died first still count");
 

@@ -1,4 +1,4 @@
-/* Export and import of the store as pages, for a snapshot. A page is a byte for its kind, then marks or replicas. */
+/* Exports and imports the store in pages, for a snapshot. A page has one byte for its kind, then marks or replicas. */
 #include "core/replication/posting.h"
 #include "core/replication/replication_state.h"
 #include "core/replication/side_record.h"

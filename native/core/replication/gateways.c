@@ -1,4 +1,4 @@
-/* One notice for each other host. The numbers of the rules are those of gateways.h. */
+/* Gateways: a write sends one notice to each other host. The rule numbers refer to gateways.h. */
 #include "core/replication/gateways.h"
 
 #include "core/cache/windows.h"
@@ -15,8 +15,8 @@ bool gateways_keep_rule(const struct replication *r, enum posts_rule rule)
 
 /* Choosing gateways. */
 
-/* Return the gateway of a member's host, or NULL if none can stand for that member (rule 1). The list is ordered by
- * address, so the members of a host follow each other. */
+/* Return the gateway of a member's host, or NULL if no gateway can act for that member (rule 1). The list is ordered by
+ * address, so the members of a host are adjacent. */
 static const struct partner *find_gateway(const struct replication *r, uint64_t hash, const struct listed_member *m)
 {
     const struct member_list *list = r->view->list;
@@ -118,7 +118,7 @@ void gateways_note_answer(struct replication *r, const struct request_sent *q, c
         gateway->acts_for_host = gateways_has_acted(q, m);
 }
 
-/* If the placement has changed since, another round follows, and reports for itself. */
+/* Report nothing if the placement has changed meanwhile, because another round then makes its own report. */
 void gateways_report(const struct replication *r, const struct addr *host, struct report *out)
 {
     FOREACH_PARTNER(r, p) {
@@ -170,7 +170,7 @@ static void record_deletes(struct replication *r, struct span records)
         wal_record_state(r, &e);
 }
 
-/* The check before the post only avoids a useless one. The check after it is the one that counts (cache/posts.h). */
+/* The check before the post only avoids a useless post. Correctness rests on the check after it (cache/posts.h). */
 uint8_t gateways_post(struct replication *r, const struct message *m, struct span records)
 {
     enum post_kind kind = m->flags & MESSAGE_FOR_REPLICAS ? POST_DELETES : POST_NOTICES;
@@ -194,7 +194,7 @@ uint8_t gateways_collect(struct replication *r, const struct message *m)
 
 /* At a replica. */
 
-/* A dead caller leaves the member list within SUSPICION_MS, and that moves keys. */
+/* A dead caller leaves the member list within SUSPICION_MS, and its removal moves keys. */
 bool gateways_may_have_missed(const struct replication *r, const struct partner *p, const struct replica *e)
 {
     const struct view *v = r->view;

@@ -1,4 +1,4 @@
-/* Writes under latches, at their caller and at their owner. The numbers of the steps and rules are those of
+/* Runs writes under latches, at their caller and at their owner. The step and rule numbers refer to
  * core/cache/latches.h.
  *
  * A latched add is a set that has found no value, and it carries a receipt. A committed write goes to its owner again
@@ -71,7 +71,7 @@ static bool find_replicas(const struct replication *r, struct call_item *item)
     return true;
 }
 
-/* Keys of one call may share a latch. If the owner has seized that meanwhile, it has also revoked the write. */
+/* Keys of one call may share a latch. If the owner has seized that latch meanwhile, it has also revoked the write. */
 static bool take_latch(struct replication *r, const struct write_call *c, struct call_item *item)
 {
     struct latch *latch = &item->latched.latch;
@@ -109,7 +109,7 @@ static bool take_latches(struct replication *r, struct write_call *c)
 /* Deciding and posting (steps 2 to 4). */
 
 /* Find out whether the key has a value, if the verb needs that. Returns false if the owner must run the write. An add
- * that fails is left to it too. */
+ * that would fail is left to the owner too. */
 static bool decide(struct replication *r, const struct write_call *c, struct call_item *item)
 {
     item->existed = 0;
@@ -143,8 +143,8 @@ static bool make_receipt(struct replication *r, struct write_call *c)
     return c->latching.receipt && result.said == WRITE_YES;
 }
 
-/* The version comes before the look into the windows. So it is below that of a stand-in's write which the look misses,
- * however long this node stalls in between. */
+/* Choose the version before reading the windows. The version is then below that of any stand-in's write which the read
+ * misses, however long this node stalls in between. */
 static bool post_writes(struct replication *r, struct write_call *c)
 {
     struct posts *posts = posts_of(r);
@@ -244,7 +244,7 @@ unsigned latching_write(struct replication *r, struct write_call *c)
             item->state = ITEM_UNSENT;
         written += is_committed;
     }
-    /* These come last, because an item that is left to its owner may share its latch with a written one. */
+    /* Free these latches last, because an item that is left to its owner may share its latch with a written item. */
     for (const struct call_item *item = c->items; item < c->items + c->count; item++) {
         if (item->state == ITEM_UNSENT && item->latched.latch.word)
             latches_free(posts, item->latched.latch, item->latched.latch.found);

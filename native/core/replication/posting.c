@@ -1,4 +1,4 @@
-/* Posting writes, and applying the posts of others. The numbers of the rules are those of core/cache/posts.h. */
+/* Posts this node's writes, and applies the posts of other nodes. The rule numbers refer to core/cache/posts.h. */
 #include "core/replication/posting.h"
 
 #include "core/cache/windows.h"
@@ -48,7 +48,7 @@ static void show_version(const struct replication *r, struct posts *posts)
     posts_show_version(posts, max_u64(max_u64(r->last_version, r->greatest_version), store_marks(r->store)->last_id));
 }
 
-/* A joiner may act as an owner before this node has heard of that, and go around the owner that this node knows. */
+/* A joining node may act as an owner before this node knows that, and so bypass the owner that this node knows. */
 void posting_note_sender(struct replication *r, const struct message *m)
 {
     const struct partner *p = m->placement != r->placement ? partners_find(r, m->sender_id) : NULL;
@@ -57,8 +57,8 @@ void posting_note_sender(struct replication *r, const struct message *m)
         r->stray_until_ms = r->now_ms + r->config.patience_ms;
 }
 
-/* Return whether this node may have a write that its owner lacks (rule 5c). Floors are kept for ever while any partner
- * is owed a write. */
+/* Return whether this node may have a write that its owner lacks (rule 5c). floors_until_ms is NEVER_MS while any
+ * partner is owed a write. */
 static bool is_ahead(const struct replication *r, uint64_t now_ms)
 {
     return r->floors_until_ms == NEVER_MS || now_ms < r->stray_until_ms;
@@ -112,7 +112,7 @@ bool posting_has_told_host(const struct replication *r)
     return true;
 }
 
-/* This also makes new neighbours readers of the board. So call it before asking whom a post would tell. */
+/* This also registers new neighbours as readers of the board. So call it before asking whom a post would tell. */
 bool posting_has_room(const struct replication *r, size_t bytes) { return posts_of(r) && posts_have_room(posts_of(r), bytes); }
 
 bool posting_would_tell_all(struct replication *r, size_t bytes)
@@ -144,7 +144,7 @@ bool posting_suits_replicas(const struct replication *r, const struct replica *e
     return e->is_mark || (!e->has_value && !e->of_channel && key_has_copies(e->item.key) && !receipts_of(r, e->item.key).bytes);
 }
 
-/* Only the first round is posted, because another follows only if something has failed. */
+/* Only the first round is posted, because a second round follows only after a failure. */
 static bool is_suited(const struct run *w)
 {
     return w->spread.broadcasts && w->spread.rounds == 1 && !w->spread.delegates && !run_is_atomic(w);
@@ -193,8 +193,8 @@ static void post(struct replication *r, struct run *w, enum post_kind kind, size
         w->spread.posted = kind;
 }
 
-/* A shortcut over several hosts is posted even if its caller has no neighbours, so that `spread.posted` says what the
- * gateways must post. */
+/* A write that skips its owners on several hosts is posted even if its caller has no neighbours, so that
+ * `spread.posted` says what the gateways must post. */
 void posting_post_deletes(struct replication *r, struct run *w)
 {
     bool has_collected_hosts = w->shortcut && w->collect.asks_all;
@@ -258,7 +258,7 @@ bool posting_tell_backup(struct replication *r, const struct listed_member *back
 /* Reading. */
 
 /* Boards are read in any order, so a later set or delete may have come first. The receipts of the earlier write must
- * still be kept, because its poster has counted on that. */
+ * still be kept, because its poster relies on them. */
 static void merge_write(struct replication *r, const struct replica *e)
 {
     if (!replica_merge(r, e, FROM_WRITE))
@@ -278,7 +278,7 @@ void posting_merge_latched(struct replication *r, const struct replica *e)
     receipts_adopt(r, e->item.key, e->receipts);
 }
 
-/* Merge whole writes. The poster may die before it has appended them, so this node notes when it wrote (durability.h). */
+/* Merge whole writes. The poster may die before it journals them, so this node records their time (durability.h). */
 static bool apply_replicas(struct replication *r, const struct post *post, struct reader in)
 {
     uint64_t made_ms = min_u64(post->made_ms, r->now_ms);

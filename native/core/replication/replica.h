@@ -34,7 +34,7 @@ static inline struct span replica_channel(const struct replica *e)
 /* What a page in a file holds. This is the page's first byte. */
 enum page_kind { PAGE_OF_MARKS = 1, PAGE_OF_REPLICAS = 2 };
 
-/* A buffer of bytes that grows as they are appended. All zero is an empty one. */
+/* A buffer that grows as bytes are appended. A zeroed struct is an empty page. */
 struct page {
     struct blob *blob;
     size_t bytes;
@@ -49,7 +49,7 @@ void page_put_u64(struct page *, uint64_t);
 void page_put_replica(struct page *, const struct replica *, uint64_t now_ms);
 /* Return the page's bytes, borrowed. They are empty if memory ran out. */
 static inline struct span page_span(const struct page *p) { return p->blob ? span_of(p->blob->at, p->bytes) : SPAN_NONE; }
-/* Take the page's bytes as a blob, and leave it empty. Returns NULL if it was empty, or memory ran out. */
+/* Take the page's bytes as a blob, and empty the page. Returns NULL if the page was empty, or memory ran out. */
 struct blob *page_take(struct page *);
 
 /* Return an upper bound of the bytes that the replica takes in a page. */
