@@ -1,4 +1,4 @@
-/* Sealing and opening the chunks of a snapshot (see snapshot.h). */
+/* Encrypts and decrypts the chunks of a snapshot (see snapshot.h). */
 #include "core/snapshot/snapshot.h"
 
 #include "core/base/bytes.h"
@@ -54,7 +54,6 @@ struct blob *snapshot_seal(struct snapshot_cipher *c, const struct snapshot_chun
     return NULL;
 }
 
-/* Fill in a head's fields from its `wire`. */
 static enum snapshot_verdict parse_head(struct chunk_head *h)
 {
     struct reader r = reader_of(span_of(h->wire, sizeof h->wire));

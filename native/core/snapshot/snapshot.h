@@ -2,10 +2,10 @@
  *
  *     "PGS" | version 1 | kind 1 | key id 1 | bytes 4 | index 8 | wall ms 8 | random 16 | page | tag 16
  *
- * The nonce is the random and the index, and the tag covers the head. As in STREAM (Hoang et al.,
- * CRYPTO 2015), a snapshot's chunks share one random, count from 0 and close with END. So none can be
- * dropped, moved or taken from another file. A journal has only JOURNAL chunks, in any order, because
- * several processes append to it.
+ * The nonce consists of the fields `random` and `index`, and the tag covers the head. As in STREAM (Hoang et al.,
+ * CRYPTO 2015), a snapshot's chunks share one `random`, count from 0 and close with END. So no chunk can be dropped,
+ * moved or taken from another file. A journal has only JOURNAL chunks, in any order, because several processes append
+ * to it.
  */
 #ifndef PEERAGE_SNAPSHOT_SNAPSHOT_H
 #define PEERAGE_SNAPSHOT_SNAPSHOT_H
@@ -25,11 +25,10 @@ enum snapshot_kind {
     SNAPSHOT_END,
     SNAPSHOT_JOURNAL,           /* like ENTRIES, in a file that several processes append to */
     SNAPSHOT_HOSTS,             /* has a page of awaited_hosts_export; only in a file that earlier releases don't open */
-    SNAPSHOT_SPARES,            /* has a page of spares_export; likewise */
-    SNAPSHOT_THROTTLES,         /* has a page of throttles_export; likewise */
+    SNAPSHOT_SPARES,            /* has a page of spares_export; also only in such a file */
+    SNAPSHOT_THROTTLES,         /* has a page of throttles_export; also only in such a file */
 };
 
-/* The result of reading a snapshot file. */
 enum snapshot_verdict {
     SNAPSHOT_OK,
     SNAPSHOT_DAMAGED,
@@ -76,8 +75,8 @@ struct snapshot_source {
 /* Read and verify a whole file, and give each chunk to `take`. If a chunk is damaged, those before it have been
  * taken. */
 enum snapshot_verdict snapshot_read(const struct seal *seal, const struct snapshot_source *source);
-/* Find out from a file's first and last SNAPSHOT_END_BYTES whether a secret opens it. SNAPSHOT_DAMAGED: they don't
- * tell. */
+/* Check whether a secret decrypts a file, given the file's first and last SNAPSHOT_END_BYTES. Returns SNAPSHOT_DAMAGED
+ * if those bytes are not enough to tell. */
 enum snapshot_verdict snapshot_try_secrets(const struct seal *seal, struct span first, struct span last);
 
 #endif
