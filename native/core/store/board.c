@@ -1,4 +1,4 @@
-/* The slots, the claims and the ring of a board (see board.h). */
+/* Writes and reads the slots, the claims and the ring buffer of a board (see board.h). */
 #include "core/store/board.h"
 
 #define WAYS 4u                 /* how many claims a key's hash selects */

@@ -1,5 +1,5 @@
-/* The format of a board: a ring of posts in shared memory, which one node writes and its neighbours read without a lock.
- * cache/posts.h says what posts are for.
+/* The format of a board: a ring buffer of posts (invalidation records) in shared memory, which one node writes and its
+ * neighbours read without a lock. cache/posts.h says what posts are for.
  *
  *     +------+---------------------------+--------+------------------------------------------+
  *     | head | a slot for each neighbour | claims | ring:  post, payload, post, payload, ... |
@@ -10,15 +10,15 @@
  * has written a post, so a writer that is stopped or killed at any instruction leaves a valid board. The posts of
  * a latched write are published earlier, when the writer's gate takes the value of `prepared` (cache/latches.h).
  *
- * No process can write another's board. So two neighbours tell each other how far they are by their slots:
+ * No process can write another's board. So two neighbours report their progress to each other in their slots:
  *
  *   1. Each takes a slot on its own board when it has mapped the other's.
  *   2. A writer that finds its id on the reader's board sets `kept_from`, before its next post.
  *   3. The reader reads from there on, and advances `read`. The writer overwrites nothing from there on.
  *
- * The *claims* say which keys the node loads, or has lately loaded (cache/claims.h). A key's hash selects four of them.
- * A claim may name a post that all have read, so that the writer may be overwriting it. The writer raises `reserved`
- * first, and whoever copies such a post checks that afterwards, as with a seqlock.
+ * The *claims* say which keys the node loads, or has recently loaded (cache/claims.h). A key's hash selects four of
+ * them. A claim may name a post that all readers have applied, and that the writer may therefore be overwriting. The
+ * writer raises `reserved` first, and whoever copies such a post checks that afterwards, as with a seqlock.
  *
  * A reader treats the memory as untrusted bytes that may change at any moment. It computes the layout from the size
  * that it has mapped, and checks each length on its own copy of the post.
@@ -46,9 +46,9 @@ struct board_slot {
 
 /* What a node says about its load of one key. */
 struct claim {
-    /* On the version clock, until when its result is on its way; NEVER_MS: the load still runs. */
+    /* Until when the load's result is in transit, on the version clock. NEVER_MS while the load still runs. */
     uint64_t until_ms;
-    uint64_t position;              /* the position of the post with its result, or 0 */
+    uint64_t position;              /* the position of the post with the load's result, or 0 */
 };
 
 /* A claim as it stands in shared memory. */
@@ -62,7 +62,7 @@ struct board_head {
     _Atomic uint64_t end;           /* the position of the next post */
     _Atomic uint64_t reserved;      /* the position after the post that is being written */
     _Atomic uint64_t prepared;      /* the position after the posts that are being committed */
-    /* A digest of the state that a writer must share with this node; 0: it takes no posts. */
+    /* A digest of the state that a writer must share with this node. 0 means that this node takes no posts. */
     _Atomic uint64_t accord;
     _Atomic uint64_t version;       /* the greatest version that the board's node knows of */
     _Atomic uint64_t is_ahead;      /* 1: the node may have a write that the key's owner lacks */
@@ -75,8 +75,8 @@ struct post {
     uint64_t placement;             /* the writer's member_list.placement */
     uint64_t clock;                 /* the writer's version clock */
     uint64_t writer;                /* the writer's node id */
-    uint64_t made_ms;               /* on the clock that the writer's window names. Only posts of replicas have it */
-    uint64_t to[2];                 /* the ids of the only nodes that apply it; both 0: all do */
+    uint64_t made_ms;               /* on the clock of the writer's window; set only in posts for replicas */
+    uint64_t to[2];                 /* the ids of the only nodes that apply the post; both 0: all nodes do */
     uint32_t bytes;                 /* the length of the payload */
     uint32_t kind;                  /* enum post_kind (cache/posts.h) */
 };
@@ -90,7 +90,7 @@ struct board {
 
 /* The writer's functions. Call them under the node's lock. */
 
-/* Make an empty board in zeroed memory, which must be larger than the head. `id` is not 0, and no other board has it. */
+/* Make an empty board in zeroed memory, which must be larger than the head. `id` must be unique, and not 0. */
 void board_create(struct board *, void *memory, size_t bytes, uint64_t id);
 /* Take a free slot for the neighbour whose board has this id. Returns NULL if there is none. */
 struct board_slot *board_take_slot(struct board *, uint64_t board_id);
@@ -120,7 +120,7 @@ bool board_copy_post(const struct board *, uint64_t position, uint64_t end, stru
 void board_copy_payload(const struct board *, uint64_t position, const struct post *, uint8_t out[POST_BYTES_MAX]);
 /* Copy a whole post that the writer no longer keeps. Returns false if it is malformed, or may have been overwritten. */
 bool board_copy_again(const struct board *, uint64_t position, struct post *out, uint8_t payload[POST_BYTES_MAX]);
-/* Return whether the node of one board has applied the post at this position of another. */
+/* Return whether the node of the board `reader` has applied the post at this position of the board `writer`. */
 bool board_has_read(const struct board *reader, const struct board *writer, uint64_t position);
 /* Find the key's claim. If the writer is just replacing that claim, the fields may be those of the new one. */
 bool board_find_claim(const struct board *, uint64_t key_hash, struct claim *out);
