@@ -1,4 +1,4 @@
-/* Decides who enters and who is refused: in the decider for all nodes, and in a sharing node for its own callers. */
+/* Decides which callers enter and which are refused: in the decider for all nodes, and in a sharing node for itself. */
 #include "core/throttle/admission.h"
 
 #include "core/throttle/charges.h"
@@ -40,8 +40,8 @@ static bool has_free_slot(const struct throttles *t, const struct throttle_gate 
     return !limits->concurrency || taken < limits->concurrency;
 }
 
-/* Return when all limits but the quota let the first ticket of a lane enter. Returns ALARM_NEVER if a running block
- * must end first. */
+/* Return when all limits but the quota let the first ticket of a lane (a queue) enter. Returns ALARM_NEVER if a running
+ * block must end first. */
 static int64_t turn_us(const struct throttles *t, const struct throttle_ticket *ticket)
 {
     const struct throttle_memo *memo = &ticket->gate->memo;
@@ -156,7 +156,7 @@ static void decide(struct throttles *t, struct throttle_ticket *ticket)
     admission_serve(t, ticket->gate);
     if (ticket->state != TICKET_WAITING)
         return;
-    /* A roll call ends with a review, which counts the places of all waiters in one pass. */
+    /* Skip the count during a roll call, whose final review counts the places of all waiters in one pass. */
     bool needs_place = ticket->limits.interval_us && may_grant(t);
     refuse_if_hopeless(t, ticket, needs_place ? count_ahead(ticket) : 0);
 }
@@ -233,7 +233,7 @@ static bool counts_success(const struct throttles *t, const struct throttle_tick
     return breaker->failures || (ticket->limits.failures && throttles_keep(t, THROTTLE_RULE_SUCCESSES));
 }
 
-/* A failure that is read late does not count if a success has followed it. */
+/* Return whether a block's failure counts. A failure that is read late does not, if a success has followed it. */
 static bool counts_failure(const struct throttles *t, const struct throttle_ticket *ticket)
 {
     bool is_outdated = t->late_version && t->late_version < ticket->gate->memo.breaker.success_version;
@@ -304,8 +304,8 @@ static void apply_order(struct throttles *t, struct throttle_gate *g, const stru
         memo_resume(&g->memo, t->now_ms, throttles_next_version(t));
 }
 
-/* Merge a pause or resume that is read late. Its call may have returned meanwhile, and a later one may have followed.
- * So it keeps its own time. */
+/* Merge a pause or resume that is read late. It keeps its original time, because its call may have returned meanwhile,
+ * and a later pause or resume may have followed. */
 static void merge_late_order(struct throttles *t, struct throttle_gate *g, const struct throttle_record *record)
 {
     struct throttle_memo order = {0};

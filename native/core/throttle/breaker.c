@@ -1,7 +1,7 @@
-/* Counting and merging failures (see breaker.h). */
+/* Counts and merges the failures of a circuit breaker (see breaker.h). */
 #include "core/throttle/breaker.h"
 
-/* A trial's beginning is no outcome, so its version outdates only the earlier copies of this count. */
+/* A trial's start is not an outcome, so raise the version only enough to outdate the earlier copies of this count. */
 void breaker_begin_trial(struct throttle_breaker *b, int64_t now_ms)
 {
     b->rests_from_ms = now_ms;

@@ -1,4 +1,4 @@
-/* The calls of this node's application (see throttles.h). */
+/* Handles the calls that this node's application makes to its throttles (see throttles.h). */
 #include "core/throttle/throttles.h"
 
 #include "core/throttle/admission.h"
@@ -83,8 +83,8 @@ struct throttle_verdict throttles_claim(struct throttles *t, struct throttle_tic
     return (struct throttle_verdict){.answer = ticket->state == TICKET_RUNNING ? THROTTLE_ENTERED : THROTTLE_PENDING};
 }
 
-/* The first look spares the decider a request that the caller would not wait for. The second one counts, because the
- * events between them may have brought a pause. */
+/* Check for pauses twice. The first check spares the decider a request that the caller would not wait for. The second
+ * check is decisive, because the events in between may have brought a pause. */
 struct throttle_ticket *throttles_pass(struct throttles *t, const struct throttle_request *request, uint64_t now_ms,
                                        struct effects *fx)
 {
@@ -144,7 +144,7 @@ void throttles_send(struct throttles *t, uint64_t now_ms, struct effects *fx)
 }
 
 /* Apply a pause or resume, and tell the others. The decider applies it again, because only its clock is surely ahead of
- * every earlier one. Returns false if there is no room for the name. */
+ * every earlier pause and resume. Returns false if there is no room for the name. */
 static bool give_order(struct throttles *t, struct span name, int64_t pause_ms)
 {
     struct throttle_record record = {.kind = pause_ms < 0 ? THROTTLE_RESUME : THROTTLE_PAUSE, .name = name,

@@ -1,4 +1,4 @@
-/* The decider's end of the protocol: its partners, their sessions, and the roll call (see throttles.h). */
+/* The decider's end of the protocol: its partners (reporters), their sessions, and the roll call (see throttles.h). */
 #include "core/throttle/decider.h"
 
 #include "core/base/memory.h"
@@ -15,7 +15,7 @@
 #include "core/throttle/shares.h"
 #include "core/throttle/tickets.h"
 
-#define ASK_AGAIN_MS 20         /* the pause before the roll call asks a partner again whose member list differs */
+#define ASK_AGAIN_MS 20         /* how long the roll call waits before it asks again if the member lists differ */
 
 struct throttle_decider *decider_new(void)
 {
@@ -113,7 +113,7 @@ static void remove_partner(struct throttles *t, struct throttle_partner *p)
     mem_free(p);
 }
 
-/* Discard a partner's answer to the roll call, because it may have had another decider since that member list. */
+/* Discard a partner's answer to the roll call after a change of members: it may have had another decider meanwhile. */
 static void ask_again(struct throttles *t, struct throttle_partner *p)
 {
     if (p->state != PARTNER_HEARD)
@@ -165,8 +165,8 @@ void decider_resign(struct throttles *t)
     t->decider->roll_call = ROLL_CALL_NOT_BEGUN;
 }
 
-/* Leaving. A node is dismissed only after the roll call, because the former decider frees the slots of a node that has
- * gone. */
+/* Nodes that leave. A node is dismissed only after the roll call, because the former decider frees the slots of a node
+ * that has gone. */
 
 /* Send a partner the memos that it needs. A closing decider can't know its successor, so it sends every partner the
  * rates too. */
@@ -189,8 +189,8 @@ static void spread_before_close(struct throttles *t)
         tell_memos(t, MAP_ELEMENT(l, struct throttle_partner, of_id));
 }
 
-/* Send the lingering slots to all members as notes. Partners that have just turned to the next decider ignore this
- * node's feed, and this node may crash before it reports to that decider. */
+/* Send all members a note with the lingering slots (those of closed nodes). Partners that have just turned to the next
+ * decider ignore this node's feed, and this node may crash before it reports to that decider. */
 static void note_lingering_slots(struct throttles *t)
 {
     LIST_FOREACH(&t->changed, l) {
@@ -321,8 +321,8 @@ void decider_send(struct throttles *t)
 
 /* Receiving. */
 
-/* Give back what the grants of the old session have taken, if the partner has never read them. If it has had another
- * session in between, that has repeated its charges. */
+/* Refund what the grants of the partner's old session have taken, if the partner has never read them. If the partner
+ * has had another session in between, that session has repeated its charges. */
 static void close_former_session(struct throttles *t, struct throttle_partner *p, struct throttle_page page)
 {
     struct throttle_record first;
@@ -344,7 +344,7 @@ static void adopt_session(struct throttles *t, struct throttle_partner *p, const
     tell_memos(t, p);
 }
 
-/* Keep a partner's tickets in their order, although their messages took different times. */
+/* Keep a partner's tickets in their original order, even if their messages had different delays. */
 static void keep_order(struct throttle_partner *p, struct throttle_ticket *ticket)
 {
     if (ticket->of_id.hash <= p->session.newest_ticket_id)
@@ -377,14 +377,14 @@ static void end_ticket(struct throttles *t, struct throttle_ticket *ticket, cons
     ticket_free(t, ticket);
 }
 
-/* Return whether the buckets have every receipt that the partner's charges may have got elsewhere. */
+/* Return whether the buckets have every receipt (lineage.h) that the partner's charges may have got elsewhere. */
 static bool may_count_charges(const struct throttles *t, const struct throttle_partner *p)
 {
     return partners_roll_call_has_ended(t) && p->session.is_complete && !t->is_page_overdue;
 }
 
 /* Count a partner's charge, or hold it back until it may be counted. A known charge is skipped, because a new session
- * repeats those whose acknowledgement it has missed. */
+ * repeats those whose acknowledgement the partner has missed. */
 static void take_charge(struct throttles *t, struct throttle_partner *p, struct throttle_record *charge)
 {
     if (charge->ticket_id <= p->last_charge_id)
@@ -442,8 +442,8 @@ static void take_report(struct throttles *t, struct throttle_partner *p, struct 
     }
 }
 
-/* Check whether a partner's page answers the roll call. Only a page with this term does, because one without a term may
- * be older than the roll call. */
+/* Check whether a partner's page answers the roll call. Only a page with the decider's current term does, because a
+ * page without a term may be older than the roll call. */
 static void check_roll(struct throttles *t, struct throttle_partner *p, const struct throttle_page *page)
 {
     bool has_ended = t->decider->roll_call == ROLL_CALL_ENDED;

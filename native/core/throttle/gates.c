@@ -159,8 +159,8 @@ void gates_mark_changed(struct throttles *t, struct throttle_gate *g)
         list_add_tail(&t->changed, &g->of_changed);
 }
 
-/* Return the shown gate to hide next, among the kinds from `first_kind` on, or NULL if none of them is shown. That is
- * the least recently used gate that is not blocked. Blocked gates are passed over for at most half of the places. */
+/* Return the next gate to drop from the statistics, among the kinds from `first_kind` on, or NULL if none is shown.
+ * That is the least recently used gate that is neither paused nor open. At most half of the places are skipped. */
 static struct throttle_gate *first_to_hide(const struct throttles *t, enum gate_kind first_kind)
 {
     struct throttle_gate *oldest = NULL;

@@ -1,16 +1,16 @@
-/* A *gate* is what this node knows of one throttle: its queues, its slots and its memo. The throttle's name finds it.
+/* A *gate* is what this node knows of one throttle: its queues, its slots and its memo. It is found by name.
  *
- * Shielded HTTP clients make a throttle for each model and each user, and a visitor may cause any number of those.
- * So they take no room that a declared throttle needs: they are hidden first, saved last, and forgotten beyond
- * gate_kind_room. A mark in the name says the kind, since only the name reaches all nodes and outlasts them.
- * python/peerage/_node/throttle_names.py writes those marks.
+ * Shielded HTTP clients make a throttle for each model and each user, and a visitor may cause any number of those. So
+ * those throttles take no room that a declared throttle needs: they leave the statistics first, saved last, and
+ * forgotten beyond gate_kind_room. A marker in the name gives the kind, since only the name reaches all nodes and
+ * outlasts them. python/peerage/_node/throttle_names.py writes those markers.
  */
 #ifndef PEERAGE_THROTTLE_GATES_H
 #define PEERAGE_THROTTLE_GATES_H
 
 #include "core/throttle/throttle_state.h"
 
-/* A sum of turns and units, with the rate and the quota of their last callers. */
+/* A sum of rate turns and quota units, with the limits of the last callers that used them. */
 struct gate_charges {
     struct throttle_charge charge;
     struct throttle_limits limits;
@@ -18,48 +18,48 @@ struct gate_charges {
 
 struct throttle_gate {
     struct map_link of_name;
-    struct list of_changed, of_queued, of_shown;    /* in those lists of struct throttles, or in none */
+    struct list of_changed, of_queued, of_shown;    /* links into those lists of struct throttles, or unlinked */
     struct list of_retired, of_resting, of_deposit;
-    struct list of_shard;       /* while it has a pause or a resume (shards.c) */
-    uint64_t filed_version;     /* the version of the later one of those, as its shard has it */
+    struct list of_shard;       /* links the gate into its shard while it has a pause or a resume (shards.c) */
+    uint64_t filed_version;     /* the version of the latest pause or resume, as the shard has it */
     struct list lanes;
     struct alarm alarm;
     struct throttle_memo memo;
     struct throttle_counts counts;
-    struct gate_orders {        /* pauses and resumes from during the roll call, which are applied again at its end */
+    struct gate_orders {        /* pauses and resumes that came during the roll call; its end reapplies them */
         bool resumes;
         int64_t pause_until_ms;
     } orders;
     struct gate_copies {        /* what all members have heard of the buckets (copies.c) */
         int64_t rate_full_ms;
         int64_t quota_full_ms;
-        /* The earliest `quota_full_ms` since then; a single member may have heard of a refund. */
+        /* The earliest `quota_full_ms` since that copy, because a single member may have heard of a refund. */
         int64_t quota_earliest_ms;
     } copied;
     struct gate_share {         /* what this node has used without the decider (shares.c) */
         bool is_taken;
         uint32_t processes;     /* the number of processes among which the quota is divided */
         struct throttle_rate rate;
-        struct throttle_quota quota;    /* until it is taken: what other nodes have used beyond this node's copy */
+        struct throttle_quota quota;    /* until `is_taken`: what other nodes have used beyond this node's copy */
         struct gate_charges untold;
         struct gate_adopted {   /* what other nodes have deposited (deposit.h) */
             int64_t units;
             struct throttle_quota quota;        /* the guests' shares together, for their refill */
         } adopted;
     } share;
-    struct gate_charges aside;  /* until the end of the roll call (charges.c) */
+    struct gate_charges aside;  /* charges that are held back until the roll call ends (charges.c) */
     uint32_t tickets;           /* how many tickets point to this gate */
-    uint32_t slots;             /* the tickets among them that are GRANTED or RUNNING */
-    uint64_t refundable;        /* the sum of their costs */
+    uint32_t slots;             /* how many of those tickets are GRANTED or RUNNING */
+    uint64_t refundable;        /* the sum of the costs of the tickets that `slots` counts */
     enum gate_kind kind;
     bool is_paused, is_open;    /* as last reported in the log and the statistics */
-    bool is_covered;            /* it is among the statistic `covered` */
-    bool was_used_at_close;     /* if so, its callers go on, and must not add a share to what the other workers use */
+    bool is_covered;            /* the gate counts in the statistic `covered` (widening.h) */
+    bool was_used_at_close;     /* if set, later callers are refused, or they would add a share to the others' use */
     uint8_t name_bytes;
     uint8_t name[];
 };
 
-/* The waiters of a gate that have equal limits, the oldest first. So nobody waits behind a stricter limit. */
+/* A queue of a gate's waiters that have equal limits, the oldest first. So nobody waits behind a stricter limit. */
 struct throttle_lane {
     struct list of_gate;
     struct list tickets;
@@ -91,11 +91,11 @@ static inline uint32_t gate_kind_room(enum gate_kind kind)
 /* Find or make the gate of a name, and mark it as changed. Returns NULL if there is no room. */
 struct throttle_gate *gates_open(struct throttles *, struct span name);
 void gates_mark_changed(struct throttles *, struct throttle_gate *);
-/* Count a gate among the most recently used, which keep their statistics. */
+/* Mark a gate as recently used, so that it keeps its statistics. */
 void gates_show(struct throttles *, struct throttle_gate *);
-/* Return whether gates_show could show this gate without hiding one that has an equal claim. */
+/* Return whether gates_show could show this gate without hiding one that has the same priority. */
 bool gates_have_place_for(const struct throttles *, const struct throttle_gate *);
-/* Note whether a gate stays only for its memo. Beyond the room of its kind, the oldest such memo is erased. */
+/* Note whether a gate is kept only for its memo. Beyond gate_kind_room, the oldest such memo is erased. */
 void gates_note_resting(struct throttles *, struct throttle_gate *, bool is_resting);
 /* Retire or free an idle gate. Only settling.c calls this. */
 void gates_forget(struct throttles *, struct throttle_gate *);

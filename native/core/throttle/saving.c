@@ -17,7 +17,7 @@
 #include "core/throttle/shares.h"
 
 #define SAVED_BYTES_MAX (1u << 20)
-#define SAVED_MS_MIN 250        /* a shorter memo expires before a new worker has started */
+#define SAVED_MS_MIN 250        /* a memo that expires sooner is gone before a new worker has started */
 
 /* If not all memos fit, they are saved in this order, and within a rank by their kind. Pauses come late, because any
  * number of them may exist, and their shards save them too. */
@@ -25,7 +25,7 @@ enum saving_rank { RANK_QUOTA, RANK_RATE_OR_BREAKER, RANK_PAUSE, RANK_OTHER, RAN
 
 static int64_t buckets_full_ms(const struct throttle_memo *m) { return later_of(rate_full_ms(&m->rate), quota_full_ms(&m->quota)); }
 
-/* Return until when a memo matters to new workers. A resume does for as long as a saved pause may need it. */
+/* Return until when a memo matters to new workers. A resume matters for as long as a saved pause may need it. */
 static int64_t matters_until_ms(const struct throttle_memo *m)
 {
     if (breaker_is_open(&m->breaker) || m->pause.resume_version)
@@ -152,8 +152,8 @@ void throttles_restore(struct throttles *t, struct span saved, uint64_t age_ms, 
     events_end(t);
 }
 
-/* Return how many pauses of this kind one shard saves. For models and users, those are only the latest, and so few that
- * the node still has them. Each pause reads its shard back, and would otherwise revive the forgotten ones. */
+/* Return how many pauses of this kind one shard saves. For models and users, it saves only the latest, and so few that
+ * the node still has them. Each pause reads its shard back, and would otherwise revive the forgotten pauses. */
 static uint32_t shard_room(enum gate_kind kind)
 {
     return kind == GATE_DECLARED ? THROTTLE_NAMES_MAX : gate_kind_room(kind) / THROTTLE_SHARDS / 2;

@@ -1,4 +1,4 @@
-/* See session.h. */
+/* Adds a reporter's records to its feed for the decider (see session.h). */
 #include "core/throttle/session.h"
 
 #include "core/throttle/gates.h"

@@ -1,4 +1,4 @@
-/* See settling.h. */
+/* Serves the gates that an event has changed (see settling.h). */
 #include "core/throttle/settling.h"
 
 #include "core/base/memory.h"
@@ -17,8 +17,8 @@ static void log_news(struct throttles *t, enum throttle_news news, const struct 
     effects_add(t->effects, &e);
 }
 
-/* Show a gate whose state has changed, and log the change. A reporter does not log it, so that the fleet logs it only
- * once. */
+/* Keep statistics for a gate whose state has changed, and log the change. A reporter does not log it, so that the fleet
+ * logs it only once. */
 static void announce(struct throttles *t, struct throttle_gate *g, enum throttle_news news)
 {
     gates_show(t, g);
@@ -50,8 +50,8 @@ static void announce_changes(struct throttles *t, struct throttle_gate *g)
     g->is_open = is_open;
 }
 
-/* Show a gate whose quota is in use, because operators need to see that even before a caller here has used the gate. It
- * displaces no declared gate. */
+/* Keep statistics for a gate whose quota is in use, because operators need them even before a caller here has used the
+ * gate. This displaces no declared gate. */
 static void show_used_quota(struct throttles *t, struct throttle_gate *g)
 {
     bool is_used = g->memo.quota.size && t->now_ms < quota_full_ms(&g->memo.quota);
@@ -83,7 +83,7 @@ static void settle_gate(struct throttles *t, struct throttle_gate *g)
         memo_expire(&g->memo);
         g->share = (struct gate_share){0};
         g->aside = (struct gate_charges){0};
-    } else if (!g->tickets) {   /* at a full second, so that a busy rate does not wake the node after each block */
+    } else if (!g->tickets) {   /* round up to a second, so that a busy rate does not wake the node after each block */
         due_ms = (g->memo.keep_until_ms / 1000 + 1) * 1000;
     }
     announce_changes(t, g);

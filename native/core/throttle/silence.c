@@ -1,4 +1,4 @@
-/* See silence.h. */
+/* Lets a reporter run blocks without a message to the decider (see silence.h). */
 #include "core/throttle/silence.h"
 
 #include "core/throttle/session.h"
@@ -7,7 +7,7 @@
  * outdates no failure that has followed it. */
 #define CLOCK_LEAD_MS 3u
 
-/* A decider of the former release spreads no count below the limit, so a copy of zero says nothing beside one. */
+/* A decider of the former release sends no count below the limit, so a zero proves nothing if that release runs. */
 static bool knows_of_no_failure(const struct throttles *t, const struct throttle_gate *g)
 {
     return !g->memo.breaker.failures && !t->has_former_release && session_has_all_pauses(t);
@@ -27,7 +27,7 @@ bool silence_admits(const struct throttles *t, const struct throttle_ticket *tic
     return session_has_all_pauses(t) && !breaker_is_open(&g->memo.breaker);
 }
 
-/* The version is the last one of its millisecond. No failure has that, and a merge skips a copy of an equal version. */
+/* Give the success the last version of a millisecond. No failure has that version, and a merge skips equal versions. */
 static void keep_success(struct throttles *t, struct throttle_breaker *breaker)
 {
     uint64_t version = throttles_present_version(t) - ((uint64_t)CLOCK_LEAD_MS << VERSION_TIME_SHIFT) - 1;
@@ -35,8 +35,8 @@ static void keep_success(struct throttles *t, struct throttle_breaker *breaker)
     breaker_count_success(breaker, max_u64(version, breaker->version));
 }
 
-/* The copy shows a first failure at once, so the next callers ask even if the decider does not answer. The copy counts
- * no further, because a merge could then raise the decider's count. */
+/* Count a first failure in this node's copy at once, so that the next callers ask even if the decider does not answer.
+ * Count no further failures here, because a merge could then raise the decider's count. */
 static void keep_first_failure(struct throttles *t, const struct throttle_ticket *ticket)
 {
     struct throttle_memo *memo = &ticket->gate->memo;
@@ -55,7 +55,7 @@ void silence_end_block(struct throttles *t, struct throttle_ticket *ticket, enum
     }
     ticket->is_unreported = false;
     session_tell_ticket(t, ticket);
-    if (outcome == THROTTLE_FAILED)     /* after a new session's memos, or the failure would count twice */
+    if (outcome == THROTTLE_FAILED)     /* do this after a new session's memos, or the failure counts twice */
         keep_first_failure(t, ticket);
 }
 

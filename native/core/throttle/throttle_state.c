@@ -1,4 +1,4 @@
-/* The node's clocks, and how a page leaves (see throttle_state.h). */
+/* Keeps the node's clocks, and sends pages of records (see throttle_state.h). */
 #include "core/throttle/throttle_state.h"
 
 void throttles_due_by(struct throttles *t, int64_t due_ms)

@@ -17,32 +17,32 @@
 enum ticket_state { TICKET_OUTSIDE, TICKET_ABSENT, TICKET_WAITING, TICKET_GRANTED, TICKET_RUNNING };
 
 struct throttle_ticket {
-    struct map_link of_id;      /* in the tickets of its partner, or of this node; the hash is its id */
-    /* In its lane or, once this node's ticket is GRANTED, in the list of unclaimed tickets. */
+    struct map_link of_id;      /* links it into its partner's tickets, or this node's; the hash is its id */
+    /* Links the ticket into its lane. A GRANTED ticket of this node is in the list of unclaimed tickets instead. */
     struct list of_lane;
-    struct list waiters;        /* struct waiter */
+    struct list waiters;        /* a list of struct waiter */
     struct throttle_partner *partner;       /* NULL: its caller is in this process */
     struct throttle_gate *gate;             /* NULL: there was no room for its name */
-    struct throttle_lane *lane;             /* while it is WAITING */
+    struct throttle_lane *lane;             /* the ticket's queue while it is WAITING */
     enum ticket_state state;
     struct throttle_limits limits;
     uint32_t cost, real_cost;
     struct throttle_verdict refusal;
     struct alarm alarm;         /* only the caller's own node watches the end of a wait */
     int64_t since_ms, until_ms, granted_ms;
-    int64_t early_us;           /* its turn counts from at most this long before its grant */
+    int64_t early_us;           /* the ticket's turn counts from at most this long before its grant */
     uint64_t pause_version;     /* the version of the memo's pause at the time of the grant */
     uint64_t grant_end;         /* where its GRANT ends in the partner's feed */
     unsigned late_claims;
     bool may_go_unreported;     /* copied from its request */
-    bool is_unreported;         /* this reporter has granted it by itself, and no decider knows of it (silence.h) */
+    bool is_unreported;         /* this reporter has granted the ticket itself; no decider knows of it (silence.h) */
     bool is_probed;             /* its caller has not run since the last probe (claims.c) */
-    bool is_trial;              /* the breaker was open at the grant, so its success closes it */
+    bool is_trial;              /* the breaker was open at the grant, so the block's success closes the breaker */
 };
 
 static inline bool ticket_waits(enum ticket_state state) { return state == TICKET_WAITING || state == TICKET_ABSENT; }
 
-/* Make the ticket of a WANT or HOLD record. NULL: out of memory. */
+/* Make the ticket of a WANT or HOLD record. Returns NULL if memory is short. */
 struct throttle_ticket *ticket_new(struct throttles *, struct throttle_partner *, const struct throttle_record *);
 struct throttle_ticket *ticket_find(const struct map *, uint64_t id);
 void ticket_free(struct throttles *, struct throttle_ticket *);

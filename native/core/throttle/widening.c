@@ -1,15 +1,15 @@
-/* See widening.h. */
+/* Lets the log and the statistics count a widened pause as one (see widening.h). */
 #include "core/throttle/widening.h"
 
 #define USER_MARK "#credentials-"
 #define ROUTE_MARK "#route-"
 #define CORE_BUCKET "#bucket-core"
 #define NAME_DIGEST_BYTES 12u
-#define GATES_MAX 1024u         /* each change looks at all gates, so with more than these, each pause counts by itself */
+#define GATES_MAX 1024u         /* each change scans all gates, so above this number each pause counts separately */
 
 enum scope { SCOPE_OTHER, SCOPE_ROUTE, SCOPE_WIDE };
 
-/* Remove a mark and so many further bytes from the end of a name, and return whether it had them. */
+/* Remove `mark` and the `further_bytes` after it from the end of a name. Returns whether the name had them. */
 static bool cut_end(struct span *name, const char *mark, size_t further_bytes)
 {
     size_t bytes = strlen(mark) + further_bytes;
@@ -33,7 +33,7 @@ static enum scope scope_of(const struct throttle_gate *g, struct span *credentia
     return is_route ? SCOPE_ROUTE : SCOPE_WIDE;
 }
 
-/* Return the scope of a gate if it is a pause of these credentials. */
+/* Return a gate's scope if the gate is paused and belongs to these credentials, and SCOPE_OTHER otherwise. */
 static enum scope paused_scope_of(const struct throttle_gate *g, struct span credentials)
 {
     struct span own;

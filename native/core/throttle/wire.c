@@ -1,4 +1,4 @@
-/* Encoding and decoding pages and their records (see wire.h). */
+/* Encodes and decodes pages and their records (see wire.h). */
 #include "core/throttle/wire.h"
 
 #define FORMAT 1u
@@ -183,13 +183,13 @@ struct blob *throttle_page_encode(const struct throttle_page *page)
 
 /* Reading. */
 
-/* One moment on the sender's clock and on this node's. */
+/* The same moment on the sender's clock and on this node's clock. */
 struct clock_pair {
     uint64_t sent_ms;
     int64_t now_ms;
 };
 
-/* Convert a time of the sender that has `per_ms` units in a millisecond. */
+/* Convert a time from the sender's clock to this node's. The time has `per_ms` units in a millisecond. */
 static int64_t own_time(uint64_t time, struct clock_pair clocks, int64_t per_ms)
 {
     int64_t ahead = (int64_t)(time - clocks.sent_ms * (uint64_t)per_ms);
