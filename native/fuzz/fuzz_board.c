@@ -1,12 +1,13 @@
-/* A node that reads a board which holds arbitrary bytes (core/cache/posts.h).
+/* Fuzzes a node that reads a board (a shared ring buffer) with arbitrary bytes (core/cache/posts.h).
  *
  * Each edit of the input has five bytes:
  *
  *     the part of the board 1 | the offset in that 2 | how many bytes 1 | the byte to write there 1
  *
- * Before each edit, the neighbour posts a delete, a mark, a result and two values, which makes its ring wrap. After each, the
- * node runs a write that reads the board within its step. It then reads the board as usual, deletes a key of its own, and asks
- * for the result. The board is a heap block, so the sanitizer sees any read beyond it. An edit may also hit the bells.
+ * Before each edit, the neighbour posts a delete, a mark, a result and two values, which makes its ring wrap. After
+ * each edit, the node runs a write that reads the board within its step. It then reads the board as usual, deletes a
+ * key of its own, and asks for the result. The board is a heap block, so the sanitizer sees any read beyond it. An edit
+ * may also hit the bells.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +27,7 @@
 #define SESSION "(sessions=ann"
 #define EDIT_BYTES 5u
 #define EDITS_MAX 64u
-#define CLEAN_ROUNDS 4u         /* without an edit. In some of them, the node is not the owner of the result */
+#define CLEAN_ROUNDS 4u         /* rounds without an edit; in some, the node does not own the result */
 
 enum { READER, WRITER, NODES };
 enum part { PART_HEAD, PART_CLAIM, PART_RING, PART_GATE, PART_LATCHES, PARTS };
@@ -201,7 +202,7 @@ static void run_rounds(struct party *parties, void *copy, struct reader edits, s
         has_session |= store_peek(cache_store(node_cache(parties[READER].node)), span_text(SESSION), NOW_MS, &hit);
     }
     if (!has_session || !of_reader->results_taken || !store_marks(cache_store(node_cache(parties[READER].node)))->last_id)
-        abort();        /* the target would prove nothing */
+        abort();        /* the fuzz target would prove nothing */
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)

@@ -1,5 +1,5 @@
-/* The exchange. The input chooses a request, and for each step any result or any trouble, and when memory runs out.
- * So the steps come in every order that a caller can bring about. The five promises of exchange.h must hold. */
+/* Fuzzes the HTTP exchange. The input chooses a request, each step's result or error, and when memory runs out. So the
+ * steps come in every order that a caller can bring about. The five promises of exchange.h must hold. */
 #include <stdlib.h>
 
 #include "core/base/bytes.h"
@@ -16,7 +16,7 @@ static const char *const lines[] = {
     "cache-control:no-cache",   "cache-control:only-if-cached", "cache-control:min-fresh=30", "etag:a", "etag:b", "if-none-match:a",
     "set-cookie:a=1",           "set-cookie:GCLB=1", "vary:*", "content-length:4", "content-type:text/event-stream", "range:1", "age:70",
 };
-/* The headers of a reader of ranges, and of its responses. */
+/* The headers of a client that reads ranges, and of the responses that it gets. */
 static const char *const of_ranges[] = {
     "range:bytes=0-3", "if-match:a", "if-range:a", "etag:a", "etag:b", "content-range:bytes 0-3/4", "content-range:bytes 0-3/9", "content-length:4",
 };
@@ -26,7 +26,7 @@ static const int statuses_of_ranges[] = {206, 206, 206, 200, 304, 412, 416, 503}
 /* What the caller has been told so far. */
 struct world {
     struct reader choices;
-    struct arena arena;         /* its own, which never fails */
+    struct arena arena;         /* the fuzzer's own arena, which never fails */
     struct http_request request;
     bool reads_ranges;
     unsigned sends, open_loads;
@@ -130,7 +130,7 @@ static void check_stored(const struct world *w, const struct http_entry *entry)
         require(response->status == 206 && pin.bytes && span_equal(pin, http_strong_etag(&response->head)));
 }
 
-/* Check a step, and note what it and its result oblige the exchange to do. A step that has had trouble counts as tried. */
+/* Check a step, and note what it and its result oblige the exchange to do. A failed step counts as tried. */
 static void check(struct world *w, const struct http_step *step, const struct http_result *r)
 {
     if (step->kind == HTTP_STEP_FINISH)
@@ -225,7 +225,7 @@ static void run_exchange(struct reader *choices, struct http_served_heads *serve
     *choices = w.choices;
 }
 
-/* The exchanges of one process meet in its served HEADs. */
+/* Run several exchanges, which share their record of served HEADs, as those of one process do. */
 int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
 {
     struct reader choices = reader_of(span_of(in, bytes));

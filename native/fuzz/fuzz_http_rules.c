@@ -1,5 +1,5 @@
-/* The parsers of headers, dates, paths, patterns and bodies. The input is each of those at once; as headers, it has a
- * line for each. No input gives an impossible lifetime, and what is found in a text is a part of it. */
+/* Fuzzes the parsers of headers, dates, paths, patterns and bodies. Each parser gets the same input, in which each line
+ * counts as one header. No input may give an impossible lifetime, and each match must lie within its text. */
 #include <stdlib.h>
 
 #include "core/http/dates.h"
