@@ -1,4 +1,4 @@
-/* See saved_files.h. */
+/* Surveys a fleet's files in a state directory (see saved_files.h). */
 #include "shell/api/saved_files.h"
 
 #include <dirent.h>
@@ -54,7 +54,7 @@ static bool opens_first_chunk(const struct seal *seal, int fd)
     return first.is_opened;
 }
 
-/* Return the finding of why no secret opens a snapshot or a file of the journal. 0: one does, or the file is damaged. */
+/* Return why no secret opens a snapshot or journal file, as a finding, or 0 if one does or the file is damaged. */
 static unsigned try_secrets(const struct seal *seal, int fd)
 {
     uint8_t first_bytes[FILE_BEGIN_BYTES], last_bytes[SNAPSHOT_END_BYTES];
@@ -92,7 +92,7 @@ struct joined_path {
     char text[PATH_MAX];
 };
 
-/* Return the path of a name within a folder. One that is too long comes out empty, and so names no file. */
+/* Return the path of a name within a folder. A path that is too long comes out empty, and so names no file. */
 static struct joined_path join(const char *folder, const char *name)
 {
     struct joined_path path;
@@ -109,7 +109,7 @@ static bool denies(const char *path, int access)
     return faccessat(AT_FDCWD, path, access, AT_EACCESS) < 0 && (errno == EACCES || errno == EPERM || errno == EROFS);
 }
 
-/* Check that this user can read a file, and void it. Its owner can do that without write access, by its modification time. */
+/* Check that this user can read and void a file. The file's owner can void it without write access, by its mtime. */
 static void check_access(struct survey *s, const char *path)
 {
     struct stat status;
@@ -126,7 +126,7 @@ static bool is_unused(const char *folder)
     return stat(folder, &status) == 0 && status.st_nlink == 2;
 }
 
-/* Open a file with entries, and try the secrets on it. Returns -1 if that fails, as after its removal by a worker. */
+/* Open a file with entries, and try the secrets on it. Returns -1 on failure, as when a worker has removed the file. */
 static int open_entries(struct survey *s, const char *path)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
@@ -149,7 +149,7 @@ static void survey_snapshot(struct survey *s, const char *path, bool is_log)
         close(file.fd);
 }
 
-/* If there are set values, their files decide. A damaged file of results must not keep them from their workers. */
+/* If there are set values, only their files count, so that a damaged file of results can't keep workers from them. */
 static void survey_listing(struct survey *s, const char *folder, const struct listing *files)
 {
     bool has_sets = false;

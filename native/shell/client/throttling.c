@@ -1,4 +1,4 @@
-/* Calls of throttles under the node's lock (see throttling.h). */
+/* Calls the throttles under the node's lock (see throttling.h). */
 #include "shell/client/throttling.h"
 
 #include "core/base/errors.h"

@@ -31,7 +31,7 @@ int throttling_begin_wait(peerage_client *, const struct throttling_wait *, void
 /* Block the calling thread for a wait. `interrupted` is as for peerage_ask. */
 int throttling_block(peerage *, const struct throttling_wait *, int (*interrupted)(void *), void *argument);
 
-/* Prepare the node's leave, and wait briefly until the others have its last records. */
+/* Prepare the throttles for the node's shutdown, and wait briefly until the other nodes have its last records. */
 void throttling_close(peerage *);
 struct blob *throttling_save(peerage *, uint64_t *ttl_ms);
 void throttling_restore(peerage *, struct span saved, uint64_t age_ms);

@@ -1,16 +1,16 @@
-/* How a node's window reaches its neighbours. core/cache/windows.h has the argument, of which this is rule 7.
+/* How a node's window (shared-memory mirror) reaches its neighbours. This implements rule 7 of core/cache/windows.h.
  *
- * The node's board (core/cache/posts.h) follows the window in the same sealed memory. Its bell has a memory of its own,
- * because the neighbours write it. Both descriptors travel in the greeting on the Unix socket:
+ * The node's board (ring buffer, core/cache/posts.h) follows the window in the same sealed memory. Its bell (doorbell)
+ * has a separate mapping, because the neighbours write it. Both descriptors travel in the greeting on the Unix socket:
  *
  *     client -- HELLO, its process id ----------------------> server     if the client lacks this node's window
  *            <- WELCOME, its process id, and the descriptors --
  *
  * Both frames are sealed with the secret, and each side compares the id in the frame with the one that the kernel
- * reports for the socket. So a process without the secret can't stand in between, to take a window or to pass one of
- * its own. The ids also differ between PID namespaces, so containers share no windows.
+ * reports for the socket. So a process without the secret can't act as a man in the middle, to take a window or to pass
+ * one of its own. The ids also differ between PID namespaces, so containers share no windows.
  *
- * Whatever fails here, the node works without that window.
+ * If anything fails here, the node works without that window.
  */
 #ifndef PEERAGE_SHELL_RUNTIME_WINDOW_SHARING_H
 #define PEERAGE_SHELL_RUNTIME_WINDOW_SHARING_H
@@ -21,11 +21,11 @@
 struct peerage;
 
 struct window_sharing {
-    struct windows core;        /* under the node's lock */
-    uint64_t time_namespace;    /* under the node's lock. 0: this node uses no windows now */
+    struct windows core;        /* guarded by the node's lock */
+    uint64_t time_namespace;    /* guarded by the node's lock; 0 while this node uses no windows */
     /* The descriptors of this node's window and bell, for the loop thread; -1: it has none. */
     int fds[2];
-    struct bell *bell;          /* it stays mapped after a stop, because some hits read it without the lock */
+    struct bell *bell;          /* stays mapped after a stop, because some hits read it without the lock */
     uint64_t starts;            /* how often the loop thread has started; each start makes a new board */
 };
 
@@ -36,7 +36,7 @@ void window_sharing_deinit(struct window_sharing *);
 /* Make this node's window, and accept those of others, if the node is a worker. Call this first on the loop thread,
  * because the window ends when that thread ends. */
 void window_sharing_start(struct peerage *);
-/* End this node's window, and use no others any more. Call it last on the loop thread. */
+/* End this node's window, and stop using the others. Call this last on the loop thread. */
 void window_sharing_stop(struct peerage *);
 /* Call windows_follow with this process's clock, at the end of a locked section. */
 void window_sharing_follow(struct window_sharing *, uint64_t ran_ms);
