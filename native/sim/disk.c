@@ -7,7 +7,7 @@
 #include "sim/fleet_state.h"
 
 #define ROOT 0
-#define COMMIT_ODDS 16u         /* one change of names in so many becomes durable without an fsync */
+#define COMMIT_ODDS 16u         /* one in this many changes of names becomes durable without an fsync */
 
 #define FOREACH_NAME(d, n) for (struct disk_name *n = (d)->names.at; n && n < (d)->names.at + (d)->names.count; n++)
 
@@ -224,7 +224,7 @@ void disk_lose_power(struct disk *d)
         unsigned fate = (unsigned)prng_below(&d->prng, 3);
         if (fate == 0)
             file->bytes = from;
-        /* A sector is written whole, so a head is there or not. */
+        /* A sector is written atomically, so a file's head is either complete or missing. */
         if (fate != 0 && from < 512 && file->synced == 0)
             from = 0, bytes = min_size(max_u64(bytes, 512), file->bytes);
         for (size_t i = 0; fate != 0 && i < bytes; i++)

@@ -1,8 +1,8 @@
 /* A model of one host's directory, with a page cache.
  *
- * Names change atomically and in order, as on a journaling file system: a power loss takes them back to
- * some moment since the last fsync of a folder. A file keeps its bytes up to its own last fsync. Behind
- * that it is cut, zeroed or garbled.
+ * Names change atomically and in order, as on a journaling file system: a power loss takes them back to some moment
+ * since the last fsync of a folder. A file keeps its bytes up to its own last fsync. Beyond that point it is truncated,
+ * zeroed or garbled.
  *
  * The functions return what the calls of core/journal/port.h do.
  */

@@ -1,11 +1,11 @@
-/* Posts in the simulator (core/cache/posts.h). This file stands in for their part of shell/runtime. */
+/* Simulates posts (core/cache/posts.h). This file replaces the code for posts in shell/runtime. */
 #include "sim/fleet_state.h"
 
 #include <stdlib.h>
 
 #include "sim/fleet_gossip.h"
 
-/* The board and the bell of one start of a node. They outlive it, because its neighbours still use them. */
+/* The board and the bell of one start of a node. They outlive the node, because its neighbours still use them. */
 struct station_posts {
     struct station_posts *earlier;
     const struct posts *core;

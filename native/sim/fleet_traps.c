@@ -1,5 +1,5 @@
-/* Stopping a node in the middle of a step. Its store has changed then, and its neighbours can see that in its window.
- * But the window has not followed the node's view, and no effect has been carried out. */
+/* Stops a node in the middle of a step. The node's store has changed by then, and its neighbours can see that in its
+ * window. But the window does not reflect the node's view yet, and no effect has been carried out. */
 #include "sim/fleet_gossip.h"
 #include "sim/fleet_state.h"
 
@@ -57,8 +57,8 @@ void fleet_trap_release(struct fleet *f, unsigned i, bool goes_on)
     effects_deinit(fx);
 }
 
-/* Stopping a writer within a latched write. The rest of the fleet runs inside the core's hook, so the writer's code is
- * the same as in a real process. */
+/* Stops a writer within a latched write. The rest of the fleet runs inside the core's hook, so the writer's code is the
+ * same as in a real process. */
 
 struct stop {
     struct fleet *fleet;

@@ -5,7 +5,7 @@
 #include "sim/fleet_journal.h"
 #include "sim/fleet_state.h"
 
-#define GRAIN_MS 20u            /* moments that are closer count as one */
+#define GRAIN_MS 20u            /* moments that are closer than this count as one */
 
 static void note(struct moments *m, uint64_t now_ms)
 {

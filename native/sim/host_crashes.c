@@ -1,4 +1,4 @@
-/* The sites, faults and rounds of host_crashes.h. */
+/* Draws the sites, injects the faults and runs the rounds of host_crashes.h. */
 #include "sim/host_crashes.h"
 
 #include <stdlib.h>
@@ -37,7 +37,7 @@ struct tally {
 };
 
 static unsigned below(struct site *s, unsigned bound) { return (unsigned)prng_below(&s->prng, bound); }
-/* Draw a delay, where short ones are as likely as long ones. */
+/* Return a random delay. Short and long delays are equally likely. */
 static unsigned delay_ms(struct site *s, unsigned ms_max) { return below(s, 1 + (ms_max >> below(s, 10))); }
 static uint32_t running(const struct site *s) { return fleet_running(s->fleet); }
 static uint32_t one_of(struct site *s, uint32_t nodes) { return 1u << sessions_pick(&s->prng, nodes); }
@@ -128,9 +128,9 @@ static void await_protection(struct site *s)
     }
 }
 
-/* Ordinary faults. Each may still last when it returns. */
+/* Ordinary faults. Each fault may still be active when its function returns. */
 
-/* Stop or kill a worker or a host, or start a host that is away. At least two hosts stay. */
+/* Stop or kill a worker or a host, or start a host that is down. At least two hosts stay. */
 static void change_members(struct site *s)
 {
     uint32_t host = host_among(s, s->workers), nodes = below(s, 2) ? host : one_of(s, running(s));
@@ -183,7 +183,7 @@ static void play_prelude(struct site *s)
     sessions_audit(&s->clients, false);
 }
 
-/* The end of all hosts. */
+/* How all hosts go down. */
 
 /* Let the clients work until some worker is about to change its disk. */
 static void aim_at_disk(struct site *s)
@@ -222,9 +222,9 @@ static void end_hosts(struct site *s, enum ending ending)
     fleet_heal(s->fleet);
 }
 
-/* Their way back. */
+/* How the hosts come back. */
 
-/* Start the workers in drawn order, and with drawn gaps. */
+/* Start the workers in random order, with random gaps. */
 static void boot_in_turn(struct site *s, uint32_t nodes, uint32_t gap_ms_max)
 {
     while (nodes & ~running(s)) {

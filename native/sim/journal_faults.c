@@ -135,7 +135,7 @@ static void long_outage(struct write_run *r, struct fault_period *p)
     kill_and_rest(r, p);
 }
 
-/* Kill some workers several times, including those that are starting, or recovering for the ones before. */
+/* Kill some workers several times, including those that are starting, or recovering for workers killed earlier. */
 static void kill_some(struct write_run *r, struct fault_period *p)
 {
     for (unsigned left = 1 + run_below(r, 5); left > 0; left--) {
@@ -146,7 +146,7 @@ static void kill_some(struct write_run *r, struct fault_period *p)
     }
 }
 
-/* Let the idle workers hand off to a busy one, and kill that, as when a request outlasts the graceful timeout. */
+/* Let the idle workers hand off to a busy one, and then kill it, as when a request outlasts the graceful timeout. */
 static void slow_stop(struct write_run *r, struct fault_period *p)
 {
     uint32_t busy = run_below(r, 4) ? one_of(r, workers(r)) : 0;
@@ -202,7 +202,7 @@ static void guest_between(struct write_run *r, struct fault_period *p)
     }
 }
 
-/* Stalls. A read may lag while they last, and the sides of a long one are those of a partition. */
+/* Stalls. A read may lag during a stall, and a long stall divides the fleet as a partition does. */
 
 static void stall_for(struct write_run *r, struct fault_period *p, uint32_t ms)
 {
@@ -211,7 +211,7 @@ static void stall_for(struct write_run *r, struct fault_period *p, uint32_t ms)
     uint64_t wakes_ms = fleet_now_ms(r->fleet) + ms;
     bool others_die = run_below(r, 3);
 
-    if (ms > RUN_HORIZON_MS)        /* the guest outlives the other workers, and is then the side without any */
+    if (ms > RUN_HORIZON_MS)        /* the guest outlives the workers, and is then a side without any */
         p->may_empty = running(r) & r->guest;
     clients_work(r, (uint32_t)min_u64(ms / 2, 5000));
     for (int halving = 0; halving < 2; halving++)
@@ -272,8 +272,8 @@ static void slow_disk(struct write_run *r, struct fault_period *p)
     }
 }
 
-/* Kill the replicas after they have answered a caller, and while it appends. The others hear of their death before
- * the caller does. */
+/* Kill the replicas after they have answered a caller, and while the caller appends. The others hear of their death
+ * before the caller does. */
 static void late_append(struct write_run *r, struct fault_period *p)
 {
     unsigned deaf = run_pick(r, workers(r));
@@ -292,9 +292,8 @@ static void late_append(struct write_run *r, struct fault_period *p)
     clients_work(r, 3000);
 }
 
-/* Give up all promises about the present values, and start the workers. No file tells of an outage of Redis now,
- * so they start while it lasts.
- * GUARANTEES: "unless all who saw the outage have ended". */
+/* Give up all promises about the current values, and start the workers. No file tells of an outage of Redis now, so the
+ * workers start during the outage. GUARANTEES: "unless all who saw the outage have ended". */
 static void lose_values(struct write_run *r)
 {
     run_forfeit(r, RUN_ALL_KEYS);
@@ -382,7 +381,7 @@ static uint32_t cut_short(const struct write_run *r)
 static void kill_hosts(struct write_run *r, struct fault_period *p)
 {
     await_whole(r);
-    /* A code that is dropped would uncover what an emptied side has once written to Redis. So spend them all. */
+    /* Dropping a one-time code would uncover what an emptied side once wrote to Redis. So spend all codes. */
     FLEET_EACH(key, r->config.tier ? RUN_CODE_KEYS : 0)
         clients_call(r, run_pick(r, workers(r)), key, OP_DELETE);
     clients_finish(r);

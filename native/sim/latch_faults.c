@@ -1,4 +1,4 @@
-/* The faults of write_chaos.h that the rules of core/cache/latches.h exist for. Each stops a writer between two steps of a
+/* The faults of write_chaos.h that test the rules of core/cache/latches.h. Each stops a writer between two steps of a
  * latched write, while the other workers write and read the same key. */
 #include "sim/write_faults.h"
 
@@ -102,7 +102,7 @@ static bool interrupt(struct interlude *at, bool dies)
     return fleet_interrupt_write(r->fleet, &(struct fleet_interruption){step, at->ms + 1, dies, play, at});
 }
 
-/* Let all read as soon as the write may have returned, and then write the key again. */
+/* Let all workers read as soon as the write may have returned, and then write the key again. */
 static void resume(struct interlude *at)
 {
     fleet_run(at->run->fleet, 2);
@@ -192,7 +192,7 @@ static void let_one_leave(struct interlude *at)
 
 static void let_all_join(struct interlude *at) { fleet_boot(at->run->fleet, at->run->workers & ~running(at->run)); }
 
-/* A worker without shared memory keeps all others from using latches. So that one leaves first, and then joins. */
+/* A worker without shared memory keeps all others from using latches. So that worker leaves first, and then joins. */
 static void change_members(struct write_run *r, struct fault_period *p)
 {
     struct interlude at = {.run = r, .ms = PAUSE_MS_MAX / 2 + run_below(r, PAUSE_MS_MAX / 2), .event = let_one_leave};

@@ -1,5 +1,5 @@
-/* The faults of write_chaos.h that the rules of core/cache/posts.h exist for. A post matters only to a worker that has a
- * copy, and takes no step until it reads that copy again. So here the clients keep still, and all read at once. */
+/* The faults of write_chaos.h that test the rules of core/cache/posts.h. A post matters only to a worker that has a
+ * copy, and takes no step until it reads that copy again. So here the clients stay idle, and all read at once. */
 #include "sim/write_faults.h"
 
 #define COPIED_KEYS 0x070707u   /* the keys with copies, except those that expire */

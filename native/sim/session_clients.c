@@ -7,8 +7,8 @@
 
 #define TTL_MS 3600000000u
 #define VALUE_BYTES_MAX 20000u
-#define IN_FLIGHT_MS 3000u      /* a write without a result may take effect for so long */
-#define CALLS_MAX 200u          /* in one call of sessions_work */
+#define IN_FLIGHT_MS 3000u      /* a write without a result may take effect for this long */
+#define CALLS_MAX 200u          /* the most calls in one run of sessions_work */
 #define LONG_MS 30000u
 
 #define FOREACH_SESSION(c, k) for (struct session *k = (c)->sessions; k < (c)->sessions + SESSIONS; k++)

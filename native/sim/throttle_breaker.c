@@ -1,16 +1,16 @@
 /* An upstream that fails, and the checks of its circuit breaker (see throttle_chaos.h).
  *
- * Callers can't know in which order close outcomes have reached the decider. So the checks keep two bounds of the count
- * of failures in a row. Nobody may be refused while `most` is below the limit, and only trials may enter once `least`
- * has reached it.
+ * Callers can't know in which order nearly simultaneous outcomes have reached the decider. So the checks keep two
+ * bounds of the count of consecutive failures. Nobody may be refused while `most` is below the limit, and only trials
+ * may enter once `least` has reached it.
  *
- * Most runs have outages at random times. If a fault divides the nodes for long, the run instead tells a story: the
- * fault's *loner* fails in one half of the fault, and nodes that it can't reach succeed in the other half.
+ * Most runs have outages at random times. If a fault divides the nodes for long, the run follows a script, its *story*:
+ * one node, the *loner*, fails in one half of the fault, and nodes that it can't reach succeed in the other half.
  */
 #include "sim/throttle_run.h"
 
 #define STORY_MS_MIN 3000u
-#define STORY_GAP_MS 600u           /* nobody calls for so long before the end of each half */
+#define STORY_GAP_MS 600u           /* nobody calls for this long before the end of each half */
 
 static void begin_breaker(struct throttle_run *r)
 {
@@ -36,7 +36,7 @@ static const struct throttle_node *loner(const struct throttle_run *r)
     return node;
 }
 
-/* Choose the caller's outcome by the story, and return whether it has a part in it now. */
+/* Choose the caller's outcome by the story, and return whether the caller takes part in the story now. */
 static bool cast_in_story(struct throttle_run *r, struct throttle_caller *c)
 {
     uint64_t middle_ms = (FAULT_AT_MS + r->fault.ends_ms) / 2;
@@ -137,7 +137,7 @@ static void count_failure(struct throttle_run *r, const struct throttle_caller *
     bool is_counted = s->story != STORY_OUTAGES || !(fault_has_delayed(r, c->asked_ms) || run_is_disturbed(r));
 
     s->failed_ms = r->net.now_ms;
-    s->most += is_divided ? s->limits.failures : 1;     /* a node that counts apart may have missed the last success */
+    s->most += is_divided ? s->limits.failures : 1;     /* a partitioned node may have missed the last success */
     if (!is_counted || r->net.now_ms <= s->succeeded_ms + REPEATED_MS || ++s->least != s->limits.failures)
         return;
     s->opened_ms = r->net.now_ms;
@@ -169,7 +169,7 @@ static void leave_breaker(struct throttle_run *r, struct throttle_caller *c)
         count_success(r, c);
 }
 
-/* A crash may take along the last trial and the last success, and a count below the limit. */
+/* A crash may lose the last trial, the last success, and a count below the limit. */
 static void crash_breaker(struct throttle_run *r, struct throttle_node *node)
 {
     struct breaker_checks *s = &r->breaker;

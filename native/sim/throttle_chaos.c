@@ -56,7 +56,7 @@ struct throttle_node *run_some_node(struct throttle_run *r)
     return node->core && !node->is_stalled && r->lives[at].stage != LIFE_CLOSES ? node : NULL;
 }
 
-/* The buckets are saved until the members are steady, so that a fault that is alone finds a known part of them. */
+/* Leave the buckets unused until the members are steady, so that an isolated fault finds them at a known level. */
 bool run_may_spend(const struct throttle_run *r, const struct throttle_caller *c)
 {
     if (r->fault.is_alone && r->net.now_ms < FAULT_AT_MS - 2000)
@@ -203,7 +203,7 @@ void run_kill(struct throttle_run *r, struct throttle_node *node)
     crash_node(r, node);
 }
 
-/* Start or end a node. One worker always stays. */
+/* Start or stop a node. At least one worker always stays. */
 static void change_members(struct throttle_run *r)
 {
     uint64_t at = run_below(r, THROTTLE_NET_NODES);

@@ -1,4 +1,4 @@
-/* Random callers of six throttles, while workers and guests join, leave and crash, and messages get lost.
+/* Simulates random callers of six throttles, while workers and guests join, leave and crash, and messages get lost.
  *
  * Most runs also have one large fault (throttle_faults.c): a partition, a stalled decider, a stalled reporter, a stuck
  * event loop, or a reporter that takes no calls. In two thirds of those runs the fault is *alone*: around it no member
@@ -38,7 +38,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-/* Run so many seeds without the given `enum throttle_rule`s, and return how many have failed. `out` may be NULL. */
+/* Run `seeds` seeds without the given `enum throttle_rule`s, and return how many have failed. `out` may be NULL. */
 uint64_t throttle_chaos(uint64_t seed, uint64_t seeds, unsigned broken_rules, FILE *out);
 
 #endif

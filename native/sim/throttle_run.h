@@ -7,20 +7,20 @@
 #define CALLERS 66u
 #define BUSY_MS 22000u              /* after this time, no caller begins, and no member changes */
 #define QUIET_MS 15000u
-#define BLOCK_MS_MAX 1400u          /* with a close's wait, this is less than THROTTLE_LINGER_MS */
+#define BLOCK_MS_MAX 1400u          /* with the wait of a close added, this is less than THROTTLE_LINGER_MS */
 #define FAULT_AT_MS 8000u
 #define STEADY_FROM_MS 4500u        /* leaves that began before this have ended by FAULT_AT_MS, with their slots */
 #define NOTICED_AFTER_MS 2000u
 #define HEALED_WITHIN_MS 3000u
 #define ON_THE_WAY_MS (2 * THROTTLE_NET_LATENCY_MS)
 #define REPEATED_MS (THROTTLE_NET_TIMEOUT_MS + THROTTLE_NET_GOSSIP_MS + 2 * ON_THE_WAY_MS)
-#define RECENT_MS 512u              /* the checks keep so much history, which is more than REPEATED_MS */
+#define RECENT_MS 512u              /* the checks keep this much history, which is more than REPEATED_MS */
 
 struct throttle_run;
 
 struct throttle_caller {
     const struct throttle_subject *subject;
-    struct throttle_node *node;     /* NULL: it has no ticket */
+    struct throttle_node *node;     /* NULL while the caller has no ticket */
     struct throttle_ticket *ticket;
     struct throttle_request request;
     struct waiter waiter;
@@ -35,13 +35,13 @@ struct throttle_caller {
 struct throttle_subject {
     const char *name;
     unsigned callers;
-    /* Draw the limits. */
+    /* Choose random limits. */
     void (*begin)(struct throttle_run *);
     /* Fill in the request's limits. Returns false if the caller is not to call now. */
     bool (*ask)(struct throttle_run *, struct throttle_caller *);
     void (*enter)(struct throttle_run *, struct throttle_caller *);
     void (*refuse)(struct throttle_run *, struct throttle_caller *, enum throttle_answer);
-    /* The caller is about to end its block or its wait. It has no node if that has closed. */
+    /* The caller is about to end its block or its wait. Its `node` is NULL if the node has closed. */
     void (*leave)(struct throttle_run *, struct throttle_caller *);
     /* The node is about to crash. It still has its callers. */
     void (*crash)(struct throttle_run *, struct throttle_node *);
@@ -69,7 +69,7 @@ struct throttle_run {
     } lives[THROTTLE_NET_NODES];
     uint64_t started_ms[THROTTLE_NET_NODES];
     unsigned guest_percent, loss_percent;
-    bool decider_spends_alone;      /* outside the fault, so the others know the buckets only from copies */
+    bool decider_spends_alone;      /* only the decider spends outside the fault, so others see only copies */
     uint64_t entries, crashes, leaves;
     const char *failure;
 
@@ -79,7 +79,7 @@ struct throttle_run {
         uint64_t ends_ms;
         unsigned processes;         /* the number of processes when the fault began */
         bool is_alone;              /* no member changes and no message is lost around it, so the checks can be exact */
-        bool is_noticed;            /* it lasts until gossip declares nodes dead */
+        bool is_noticed;            /* the fault lasts until gossip declares nodes dead */
     } fault;
 
     struct slot_checks {
@@ -116,7 +116,7 @@ struct throttle_run {
         uint64_t failed_ms, succeeded_ms;       /* the times of the last failure and the last success */
         uint64_t cleared_ms;        /* the last success that must have reset the count */
         uint32_t most, least;       /* bounds of the count of failures */
-        uint64_t closed_ms;         /* the last time at which it can't have been open */
+        uint64_t closed_ms;         /* the last time at which the breaker can't have been open */
         uint64_t opened_ms;         /* when `least` reached the limit */
         uint64_t rests_from_ms;     /* the earliest time at which the breaker's rest can have begun */
         uint64_t granted_ms[THROTTLE_NET_NODES];        /* when each node asked for the last grant that it had to wait for */
@@ -136,7 +136,7 @@ struct throttle_run {
         double left_in_fault;       /* the most that would be left, if nobody had entered since the fault began */
         double taken[THROTTLE_NET_NODES];       /* what each node that has started since then has taken */
         uint64_t deciders;          /* the sum of the deciders' ids */
-        uint64_t changed_ms;        /* when that last changed */
+        uint64_t changed_ms;        /* when `deciders` last changed */
     } quota;
 
     struct account_checks {
@@ -151,7 +151,7 @@ struct throttle_run {
             int64_t costs, refunds; /* the costs and refunds that no other node may know of */
             bool is_worker;
         } nodes[THROTTLE_NET_NODES];
-        int64_t shared_costs, shared_refunds;       /* of all shares */
+        int64_t shared_costs, shared_refunds;       /* the sums over all shares */
         bool is_void;               /* all nodes that knew the bucket have ended */
     } account;
 };
@@ -190,13 +190,13 @@ unsigned run_other_waiters(struct throttle_run *, const struct throttle_caller *
 /* throttle_faults.c */
 void fault_draw(struct throttle_run *);
 void fault_step(struct throttle_run *);
-/* Return whether the fault is of this kind, is alone, and goes on. */
+/* Return whether the fault is of this kind, is alone, and is still active. */
 bool fault_is(const struct throttle_run *, enum throttle_fault_kind);
 /* Return whether members stay and no message is lost now, because the fault is alone. */
 bool fault_keeps_steady(const struct throttle_run *);
-/* Return whether nodes may have counted apart at some time since then. Otherwise all limits must hold. */
+/* Return whether nodes may have counted separately at any time since `since_ms`. Otherwise all limits must hold. */
 bool fault_has_divided(const struct throttle_run *, uint64_t since_ms);
-/* Return whether the fault may have delayed a grant since then. */
+/* Return whether the fault may have delayed a grant since `since_ms`. */
 bool fault_has_delayed(const struct throttle_run *, uint64_t since_ms);
 /* Return whether a caller must not begin now. Its node takes no calls, and the caller's own calls would fetch the
  * grants that the fault is meant to hold up. */

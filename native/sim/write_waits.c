@@ -7,7 +7,7 @@
 #define FAILOVER_TIMEOUTS 16u
 
 enum wait {
-    WAIT_FAILOVERS,             /* the call goes around silent workers */
+    WAIT_FAILOVERS,             /* the call bypasses silent workers */
     WAIT_LIMITED,               /* it may also wait for PEER_LOAD_TIMEOUT */
     WAIT_PATIENT,               /* it may wait until PEER_LOAD_TIMEOUT has passed without progress */
 };
