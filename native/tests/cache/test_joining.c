@@ -11,7 +11,7 @@
 
 #define TTL_MS 3600000u
 #define SETTLE_MS 8000u
-#define KEYS 24u                /* so many that each worker owns some */
+#define KEYS 24u                /* enough keys that each worker owns some */
 #define DEAF 1u
 #define JOINER 4u
 #define OLD ((1u << JOINER) - 1)

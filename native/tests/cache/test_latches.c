@@ -1,4 +1,4 @@
-/* The rules of core/cache/latches.h, in the simulator: first stories, and then random faults (sim/latch_faults.c). */
+/* Tests the rules of core/cache/latches.h in the simulator, with scenarios and random faults (sim/latch_faults.c). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

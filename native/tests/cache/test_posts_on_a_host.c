@@ -1,4 +1,4 @@
-/* The stories of core/cache/posts.h that need a whole host, with real membership, a guest and the journal. */
+/* Tests of core/cache/posts.h that need a whole host, with real membership, a guest and the journal. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -98,12 +98,12 @@ static void posted_notices_wait_for_the_backup_also_with_the_journal(void **stat
 
 static bool is_written(const char *value) { return strcmp(value, "old") == 0 || strcmp(value, "new") == 0; }
 
-/* A set of which nothing reaches the backup, and whose senders then fail. */
+/* A set whose messages never reach the backup, and whose senders then fail. */
 struct torn_set {
     uint32_t ring_bytes;
     bool is_batch;              /* its caller sends the notices, as messages (replication/delegation.h) */
     uint32_t run_ms;
-    uint32_t stall_ms;          /* 0: they are killed */
+    uint32_t stall_ms;          /* 0: the senders are killed */
 };
 
 /* Check that every read finds the old value or the new one. Returns whether a notice has overtaken the backup. */

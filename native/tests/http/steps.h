@@ -11,7 +11,7 @@ static struct http_served_heads served_heads;
 static struct http_exchange *exchange;
 static const struct http_step *step;
 
-/* Check the present step, and give it a result. */
+/* Check the current step, and give it a result. */
 #define AT(kind_, ...)                                                              \
     do {                                                                            \
         assert_int_equal(step->kind, HTTP_STEP_##kind_);                            \

@@ -1,4 +1,4 @@
-/* The counts of an origin, and what each kind of request knows about hangs and failures. */
+/* Tests an origin's counts, and what each kind of request knows about hangs and failures. */
 #include "heads.h"
 
 #include <stdio.h>
@@ -21,7 +21,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* Send a POST to a model, or without one a GET. */
+/* Send a POST to a model, or a GET if `model` is empty. */
 static struct http_kind *send_at(struct http_counted *fetch, const char *model, double now_s)
 {
     http_counts_begin(&counts, fetch, *model ? TEXT("POST") : TEXT("GET"), span_text(model), &(struct http_step){0}, now_s);
@@ -29,7 +29,7 @@ static struct http_kind *send_at(struct http_counted *fetch, const char *model, 
     return fetch->open.kind;
 }
 
-/* Without a status, the fetch times out. */
+/* End a fetch. A status of 0 means that it times out. */
 static void end_at(struct http_counted *fetch, int status, double now_s)
 {
     bool has_failed = !status || status >= 500;
@@ -157,7 +157,7 @@ static void a_child_forgets_the_counts_and_the_fetches_of_its_parent(void **stat
     assert_true(counts.totals.runs == 0 && kind->failed_in_a_row == 0 && http_kind_report(kind, 9).waiting == 1);
     http_counts_reset_in_child(&counts);
     assert_true(http_kind_report(kind, 9).waiting == 0);
-    end_at(&fetch, 200, 9);     /* the thread that has forked goes on */
+    end_at(&fetch, 200, 9);     /* the thread that has forked continues its fetch */
     assert_true(counts.totals.runs == 1);
 }
 

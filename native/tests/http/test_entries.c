@@ -1,4 +1,4 @@
-/* The lifetime of an entry under its own terms and under others, and for how long it is stored. */
+/* Tests an entry's lifetime under its own terms and under others, and for how long the entry is stored. */
 #include "heads.h"
 
 #include "core/http/entries.h"

@@ -1,4 +1,4 @@
-/* The ways of an exchange. */
+/* Tests the paths that an HTTP exchange can take. */
 #include "steps.h"
 
 #define FRESH "Cache-Control: max-age=60"

@@ -1,4 +1,4 @@
-/* What is decided before an exchange begins: its terms, its triggers, its paths and its time. */
+/* Tests what is decided before an exchange begins: its terms, its triggers, its paths and its time. */
 #include "heads.h"
 
 #include <strings.h>

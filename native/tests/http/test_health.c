@@ -1,4 +1,4 @@
-/* The verdict on a kind of request, from the facts of two workers. */
+/* Tests the health verdict on a kind of request, which is made from the facts of two workers. */
 #include "heads.h"
 
 #include <math.h>
@@ -8,7 +8,7 @@
 #define NO_RUNS {.failed_ago_s = INFINITY, .succeeded_ago_s = INFINITY}
 #define IDLE .heard_ago_s = INFINITY, .refused_ago_s = INFINITY
 
-/* Each letter is a fetch, the latest first, and they have ended 3 s apart: quick, slow, or rejected. */
+/* Each letter of `fetches` is a quick, slow or rejected fetch. The latest comes first, and they ended 3 s apart. */
 static struct health_verdict judge(const char *fetches, struct health_view view)
 {
     struct health_sample samples[64];

@@ -1,4 +1,4 @@
-/* Headers, directives, dates, patterns, and the name of a model. */
+/* Tests the parsers of headers, directives, dates, patterns and model names. */
 #include "heads.h"
 
 #include "core/base/memory.h"

@@ -1,4 +1,4 @@
-/* Which ranges are stored, and that no reader gets a cut or mixed file. */
+/* Tests which ranges are stored, and that no reader gets a truncated or mixed file. */
 #include "steps.h"
 
 #include <stdio.h>

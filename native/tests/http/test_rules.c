@@ -1,4 +1,4 @@
-/* Which response is stored, for how long, under which key, and which request it answers. */
+/* Tests which response is stored, for how long, under which key, and which request it answers. */
 #include "heads.h"
 
 #include "core/http/paths.h"

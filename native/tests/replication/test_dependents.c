@@ -1,4 +1,4 @@
-/* Dependent results under faults (sim/write_dependents.c), with all rules of the ledger and without single ones. */
+/* Tests dependent results under faults (sim/write_dependents.c), with all ledger rules and with single ones off. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -134,7 +134,7 @@ static void nothing_outlives_a_load_that_a_handoff_overrules(void **state)
     }
 }
 
-/* The asker takes a third node for the owner. That one waits for the owner's load, which a set overtakes. */
+/* The asker mistakes a third node for the owner. The third node waits for the owner's load, which a set overtakes. */
 static void a_node_that_is_no_replica_does_not_load_over_a_set_that_it_has_heard(void **state)
 {
     struct fleet *f = settled_fleet(0);

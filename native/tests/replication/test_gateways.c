@@ -1,5 +1,5 @@
-/* The rules of core/replication/gateways.h, in the simulator: first the cost of each write, then a story for each rule, and
- * then random faults. */
+/* Tests the rules of core/replication/gateways.h in the simulator: first the cost of each write, then a scenario for
+ * each rule, and then random faults. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -133,7 +133,7 @@ static struct fleet *without_rules(unsigned broken_rules)
     return fleet_new(&config);
 }
 
-/* Let the node that runs a write make it, check that all nodes confirm and see it, and return how many requests it took. */
+/* Make a write on the node that runs it, check that all nodes confirm and see it, and return its count of requests. */
 static size_t requests_of(const struct fleet_config *config, const struct fleet_write *write)
 {
     struct fleet *f = fleet_new(config);
@@ -271,7 +271,7 @@ static void a_gateway_that_shares_the_writers_memory_is_not_relied_on(void **sta
     fleet_free(f);
 }
 
-/* Each story below returns whether it has ended badly. */
+/* Each scenario below returns true if it has ended with a wrong result. */
 
 static void assert_needs_rule(bool (*story)(unsigned broken_rules), enum posts_rule rule)
 {
@@ -287,7 +287,7 @@ static bool ends_with_value(struct fleet *f, unsigned node, const char *key)
     return has_value;
 }
 
-/* The gateway and one neighbour take all others for dead. So its post reaches all whom it lists, but not the reader. */
+/* The gateway and one neighbour think all others are dead. Its post reaches all that it lists, but not the reader. */
 static bool unlisted_reader_keeps_copy(unsigned broken_rules)
 {
     struct fleet *f = without_rules(broken_rules);
@@ -309,7 +309,7 @@ static void a_gateway_acts_only_for_a_writer_with_the_same_members(void **state)
     assert_needs_rule(unlisted_reader_keeps_copy, GATEWAYS_RULE_MEMBERS);
 }
 
-/* Only the two replicas of a session have its version, which is ahead of all other clocks. Neither is asked for it. */
+/* Only the two replicas of a session have its version, which is ahead of all other clocks. Nobody asks them for it. */
 static bool session_outlives_clear(unsigned broken_rules)
 {
     static const struct fleet_write clear = {WRITE_DELETE_CHANNEL, "(sessions", .is_mark = true};
@@ -363,7 +363,7 @@ static void a_backup_with_a_part_of_a_batch_does_not_act_for_its_host(void **sta
     assert_needs_rule(second_key_keeps_copies, GATEWAYS_RULE_ALL_KEYS);
 }
 
-/* The caller of an HTTP write dies when only its own host has the post. The owner is there, and the backup is not. */
+/* The caller of an HTTP write dies when only its own host has the post. That host has the owner, but not the backup. */
 static bool backup_keeps_response(unsigned broken_rules)
 {
     struct fleet *f = without_rules(broken_rules);

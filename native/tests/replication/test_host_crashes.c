@@ -1,4 +1,4 @@
-/* The journal on several hosts (core/journal/roll.c), under crashes of all hosts. */
+/* Tests the journal on several hosts (core/journal/roll.c) under crashes of all hosts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Which saved files hold a value that the application has set. */
+/* Tests which saved files hold a value that the application has set. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
-/* Posts, claims and latches between real nodes: threads keep reading while all nodes write or load, so that the sanitizers see the
- * whole path. */
+/* Tests posts, claims and latches between real nodes. Threads keep reading while all nodes write or load, so that the
+ * sanitizers see the whole path. */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,7 +23,7 @@
 static peerage *nodes[COUNT];
 static const char *key;
 static atomic_uint_fast64_t source;         /* what a load returns. It rises before each write */
-static atomic_uint_fast64_t confirmed;      /* the source at the last write that has returned */
+static atomic_uint_fast64_t confirmed;      /* `source` at the last write that has returned */
 static atomic_uint wrong_reads, hits_again, loads_of[COLD_KEYS], adds_of[TOKENS], deletes_of[TOKENS];
 
 /* The last local hit of one reader. */
@@ -76,7 +76,7 @@ static void *keep_reading(void *node)
     return NULL;
 }
 
-/* Delete the key at its owner or past it, or clear its cache. */
+/* Delete the key through its owner or without it, or clear the key's cache. */
 static void invalidate(peerage *node, uint64_t number)
 {
     const struct peerage_ask names[] = {

@@ -1,4 +1,4 @@
-/* No number of pauses, users or models takes the room that another throttle needs, in memory or in what is saved. */
+/* Tests that pauses, users and models never take the room that another throttle needs, in memory or when saved. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -167,7 +167,7 @@ static void an_idle_worker_leaves_with_the_exact_count(void **state)
 
     (void)state;
     stage_open(2, 0);
-    for (unsigned i = 0; i < 3; i++)        /* less than the tenth of which all members hear */
+    for (unsigned i = 0; i < 3; i++)        /* use less than a tenth, so that the members get no copy */
         stage_run(0, one, THROTTLE_SUCCEEDED);
     stage_shut_down(1);
     restart_from(1);

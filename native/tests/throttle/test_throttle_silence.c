@@ -1,4 +1,4 @@
-/* Callers whom their worker lets in by itself, and the pauses and breakers that must stop them. */
+/* Tests callers that their worker admits by itself, and the pauses and breakers that must stop them. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

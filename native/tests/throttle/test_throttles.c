@@ -1,4 +1,4 @@
-/* Throttles on simulated time: the seeded runs, and what needs an exact clock or a failing allocation. */
+/* Tests throttles in simulated time: seeded runs, and cases that need an exact clock or a failing allocation. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,7 +18,7 @@ static void pass(unsigned ms)
         throttle_net_step(&net);
 }
 
-/* Start a worker, which decides, and a guest. Returns the one that is asked for. */
+/* Start a worker, which decides, and a guest. Returns the guest if `is_guest`, and else the worker. */
 static struct throttle_node *start(bool is_guest)
 {
     throttle_net_init(&net, 1, 0);
