@@ -14,7 +14,7 @@ from .interruptions import expected
 from .patches import install, note_failure
 
 _callbacks: dict[str, list[Callable[[], object]]] = {}  # by the name of the module that they wait for
-_searches: set[tuple[int, str]] = set()  # the modules for which a thread is asking the other finders
+_searches: set[tuple[int, str]] = set()  # the (thread id, module name) pairs that `_Finder` is resolving
 
 
 def after_import(name: str, callback: Callable[[], object]) -> None:
@@ -34,9 +34,9 @@ def after_import(name: str, callback: Callable[[], object]) -> None:
 
 
 def preload_for(name: str, load: Callable[[], object]) -> None:
-    """Let `load` import our code for a library before a miss needs it, because a miss may find no free descriptor.
+    """Call `load`, which imports our code for a library, before a miss needs it and finds no free file descriptor.
 
-    This is not worth an import hook of its own, so for a later import it relies on that of `after_import`."""
+    If the program imports the library later, `load` runs only if `after_import` has installed its import hook."""
     if sys.modules.get(name) is None:
         _callbacks.setdefault(name, []).append(load)
     else:
@@ -52,7 +52,7 @@ def _call_back(name: str) -> None:
 
 
 class _Finder:
-    """Lets the other finders find an awaited module, and wraps its loader. Those of tracers may ask us again."""
+    """Delegates to the other finders, and wraps an awaited module's loader. A tracer's finder may call it again."""
 
     @staticmethod
     def find_spec(name: str, _path: object = None, _target: object = None, /) -> ModuleSpec | None:

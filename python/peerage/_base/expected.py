@@ -1,4 +1,4 @@
-"""The option `expected`, which tells answers from failures: by their classes, or by a predicate."""
+"""Implements the option `expected`, which tells *answers* (exceptions such as "not found") from failures."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Expected(NamedTuple):
         return cls(predicate=given)
 
     def __hash__(self) -> int:
-        """A cache is found by its options, and a predicate may be an unhashable object."""
+        """Hash an unhashable predicate as None, because the options are the key under which a cache is found."""
         return hash((self.classes, self.predicate if isinstance(self.predicate, Hashable) else None))
 
     def judge(self, error: BaseException) -> bool:
@@ -54,7 +54,7 @@ class Expected(NamedTuple):
             return False
 
     def holds_for_waiters(self, answer: BaseException) -> bool:
-        """Return whether all who wait get this answer. After a denial that the application has not named, one tries."""
+        """Return whether all waiting callers get this answer. If it is a denial that `expected` omits, one retries."""
         is_named = isinstance(answer, self.classes) or self.predicate is not None
         return is_named or not seams.errors.current.is_denial(answer)
 
@@ -68,7 +68,7 @@ def _checked_class(given: Any) -> type[Exception]:
 
 def _ask(predicate: Predicate, error: Exception) -> bool:
     verdict = predicate(error)
-    if inspect.iscoroutine(verdict):  # it is true, so each failure would delete a stale result
+    if inspect.iscoroutine(verdict):  # a coroutine is truthy, so each failure would delete a stale result
         verdict.close()
         raise TypeError("a predicate must not be async")
     return bool(verdict)

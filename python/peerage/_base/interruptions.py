@@ -23,7 +23,7 @@ from typing import TypeVar, overload
 
 E = TypeVar("E", bound=BaseException)
 
-# An interruption has one of these classes. Code that raises no error of its own can catch them to complete its work.
+# An interruption has one of these classes. Code that raises nothing itself can catch them to finish its work.
 INTERRUPTIONS = Exception, KeyboardInterrupt, SystemExit
 
 # A hook calls these packages and a DB-API driver. The database layer, which has the hooks, adds its libraries.
@@ -101,7 +101,7 @@ def _is_of_hook(cls: type) -> bool:
 
 
 def _is_handler(frame: FrameType) -> bool:
-    """Return whether a frame is that of a signal handler, which is called with a number and the frame it interrupts."""
+    """Return whether a frame is that of a signal handler, whose arguments are a number and the interrupted frame."""
     code = frame.f_code
     has_rest = code.co_flags & inspect.CO_VARARGS
     if (code.co_argcount < 2 and not has_rest) or str(frame.f_globals.get("__name__")).startswith("peerage."):

@@ -1,4 +1,4 @@
-"""Keeps each record of the log on one line, and free of credentials. Also thins out repeats.
+"""Keeps each log record on one line and free of credentials, and rate-limits repeated exceptions.
 
 Topics, keys and names may come from a URL, and an exception may quote a request. Spans and the copies of exceptions
 are redacted in the same way. All patterns are here, and behind no seam, so that no absent feature can weaken them.
@@ -21,16 +21,16 @@ _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 
 _USER_INFO = re.compile(r'://[^/?#\s"<>]*@')
 _LOGIN_AS_PORT = re.compile(r"nonnumeric port: ('[^'\s]*@)")  # urllib takes a URL's password for its port
-# A query follows a whole URL or a path that a client holds or quotes. After any other word, as in a relative URL, it
-# is known by its `name=`. Any of its values may be a secret.
+# A query follows a whole URL, or a path that an HTTP client holds or quotes. After any other word, as in a relative
+# URL, the pattern recognizes a query by its `name=`. Any value in a query may be a secret.
 _QUERY = re.compile(
     r"""((?:://|^/|['"]/|with url: |url=/)[^?#\s"<>]*\?|(?<=\S)\?(?=[\w.%&+~$\[\]-]+=))"""
     r"""([^#\s"<>]*[^#\s"'<>),:])"""
 )
 _QUERY_VALUE = re.compile(r"(?<==)[^&]+|(?:^|(?<=&))[^&=]+(?=&|$)")
-# A dict of headers, as its `repr` or JSON shows it.
+# Matches a cookie in the `repr` or the JSON of a dict of headers.
 _COOKIE_ITEM = re.compile(r"""(?i)((['"])(?:set-cookie2?|cookie)\2[:,] b?(['"]))(?:\\.|(?!\3).)*""")
-# The `repr` of a multi-dict with all headers, and of the login for a proxy, as in the exceptions of aiohttp.
+# Matches the `repr` of a multi-dict of headers, or of a proxy's login, as the exceptions of aiohttp show them.
 _HEADERS_OR_LOGIN = re.compile(r"(<CIMultiDictProxy\(|proxy_auth=BasicAuth\().*")
 # A client that refuses a header quotes its value. These are the words of h11, http.client, h2 and requests.
 _HEADER_VALUE = re.compile(
@@ -45,7 +45,7 @@ CAUSES_MAX = 10
 
 
 class RedactedError(Exception):
-    """Takes the place of an exception that shows credentials in a record. Its text is the traceback without them."""
+    """Replaces a logged exception that shows credentials. Its text is the redacted traceback."""
 
 
 class _Logged:
@@ -67,11 +67,11 @@ class Repeats:
         self._kinds: dict[object, _Logged] = {}
 
     def admit(self, error: BaseException) -> int | None:
-        """Return how many of its class and place were left out before this exception, or None to leave it out."""
+        """Return None to suppress this exception, or else how many of its class and place were suppressed before it."""
         places = [
             (frame.f_code.co_filename, line)
             for frame, line in traceback.walk_tb(error.__traceback__)
-            if not frame.f_code.co_filename.startswith(_PACKAGE)  # one failure may reach the log by several ways
+            if not frame.f_code.co_filename.startswith(_PACKAGE)  # our own frames may differ for one failure
         ]
         kind = (type(error).__qualname__, *places)
         now = time.monotonic()
@@ -116,7 +116,7 @@ def printable(text: str) -> str:
 
 def redact(text: str) -> str:
     """Return a text without the logins and query values of its URLs, and without cookies and quoted headers."""
-    if "@" in text:  # each failing run comes here, and these tests are much quicker than the patterns
+    if "@" in text:  # each failing run comes here, and substring checks are much faster than the patterns
         text = _USER_INFO.sub("://", text)
         if password := _LOGIN_AS_PORT.search(text):
             text = text.replace(password[1], "'")  # the error's context quotes it too
@@ -150,7 +150,7 @@ def escape_record(record: logging.LogRecord) -> bool:
         _clean_traceback(record, record.exc_info[1])
     try:
         message = record.getMessage()
-    except expected(Exception):  # the handler reports that, and the caller goes on
+    except expected(Exception):  # the log handler reports the formatting error, and the caller continues
         return True
     cleaned = printable(redact(message))
     if cleaned != message:

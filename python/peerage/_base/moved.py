@@ -1,11 +1,12 @@
 """Translates between the paths of our classes in stored data and their paths in this package.
 
 Pickles, encoded exceptions, packed objects and keys name a class by its module, and those modules have moved after
-0.12.0. Readers find each old path in one table. Our own formats and keys go on writing the old path, so results stay
+0.12.0. Readers look each old path up in one table. Our own formats and keys still write the old path, so results stay
 hits, and an invalidation reaches what any release has stored.
 
 A pickle needs a path that can be imported. So an exported class has the module `peerage`, and a private one has its
-present module. If that moves, it needs a row here, and `portable` lets the previous release read the new pickles.
+present module. If that module moves, the class needs a row here, and `portable` lets the previous release read the new
+pickles.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from typing import Any, TypeVar, cast
 Named = TypeVar("Named", bound=Callable[..., Any])
 
 PACKAGE = "peerage"
-# Each row has the module that stored data names, the module that has its names now, and those names. A `*` stands
+# Each row has the module that stored data names, the module that defines the names today, and those names. A `*` stands
 # for a file that has kept its name. If a name has several rows, we write the path of the last one.
 MOVES = (
     ("peerage.asking", PACKAGE, "Report"),
@@ -95,7 +96,7 @@ present_path.__module__ = "peerage.shapes"  # each release since 0.13.0 has it t
 
 
 def portable(named: Named) -> Named:
-    """Let the pickles of a moved function or named tuple ask the table of the release that reads them."""
+    """Make the pickles of a moved function or named tuple look its path up in the `MOVES` of the reading release."""
     stand_in: Any = _Portable(named)
     if not isinstance(named, type):
         return cast("Named", stand_in)

@@ -1,7 +1,7 @@
 """Asks for a restart before modules of two releases can mix.
 
-They would if a server's master has used peerage, pip replaces the files, and the server is reloaded. So each forked
-child compares the installed release with the one that it holds. If they differ, it imports no further module of ours.
+Releases would mix if a server's master has used peerage, pip replaces the files, and the server is reloaded. So each
+forked child compares the installed release with the loaded one. If they differ, it imports no further module of ours.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""Defines the seam, the only way by which the core reaches a feature (docs/dev/ARCHITECTURE.md).
+"""Defines the *seam*, a plug-in interface and the only way for the core to call a feature (docs/dev/ARCHITECTURE.md).
 
-A package of the core declares what it asks as a `Protocol`, and gives a default that is right if the feature is absent:
+A package of the core declares what it needs as a `Protocol`, and gives a default that is right if the feature is
+absent:
 
     monitor: Seam[Monitor] = Seam(NoMonitor())
 
@@ -40,7 +41,7 @@ class Seam(Generic[T]):
         resolved: T = vars(self).setdefault("current", found)
         return resolved
 
-    if not TYPE_CHECKING:  # or type checkers would accept any name
+    if not TYPE_CHECKING:  # otherwise type checkers would accept any attribute name
 
         def __getattr__(self, name: str) -> Any:
             if name != "current":
@@ -55,7 +56,7 @@ def is_absent_feature(error: ModuleNotFoundError) -> bool:
 
 @contextlib.contextmanager
 def optional_feature() -> Iterator[None]:
-    """End the block in silence if it imports a feature that is not in the package."""
+    """Leave the block without an error if it imports a feature that is not in the package."""
     try:
         yield
     except ModuleNotFoundError as error:

@@ -1,4 +1,4 @@
-"""Declares what the core asks about the exceptions of libraries. `expected.py` and `_errors` ask it."""
+"""Declares the interface through which `expected.py` and `_errors` inspect the exceptions of libraries."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ Fields = dict[str, Any]
 
 
 class MustWait(Exception):
-    """A body is still in its socket, and this thread must not wait for it."""
+    """Raised if an HTTP body is still in its socket, and this thread must not block to read it."""
 
 
 class Packer:
-    """Takes apart the requests and responses that one exception holds. This base class knows none."""
+    """Serializes the HTTP requests and responses that one exception holds. This base class recognizes none."""
 
-    is_truncated = False  # a body has not been taken whole
-    has_stream = False  # callers that shared the exception would take a body from each other
+    is_truncated = False  # whether only a part of some body was packed
+    has_stream = False  # whether a body is a stream, which only one of the callers could consume
 
     def pack(self, _value: object, _holder: BaseException, /) -> tuple[str, Fields] | None:
         """Return the path of an object's class and its fields, or None if it is no object of an HTTP client."""
@@ -40,16 +40,16 @@ class Errors(Protocol):
         return True
 
     def packer(self, _may_wait: bool, /) -> Packer:
-        """Return the packer for one exception. Unless it may wait for a body, it raises MustWait."""
+        """Return the packer for one exception. It raises MustWait for an unread body, unless it may wait."""
         return Packer()
 
     def build(self, path: str, _fields: Fields, /) -> Any:
-        """Return the object that a packer has taken apart. Raise any exception if it can't be made here."""
+        """Rebuild an object from the fields that a packer has returned. Raise any exception if that is impossible."""
         raise LookupError(path)
 
 
 class NoErrors(Errors):
-    """Each exception is a failure, and one that holds a request or a response stays in its worker."""
+    """The default: every exception is a failure, and one that holds a request or a response stays in its worker."""
 
 
 errors: Seam[Errors] = Seam(NoErrors())

@@ -29,7 +29,7 @@ from .catalog import CATALOG
 log = logging.getLogger("peerage")
 
 installed: set[str] = set()  # the names of the patches that this process has installed
-failures: dict[str, str] = {}  # the reason for each patch that has failed, also if it was installed before
+failures: dict[str, str] = {}  # why each patch has failed, even one that was first installed successfully
 
 
 class Changes:
@@ -120,7 +120,7 @@ def _is_async(function: Callable[..., Any]) -> bool:
 
 
 def _takes(method: Callable[..., Any], names: Sequence[str]) -> bool:
-    """Return whether a method's first parameters have these names. A wrapper with `*args` may stand for any."""
+    """Return whether a method's first parameters have these names. A wrapper with `*args` matches any names."""
     parameters = inspect.signature(method).parameters
     has_any = any(parameter.kind is parameter.VAR_POSITIONAL for parameter in parameters.values())
     return has_any or list(parameters)[1 : 1 + len(names)] == list(names)

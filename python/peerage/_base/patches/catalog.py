@@ -1,6 +1,6 @@
 """Lists the patches, with the sentences that the log and `peerage doctor` print (docs/dev/PATCHES.md).
 
-Those of the core are here. Each feature adds its own when it is imported, from its module `patches`.
+The core's patches are listed here. Each feature adds its own from its module `patches` when it is imported.
 """
 
 from __future__ import annotations
