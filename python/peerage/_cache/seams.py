@@ -1,4 +1,4 @@
-"""Declares what caches and functions ask of features (_base/seam.py). The body of each method is its default."""
+"""Declares the interfaces through which caches call features (_base/seam.py). Each method body is the default."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def _needs_databases(option: str) -> ImportError:
 
 
 class Databases(Protocol):
-    """Watches the program's database libraries, from when a cache needs that. A plain miss asks only this seam."""
+    """Watches the program's database libraries once a cache needs that. An ordinary miss uses only this seam."""
 
     def expect_cache(self, node: Node, terms: Terms, *, transactions: bool | None) -> None:
         """Apply the option `transactions` to the terms of a new cache."""
@@ -47,7 +47,7 @@ class Databases(Protocol):
         return
 
     def expect_objects(self, node: Node) -> None:
-        """Begin to record what tells the age of an argument, because a cached function may be given objects."""
+        """Begin to record the ages of possible arguments, because a cached function may be given objects."""
         return
 
     def inputs_of(self, node: Node, objects: Objects | None, ignored: list[object], session: object) -> Inputs | None:
@@ -68,24 +68,24 @@ class Databases(Protocol):
 
 
 class Transactions(Protocol):
-    """Knows the caller's open transactions. Its first use loads the database layer, so ask only if terms need it."""
+    """Knows the caller's open transactions. The first use imports the database layer, so use it only if needed."""
 
     def isolation(
         self, node: Node, calls: Calls, inputs: Mapping[Hashable, Inputs], outer: Run | None
     ) -> Isolation | None:
-        """Return the object that answers the questions of one attempt, or None if no database concerns it."""
+        """Return the object that applies the database rules to one attempt, or None if no database affects it."""
         return None
 
     def has_invalidated(self, terms: Terms, *, everything: bool = False) -> bool:
-        """Return whether one of them bypasses any result, or with `everything` all results."""
+        """Return whether an open transaction bypasses any result, or with `everything` all results."""
         return False
 
     def are_open(self, terms: Terms) -> bool:
-        """Return whether the caller's context or request has any."""
+        """Return whether the caller's context or request has an open transaction."""
         return False
 
     def sees_uncommitted(self, terms: Terms) -> bool:
-        """Return whether one of them has rows that others don't see."""
+        """Return whether an open transaction has rows that others don't see."""
         return False
 
     def noticing_rollback(self, terms: Terms) -> Block:
@@ -93,15 +93,15 @@ class Transactions(Protocol):
         return nullcontext()
 
     def repeated(self, node: Node, terms: Terms, changes: list[Change], *, is_wide: bool, is_async: bool) -> Block:
-        """Make them repeat the block's invalidation at their commit."""
+        """Make the open transactions repeat the block's invalidation at their commit."""
         return nullcontext()
 
     def own_deletes(self, node: Node, terms: Terms, key: bytes) -> Block:
-        """Keep the block's deletes from outdating their snapshots."""
+        """Keep the block's deletes from outdating the snapshots of the open transactions."""
         return nullcontext()
 
     def replacing(self, node: Node, terms: Terms, changes: list[Change], key: bytes) -> Block:
-        """Let the block delete a key's shared result, while they keep their refreshed one."""
+        """Let the block delete a key's shared result, while the open transactions keep their refreshed result."""
         return nullcontext()
 
 
@@ -134,11 +134,11 @@ class Rows(Protocol):
         return
 
     def are_possible(self) -> bool:
-        """Return whether a result may have rows, which must then learn of its place (`Run.note_packing`)."""
+        """Return whether a result may have rows. Such rows must be told the result's key (`Run.note_packing`)."""
         return False
 
     def pickled(self, terms: Terms, encode: Callable[[], tuple[int, bytes]]) -> tuple[int, bytes]:
-        """Call `encode`, and let the rows that it pickles say that they are cached."""
+        """Call `encode`, and mark the rows that it pickles as cached."""
         return encode()
 
     def has_query(self, content: bytes) -> bool:
@@ -150,12 +150,12 @@ class Rows(Protocol):
         return content
 
     def together(self, results: list[Any]) -> Block:
-        """Let the block, which packs these results, load what their rows lack in one query."""
+        """Load in one query what the rows of these results lack, for the block that packs them."""
         return nullcontext()
 
 
 class Sessions(Protocol):
-    """Lets the rows of a hit join a session: at once with `session=`, and otherwise at their first edit."""
+    """Merges the rows of a hit into a session: at once with `session=`, and otherwise at their first edit."""
 
     def bind(self, terms: Terms, value: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
         """Tell the detached rows of an answer which call has got them, unless it has unpickled them at once."""
@@ -171,7 +171,7 @@ class Sessions(Protocol):
 
 
 class ChosenDatabases(Protocol):
-    """Judges the inputs of a run (dependent/inputs.py) that are databases which another caller might not have read."""
+    """Checks the databases that a run has read (dependent/inputs.py), where another caller might read other ones."""
 
     def risks(self, terms: Terms) -> list[str]:
         """Return the present risks under these terms (functions/risks.py)."""
@@ -182,7 +182,7 @@ class ChosenDatabases(Protocol):
         return ""
 
     def pass_on(self, used: object, outer: Run) -> None:
-        """Give an input to the run around, unless it is a database that the key of that run names."""
+        """Pass an input on to the enclosing run, unless it is a database that the key of that run names."""
         outer.note_input(used)
 
 

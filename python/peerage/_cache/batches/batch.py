@@ -1,12 +1,12 @@
-"""Loads the ids of one call of a `cached_many` function that this process lacks.
+"""Loads the results that this process lacks for one call of a `cached_many` function.
 
 Each id has a load of its own, with the rules of `_cache/loading/`. A batch only decides the order:
 
-1. Claim each id. The answer is its value, its load, or that another caller has the load.
-2. Run the function once, with the ids whose loads it holds.
+1. Claim each id. The answer is its value, its load (the right to compute it), or that another caller holds the load.
+2. Run the function once, with the ids whose loads this caller holds.
 3. Only then wait for the others. If their loads pass to this caller meanwhile, go to 2.
 
-If they pass because a run is late, the batch takes all its other ids too, however many they are.
+If loads pass to this caller because a run is late, the batch takes all its other ids too, however many there are.
 
 So two batches never wait for each other, unless one is called within the run of another.
 
@@ -44,7 +44,7 @@ from ..loading.steps import UNCOUNTED, Step, Steps
 from ..loading.work import NOTHING, Work
 from ..terms import Item, Loaded, Request, Terms
 
-RUN_IDS_MAX = 10_000  # an owner remembers a bounded number of permits
+RUN_IDS_MAX = 10_000  # an owner remembers a bounded number of fill leases
 WAITED_IDS_MAX = 1024  # the most ids to wait for at once, since their owners report on each load four times a second
 NESTED_WAIT_S = 1.0
 LOAD_TIMEOUT_S = 10.0  # the engine's default
@@ -52,12 +52,12 @@ LOAD_TIMEOUT_S = 10.0  # the engine's default
 CLAIM = LOADS | SKIP_LOADS
 Entry = tuple[Any, ...]
 
-# The terms of the functions whose runs have led to this call.
+# This holds the terms of the functions whose runs have led to the current call.
 _running: contextvars.ContextVar[tuple[Terms, ...]] = contextvars.ContextVar("peerage.batches", default=())
 
 
 class Partial(Protocol):
-    """One call of the function without its ids, which a batch completes for each run."""
+    """One call of the function without its ids. A batch supplies the ids for each run."""
 
     @property
     def has_tags(self) -> bool: ...
@@ -100,8 +100,8 @@ class Batch:
         self._claim = CLAIM  # the flags of step 1
 
     def _initial_patience_s(self) -> float:
-        """Return how long the batch waits for other callers before it runs their ids too. They may need the loads or
-        the loop that it blocks."""
+        """Return how long the batch waits for other callers before it runs their ids itself. Those callers may need a
+        load or the event loop that this batch blocks."""
         if not self._caller.is_async and in_loop():
             warn_of_loop(self._call.work([]).function)
             return 0.0
@@ -145,7 +145,7 @@ class Batch:
             attempt.give_up()
 
     def _described(self, id_: Any) -> tuple[Node, Terms, Place, Sequence[str]]:
-        """Describe the call of one id to the run around it."""
+        """Return the description of one id's call, for the enclosing run."""
         return self._attempt.node, self._terms, self._call.place(id_), self._call.tags(id_)
 
     def _has_work(self) -> bool:
@@ -189,7 +189,7 @@ class Batch:
         settled = {*failed, *attempt.loads, *self._put_off}
         return [id_ for id_ in ids if id_ not in settled and not self._take(id_, found.get(id_))]
 
-    # -- asking ----------------------------------------------------------------------------
+    # -- lookups ---------------------------------------------------------------------------
 
     async def _acquire(self, ids: list[Any]) -> list[Any]:
         """Ask for these ids until there are values or a load to run. Return the ids that others still load."""
@@ -205,14 +205,14 @@ class Batch:
         if self._attempt.loads and (wait_clock() - begun) * 1000 > self._load_timeout_ms() / 2:
             rest = left + rest
             left = []
-            self._claim = CLAIM | HAS_RESULT  # a load for each, beside the late one
+            self._claim = CLAIM | HAS_RESULT  # claim a load for each id, even while the late run holds one
         return left + (await self._ask(rest, self._claim) if self._attempt.loads else rest)
 
     def _load_timeout_ms(self) -> float:
         return self._terms.load_timeout_ms or self._node.settings.get("load_timeout", LOAD_TIMEOUT_S) * 1000
 
     async def _wait(self, ids: list[Any]) -> list[Any]:
-        """Wait for the loads of others. Returns the ids that they are still loading."""
+        """Wait for the loads of other callers. Return the ids that they are still loading."""
         begun = wait_clock()
         queued = self._queued.intersection(ids)
         queue_left_s = self._attempt.queue_left_s() if queued else math.inf
@@ -241,7 +241,7 @@ class Batch:
         return await self._sort(ids, await self._request(ids, flags, self._time_left_s, loader))
 
     async def _sort(self, ids: list[Any], answers: list[Answer]) -> list[Any]:
-        """Act on the answer for each id. Returns the ids that others are loading, for which the batch may wait."""
+        """Act on the answer for each id. Return the ids that others are loading, for which the batch may wait."""
         loading = []
         failed = {}
         by_step = collections.defaultdict(list)
@@ -377,7 +377,6 @@ class Batch:
 
 
 def entries_of(terms: Terms, ids: list[Any], result: Any) -> dict[Any, Entry | Loaded[Entry]]:
-    """Turn the function's result into an entry for each of these ids."""
     name = terms.function_name
     if not isinstance(result, Mapping):
         raise TypeError(f"{name} must return a mapping from ids to values, such as a dict, not {checks.kind(result)}")

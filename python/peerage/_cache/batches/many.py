@@ -87,8 +87,8 @@ class ListCall:
         if self._at is None and self._name not in kwargs:
             raise TypeError(f"{definition.origin[1]}(): missing a required argument: {self._name!r}")
         self.ids = self._distinct(kwargs[self._name] if self._at is None else args[self._at])
-        self.visit: Visit | None = None  # with `session=`, from the lookup on
-        self._end = b""  # the end that `vary` gives each key
+        self.visit: Visit | None = None  # with `session=`, this is set when the lookup begins
+        self._end = b""  # the suffix that `vary` adds to each key
         self._calls: dict[Any, Call] = {}  # the call of each id, unless its key says all about it
         self._keys: dict[Any, bytes] = {}  # the keys of the ids that this process lacks
 
@@ -114,7 +114,7 @@ class ListCall:
         return (*self._args[: self._at], in_place, *self._args[self._at + 1 :]), self._kwargs
 
     def write_keys(self, end: bytes = b"") -> list[bytes]:
-        """Return the key of each id. `end` is the result of `vary`, if the caller has it already."""
+        """Return the key of each id. `end` is the key suffix from `vary`, if the caller has it already."""
         timings = self._definition.timings
         began = timings.hits_left and time.perf_counter()
         plan = self._signature.plan
@@ -144,7 +144,7 @@ class ListCall:
 
     @property
     def has_tags(self) -> bool:
-        """Whether the results may have tags, including the hidden tag of a variant in a channel, or of a record row."""
+        """Whether the results may have tags. Variants in a channel, and rows that are records, add hidden tags."""
         signature = self._signature
         return (
             signature.has_tags
@@ -168,7 +168,7 @@ class ListCall:
         return self._calls[id_].tags if self._calls else ()
 
     def inputs(self, ids: Iterable[Any]) -> dict[Any, Inputs]:
-        """Return, by id, the arguments that may be older than the run. All plain ids have the same ones."""
+        """Return, by id, the arguments that may be older than the run. They are the same for all ids of plain types."""
         found: dict[Any, Inputs] = {}
         common: list[Inputs | None] = []
         if self._calls or self._signature.ignored or self.visit:
@@ -203,8 +203,6 @@ class ListCall:
 
 
 class ManyDefinition(Definition):
-    """The definition of one `cached_many` function."""
-
     methods = "invalidate", "ainvalidate", "invalidate_all", "ainvalidate_all", "cache_info"
     list_parameter: tuple[str, int | None]
 
@@ -259,7 +257,7 @@ class ManyDefinition(Definition):
         return _present(call.ids, entries)
 
     async def _call_in_session(self, call: ListCall, keys: list[bytes], option: SessionOption) -> dict[Any, Any]:
-        """Get the entries, and let the rows of the hits join the session. An id whose rows can't join runs unshared."""
+        """Get the entries, and merge the rows of the hits into the session. If that fails, the id runs uncached."""
         visit = option.visit(*call.arguments(None))
         call.visit = visit
         entries = self._peek_all(keys)

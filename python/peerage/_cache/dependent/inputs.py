@@ -1,8 +1,8 @@
-"""Says which inputs of a run keep its result from other callers, because the key lacks them or a hit would skip them.
+"""Decides which inputs make a run's result unshareable, because its key omits them or a hit would skip their effects.
 
-An input is an `Input`, the `Variation` of a cache whose key the run has made, or a feature's (../seams.py): a chosen
-database, or a read of a framework's request. Those have the attribute `acknowledged_as`, with their name in the option
-`acknowledge`. A run passes its inputs on to the run around it, whose own key then decides.
+An input is an `Input`, the `Variation` of a cache in which the run has made a key, or an object of a feature
+(../seams.py): a chosen database, or a read of a framework's request. A feature's input has its name in the option
+`acknowledge` as `acknowledged_as`. A run passes its inputs on to the enclosing run, whose own key then decides.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def refusal_for(terms: Terms, inputs: Iterable[Any]) -> str:
     for each in used:
         if type(each) is Input and not (each is Input.SUPPLIED and terms.is_page):
             return str(each.value)
-    if terms.is_page:  # it varies on what it reads of its request, from which any `vary` or database follows
+    if terms.is_page:  # a page's key has what it reads of its request, which determines any `vary` or database
         return ""
     own = terms.names.variation
     for each in used:
@@ -51,7 +51,7 @@ def refusal_for(terms: Terms, inputs: Iterable[Any]) -> str:
 
 
 def pass_on(run: Run, outer: Run) -> None:
-    """Give the inputs of a run to the run around it, except for those that it acknowledges."""
+    """Pass the inputs of a run on to the enclosing run, except for those that the inner run acknowledges."""
     for used in _unacknowledged(run.terms, run.inputs):
         seams.chosen_databases.current.pass_on(used, outer)
 
@@ -91,7 +91,7 @@ def _lacking_vary(used: Variation, own: Variation | None) -> str:
 def responses_in(given: Any) -> list[tuple[Any, object]]:
     """Return the responses of a framework that a call hands to its function, each with its present state.
 
-    `given` has the function and its arguments. A loader has no arguments, so what it closes over counts."""
+    `given` has the function and its arguments. A loader has no arguments, so its closure is searched instead."""
     if not (classes := frameworks.current.response_classes()):
         return []
     state_of = frameworks.current.state_of_response
@@ -117,5 +117,5 @@ def _held_by(loader: object) -> list[object]:
 
 
 def have_changed(found: list[tuple[Any, object]]) -> bool:
-    """Return whether a response from `responses_in` has another state now."""
+    """Return whether a response has changed since `responses_in` returned it."""
     return any(frameworks.current.state_of_response(response) != state for response, state in found)

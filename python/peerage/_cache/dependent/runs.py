@@ -1,6 +1,6 @@
 """Records what one run of a cached function uses.
 
-A local hit adds itself to the run in C. The miss of an inner call (../loading) reports all else to the run around it.
+For a local hit, C adds the result to the run. For a miss, the inner call (../loading) reports to the enclosing run.
 Most runs use nothing, so a record costs little until something is added.
 """
 
@@ -25,38 +25,38 @@ class Run(Collector):
 
     __slots__ = ("__dict__", "terms")  # most runs set nothing else, and so need no dict
 
-    # Once rows are followed, this says how a run with too many names takes whole tables in place of their rows
-    # (`struct widening` in native/core/cache/collector.h).
+    # With row dependencies, this says how a run that has too many names falls back from rows to whole tables (`struct
+    # widening` in native/core/cache/collector.h).
     widening: ClassVar[tuple[bytes, bytes] | None] = None
 
     terms: Terms
     function: object = None  # the function that has run, which the log needs after the run has ended
     outer: Run | None = None  # the run around this one, until this one ends
-    inputs: Set[object] = frozenset()  # what it has used besides arguments and results (inputs.py)
-    locks: Set[Callable[[], bool]] = frozenset()  # each says whether a transaction still holds a lock that it took
-    databases: Set[str] = frozenset()  # the addresses of the databases that its key names
+    inputs: Set[object] = frozenset()  # what the run has used besides arguments and results (inputs.py)
+    locks: Set[Callable[[], bool]] = frozenset()  # each says whether a lock that the run took is still held
+    databases: Set[str] = frozenset()  # the addresses of the databases that the run's key names
     users: Mapping[str, Any] = {}  # the sessions among its ignored arguments (`Users` in _keys/sources.py)
-    has_ignoring_call = False  # an inner function with `ignore` has run uncached, and so as a part of this run
+    has_ignoring_call = False  # an inner function with `ignore` has run uncached, as a part of this run
     tables: Any = None  # with `tables=True`, the tables that it has read (`Reads` in _databases/tables/run_reads.py)
-    is_private = False  # it has used data that only its caller may see
-    oldest_moment: int | None = None  # when the oldest data that it may have used was read, by its node's clock
+    is_private = False  # the run has used data that only its caller may see
+    oldest_moment: int | None = None  # when the oldest data that the run may have used was read, by the node's clock
     refusal = ""  # the reason why no run of this call can track what it uses, if there is one
-    has_unfollowed_reads = False  # it has read a table on which its result does not depend
+    has_unfollowed_reads = False  # the run has read a table that is not tracked for its result
     has_begun = False  # a lookup has begun, though it may have added no name yet
-    writes: Set[bytes] = frozenset()  # the keys, channels and tags with which it may have overtaken itself
-    overtakes_itself = False  # it, or an inner run, has invalidated a result that it uses
+    writes: Set[bytes] = frozenset()  # the keys, channels and tags that the run has written, and may also use
+    overtakes_itself = False  # this run or an inner run has invalidated a result that this run uses
     lock_state: object = None  # see `note_own_result`
-    replaces_hit = False  # it runs only because its caller's database locks forbid a shared result
-    is_refused = False  # one of its `inputs` keeps its result from other callers
-    is_sealed = False  # its result has been reported to the run around it
+    replaces_hit = False  # the run happens only because its caller's database locks forbid a shared result
+    is_refused = False  # one of the run's `inputs` makes its result unshareable
+    is_sealed = False  # the result has been reported to the enclosing run
     packed: tuple[Holder, ...] = ()  # the result that is being packed, for its rows (_databases/rows/holders.py)
-    sources_of_rows: Set[str] = frozenset()  # with `pickle=True`, the addresses that it has read through an ORM
+    sources_of_rows: Set[str] = frozenset()  # with `pickle=True`, the addresses of the databases read through an ORM
     header = NO_HEADER  # the header with which its result is shared
     held: HeldHeader | None = None  # the header of a dependent result, for the commit that may share it
 
     @property
     def is_dependent(self) -> bool:
-        """Whether its result gets a header: the function declares that, or the run has used a cached result."""
+        """Whether the result gets a header, because the function is declared dependent or has used a cached result."""
         return self.terms.dependent or ((self.is_used or bool(self.refusal)) and self.terms.may_depend)
 
     def note_input(self, used: object) -> None:
@@ -69,7 +69,7 @@ class Run(Collector):
 
     @property
     def ignores_arguments(self) -> bool:
-        """Whether an argument that no key has may choose the databases that it reads."""
+        """Whether an argument that is in no key may choose which databases the run reads."""
         return self.terms.ignores_arguments or self.has_ignoring_call
 
     @property
@@ -87,7 +87,7 @@ class Run(Collector):
     def note_own_result(self, lock_state: object, moment: int, *, has_unfollowed_reads: bool) -> None:
         """Note an inner result that is only for transactions in this state (_databases/locks/own_results.py).
 
-        They may reuse the result of this run in the same way, and nobody else gets it."""
+        Such transactions may also reuse the result of this run, and nobody else gets it."""
         if self.lock_state not in (None, lock_state):
             self.withhold()
         self.lock_state, self.is_private = lock_state, True
@@ -104,7 +104,7 @@ class Run(Collector):
         self.refusal = self.refusal or reason
 
     def note_age(self, moment: int | None) -> None:
-        """Note that the run reads data from this moment. It is withheld if anything that it uses has changed since."""
+        """Note that the run reads data from this moment. A later change of anything it uses withholds its result."""
         if moment is not None and (self.oldest_moment is None or moment < self.oldest_moment):
             self.oldest_moment = moment
 
@@ -143,7 +143,7 @@ class Run(Collector):
 
 
 def current() -> Run | None:
-    """Return the run that the caller works for. A task that a run has begun may go on after it, and then has none."""
+    """Return the current run, or None. A task that outlives the run which started it gets None."""
     run: Run | None = collecting.get()
     if run is not None and run.is_open:
         return run
@@ -164,7 +164,7 @@ def enclosing() -> Run | None:
 
 
 def note_input(used: object) -> None:
-    """Tell the run that the caller works for, if there is one, of an input that its key may lack."""
+    """Tell the current run, if there is one, about an input that its key may lack."""
     if (run := collecting.get()) is not None:
         run.note_input(used)
 
@@ -180,7 +180,7 @@ def note_lock(is_held: Callable[[], bool]) -> None:
 def note_writes(names: Collection[bytes], *, is_atomic: bool = False) -> None:
     """Tell the current run, and those around it, that it has invalidated or set these keys, channels or tags.
 
-    A run hears invalidations only from its first lookup on, so an earlier write can't overtake it. An atomic one can,
+    A run tracks invalidations only from its first lookup on, so an earlier write can't outdate it. An atomic write can,
     because its value can't be depended on for a while (`is_unsure` in native/core/cache/collector.h)."""
     run = current()
     while run is not None:
@@ -196,14 +196,14 @@ def is_private_for_locks() -> bool:
 
 
 def note_values(keys: Iterable[bytes]) -> None:
-    """Tell the current run that it has found these full keys in a framework's cache, if the run follows tables."""
+    """Tell the current run that it has found these full keys in a framework's cache, if the run tracks tables."""
     run = current()
     if run is not None and (tables := run.tables) is not None:
         tables.unfollowed.note_values(keys)
 
 
 def note_own_values(keys: Iterable[bytes]) -> None:
-    """Tell the current run that it writes or computes the values of these full keys itself, if it follows tables."""
+    """Tell the current run that it writes or computes the values of these full keys itself, if it tracks tables."""
     run = current()
     if run is not None and (tables := run.tables) is not None:
         tables.unfollowed.note_own_values(keys)

@@ -1,6 +1,6 @@
-"""Lets threads, pools and greenlets work for the run that gives them work.
+"""Propagates the current run to the threads, pool jobs and greenlets that the run starts.
 
-Tasks inherit their starter's context, and with it the run. These don't, so they get the run alone.
+A task inherits its creator's context, which holds the run. Threads and greenlets don't, so they get just the run.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def follow() -> None:
 
 
 def obstacle() -> str:
-    """Return why a run may have used results without its knowledge, or an empty text."""
+    """Return why some results that a run uses may be untracked, or an empty string."""
     for patch in THREADS, GREENLETS:
         if patch in failures:
             return f"the patch {patch} has failed, so some results that it uses may be untracked"
@@ -70,7 +70,7 @@ def _starting(start: Callable[..., None]) -> Callable[..., None]:
             target = thread.run
 
             def run_within(*given: Any, **named: Any) -> Any:
-                vars(thread).pop("run", None)  # it refers to the thread
+                vars(thread).pop("run", None)  # the wrapper forms a reference cycle with the thread
                 return _within(run, target, *given, **named)
 
             vars(thread)["run"] = shaped_like(target, run_within)
@@ -82,7 +82,7 @@ def _starting(start: Callable[..., None]) -> Callable[..., None]:
 def _submitting(submit: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(submit)
     def submit_within(pool: Any, /, *args: Any, **kwargs: Any) -> Any:
-        # The work for another interpreter must be pickled.
+        # Work for another interpreter is pickled, so it can't be wrapped.
         if not args or (run := runs.current()) is None or type(pool).__name__ == "InterpreterPoolExecutor":
             return submit(pool, *args, **kwargs)
         return submit(pool, functools.partial(_within, run, args[0]), *args[1:], **kwargs)

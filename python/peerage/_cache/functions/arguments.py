@@ -27,7 +27,7 @@ from .descriptions import UNIONS
 
 log = logging.getLogger("peerage")
 
-# The classes of ids, which a URL or a form gives as text.
+# These are the classes that an id may have. A URL or a form delivers such an id as text.
 IDS = int, float, Decimal, UUID, str
 CONVERTED_MAX = 6  # with more ids in a call, an invalidation does not cover each mix of values and texts
 
@@ -59,7 +59,7 @@ class Readings:
         if self._positional[:1] in (["self"], ["cls"]):
             self._class = function.__qualname__.rpartition(".")[0]
         self._warned: set[tuple[str, str]] = set()
-        # The list of ids of `cached_many`: it is annotated as a list, but gets one id here.
+        # For `cached_many`, this names the parameter that is annotated as a list of ids, but gets one id here.
         self.list_parameter = ""
 
     def calls(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Arguments]:
@@ -202,7 +202,7 @@ class Readings:
         return self._with(args, kwargs, declared)
 
     def _with_converted_ids(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Arguments]:
-        """Return the other calls that have the same ids, as values or as their texts."""
+        """Return the variants of the call in which ids are converted to text, or to their annotated classes."""
         forms: dict[int | str, list[Any]] = {}  # by position or keyword
         for p, at, classes in self._annotated:
             if at < len(args):
@@ -250,7 +250,7 @@ class Readings:
 
 
 def _forms_of(value: Any, classes: tuple[type, ...]) -> list[Any]:
-    """Return an id as it is given, as each of the annotated classes that can read it, and as its usual texts."""
+    """Return all forms of an id: as given, converted to each annotated class that accepts it, and as text."""
     if isinstance(value, bool) or not isinstance(value, IDS):
         return [value]
     text = str.__str__(value) if isinstance(value, str) else str(value)

@@ -25,8 +25,6 @@ from .version_lists import Versions, is_by_tag, mark_of
 
 
 class Invalidator:
-    """Deletes the results of one cached function."""
-
     def __init__(
         self,
         node: Node,
@@ -80,8 +78,8 @@ class Invalidator:
     def changes(self, calls: list[Arguments], others: list[bytes]) -> list[Change]:
         """Return the changes that delete the results of these calls.
 
-        If a row is also a record, its fields are in the key. So only the hidden tag finds the results for its other
-        versions, and all results that lack that tag must be deleted.
+        If an ORM row is also a record, its fields are in the key. So only the hidden tag finds the results for other
+        versions of the row, and all results that lack that tag must be deleted.
 
         All results are deleted too if a call is ambiguous, or leaves a proxy as the default, which may stand for
         another object in each caller.
@@ -143,7 +141,7 @@ class Invalidator:
                 await self.change(caller, [Change(Verb.DELETE, [(key, key.channel)])])
 
     async def end_refresh(self, caller: Caller, call: Call, key: Key) -> None:
-        """Finish a refresh by dropping the call's results under other versions. Errors are ignored here too."""
+        """Finish a refresh by dropping the call's results under other versions. Ignore errors."""
         with contextlib.suppress(Error):
             # A key that varies is deleted by its group, which may hold the new result.
             await self.change(
@@ -163,8 +161,8 @@ class Invalidator:
             await self.change(caller, changes)
 
     async def _outdated_by_refresh(self, caller: Caller, call: Call) -> list[Key]:
-        """Return the call's keys under all versions of the function, except those that one process defines together
-        with this one."""
+        """Return the call's keys under all versions of the function, except for the versions that one process defines
+        together with this one."""
         if caller.is_async:
             others = await self._versions.aothers()
         else:
@@ -173,8 +171,7 @@ class Invalidator:
         return self.keys(call.args, call.kwargs, [prefix for prefix in others if prefix not in neighbours])
 
     def own_deletes(self, call: Call) -> contextlib.AbstractContextManager[None]:
-        """Return a context manager for the deletes of a refresh, so that they don't outdate the refresh's own
-        result."""
+        """Return a context manager that keeps the deletes of a refresh from outdating its own result."""
         if not self._terms.transactions:
             return contextlib.nullcontext()
         return seams.transactions.current.own_deletes(self._node.native, self._terms, call.key)
@@ -199,6 +196,6 @@ def _renewal(key: Key, begun: float) -> Change:
 
 
 def drop_all(node: Node, versions: Versions) -> Report:
-    """Delete all results of a function, with one mark for each of its versions."""
+    """Delete all results of a function, with one tag tombstone for each of its versions."""
     prefixes = versions.prefix, *versions.others()
     return change(node, *map(mark_of, prefixes)).report

@@ -1,7 +1,7 @@
 """Lets a refresh keep the old result while it runs, although it must delete a group that includes its own key.
 
 The function first runs as for any refresh. Then the group is deleted, and a second load stores the same result again.
-That result is older than its load, so it is withheld if anybody else has invalidated the call since the first began.
+That result is older than the second load, so it is withheld if others invalidated the call after the first began.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from ..terms import Loaded
 
 
 class Replay:
-    """Records what the function of a work returns. Make it before the first load.
+    """Records the return value of a `Work`'s function. Create it before the first load.
 
     A second load knows neither a session's rows nor what the run has used. `may_repeat` is False if it would need them.
     """
@@ -38,7 +38,7 @@ class Replay:
             self._since = caller.node.native.moment()
         self._result: Any = MISS
         self._may_repeat = may_repeat
-        work.is_awaited = True  # or a slow run would leave the rest of the group outdated
+        work.is_awaited = True  # otherwise a slow run would leave the rest of the group outdated
         function = work.function
 
         def run(*args: Any, **kwargs: Any) -> Any:
@@ -57,7 +57,7 @@ class Replay:
         return result
 
     async def after(self, changes: list[Change], carry_out: Callable[[list[Change]], Awaitable[None]]) -> bool:
-        """Have the changes carried out, and store the result again. Return False if only another run can store it."""
+        """Apply the changes with `carry_out`, and store the result again. Return False if that needs another run."""
         begun = own_invalidations.begin(self._caller.node.native, changes)
         await carry_out(changes)
         if begun is None or self._result is MISS or self._work.is_refused:
@@ -69,7 +69,7 @@ class Replay:
         token = own_invalidations.mine.set(None)
         try:
             own_invalidations.end(begun)
-            with contextlib.suppress(Error):  # the caller has its result
+            with contextlib.suppress(Error):  # the caller already has its result
                 await single.load(self._caller, self._second_work(), LOADS | FRESH)
         finally:
             restore(token)
@@ -78,7 +78,7 @@ class Replay:
     def _second_work(self) -> Work:
         first = self._work
         result = self._result
-        if isinstance(result, Loaded):  # its further entries are stored, and may have been deleted since
+        if isinstance(result, Loaded):  # its `also` entries are already stored, and may have been deleted since
             result = copy.copy(result)
             result.also = None
         function = functools.update_wrapper(lambda: result, first.function, updated=())

@@ -1,8 +1,9 @@
 """Keeps a function from using results that were stored without a check which this process needs.
 
 A hit runs none of the checks in dependent/inputs.py. But its result may have been stored without them, or by a worker
-that did not know of a second database yet. So each *risk* of a function is a part of its stamp. No risk depends on
-what else a process has imported, because commands and task workers must get the same stamps as web workers.
+that did not know of a second database yet. So each *risk* of a function (a reason for such a check) is a part of its
+code fingerprint. No risk depends on what else a process has imported, because commands and task workers must get the
+same fingerprints as web workers.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ class Risks:
 
 
 def of_loaders(node: Node, terms: Terms) -> Risks:
-    """Return the risks of a cache's loaders. Their results have no stamp, so a new risk invalidates them."""
+    """Return the risks of a cache's loaders. Their results have no code fingerprint, so a new risk invalidates them."""
 
     def invalidate() -> None:
         if terms.usage.runs:

@@ -1,4 +1,4 @@
-"""Registers a function's definition with the node: at decoration if it can be read by then, or else at first use."""
+"""Registers a function's code fingerprint with the node: at decoration if possible, or else at the first call."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ COMPUTED = "<computed>"
 
 
 class Stamp:
-    """Registers the digest of one function's definition, with which its results are stamped.
+    """Registers the code fingerprint (*stamp*) of one function: a digest of its definition, which its results carry.
 
     `declared` describes the function without its return annotation. If it is None, only the release counts. With
     `is_private`, no other process has the function's keys, so it needs no stamp. With `has_version`, the application
@@ -79,7 +79,7 @@ class Stamp:
             if returned is None:
                 return
             description = [*self._declared, returned]
-        if self._terms.dependent:  # so that owners drop the results from before the option
+        if self._terms.dependent:  # this makes owners drop the results that were stored without the option
             description = ["dependent", description]
         if self._terms.tables:
             description = ["tables", list(self._terms.skip_tables), description]
@@ -99,7 +99,7 @@ class Stamp:
     def warn_guest(self, label: str) -> None:
         """Warn once if this guest has another definition of the function than the workers.
 
-        Workers meet other definitions at each deploy, but a guest that does has probably been left out of the deploy.
+        Workers see other definitions during each deploy, but a guest that sees one has probably missed the deploy.
         """
         if self._node.is_guest and not self._has_warned and self._node.native.met_other_definition(self._start):
             self._has_warned = True

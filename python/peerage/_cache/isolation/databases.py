@@ -1,4 +1,4 @@
-"""Holds what open transactions tell the core, so that a call which none concerns need not ask the database layer."""
+"""Holds what the core knows of open transactions, so that calls which they don't affect can skip the database layer."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from ..._node.node import Node
 from .. import seams
 from ..terms import Terms
 
-# The open transactions for which a local hit may be wrong. While there are any, C leaves such hits to Python.
+# These are the open transactions that may make a local hit wrong. While there are any, C leaves such hits to Python.
 detours: set[Any] = set()
 detour_while(detours)
-# The transactions that hold results back. Only their callers must look for one before they ask the node.
+# These transactions hold results back. Only their callers must look for a held result before they ask the node.
 keepers: weakref.WeakSet[Any] = weakref.WeakSet()
-# The context variables that a run sets, and that must be reset after an interruption.
+# A run sets these context variables, and they must be reset after an interruption.
 run_variables: list[ContextVar[Any]] = [collecting, chain]
 
 
 def keep_ledger(node: Node, terms: Terms) -> None:
-    """Prepare for dependent results, because the program has declared one."""
+    """Start the invalidation log that dependent results need, because the program has declared such a result."""
     seams.databases.current.expect_dependent(terms)
     node.keep_ledger()
 

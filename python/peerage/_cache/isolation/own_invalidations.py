@@ -135,7 +135,7 @@ def _numbers_of(notes: Notes, places: list[Place], versions: tuple[int, ...]) ->
 
 
 def places_of(terms: Terms, place: Place, tags: bytes) -> list[Place]:
-    """Return all that can invalidate a result: its key, channel, cache, function and tags."""
+    """Return all names whose invalidation affects a result: its key, channel, cache, function and tags."""
     key, channel = place
     marks = terms.names.prefix, b",".join(key.split(b":")[:2]), *filter(None, tags.split(b","))
     return [(key, b""), *([(channel, channel)] if channel else []), *((name, MARKS) for name in marks)]

@@ -1,4 +1,4 @@
-"""Tells whether a run with `at_owner=True`, outside its caller's thread or task, has aborted itself.
+"""Tells whether a run with `at_owner=True`, which is outside its caller's thread or task, has caused its own abort.
 
 No caller can cancel such a run. So a `gevent.Timeout` or a cancellation in it is the function's own failure, unless
 its node closes or its event loop ends. Otherwise its callers would repeat the run one after the other.
@@ -16,14 +16,14 @@ _once_cancelled: set[bytes] = set()  # the functions whose tasks need a witness
 
 
 class Aborts:
-    """Watches one such run. Make it before the run begins."""
+    """Watches one run with `at_owner=True`. Create it before the run begins."""
 
     def __init__(self, node: Node) -> None:
         self._node = node
         self._life = node.life
 
     def is_own(self, error: BaseException) -> bool:
-        """Return whether the function has caused this exception, which is no Exception."""
+        """Return whether the function itself has caused this BaseException."""
         if self._node.is_closing or self._node.life != self._life:
             return False
         return not (isinstance(error, (KeyboardInterrupt, GeneratorExit)) or is_interruption(error))
@@ -39,7 +39,7 @@ class TaskAborts(Aborts):
     witness: asyncio.Task[None] | None = None  # whoever runs the task cancels it afterwards
 
     def __init__(self, node: Node, usage: Usage) -> None:
-        self._node = node  # as in `Aborts.__init__`, whose call would slow each run down
+        self._node = node  # this inlines `Aborts.__init__`, because a call would slow each run down
         self._life = node.life
         self._function = usage.about
         if self._function in _once_cancelled:

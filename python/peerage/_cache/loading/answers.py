@@ -1,4 +1,4 @@
-"""What the node can say to a caller who asks for a key and is ready to load it."""
+"""Defines the answers that the node can give to a caller who looks a key up and is ready to load it."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ class Failure(NamedTuple):
 
     error: BaseException
     encoded: bytes = b""
-    is_kept: bool = True  # False: the caller has waited for that run
+    is_kept: bool = True  # False if the caller has waited for that run, instead of finding its stored exception
 
     def note_in(self, judge: outcomes.Judge) -> BaseException:
-        """Tell a call what the exception means, and return the exception."""
+        """Tell the call's `judge` whether the exception is an answer or an abort, and return the exception."""
         if outcomes.is_marked(self.encoded) if self.encoded else outcomes.is_marked_copy(self.error):
             judge.note(self.error, Outcome.ANSWER)
         elif not isinstance(self.error, (Exception, SystemExit)):
@@ -48,7 +48,7 @@ _VERDICTS = {_native.PASS: Verdict.UNCACHED, _native.LOADING: Verdict.LOADING, _
 
 
 def decode(said: object, at_owner: bool = False) -> Answer:
-    """Turn what the engine has said into an Answer. The value of a Hit may still be a manifest."""
+    """Turn the engine's reply into an Answer. The value of a Hit may still be a manifest (a list of pieces)."""
     if type(said) is Hit or type(said) is Load:
         return said
     if type(said) is not Failed:
@@ -66,7 +66,7 @@ def decode(said: object, at_owner: bool = False) -> Answer:
         error = None if said.exception.claim() else errors.copy_if_consumable(said.encoded)
         if error is None:
             error = _as_it_failed(said.exception.error)
-    if error is None and at_owner:  # this process can't run the function to get the real one
+    if error is None and at_owner:  # this process can't run the function to get the real exception
         error = errors.describe(said.encoded)
     if error is None:
         return Verdict.UNREADABLE
@@ -75,7 +75,7 @@ def decode(said: object, at_owner: bool = False) -> Answer:
 
 
 def _as_it_failed(error: BaseException) -> BaseException:
-    """Return an exception of another caller's load, without the frames of those who have raised it since."""
+    """Return the exception of another caller's load, without the frames of the callers that have raised it since."""
     trace = error.__traceback__
     while trace is not None and trace.tb_frame.f_code is not Running.run.__code__:
         trace = trace.tb_next

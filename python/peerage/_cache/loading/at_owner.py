@@ -77,7 +77,7 @@ def run_holding_hub(node: _native.Node, work: Work, load: Load) -> Hit:
 
 
 def run_for_others(node: Node, work: Work, load: Load) -> None:
-    """Run a plain function on a loader thread. What it raises has been told to those who wait."""
+    """Run a plain function on a loader thread. Its exception goes to the waiting callers, and is not raised here."""
     work.is_own_abort = Aborts(node).is_own
     has_begun = False
     try:
@@ -98,12 +98,12 @@ def _run_at(trace: bytes, node: _native.Node, work: Work, load: Load) -> Hit:
 
 
 def _trace_of(load: Load) -> bytes:
-    """Return the first caller's place in a trace. Another worker has sent it, and one of this process is there now."""
+    """Return the first caller's trace context: the one that another worker has sent, or else the current one."""
     return load.trace if any(load.trace) else trace_here()
 
 
 def task_apart(node: Node, work: Work, load: Load, *, for_others: bool = False) -> asyncio.Task[Hit | None]:
-    """Start an async function as a task of the running loop. It goes on if its caller leaves."""
+    """Start an async function as a task of the running loop. The task continues if its caller stops waiting."""
     running = RunningApart(node.native, work, is_async=True)
     running.take(KEY, load)
     aborts = TaskAborts(node, work.terms.usage)
@@ -111,14 +111,14 @@ def task_apart(node: Node, work: Work, load: Load, *, for_others: bool = False) 
     task = contextvars.Context().run(
         asyncio.create_task, _arun_at(load.trace if for_others else _trace_of(load), running, load, for_others)
     )
-    task.add_done_callback(lambda _: running.give_up())  # it may be cancelled before its first step
+    task.add_done_callback(lambda _: running.give_up())  # the task may be cancelled before its first step
     if aborts.witness is not None:
         task.add_done_callback(aborts.witness.cancel)
     return task
 
 
 def task_for_others(node: Node, work: Work, load: Load) -> asyncio.Task[Hit | None]:
-    """Start an async function that no task awaits. What it raises has been told to those who wait."""
+    """Start an async function that no task awaits. Its exception goes to the waiting callers, and is not raised."""
     return task_apart(node, work, load, for_others=True)
 
 
@@ -132,7 +132,7 @@ async def _arun_at(trace: bytes, running: Running, load: Load, for_others: bool)
                 return await running.run(load)
     except BaseException as error:
         outcome = running.work.outcome_of(error)
-        await running.fail(error, outcome)  # if it came before the run
+        await running.fail(error, outcome)  # in case the error was raised before the run began
         if not for_others or outcome is Outcome.CANCELLED:
             raise
         return None

@@ -1,7 +1,7 @@
-"""How the caller of a function waits: as a thread, a greenlet or a task.
+"""Defines how the caller of a function waits: as a thread, a greenlet or a task.
 
-All have coroutine methods, so that the rules of a load are written once. Only those of a task ever suspend, and
-`greenlets.run_to_end` drives the others.
+Each kind of caller has coroutine methods, so that the rules of a load are written once. Only the methods of a task ever
+suspend, and `greenlets.run_to_end` drives the others.
 """
 
 from __future__ import annotations
@@ -49,10 +49,10 @@ class Caller:
         at_owner: bool = False,
         outer: Receiver | None = None,
     ) -> Answer:
-        """Ask for one key. If the node has closed, the caller goes on as without a cache.
+        """Ask for one key. If the node has closed, the caller continues without the cache.
 
-        A signal's handler may raise as soon as the engine returns. So the answer goes into `claims` without a step in
-        Python, and `Attempt.give_up` finds its load there. `outer` is the run that uses the answer."""
+        A signal handler may raise as soon as the engine returns. So the answer goes into `claims` before any bytecode
+        runs, and `Attempt.give_up` finds its load there. `outer` is the run that uses the answer."""
         if outer is not None:
             request = request._replace(reading=request.reading | READING_ORIGIN)
         try:
@@ -69,7 +69,7 @@ class Caller:
         return await self.read(terms, (request.key, request.channel), request.flags, claims[0], at_owner)
 
     async def read(self, terms: Terms, place: Place, flags: int, said: object, at_owner: bool) -> Answer:
-        """Turn what the engine has said into an Answer with a whole value."""
+        """Turn the engine's reply into an Answer, and fetch the pieces of a large value."""
         answer = decode(said, at_owner)
         if type(answer) is Hit and type(answer[0]) is Manifest:
             return await self._read_pieces(terms, place, flags, answer)
@@ -106,7 +106,7 @@ class Caller:
     async def _send_batch(self, places: list[Place], common: Request, claims: list[object]) -> None:
         native: Any = self.node.ready()
         if not isinstance(native, greenlets.HubNode):
-            if self.holds_hub():  # it must not join a greenlet's request, whose answer only the hub would read
+            if self.holds_hub():  # never wait for a greenlet's request, whose answer only the hub could read
                 common = common._replace(flags=common.flags | NO_WAIT)
             claims.extend(chain.from_iterable(starmap(native.ask_batch, ((places, places, common),))))
             return

@@ -1,4 +1,4 @@
-"""Judges the exception of a run once, and carries that verdict to all callers who get the exception.
+"""Classifies the exception of a run once, and carries that verdict to all callers who get the exception.
 
 A predicate in `expected` is called where the exception was raised, because a copy may lack what it reads. Its verdict
 travels as a heading of the exception's traceback, since earlier releases refuse an exception with a further field.
@@ -17,20 +17,20 @@ from ..._node.usage import Outcome
 from ..terms import Terms
 
 HEADING = "The predicate in expected= has taken this exception for an answer.\n"
-TRACEBACK_AT = 3  # among the fields of an encoded exception
+TRACEBACK_AT = 3  # the index of the traceback among the fields of an encoded exception
 
 _HEADING_BYTES = HEADING.encode()
 
 
 class Judge:
-    """Knows the outcome of the last exception of one call."""
+    """Classifies the exceptions of one call, and remembers the outcome of the last one."""
 
     __slots__ = ("_last", "is_own_abort", "terms")
 
     def __init__(self, terms: Terms) -> None:
         self.terms = terms
         self.is_own_abort: Callable[[BaseException], bool] = is_own_cancellation
-        # It has the exception's id. The exception itself would form a cycle with the frames of the call.
+        # This holds the exception's id, because the exception itself would form a cycle with the call's frames.
         self._last: tuple[int, Outcome] | None = None
 
     def judge(self, error: BaseException) -> Outcome:
@@ -38,7 +38,7 @@ class Judge:
         if isinstance(error, Exception):
             outcome = Outcome.ANSWER if self.terms.expected.judge(error) else Outcome.FAILURE
         elif isinstance(error, SystemExit) and not is_interruption(error):
-            outcome = Outcome.FAILURE  # or one bad key would end one process after the other
+            outcome = Outcome.FAILURE  # otherwise one bad key would stop one process after the other
         elif self.is_own_abort(error):
             outcome = Outcome.ABORT
         else:
@@ -47,17 +47,17 @@ class Judge:
         return outcome
 
     def note(self, error: BaseException, outcome: Outcome) -> None:
-        """Accept the outcome that somebody else has found for this exception."""
+        """Record an outcome that was determined elsewhere for this exception."""
         self._last = id(error), outcome
 
     def outcome_of(self, error: BaseException) -> Outcome:
-        """Return the outcome of a run's exception, and judge that unless it is known."""
+        """Return the outcome of a run's exception: the recorded one, or else a new verdict."""
         if self._last is not None and self._last[0] == id(error):
             return self._last[1]
         return self.judge(error)
 
     def expects(self, error: BaseException) -> bool:
-        """Return whether any exception of the call is an answer. This calls no predicate."""
+        """Return whether an exception that the call has raised is an answer. This calls no predicate."""
         if isinstance(error, self.terms.expected.classes):
             return True
         return self._last is not None and self._last == (id(error), Outcome.ANSWER)
@@ -93,6 +93,6 @@ def is_marked(encoded: bytes) -> bool:
 
 
 def is_marked_copy(copy: BaseException) -> bool:
-    """Return the same for an exception that was rebuilt."""
+    """Return whether a predicate has taken a rebuilt exception for an answer."""
     trace = errors.last_cause(copy)
     return isinstance(trace, errors.RemoteTraceback) and str(trace).startswith("\n" + HEADING)

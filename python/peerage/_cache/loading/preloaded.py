@@ -1,4 +1,4 @@
-"""Imports the parts that a miss loads lazily, when the first cache is made. A miss may find no free file descriptor."""
+"""Imports, when the first cache is made, what a miss would import lazily. A miss may find no free descriptor."""
 
 import concurrent.futures.thread  # noqa: F401
 import sys

@@ -1,4 +1,4 @@
-"""One call of a function whose result may be cached."""
+"""Defines `Work`, which is one call of a function whose result may be cached."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ NOTHING = contextlib.nullcontext()
 
 
 class Work(Judge):
-    """One call of a function, and the terms of its result.
+    """Holds one call of a function, and the options (`terms`) for its result.
 
     `loader` is the name by which the owner finds the function, if it runs there. `around` makes a context manager for
     each such run.
@@ -64,7 +64,7 @@ class Work(Judge):
         tags: Sequence[str] = (),
         place: Place = (b"", b""),
     ) -> None:
-        self.terms = terms  # as in `Judge.__init__`, whose call would slow each miss down
+        self.terms = terms  # this inlines `Judge.__init__`, because a call would slow each miss down
         self.is_own_abort = is_own_cancellation
         self._last = None
         self.function = function
@@ -77,18 +77,18 @@ class Work(Judge):
         self.tags = tags
         self.place = place
         self.is_refresh = False
-        self.is_awaited = False  # its caller has more to do after the run, so it waits for that beyond its `timeout`
+        self.is_awaited = False  # the caller has more to do after the run, so it waits beyond its `timeout`
         self.has_raised = False
-        self.is_refused = False  # its run has used an input that its key lacks, so no other caller may get the result
-        self.is_for_others = False  # it runs at the owner, and has no caller of its own
-        self.is_result = True  # False: an integration loads it for itself, so no run uses it
+        self.is_refused = False  # the run has used an input that the key lacks, so no other caller may get the result
+        self.is_for_others = False  # the function runs at the owner, without a local caller
+        self.is_result = True  # False if an integration loads the value for itself, so that no run depends on it
         self.outer: Run | None = None  # the run that has made this call
-        self.is_private = False  # only the caller's transactions have got the result of its run
-        # If the key can't name its caller's databases: their addresses, and what refuses the results of other ones.
+        self.is_private = False  # only the caller's transactions have got the run's result
+        # If the key can't name the caller's databases, these hold their addresses and a filter for other results.
         self.databases: Set[str] | None = None
         self.screen: Callable[[Receiver | None], Receiver] | None = None
         self.inputs: seams.Inputs | None = None  # the arguments that may be older than its run
-        # If its result is older than its load: says by place, tags and load whether that result is outdated.
+        # If the result is older than its load, this says by place, tags and load id whether the result is outdated.
         self.is_overtaken: Callable[[Place, bytes, int], bool] | None = None
 
     def count_unshared(self, *, held: bool) -> None:
@@ -98,7 +98,7 @@ class Work(Judge):
             self.terms.usage.note("held", held)
 
     def begin_uncached(self, node: Node) -> None:
-        """Tell the outer run of this call, which is about to run without the cache. That run still depends on it."""
+        """Tell the outer run that this call is about to run uncached. The outer run still depends on the call."""
         if self.is_result and (outer := enclosing()) is not None:
             outer.note_uncached(node, self.terms, self.place, self.tags)
 
@@ -119,7 +119,7 @@ class Work(Judge):
             return self.function(*self.args, **self.kwargs)
 
     async def acall(self, running: Any = None) -> Any:
-        """Call an async function. A subclass can tell its result early through `running`, if that is not None."""
+        """Call an async function. A subclass can publish the result early through `running`, unless that is None."""
         with self.terms.usage.run(self):
             if self.around is None:
                 result = self.function(*self.args, **self.kwargs)
