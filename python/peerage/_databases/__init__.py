@@ -21,4 +21,4 @@ a reading of a node's logical clock (moments.py).
 from .._base.interruptions import called_by_hooks
 from . import patches  # noqa: F401
 
-called_by_hooks.update(("django", "sqlalchemy", "asyncpg", "asyncmy"))  # the last two are drivers without DB-API
+called_by_hooks.update(("django", "sqlalchemy", "asyncpg", "asyncmy"))  # the last two drivers don't implement DB-API

@@ -25,7 +25,7 @@ class Layer:
     has_effects = staticmethod(unseen_effects.has_effects)
 
     def follow_all(self, node: Node, terms: Terms) -> None:
-        """Make a cache follow the transactions of all libraries. Raise ImportError if none is supported."""
+        """Make a cache transaction-aware for all libraries. Raise ImportError if none is supported."""
         libraries.require()
         callers.follow(node, terms, libraries.ALL)
 

@@ -1,4 +1,4 @@
-"""Answers the questions of a miss (_cache/isolation/interface.py) by combining the rules of this package.
+"""Implements `Isolation` (_cache/isolation/interface.py) for a miss, by combining the rules of this package.
 
     rule                        applies to                  is in
     1. ages of arguments        calls that have `inputs`    ages/overtaken.py
@@ -8,7 +8,7 @@
 
 Rules 3 and 4 reach a result that is dependent without that option through dependent_screen.py.
 
-They judge a result in this order, and each can only forbid more. So a result of outdated arguments never reaches a
+The rules judge a result in this order, and each can only forbid more. So a result of outdated arguments never reaches a
 transaction, whose commit would share it, and a miss counts for a lock only if no changed table explains it.
 """
 
@@ -50,11 +50,11 @@ class DatabaseIsolation(Isolation):
     _ages: Overtaken | None = None
     _watcher: Watcher | None = None
     _written: frozenset[str] = frozenset()  # the tables that the caller's transactions have written
-    _unflushed: frozenset[str] = frozenset()  # those that its sessions would write before a query
+    _unflushed: frozenset[str] = frozenset()  # the tables that the caller's sessions would flush before a query
     _locks: CallerLocks | None = None
     _run: Run | None = None
     _screen: DependentScreen | None = None
-    _to_ask: Sequence[Transaction] = ()  # those that `has_to_ask` has found
+    _to_ask: Sequence[Transaction] = ()  # the transactions that `has_to_ask` has found
 
     def __init__(self, node: Node, calls: Calls, inputs: Mapping[Hashable, Inputs], outer: Run | None) -> None:
         self._node = node
@@ -143,7 +143,7 @@ class DatabaseIsolation(Isolation):
         return origins
 
     def _lock_out(self, keys: Collection[Hashable]) -> None:
-        """Count a miss for each key whose result or run the caller's locks keep it from using."""
+        """Count a miss for each key whose result or run the caller can't use because of its locks."""
         for key in keys:
             if self._locks and key not in self.locked_out:
                 self.locked_out.add(key)
@@ -157,7 +157,7 @@ class DatabaseIsolation(Isolation):
         return self._watcher.bypassed(keys) if self._watcher else ()
 
     def _bypasses_all(self) -> bool:
-        """Return whether the results are dependent, and so may have used one that the caller's transaction bypasses."""
+        """Return whether to bypass all results, because they may depend on one that the transaction bypasses."""
         return self._terms.dependent and not self._screen and bool(self._written or invalidators(self._terms))
 
     def would_hold(self, key: Hashable) -> bool:
@@ -181,7 +181,7 @@ class DatabaseIsolation(Isolation):
         guarded: Awaitable[Any] | None = None
         if self._locks:
             guarded = self._locks.run_with_around(work, is_async=is_async)
-        elif work.is_private:  # it runs in its caller's transaction, and not at the owner
+        elif work.is_private:  # the function runs in its caller's transaction, and not at the owner
             guarded = _part("locks.around").run(work, [], is_async=is_async)
         return guarded
 

@@ -46,7 +46,7 @@ class TransactionAdapter(Protocol):
 
 
 class SessionAdapter(Protocol[Session]):
-    """Tells how old the data of a session is. Only sqlalchemy/ages.py has these functions, and explains each."""
+    """Tells how old a session's data is. Only sqlalchemy/ages.py implements these functions, and documents them."""
 
     def watch_sessions(self) -> None: ...
     def is_session(self, value: object, /) -> bool: ...
@@ -58,7 +58,7 @@ class SessionAdapter(Protocol[Session]):
 
 class AgeAdapter(Protocol):
     def watch_classes(self) -> list[type]:
-        """Return the present model classes, and notice later ones."""
+        """Return the existing model classes, and watch for new ones."""
 
     def watch_rows(self, cls: type, /) -> None:
         """Record from now on when the rows of a class are loaded and saved, if it is a model of this library."""

@@ -1,4 +1,4 @@
-"""Attaches our listeners to a library's methods, and keeps their errors from the application."""
+"""Attaches our listeners to a library's methods, and keeps the listeners' errors from reaching the application."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def listener_of(patch: str) -> Callable[[Callable[P, None]], Callable[P, None]]:
 
 
 def note_unfollowed_rows(patch: str, error: Exception) -> None:
-    """Log the error for which one statement counts for its whole tables. The next statement follows rows again."""
+    """Log the error that makes one statement fall back to whole tables. The next statement tracks rows again."""
     if isinstance(error, LIBRARY_HAS_CHANGED):
         note_failure(patch, error)
     else:
@@ -68,9 +68,9 @@ def note_unfollowed_rows(patch: str, error: Exception) -> None:
 
 
 class RowsGuard:
-    """Encloses code that follows a statement's rows. Its time counts as peerage's, and an expected error is logged.
+    """Guards code that tracks a statement's rows. Its time counts as overhead, and an expected error is logged.
 
-    After such an error, the statement counts for its whole tables."""
+    After such an error, the statement falls back to whole tables."""
 
     __slots__ = ("_overhead",)
     patch: str

@@ -1,7 +1,7 @@
 """Provides points in time that can be compared with invalidations.
 
-Each invalidation has a version, which grows with time. A node's *moment* is the greatest version that it has heard of,
-and so serves as its logical clock (native/core/cache/basis.c).
+Each invalidation has a version, which grows with time. A node's *moment* is the greatest version that it has seen, and
+so serves as its logical clock (native/core/cache/basis.c).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from .._native import Error, Node
 # A point in time is the moment of each node of this process. Such a dict is shared, so it must never be changed.
 Moments = dict["weakref.ref[Node]", int]
 
-# This is when ages began to be recorded, by each node's clock. Data of unknown age counts as loaded at that time.
+# This says when the recording of ages began, by each node's clock. Data of unknown age counts as loaded then.
 first_moments: Moments = {}
 
 _nodes: list[weakref.ref[Node]] = []
@@ -26,14 +26,13 @@ def add_node(node: Node) -> None:
 
 
 def note_first(node: Node) -> None:
-    """Add a node to `first_moments`, unless it is there."""
     if weakref.ref(node) not in first_moments:
         add_node(node)
         first_moments.update({**moments(), **first_moments})
 
 
 def moments() -> Moments:
-    """Return the present point in time."""
+    """Return the current moment of each node."""
     found = {}
     for reference in _nodes:
         try:

@@ -1,8 +1,8 @@
-"""Keeps the result of `get_or_load` from a caller whose `session=` has another database.
+"""Hides the result of `get_or_load` from a caller whose `session=` uses another database.
 
-The key can't have the database, because `get`, `set` and `delete` take that key without a session. So the result gets
-two hidden tags: one says that it belongs to a database, and one names that. A caller with another database runs its
-loader as without a cache.
+The key can't include the database, because `get`, `set` and `delete` take that key without a session. So the result
+gets two hidden tags: one says that it belongs to a database, and one names the database. A caller with another database
+runs its loader uncached.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ OF_A_DATABASE = f"{GROUP_TAG}database"
 
 def tag_result(work: Work, session: object) -> None:
     """Give a call the tags of its session's database."""
-    with ignoring(Exception):  # the session picks its database for each query
+    with ignoring(Exception):  # raised if the session picks its database for each query
         if address := address_of(session):
             work.databases = set(address.split(BETWEEN))
             work.screen = functools.partial(DatabaseScreen, work.terms, address)

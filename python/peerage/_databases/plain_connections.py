@@ -1,6 +1,6 @@
 """Finds the database connections that a function gets without an ORM. peerage sees none of their statements.
 
-Classes are known by their package and name, so no driver is imported. The search runs no code of the application.
+Classes are recognized by their package and name, so no driver is imported. The search runs no code of the application.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Fills the seams that every cache asks (_cache/seams.py), and loads the rest of this package when a program needs it.
+"""Implements the seams that every cache uses (_cache/seams.py), and loads the rest of this package on demand.
 
-The options `transactions`, `dependent`, `tables`, `stale` and `session` need it, and so does any cache once the program
-has imported Django's database layer or SQLAlchemy. So does a function that may be given objects, once the program has
-imported a library whose rows or requests can be older than a call.
+The options `transactions`, `dependent`, `tables`, `stale` and `session` need the rest, and so does any cache once the
+program has imported Django's database layer or SQLAlchemy. So does a function that may be given objects, once the
+program has imported a library whose rows or requests can be older than a call.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ if TYPE_CHECKING:
     from .ages.argument_ages import Inputs
     from .entry import Layer
 
-# The libraries whose transactions can be seen, by the module that shows their use.
+# This names the libraries whose transactions we can track, by the module whose import shows their use.
 DATABASE_LIBRARIES = {"django.db": "django", "sqlalchemy.engine": "sqlalchemy"}
 # No argument has an age until one of these modules is imported. The last one stands for our own ASGI middleware.
 SOURCES_OF_AGES = "django.db.models", "sqlalchemy.orm", "flask.app", "celery", "peerage._databases.ages.requests"
 
-# The database libraries that the program has imported. It is the `Terms.transactions` of all caches with the default.
+# These are the database libraries that the program has imported. The set is the default `Terms.transactions`.
 imported: set[str] = set()
 
 known.on_change = risks.update_all
@@ -51,7 +51,7 @@ class Databases:
     def expect_cache(self, node: Node, terms: Terms, *, transactions: bool | None) -> None:
         if transactions:
             load().follow_all(node, terms)
-        elif transactions is None:  # it is aware of each library's transactions from when the program imports that
+        elif transactions is None:  # the cache becomes transaction-aware for each library when that is imported
             terms.transactions = imported
             terms.is_aware = True
             moments.add_node(node)
@@ -60,7 +60,7 @@ class Databases:
             load().watch_libraries()
 
     def expect_dependent(self, terms: Terms) -> None:
-        load()  # not at the first miss, which may find no free descriptor
+        load()  # import it here, because the first miss may find no free file descriptor
 
     def expect_runs(self, terms: Terms) -> None:
         _watch_imports()  # even a cache that ignores transactions must see the locks of its runs
@@ -111,7 +111,7 @@ def _has_ages() -> bool:
 
 
 class ChosenDatabases:
-    """Only `acknowledge` or the tenant in Django's keys excuses one. A `vary` may return just the language."""
+    """Only `acknowledge` or the tenant in Django's keys allows a chosen database. A `vary` may omit the tenant."""
 
     def risks(self, terms: Terms) -> list[str]:
         variation = terms.names.variation

@@ -1,6 +1,6 @@
-"""Finds out when the arguments were loaded that a call's key does not cover.
+"""Finds out how old a call's arguments are, where the call's key does not cover their content.
 
-If they are outdated, the call's result is kept only for further calls with the same arguments.
+If the arguments are outdated, the call's result is kept only for further calls with the same arguments.
 """
 
 from __future__ import annotations
@@ -174,7 +174,7 @@ class Inputs:
     def oldest_moment(self, node: Node, *, is_thorough: bool = False) -> int | None:
         """Return when the oldest argument was loaded, or None if none is older than the call.
 
-        Large arguments that have not been searched for rows yet count only with `is_thorough`."""
+        Large arguments that have not been searched for rows yet are included only with `is_thorough`."""
         if is_thorough and self._large:
             self._search_large()
         ages: Iterable[Age]

@@ -1,4 +1,4 @@
-"""Notes when the present request began. A task of Celery counts as a request."""
+"""Records when the current request began. A Celery task counts as a request."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _of_flask: WeakKeys[Any, RequestAge] = WeakKeys()
 class RequestAge:
     """Records when one request began, as a context manager around that request.
 
-    A request within another, such as a Celery task that runs eagerly, counts as begun with the outer one."""
+    A request within another, such as a Celery task that runs eagerly, takes the start time of the outer one."""
 
     __slots__ = ("_notes", "_outer", "age", "is_open", "number")
 

@@ -21,7 +21,7 @@ from .withheld_results import Age
 # This says when each row was loaded. The key is the ORM's state object of the row. The time is not stored on the row
 # itself, because it would then be pickled with the row.
 ages: WeakKeys[Any, Moments | Age] = WeakKeys()
-# The load times of these classes' rows are recorded. Each class has a value of `numbers`, from when that began.
+# Load times are recorded for the rows of these classes. Each class maps to a serial number from `numbers`.
 dated: weakref.WeakKeyDictionary[type, int] = weakref.WeakKeyDictionary()
 # This lists the generated columns whose values a row has not read since it was saved, by the ORM's state of the row.
 generated: WeakKeys[Any, set[str]] = WeakKeys()
@@ -34,7 +34,7 @@ _lock = threading.RLock()
 def watch(name: str) -> None:
     """Record the load times of rows for all of a library's classes with `__cache_key__`, also future ones."""
     with install(f"{name}.models"):
-        _adapters()  # not at the first miss, which may find no free descriptor
+        _adapters()  # import them here, because the first miss may find no free file descriptor
         library = libraries.BY_NAME[name]
         adapter = library.load("ages")
         library.ages = adapter

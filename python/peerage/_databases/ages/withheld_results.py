@@ -39,7 +39,7 @@ def _are_same(value: object, other: object) -> bool:
 
 
 class Age:
-    """Holds when a row was loaded, or a session or request began, and the results that are kept for it alone."""
+    """Holds the load time of a row or the start of a session or request, and the results kept for that object."""
 
     _bytes = 0
     _calls = 0  # how many calls have added a result here, or were answered with one

@@ -89,7 +89,7 @@ def _renewing(refresh: Callable[..., object]) -> Callable[..., object]:
 
 
 def _in_snapshot(since: Moments, row: Model) -> Moments:
-    """Return `since`, or the start of the snapshot of the row's connection if that is earlier."""
+    """Return `since`, or the start of the transaction snapshot on the row's connection if that is earlier."""
     adapter = LIBRARY.transactions
     alias = row._state.db
     return earliest(since, adapter.snapshot_of(connections[alias]) if adapter and alias else None)

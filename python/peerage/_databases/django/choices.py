@@ -1,4 +1,4 @@
-"""Tells a run which chosen databases of Django it reads (_databases/keys/chosen_databases.py)."""
+"""Tells a run which of Django's databases it reads, if they may depend on the caller (keys/chosen_databases.py)."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ class Selects:
     def __init__(self) -> None:
         self._by_text: dict[str, list[_Compilation]] = {}
         self._current: _Compilation | None = None
-        self._count = 0  # of occurrences
+        self._count = 0  # the number of table occurrences so far
 
     def compile(self, compiler: Any, as_sql: Callable[[], Compiled], overhead: OpenOverhead) -> Compiled:
         """Call a compiler's `as_sql`, and record the SELECT that it makes."""
@@ -56,7 +56,7 @@ class Selects:
         return made
 
     def found_in(self, text: str) -> tuple[dict[int, Occurrence], list[Tie]]:
-        """Return the occurrences and ties of the final SQL. Django compiles some subqueries and then omits them."""
+        """Return the table occurrences and ties of the final SQL, without the subqueries that Django has dropped."""
         kept = [each for part, times in self._by_text.items() if len(times) == _count(part, text) for each in times]
         occurrences = {number: occurrence for each in kept for number, occurrence in each.occurrences.items()}
         return occurrences, [tie for each in kept for tie in each.select.ties()] if len(occurrences) > 1 else []
@@ -74,10 +74,10 @@ class _Compilation:
         self.select = Select(outer)
         self.occurrences: dict[int, Occurrence] = {}
         self.subqueries: list[Select] = []
-        # The FROM by alias. It stays empty for a UNION or a filter on a window function, which only wrap inner queries.
+        # This maps each alias to its FROM item. It is empty for a UNION or a window filter, which wrap inner queries.
         self._sources: dict[str, Any] = {}
         self._conjuncts: list[Any] = []
-        # By the id of each IN or EXISTS among the conjuncts: its SQL and its subqueries, each time it was compiled.
+        # This maps the id of each IN or EXISTS conjunct to its SQL and its subqueries, once for each compilation.
         self._compiled: dict[int, list[tuple[str, list[Select]]]] = {}
 
     def get_from_clause(self, *args: object, **kwargs: object) -> object:

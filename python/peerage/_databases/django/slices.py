@@ -1,4 +1,4 @@
-"""Patches Django's SQL compilers, and reports to slices/ which key values each query reads."""
+"""Patches Django's SQL compilers, and reports the key values that each query reads, for row dependencies (slices/)."""
 
 from __future__ import annotations
 

@@ -41,10 +41,10 @@ if TYPE_CHECKING:
     from .tables import WatchedConnection
 
 _server_levels: dict[str, str] = {}  # the default isolation level of each PostgreSQL database, by its alias
-# Django is slow to list a thread's connections. `enter_open` need not ask if the thread has none from before the watch,
-# and if the caller knows each connection of the process that has autocommit off.
+# Django is slow to list a thread's connections. `enter_open` skips that if all connections of the thread are watched,
+# and if the caller's context knows each connection of the process that has autocommit off.
 _this_thread = threading.local()
-_without_autocommit: set[int] = set()  # the ids of those connections
+_without_autocommit: set[int] = set()  # the ids of the connections that have autocommit off
 
 
 def blocks_of_test_case(connection: BaseDatabaseWrapper) -> int:
@@ -137,7 +137,7 @@ def _repeat_in_test(invalidation: PastInvalidation) -> None:
 
 
 def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
-    """Return whether a connection's transactions miss what others commit after they have begun."""
+    """Return whether a connection's transactions read a snapshot, and so miss what others commit meanwhile."""
     if connection.vendor == "postgresql":
         if _lacks_level(connection):
             _ask_for_level(connection)
@@ -160,9 +160,9 @@ def _ask_for_level(connection: BaseDatabaseWrapper) -> None:
 
 
 def _learn_level_at_begin(connection: BaseDatabaseWrapper) -> None:
-    """Learn PostgreSQL's level just after autocommit was turned off, without beginning a transaction.
+    """Query PostgreSQL's isolation level just after autocommit was turned off, without beginning a transaction.
 
-    If an earlier query found the connection lost, that switch would raise, and Django would never reconnect."""
+    If a query before that switch found the connection lost, the switch would raise and Django would never reconnect."""
     if _lacks_level(connection) and driver_of(connection).is_inside() is False:
         try:
             connection.connection.autocommit = True
@@ -182,24 +182,24 @@ def _level_of_postgresql(connection: BaseDatabaseWrapper) -> str | None:
 
 
 def is_set_serializable(connection: BaseDatabaseWrapper) -> bool:
-    """Return whether a connection has that level by its options, its driver or its server. It sends no query."""
+    """Return whether a connection is SERIALIZABLE by its options, its driver or its server. This sends no query."""
     if connection.vendor != "postgresql":
         return getattr(connection, "isolation_level", None) == "serializable"
     return _level_of_postgresql(connection) == "SERIALIZABLE"
 
 
 class _WatchedErrors(DatabaseErrorWrapper):
-    """Sees each error of a connection's driver, also one that comes while rows are fetched."""
+    """Intercepts each error of a connection's driver, including errors during a fetch."""
 
     wrapper: Any  # Django's connection
 
     def __init__(self, connection: BaseDatabaseWrapper, note_error: Callable[[], object]) -> None:
         super().__init__(connection)
         self._note_error = note_error
-        self._loss: tuple[object, Exception] | None = None  # a connection of the driver, and the error of its loss
+        self._loss: tuple[object, Exception] | None = None  # the lost driver connection, and its error
 
     def note_loss(self, error: Exception) -> None:
-        """Keep the error with which a query of ours has found the connection lost, for the application's next one."""
+        """Keep the error with which our own query has found the connection lost, for the application's next query."""
         if self._loss is None or self._loss[0] is not self.wrapper.connection:
             self._loss = self.wrapper.connection, error
 
@@ -355,9 +355,9 @@ class _ConnectionWatch:
         has_succeeded: bool,
         is_known: bool,
     ) -> None:
-        """End the records of a transaction. A second call does what an interruption has kept the first from doing."""
+        """End the records of a transaction. After an interruption, a second call finishes the work of the first."""
         # Invalidate the tables before the transaction repeats its own invalidations. Otherwise a tagged result could be
-        # computed again from a result with tables=True that is still old.
+        # computed again from a result with tables=True that is outdated.
         try:
             if self._tables is not None and not connection.in_atomic_block:
                 self._tables.end(is_outcome_known=is_known)

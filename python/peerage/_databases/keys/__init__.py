@@ -1,6 +1,6 @@
-"""Says how rows and databases stand in a key (docs/data/transactions-and-rows.md).
+"""Defines how rows and databases are represented in a key (docs/data/transactions-and-rows.md).
 
-A row stands in a key by its *identity*, which is its table and primary key, and by its *version*, a digest of all that
+A key represents a row by its *identity*, which is its table and primary key, and by its *version*, a digest of all that
 it has loaded. The version makes the key a variant (_keys/variants.py), so one invalidation reaches all versions.
 
     plugin.py       fills the seam `rows` of `_keys`, and reads the rows that tags and channels name
@@ -12,8 +12,8 @@ it has loaded. The version makes the key a variant (_keys/variants.py), so one i
     prefetches.py   the siblings that a version leaves out
     criteria.py     the filters that a row of SQLAlchemy applies to its later loads
 
-Rows of SQLModel, and rows that are dataclasses, are also records. Where their fields have a key, these take the place
-of the identity, because release 0.6.0 invalidates such a row only by its fields. The version then covers only the
+Rows of SQLModel, and rows that are dataclasses, are also records. If a key can represent their fields, the fields
+replace the identity, because release 0.6.0 invalidates such a row only by its fields. The version then covers only the
 row's *context*, such as its database, and the identity becomes a hidden tag.
 
 An argument that a key leaves out still adds its database:

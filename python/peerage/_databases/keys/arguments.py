@@ -1,4 +1,4 @@
-"""Finds the arguments of a call that hold more than its key shows: declared objects, and parts of rows."""
+"""Finds the arguments that hold more than the call's key shows: objects with `__cache_key__`, and parts of rows."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ class Objects(NamedTuple):
     declared: list[Any]  # rows and other objects with `__cache_key__`
     deferred: list[tuple[Any, frozenset[str]]]  # other rows, each with the columns that it has not loaded
     left_out: list[Watch]  # the prefetched collections that the key leaves out
-    opened: set[str]  # the function's own set of those that its runs have opened
-    siblings: str  # says that the key covers many siblings of a row, or is empty
+    opened: set[str]  # the function's set of the prefetched collections that its runs have read
+    siblings: str  # a log text if the key covers many siblings of a row, or else empty
 
     @classmethod
     def among(cls, values: Iterable[Any], text: bytes, opened: set[str], covered: Container[str]) -> Objects | None:
@@ -72,13 +72,13 @@ class Objects(NamedTuple):
         return bool(self.deferred or self.left_out or self.siblings)
 
     def has_opened(self) -> bool:
-        """Return whether a finished run has opened a collection that its key leaves out. Later keys then cover it."""
+        """Return whether a finished run has read a collection that its key leaves out. Later keys then cover it."""
         names = [watch.full_name for watch in self.left_out if watch.was_opened()]
         self.opened.update(names)
         return bool(names)
 
     def why_uncached(self) -> str:
-        """Return why the call must run uncached, or "". All unsaved rows would share a key that holds None."""
+        """Return why the call must run uncached, or "". A `__cache_key__` with None would be equal for unsaved rows."""
         for found in self.declared:
             model = model_of(type(found))
             if model is not None and model.is_unsaved(found) and _holds_none(found.__cache_key__()):

@@ -1,4 +1,4 @@
-"""Keeps one tenant's database from another's callers: a key must name each *chosen* database that its run has read.
+"""Isolates tenants from each other: a key must name each *chosen* database that its run has read.
 
 A database is chosen if another caller with the same key might have been sent to another one. The adapters in
 `_databases` say who has chosen it. Nobody can choose while the process knows only one database.
@@ -49,7 +49,7 @@ class Known:
         self._made_in_runs: set[str] = set()  # a function that makes an engine may make another for its next caller
         self._were_several = False
         self.switched: set[str] = set()  # the databases in which a statement has chosen a schema or a tenant
-        self.on_change: Callable[[], object] = bool  # called when there is a second database, or a first such statement
+        self.on_change: Callable[[], object] = bool  # called when a second database or the first switch appears
 
     def add_engine(self, address: str, *, is_in_run: bool) -> None:
         if address not in self._of_engines and len(self._of_engines) < REPLICAS_MAX:
@@ -114,6 +114,6 @@ def note_database(run: Run, addresses: str, chooser: Chooser) -> None:
     """Note that a run reads these databases. Each is an input if an equal key might lead to another database."""
     for address in addresses.split(BETWEEN):
         is_named = address in run.databases or not run.databases.isdisjoint(replicas_of(address))
-        # No address says what a statement has chosen.
+        # An address does not show which schema or tenant a statement has chosen.
         if chooser is Chooser.STATEMENT or not (is_named or known.is_only(address, chooser)):
             run.note_input(Database(address, chooser))

@@ -13,9 +13,9 @@ from ..._base.interruptions import ignoring
 if TYPE_CHECKING:
     from .models import Model
 
-# Names the adapter of each library, by a module that is imported once the library can have rows.
+# This maps a module to its library's adapter. The library can have rows only once that module is imported.
 ADAPTERS = {"django.db.models.base": "django", "sqlalchemy.orm": "sqlalchemy"}
-CURE = "Pass its id instead, or give its class a __cache_key__()"  # for a row without a key
+CURE = "Pass its id instead, or give its class a __cache_key__()"  # the advice for a row that has no key
 
 
 def _adapters() -> list[Any]:

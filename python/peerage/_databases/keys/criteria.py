@@ -1,7 +1,7 @@
-"""Describes the options of a SQLAlchemy query that steer what its rows load later.
+"""Describes the options of a SQLAlchemy query that affect what its rows load later.
 
 A row keeps the options of its query, such as `with_loader_criteria` or `lazyload(Blog.posts.and_(...))`, and applies
-them to each relationship that it loads. A filter counts by its SQL and its parameters.
+them to each relationship that it loads. A key represents a filter by its SQL and parameters.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from ..._keys.variants import UncachedError
 NO_LOAD = ("lazy", "noload")  # the strategy that leaves a relationship empty
 COMPILED_MAX = 1024
 
-# By SQLAlchemy's cache key, which has all of a filter but its parameters.
+# This maps SQLAlchemy's cache key, which covers all of a filter but its parameters, to the compiled filter.
 _compiled: dict[Any, list[Any]] = BoundedDict(COMPILED_MAX)
 
 
@@ -34,7 +34,7 @@ def steering(state: Any) -> list[Any]:
             found += filter(_steers, steps.values() if isinstance(steps, dict) else steps)
         else:  # in SQLAlchemy 1.4
             found += filter(_steers, getattr(option, "_to_bind", ()))
-    # The loader of a lazy relationship has this query's own parameters, where an option may have an earlier query's.
+    # The loader of a lazy relationship has this query's parameters, while an option may have an earlier query's.
     loaders = state.callables.values() if state.callables else ()
     return found + [loader for loader in loaders if getattr(loader, "extra_criteria", None) is not None]
 
@@ -61,7 +61,7 @@ def described(part: Any) -> Any:
 
 
 def _name_of(step: Any) -> str:
-    """Return the name of a class or relationship in a path. That of an alias would contain its address."""
+    """Return the name of a class or relationship in a path. An alias's own name would contain a memory address."""
     if isinstance(step, str):
         return step
     name: str = getattr(step, "key", None) or step.class_.__qualname__
@@ -84,7 +84,7 @@ def _conditions_of(option: Any) -> dict[str, Any]:
 def _filter(part: Any, conditions: Callable[[], dict[str, Any]]) -> list[Any]:
     """Return the SQL and the parameters of an option or an expression. Each kind of filter is compiled only once."""
     key = part._generate_cache_key()
-    if key is None:  # it has a construct that SQLAlchemy can't cache either
+    if key is None:  # the filter has a construct that SQLAlchemy can't cache either
         return _compile(conditions(), set())
     if (compiled := _compiled.get(key.key)) is None:
         compiled = _compile(conditions(), {parameter.key for parameter in key.bindparams})
@@ -98,7 +98,7 @@ def _compile(conditions: dict[str, Any], variable: set[str]) -> list[Any]:
     for name in sorted(conditions):
         try:
             sql = conditions[name].compile()
-        except expected(Exception):  # the application has taught only its own database to compile a construct
+        except expected(Exception):  # a custom construct may compile only for the application's own dialect
             raise UncachedError("a filter that can't be compiled") from None
         found += name, str(sql), [each.effective_value for each in sql.bind_names if each.key not in variable]
     return found

@@ -1,6 +1,6 @@
-"""Tells which database a session, connection or engine uses. Its address has no password.
+"""Returns the *address* of the database that a session, connection or engine uses. An address has no password.
 
-Classes are known by their package and name, so no library is imported.
+Classes are recognized by their package and name, so no library is imported.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from typing import Any
 from ..._keys.sources import BETWEEN, Addresser
 
 SCHEMAS = "schema_translate_map"
-ADDRESS = "_peerage_address"  # an attribute of an engine
+ADDRESS = "_peerage_address"  # the attribute that caches an engine's address
 REPLICAS_MAX = 32
-PASSWORD = re.compile(r"(?<=:)[^:@/\s]*(?=@)|(?<=password=)[^\s&]*")  # in a connection string
-# The drivers' arguments that choose a server, a database, a schema or a user
+PASSWORD = re.compile(r"(?<=:)[^:@/\s]*(?=@)|(?<=password=)[^\s&]*")  # matches a password in a connection string
+# These driver arguments choose a server, a database, a schema or a user.
 CHOOSING = (
     *("host", "hostaddr", "server", "port", "unix_socket", "unix_sock", "dsn", "service", "service_name", "sid"),
     *("read_default_file", "read_default_group", "dbname", "database", "db", "catalog", "schema"),
@@ -64,14 +64,14 @@ def _of_plain_session(session: Any) -> str:
         if not (has_more or SCHEMAS in bind._execution_options):
             address: str = engine._peerage_address
             return address
-    except (AttributeError, KeyError):  # its engine is new, or it has none
+    except (AttributeError, KeyError):  # the engine has no cached address yet, or the session has no engine
         pass
     return _of_session(session)
 
 
 def _of_session(session: Any) -> str:
-    """Return the addresses of all binds of a session. One with its own `get_bind` may choose by the tenant."""
-    connections = getattr(session.get_transaction(), "_connections", {})  # by connection, and by its engine
+    """Return the addresses of all binds of a session. A custom `get_bind` may choose a bind by the tenant."""
+    connections = getattr(session.get_transaction(), "_connections", {})  # keyed by connection and by engine
     library = type(session).get_bind.__module__
     if library in ("sqlalchemy.orm.session", "sqlalchemy.ext.horizontal_shard"):
         binds = [session.bind, *vars(session).get("_ShardedSession__shards", {}).values()]
@@ -80,12 +80,12 @@ def _of_session(session: Any) -> str:
     else:
         binds = [_routed_bind(session, connections)]
     binds += (vars(session).get("binds") or vars(session).get("_Session__binds") or {}).values()
-    if connections:  # they may have other schemas than their engines
+    if connections:  # connections may have other schemas than their engines
         binds = [connections.get(bind, (bind,))[0] for bind in binds]
     options = getattr(session, "execution_options", None) or {}
     between = (
         " " if library == "sqlalchemy.ext.horizontal_shard" else BETWEEN
-    )  # a list of all shards names no chosen one
+    )  # a list of all shards does not say which one was chosen
     return between.join([of_bind(bind, options) for bind in binds if bind is not None])
 
 
@@ -110,7 +110,7 @@ def _routed_bind(session: Any, connections: Container[Any]) -> Any:
 
 
 def replicas_of(address: str) -> Set[str]:
-    """Return this address, and those that a session has taken in turns with it."""
+    """Return this address, and those of the replicas among which a session has rotated with it."""
     return _replicas.get(address) or {address}
 
 
@@ -145,13 +145,13 @@ def _random_name(engine: Any) -> str:
 
 
 def _of_connect_args(engine: Any) -> str:
-    """Return those of an engine's `connect_args` that choose its data. Only the closure of its creator has them."""
+    """Return the `connect_args` that choose an engine's data. Only the closure of the pool's creator has them."""
     creator = getattr(engine.pool, "_creator", None)
     # The application's own creator may connect to any database.
     if getattr(creator, "__module__", "") != "sqlalchemy.engine.create":
         return f" creator={_random_name(engine)}"
     given = inspect.getclosurevars(creator).nonlocals.get("cparams", {})  # type: ignore[arg-type]
-    url = engine.url  # its dialect could translate it, but may warn or log in while it does
+    url = engine.url  # the dialect could translate the URL, but may warn or log in while it does
     of_url = {"host": url.host, "port": url.port, "user": url.username}
     of_url |= dict.fromkeys(("dbname", "database", "db"), url.database) | dict(url.query)
     given = {**given, **(given.get("server_settings") or {})}
@@ -177,15 +177,15 @@ def of_alias(alias: str, settings: Mapping[str, Any]) -> str:
 def _of_sqlite(connection: Any) -> str:
     import sqlite3
 
-    cursor = sqlite3.Cursor(connection)  # without the connection's `row_factory`
+    cursor = sqlite3.Cursor(connection)  # this cursor does not use the connection's `row_factory`
     path = cursor.execute("pragma database_list").fetchall()[0][2]
     return os.fsdecode(path) or f"memory {os.getpid()} {_name_of_sqlite(cursor)}"
 
 
 def _name_of_sqlite(cursor: Any) -> object:
-    """Return a random name that lasts as long as the cursor's connection, whose `id` a later one may get.
+    """Return a random name for the cursor's connection. Its `id` would not do, because Python reuses ids.
 
-    A connection takes neither attributes nor weak references, so a function of SQL holds the name."""
+    A connection takes neither attributes nor weak references, so an SQL function holds the name."""
     try:
         return cursor.execute("select peerage_name()").fetchall()[0][0]
     except cursor.connection.DatabaseError:

@@ -1,7 +1,7 @@
 """Writes the key text of arguments that may hold database rows. `_keys` writes the rest.
 
-Rows stand only in the arguments that a caller has passed. So a default that is a row, a row in the place of an ignored
-argument, and the inputs of pages keep the keys that they have in earlier releases.
+Only the arguments that a caller has passed are searched for rows. So a default that is a row, a row in the place of an
+ignored argument, and the inputs of pages keep the keys that they have in earlier releases.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from .models import Model
 
 RELATED_IN_ALL_MAX = 10_000  # the most related rows that all rows of one argument may have loaded together
-ANY_VERSION = b"f" * 32  # takes the place of a version in a text that only names all versions
+ANY_VERSION = b"f" * 32  # replaces the version in a text that refers to all versions of a row
 
 
 def writer(opened: Container[str] | None) -> Callable[[Any], bytes]:
@@ -104,7 +104,7 @@ class _RowWriter(ArgumentWriter):
         return ROW + _identity(value, model) + VARIANT + self._version(value, model)
 
     def _write_fields(self, row: Any, model: Model) -> bytes:
-        """Return the key text of a row's fields, or b"" if they have no key, as in a cycle of rows.
+        """Return the key text of a row's fields, or b"" if a key can't represent them, as in a cycle of rows.
 
         The outermost row then represents all that it holds.
         """
@@ -137,7 +137,7 @@ class _RowWriter(ArgumentWriter):
     def digest(self, record: Any, beside: dict[str, Any]) -> bytes:
         """Return the digest of a record's extra attributes.
 
-        For a row that the safety net can't read, return its version, which also covers related rows.
+        For a row whose attributes the generic digest can't read, return its version, which also covers related rows.
         """
         model = model_of(type(record))
         if model is None:

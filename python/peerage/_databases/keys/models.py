@@ -44,7 +44,7 @@ class Model:
         return held.copy()
 
     def context(self, row: Any) -> dict[str, Any]:
-        """Return the entries of `loaded` that are no attributes: the database, and all that steers later loads."""
+        """Return the entries of `loaded` that are not attributes: the database, and all that affects later loads."""
         return self.loaded(row)
 
     def has_only_columns(self, _row: Any) -> bool:

@@ -1,4 +1,4 @@
-"""Fills the seam `rows` of `_keys`, and reads the rows that the templates of tags and channels name."""
+"""Implements the seam `rows` of `_keys`, and reads the rows that tag and channel templates refer to."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Fills the seam `databases` of `_keys`: puts the database of an ignored argument into the key (_keys/sources.py)."""
+"""Implements the seam `databases` of `_keys`: adds an ignored argument's database to the key (_keys/sources.py)."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ from .chosen_databases import Chooser, note_database
 from .databases import addresser_of
 from .holders import addresser_for, paths_in
 
-# The function's name and the users of the caller's last call that may return detached rows (_databases/rows/homes.py).
+# This holds the function name and the sessions of the last call that may return detached rows (../rows/homes.py).
 last_given: contextvars.ContextVar[tuple[str, Users]] = contextvars.ContextVar("peerage.given", default=("", {}))
 
 
 class DatabaseSources(Sources):
-    """The sources of an argument that is a session, connection or engine, or holds one."""
+    """Finds the databases of an argument that is a session, connection or engine, or that holds one."""
 
     def __init__(self) -> None:
         super().__init__()
         self._seen: set[bytes] = set()  # the digests of the first two databases that were seen
-        # The attribute paths of the databases that were found in objects of each class.
+        # This maps each class to the attribute paths at which its objects have held databases.
         self._paths: dict[type, set[str]] = {}
 
     def clear(self) -> None:
@@ -49,7 +49,7 @@ class DatabaseSources(Sources):
             place = f"{self.parameter}.{path}" if path else self.parameter
             try:
                 found[place] = weakref.ref(operator.attrgetter(path)(value) if path else value)
-            except expected(Exception):  # the attribute is missing, or is no session
+            except expected(Exception):  # the attribute is missing, or is not a session
                 found[place] = type(None)
         return found
 
@@ -76,16 +76,16 @@ class DatabaseSources(Sources):
         current_run = collecting.get
         texts = {"": b""}  # by address
         function_name = self.function_name
-        is_user = cls not in self._paths and cls.__weakrefoffset__ != 0  # a hit then spares the call of `users`
+        is_user = cls not in self._paths and cls.__weakrefoffset__ != 0  # this saves a hit the call of `users`
 
         def read_database(value: object) -> bytes:
             if function_name:
-                name, earlier = last_given.get()  # it has those of the call's other parameters
+                name, earlier = last_given.get()  # `earlier` has the sessions of the call's other parameters
                 users: Users = {self.parameter: weakref.ref(value)} if is_user else self.users(value)
                 last_given.set((function_name, earlier | users if name is function_name else users))
             try:
                 address = addresser(value)
-            except expected(Exception):  # it is closed or unbound, or picks its database for each query
+            except expected(Exception):  # the value is closed or unbound, or picks its database for each query
                 return b""
             if current_run() is not None and address:
                 note_database(current_run(), address, Chooser.INNER_KEY)
@@ -113,7 +113,7 @@ class DatabaseSources(Sources):
 
 
 class SessionSources(DatabaseSources):
-    """The sources of the session that `session=` names: a scoped session, or an attribute of the argument."""
+    """Finds the database of the session that `session=` names: a scoped session, or an attribute of the argument."""
 
     def __init__(self, find_session: Callable[[Any], object]) -> None:
         super().__init__()
@@ -131,7 +131,7 @@ class SessionSources(DatabaseSources):
 
 
 class HolderSources(DatabaseSources):
-    """The sources of the databases that the `self` of a method holds. None stands for a `self` that was left out."""
+    """Finds the databases that the `self` of a method holds. None stands for a `self` that was left out."""
 
     def _entry_for(self, cls: type) -> bytes | Reader:
         if cls is type(None):

@@ -25,7 +25,7 @@ STATE = "_sa_instance_state"
 BOOKKEEPING = STATE, "_AssociationProxy_", "__pydantic_fields_set__"
 OPTIONAL = "__pydantic_extra__", "__pydantic_private__"  # these are None in a new row, and absent in a loaded one
 SCHEMAS = "schema_translate_map"
-CRITERIA = "(criteria)"  # an entry of `Model.context`
+CRITERIA = "(criteria)"  # the name of an entry in `Model.context`
 
 _addresses: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()  # the URL of each engine
 
@@ -129,10 +129,10 @@ class _MappedModel(Model):
     def _bind(self, session: Any, state: Any) -> Any:
         """Return the connection through which the row loads, or its engine if the session has not connected yet.
 
-        A session that has its own `get_bind` may take turns among replicas, so each further call would skew it. It is
-        not asked if the row can only have come through the one connection of its transaction.
+        A session that has its own `get_bind` may rotate among replicas, and an extra call would skew the rotation. So
+        `get_bind` is not called if the row can only have come through the one connection of its transaction.
         """
-        connections = getattr(session.get_transaction(), "_connections", None)  # by connection, and by its engine
+        connections = getattr(session.get_transaction(), "_connections", None)  # keyed by connection and by engine
         if not connections:
             return session.get_bind(self._mapper)
         if type(session).get_bind is not Session.get_bind and session.expire_on_commit and type(state.runid) is int:

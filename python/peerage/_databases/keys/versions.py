@@ -1,8 +1,8 @@
 """Computes the version of a row, which is a digest of all that the row has loaded.
 
-That is every attribute, so also annotations and cached properties, and the same of each related row that it holds. Any
-other object counts by what it gives to pickle, or by its `__cache_key__`. Reading runs no query. prefetches.py says
-which related rows are left out.
+The digest covers every attribute, including annotations and cached properties, of the row and of each related row that
+it holds. Any other object is represented by its pickled state, or by its `__cache_key__`. Reading runs no query.
+prefetches.py says which related rows are left out.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ from .prefetches import PREFETCHED, choose
 if TYPE_CHECKING:
     from .models import Model
 
-# Entries of `Model.loaded`. No attribute has these names.
+# These are keys in the result of `Model.loaded`. No attribute has such a name.
 DATABASE = "(database)"
 IS_NEW = "(is new)"
-RELATED = "."  # begins the entry of a row that a foreign key of Django leads to
+RELATED = "."  # the key prefix for a row that a Django foreign key leads to
 
 RELATED_MAX = 1000  # the most related rows that one row may hold, directly or not
 VALUES_MAX = 1 << 18  # the most values in a row's collections and other objects
@@ -40,7 +40,7 @@ NO_CLASSES: dict[type, Any] = {}
 class Version:
     """Computes the version of one row. Afterwards, `rows` has that row and then the related rows that were found.
 
-    `opened` names the prefetched collections that count although they are behind a foreign key.
+    `opened` names the prefetched collections to include although they are reached through a foreign key.
     """
 
     __slots__ = ("_behind", "_model", "_name", "_numbers", "_opened", "_others", "_values", "rows", "siblings")
@@ -193,12 +193,12 @@ class Version:
 
 
 def usual_context_digest(model: Model, row: Any) -> bytes:
-    """Return a digest of a row's context if that is only its database, and else b"". It spares a fifth of a hit.
+    """Return a digest of a row's context if that is only its database, or else b"". This saves a fifth of a hit.
 
     Without a database, a row that has only columns is the same whether it was loaded or constructed."""
     try:
         context = model.context(row)
-    except expected(Exception):  # a Version words the reason
+    except expected(Exception):  # `Version.digest` reports the reason
         return b""
     values = [context[IS_NEW], *context[DATABASE]]
     if values[1] is None and values[2] is None and model.has_only_columns(row):

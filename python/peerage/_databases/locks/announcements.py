@@ -1,4 +1,4 @@
-"""Announces the tables of a commit, and tells a holder which tables are announced: rules 1 to 3."""
+"""Announces the tables of a commit, and tells lock holders which are announced (rules 1 to 3 in `__init__.py`)."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def _key_of(table: str) -> bytes:
 
 
 def _names_of(table: str) -> list[bytes]:
-    """Return the name that announces a table, and the two of which each write invalidates one (slices/names.py)."""
+    """Return the name that announces a table, and two names of which each write invalidates one (slices/names.py)."""
     written = (TABLE_SOURCE + table).encode(errors="replace")
     return [_key_of(table), written[:KEY_BYTES_MAX], (written + b"#")[:KEY_BYTES_MAX]]
 
@@ -52,20 +52,20 @@ class Announcements:
 
     def _reset(self) -> None:
         self._life = self._node.life
-        self._sent: dict[str, float] = {}  # when the last confirmed announcement of each table was begun
+        self._sent: dict[str, float] = {}  # when the last confirmed announcement of each table was sent
         self._commits: dict[weakref.ref[object], frozenset[str]] = {}  # the tables of the commits under way
-        # Pairs of a monotonic time and the node's moment at that time. They reach back just beyond VALID_S.
+        # This pairs monotonic times with the node's moments at those times. The pairs go back just beyond VALID_S.
         self._moments: list[tuple[float, int]] = []
         self._witnesses = Witnesses(self._node.native, CHANNEL)
 
     def _check_life(self) -> None:
-        if self._life != self._node.life:  # the parent's commits don't go on after a fork
+        if self._life != self._node.life:  # the parent's commits don't continue after a fork
             self._reset()
 
     # -- writers -----------------------------------------------------------------------------------
 
     def begin(self, committer: object, tables: frozenset[str]) -> None:
-        """Keep these tables announced until `end`, or until `committer` is collected. The caller does the `send`."""
+        """Keep these tables announced until `end`, or until `committer` is collected. The caller must call `send`."""
         self._check_life()
         self._commits[weakref.ref(committer)] = tables
 
@@ -119,7 +119,7 @@ class Announcements:
     # -- holders -----------------------------------------------------------------------------------
 
     def doubt(self) -> Doubt:
-        """Return the test for a result's tables. Get it before the result, or a commit could end in between."""
+        """Return a predicate for announced tables. Get it before reading a result, or a commit could end in between."""
         self._check_life()
         if not self._node.enabled:
             committing = self._committing()
@@ -130,11 +130,11 @@ class Announcements:
         return bool
 
     def may_lag(self) -> bool:
-        """Return whether writers commit without waiting until this node has heard their announcements."""
+        """Return whether writers commit without waiting for this node to receive their announcements."""
         return self._node.enabled and self._node.is_guest
 
     async def has_heard(self, tables: Iterable[str], ask: Ask) -> bool:
-        """Ask the owner whether this node has heard all announcements and invalidations of these tables."""
+        """Ask the owner whether this node has received all announcements and invalidations of these tables."""
         return await self._witnesses.has_heard([name for table in tables for name in _names_of(table)], ask)
 
     def _is_announced(self, since: int, tables: Collection[str]) -> bool:
@@ -144,12 +144,12 @@ class Announcements:
             return keys.invalidated_since(since)
 
     def _valid_since(self) -> int:
-        """Return a moment that is at least VALID_S ago, even if the clock of versions has leapt since."""
+        """Return a moment that is at least VALID_S ago, even if the version clock has jumped since."""
         now = time.monotonic()
         moments = self._moments
         if not moments or now > moments[-1][0] + 0.5:
             moment = self._node.native.moment()
-            # The first reading may come directly after a leap, which this very node may have caused.
+            # The first reading may come directly after a clock jump, which this very node may have caused.
             moments = moments or [(-math.inf, max(moment - int((VALID_S + SKEW_MAX_S) * MOMENTS_PER_S), 0))]
             expired = sum(at < now - VALID_S for at, _ in moments[1:])
             moments = [*moments[expired:], (time.monotonic(), moment)]
@@ -157,4 +157,4 @@ class Announcements:
         return moments[0][1]
 
 
-by_node: dict[_native.Node, Announcements] = {}  # for each node for which a database is watched
+by_node: dict[_native.Node, Announcements] = {}  # one entry for each node that watches a database

@@ -1,7 +1,7 @@
-"""Keeps the `around` of a function from ending its caller's transaction unnoticed: rule 10.
+"""Keeps a function's `around` from ending its caller's transaction unnoticed (rule 10 in `__init__.py`).
 
 An `around` is written for the owner's threads, so it may close its thread's connection or session. But the owner can't
-run the function for a holder, because it would use inner results that are in doubt.
+run the function for a lock holder, because it would use inner results that may be outdated.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _tasks: set[asyncio.Task[Any]] = set()  # a cancelled task must live until it ha
 
 
 async def run(job: Work, holders: list[Holder], *, is_async: bool) -> Any:
-    """Run a function with `around` for a caller with these holders, and return its result."""
+    """Run a function with `around` for a caller whose transactions are these lock holders, and return its result."""
     if not holders or invalidators(job.terms) or any(each.needs_own_connection for each in holders):
         with noticing_rollback(job.terms, holders):
             return await job.acall() if is_async else job.call()
@@ -73,7 +73,7 @@ def noticing_rollback(terms: Terms, holders: list[Holder]) -> Iterator[None]:
 
 
 def _has_writes(transaction: Transaction) -> bool:
-    """Return whether a rollback would lose a write. Assigning a row the value that it has is none."""
+    """Return whether a rollback would lose a write. Assigning an unchanged value to a row is not a write."""
     return transaction.has_changes() and (transaction.writes > 0 or transaction.has_unsaved_rows())
 
 
@@ -84,7 +84,7 @@ def _is_pool_timeout(error: BaseException) -> bool:
 
 
 class _SeparateRun:
-    """Runs a function with connections of its own. Its context is empty, as at the owner, but it is a holder."""
+    """Runs a function with its own connections. Its context is empty, as at the owner, but counts as a lock holder."""
 
     def __init__(self, job: Work, *, blocks_hub: bool) -> None:
         self._job = job
@@ -130,7 +130,7 @@ class _SeparateRun:
     def _guard_rows_in(self, result: Any) -> None:
         """Make unsaved edits of the result's rows raise. Call it before the close, because that detaches the rows."""
         if self._job.terms.pickle:
-            with ignoring(Exception):  # storing the result reports that it can't be pickled
+            with ignoring(Exception):  # a pickling error is reported when the result is stored
                 if rows := rows_in(result):
                     from ..rows import edits, hooks
 

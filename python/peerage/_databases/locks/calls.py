@@ -1,4 +1,4 @@
-"""Tells the handling of one dependent call what its caller's holders allow."""
+"""Decides which results a dependent call may use, given the locks that its caller's transactions hold."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from .witnesses import Ask
 
 
 def tables_in(header: bytes) -> frozenset[str]:
-    """Return the tables that a result follows. With `tables=True`, they include the name for all tables."""
+    """Return the tables that a result depends on. With `tables=True`, they include the name for all tables."""
     labels = (label.decode(errors="replace") for label in labels_of(header))
     return frozenset(label.removeprefix(TABLE_SOURCE) for label in labels if label.startswith(TABLE_SOURCE))
 
@@ -34,7 +34,7 @@ def locks_of(node: Node, calls: Calls, outer: Run | None) -> CallerLocks | None:
     if not found:
         return None
     is_waived = waivers.is_waived(calls.terms, outer)
-    # A writer shares no run in any case, so it keeps the reuse of its own results.
+    # A transaction that has written shares no result anyway. So even with a waiver, it reuses its own results.
     if is_waived and not any(each.transaction.tables for each in found):
         return None
     return CallerLocks(node, calls, found, is_waived=is_waived)
@@ -60,7 +60,6 @@ class CallerLocks:
         lock_misses.note(terms.usage, terms.function_name, "serializable" if self.is_serializable else "locked", count)
 
     async def run_with_around(self, job: Any, *, is_async: bool) -> Any:
-        """Run the call of a function that has `around`, and return its result."""
         from . import around
 
         return await around.run(job, self._holders, is_async=is_async)
@@ -68,11 +67,11 @@ class CallerLocks:
     # -- stored results ------------------------------------------------------------------------------
 
     def waiting(self) -> contextlib.AbstractContextManager[None]:
-        """Return the context manager in which the caller may wait for the node, though for nobody's run."""
+        """Return the context manager in which the caller may wait for the node, but never for another caller's run."""
         return greenlets.holding_hub(any(each.blocks_hub for each in self._holders))
 
     def doubt(self) -> Doubt:
-        """Return the test of whether a stored result of some tables is forbidden. Get it before the result."""
+        """Return a predicate that says by its tables whether a stored result is forbidden. Get it before the result."""
         announced = announcements.by_node.get(self._node)
         if self.is_serializable or announced is None:
             return bool
@@ -90,11 +89,11 @@ class CallerLocks:
         unsure = {key for key in tables.keys() - doubted if tables[key]}
         if not await self._has_heard(announced, {table for key in unsure for table in tables[key]}, ask):
             return doubted | unsure
-        # The news may have arrived only after the results.
+        # An announcement or invalidation may have arrived only after the results.
         return doubted | {key for key in unsure if doubt(tables[key]) or self._is_outdated(key, origins[key])}
 
     async def _has_heard(self, announced: announcements.Announcements, tables: set[str], ask: Ask) -> bool:
-        """Return whether this guest has all news of these tables from before the holders' last lock or write."""
+        """Return whether this guest is up to date on these tables as of the holders' last lock or write."""
         lacking = [each.heard for each in self._holders if not tables <= each.heard]
         if lacking and not await announced.has_heard(tables, ask):
             return False
@@ -150,7 +149,7 @@ class CallerLocks:
         return found
 
     def begin_run(self, run: Run, *, replaces_hit: bool) -> None:
-        """Note the start of a run. It `replaces_hit` if only these locks keep the caller from a shared result."""
+        """Note the start of a run. `replaces_hit` means that only these locks rule out a shared result."""
         self._moment = self._node.moment()
         run.replaces_hit = replaces_hit
         self._unflushed_before_run = self._unflushed() if replaces_hit else frozenset()
@@ -193,12 +192,12 @@ class CallerLocks:
         return 0 < len(values) == len(made)
 
     def _add_to(self, outer: Run | None, key: Hashable, result: OwnResult) -> None:
-        """Make all that ends an own result also end that of the run around its call."""
+        """Make the outer run's result expire or be invalidated together with a result of the lock holders."""
         if outer is not None:
             left_ms = max(int((result.expires - time.monotonic()) * 1000), 1)
             outer.add_call(self._node, *self._calls.places[key], result.item.tags, left_ms, result.names)
             if waivers.are_all_waived(outer) and not self._has_changes():
-                outer.note_age(result.moment)  # nothing in it is uncommitted, so the outer result may be shared
+                outer.note_age(result.moment)  # the result has no uncommitted data, so the outer one may be shared
             else:
                 outer.note_own_result(self._state, result.moment, has_unfollowed_reads=result.writes is not None)
 

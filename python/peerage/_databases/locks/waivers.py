@@ -1,4 +1,4 @@
-"""Decides whether `ignore_locks` applies to a call: rule 11."""
+"""Decides whether `ignore_locks` applies to a call (rule 11 in `__init__.py`)."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def is_waived(terms: Terms, outer: Run | None) -> bool:
 
 
 def are_all_waived(run: Run | None) -> bool:
-    """Return whether each dependent one among this run and those around it ignores locks."""
+    """Return whether all dependent runs, among this run and the enclosing ones, ignore locks."""
     while run is not None:
         if run.terms.dependent and not _is_on(run.terms.ignore_locks):
             return False

@@ -51,7 +51,7 @@ class Polls:
         self._cache = Cache(node, "peerage.polls", FORMAT, (), False, {})
         self._databases: dict[str, Any] = figures_of(node).polled
         self._local: weakref.WeakValueDictionary[tuple[int, str], LocalStore] = weakref.WeakValueDictionary()
-        # The values of `node.life` at the last tick, and when the pollers were last stopped.
+        # These are the values of `node.life` at the last tick, and when the pollers were last stopped.
         self._life = -1
         self.left_life = self._life
 
@@ -70,7 +70,7 @@ class Polls:
         return self._local.setdefault((node.life, key), LocalStore())
 
     def tick(self) -> None:
-        """Start pollers, and end those that have lost their engine and only repeat an earlier one.
+        """Start pollers, and retire each one that has lost its engine and only duplicates an earlier poller.
 
         This runs each second on the callback thread, so it must wait neither for the database nor for the fleet."""
         if self._life != self.node.life:
@@ -105,14 +105,14 @@ class PolledDatabase:
         self._life = -1  # the value of `node.life` for which the poller was started
 
     def subject(self) -> str | None:
-        """Return a key for the database that has answered and its polled tables, or None if none has."""
+        """Return a key for the database that has answered the poller and its polled tables, or None before that."""
         poller = self._own_poller()
         if poller and (identity := poller.identity):
             return _key_of(identity, self._choice)
         return None
 
     def is_abandoned(self) -> bool:
-        """Return whether the source serves only one engine, which is gone."""
+        """Return whether the source serves only one engine, and that engine is gone."""
         return self._source.is_ambiguous and self._source.user() is None
 
     def _own_poller(self) -> Poller | None:
@@ -181,7 +181,7 @@ class PolledDatabase:
 
 
 class FleetStore:
-    """Keeps the turn and the snapshot in the fleet's cache, until the node leaves or restarts."""
+    """Keeps the turn (who polls) and the snapshot in the fleet's cache, until the node leaves or restarts."""
 
     def __init__(self, node: Node, cache: Cache, prefix: str) -> None:
         self._node = node

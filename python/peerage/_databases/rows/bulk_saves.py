@@ -1,4 +1,4 @@
-"""Checks the cached rows of SQLAlchemy's `bulk_save_objects`, which passes no flush, as flushes.py would check them.
+"""Checks cached rows in SQLAlchemy's `bulk_save_objects`, which bypasses the flush and so the check of flushes.py.
 
 With `update_changed_only=False`, it also writes the unedited columns, so those are checked too. It saves no relation.
 """
@@ -50,7 +50,7 @@ def checking(save: Callable[..., None]) -> Callable[..., None]:
 
 
 def _checked_columns(state: Any, is_only_changed: bool) -> list[str]:
-    """Return the columns that the save writes, and whose values may be cached ones or build on those."""
+    """Return the columns that the save writes, and whose values may be cached or be computed from cached values."""
     names = []
     for name, attribute in state.mapper.column_attrs.items():
         if name in state.committed_state:

@@ -51,7 +51,7 @@ def allow_retry(session: Any) -> None:
 
 
 def making_room(attach: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap the step before a row joins a session. It expunges that row's replaceable object, unless it is edited."""
+    """Wrap the step before a row joins a session, to expunge an unedited old object for that row after a conflict."""
 
     @functools.wraps(attach)
     def before_attach(session: Any, state: Any, *args: Any, **kwargs: Any) -> Any:

@@ -36,7 +36,7 @@ _is_storing = contextvars.ContextVar("peerage.storing", default=False)
 
 @functools.cache
 def watch() -> bool:
-    """Let this process note the columns of the rows that it stores, and check them. Return False if the patch fails."""
+    """Patch Django to record the columns of stored rows and to check their writes. Return False if that fails."""
     is_installed = False
     with install("django.edits") as patch:
         patch.wrap(Model, "__getstate__", _noting)
@@ -50,7 +50,7 @@ def watch() -> bool:
 
 
 def encoded(encode: Callable[[], tuple[int, bytes]]) -> tuple[int, bytes]:
-    """Return what `encode` makes of a result, with the note in each row. Raise UnstorableError without the patch."""
+    """Pickle a result with `encode`, with the cache's note in each row. Raise UnstorableError without the patch."""
     is_watched = watch()
     token = _is_storing.set(True)
     try:
@@ -65,10 +65,10 @@ def encoded(encode: Callable[[], tuple[int, bytes]]) -> tuple[int, bytes]:
 def _noting(get_state: Callable[[Any], dict[str, Any]]) -> Callable[[Any], dict[str, Any]]:
     @functools.wraps(get_state)
     def get_noted_state(row: Any) -> dict[str, Any]:
-        pickled = get_state(row)  # it has a copy of `_state`
+        pickled = get_state(row)  # the pickled state has a copy of `_state`
         if _is_storing.get() and not row._state.adding:
             notes.note(row, pickled["_state"])
-        elif notes.lacks_holders(row):  # the application's own copy must always open
+        elif notes.lacks_holders(row):  # the application's own pickle must always be loadable
             setattr(pickled["_state"], notes.HOLDERS, ())
         return pickled
 
@@ -82,7 +82,7 @@ def _forgetting(refresh: Callable[..., Any]) -> Callable[..., Any]:
         if notes.has_checksums(row):
             options = dict(zip(("using", "fields", "from_queryset"), args, strict=False)) | kwargs
             source = options.get("from_queryset")
-            if source is None or not source.all().query.deferred_loading[0]:  # otherwise it skips some columns
+            if source is None or not source.all().query.deferred_loading[0]:  # otherwise the refresh skips some columns
                 notes.forget(row, options.get("fields"))
         return result
 
@@ -113,7 +113,7 @@ def _checking(save: Callable[..., Any]) -> Callable[..., Any]:
                         kwargs["using"] = using
                     _check([row], using, fields)
                 elif using == row._state.db or using == router.db_for_write(type(row), instance=row):
-                    _check([row], using, fields)  # any other database gets a copy
+                    _check([row], using, fields)  # a save to any other database is a copy, and is not checked
             result = save(row, *args, **kwargs)
         notes.forget(row, fields)
         return result
@@ -159,7 +159,7 @@ def _checking_collections(get: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _set_collection(manager: Any, row: Any, /, *args: Any, **kwargs: Any) -> None:
-    """Replace the members of a relation. If they were prefetched, the database must still have those."""
+    """Replace the members of a relation. If they were prefetched, raise unless the database still has the same."""
     members = manager.get_queryset()
     is_prefetched = members._result_cache is not None
     with _invalidating([row] if is_prefetched else []):
@@ -213,7 +213,7 @@ def _check(rows: list[Any], using: str, fields: Collection[str] | None) -> None:
     query = cls._base_manager.using(using).filter(pk__in=[row.pk for row, _ in checks]).order_by()
     found = {values["pk"]: values for values in query.values("pk", *names)}
     for row, cached in checks:
-        stored = found.get(row.pk) or query.filter(pk=row.pk).values(*names).first()  # its key may be spelled otherwise
+        stored = found.get(row.pk) or query.filter(pk=row.pk).values(*names).first()  # the key may be normalized
         if stored is None:
             raise DatabaseError(
                 f"this {cls.__name__} is a cached result, and has been deleted since; the result is invalidated, so "

@@ -1,7 +1,8 @@
 """Lets the detached row of a hit join its call's session (homes.py) at its first edit. Without one, the edit raises.
 
 When such a row is unpickled, its state gets a guard in place of `_modified_event`, which SQLAlchemy calls before each
-change. The guard takes the row's notes on its session, so a copy of the row joins nothing, like a copy after a miss.
+change. The guard removes the row's notes about its session, so a copy of the row joins nothing, like a copy after a
+miss.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from .search import first_row_in
 
 GUARD = "_modified_event"  # in the `__dict__` of a state
 
-functions: set[str] = set()  # the names of those whose hits have had guarded rows
+functions: set[str] = set()  # the names of the functions whose hits have had guarded rows
 _latest: contextvars.ContextVar[homes.Homes | None] = contextvars.ContextVar("peerage.homes", default=None)
 
 
@@ -36,7 +37,7 @@ def guarding(set_state: Callable[..., None]) -> Callable[..., None]:
             name = state.info.pop(FUNCTION)
             note = state.info.pop(SESSION, homes.UNNOTED)
             of_hit = _latest.get()
-            if of_hit is None or of_hit.function_name is not name:  # only the rows of one pickle share that object
+            if of_hit is None or of_hit.function_name is not name:  # only the rows of one pickle share this str object
                 _latest.set(of_hit := homes.Homes(name))
                 functions.add(name)
             if note[0] not in of_hit:
@@ -54,16 +55,16 @@ def guard_attached(rows: list[Any], function_name: str) -> None:
 
 
 def bind(value: object, function_name: str, users: Users) -> None:
-    """Give the rows of an answer the sessions of their call. They may have been unpickled outside of its context."""
+    """Bind the rows of an answer to the sessions of their call. They may have been unpickled in another context."""
     if (row := first_row_in(value, lambda row: GUARD in vars(row._sa_instance_state))) is not None:
         of_hit = vars(row._sa_instance_state)[GUARD].args[1]
-        if of_hit.function_name == function_name:  # otherwise the caller's own run has got them from an inner call
+        if of_hit.function_name == function_name:  # otherwise the caller's own run has got the rows from an inner call
             for place in list(of_hit):
                 of_hit.find(place, users)
 
 
 def note_sessions(states: list[Any], function_name: str) -> None:
-    """Note the place of each row's session, while the rows are pickled. That of an inner hit's row counts too."""
+    """Record where each row's session is found (homes.py) while the rows are pickled, also for rows of inner hits."""
     run = collecting.get()
     is_shared = run is None or run.terms.reading & READING_READONLY  # all callers then get the same objects
     note_of = functools.cache(lambda session: homes.NONE if is_shared else homes.note_of(session, run.users))
@@ -81,7 +82,7 @@ def _session_of(state: Any) -> Any:
 
 
 def joining_first(fire: Callable[..., Any]) -> Callable[..., Any]:
-    """Wrap the event for a new related row. It cascades that row to the session before it calls the guard."""
+    """Wrap the event for a new related row, which SQLAlchemy cascades to the session before it calls the guard."""
 
     @functools.wraps(fire)
     def fire_event(attribute: Any, state: Any, *args: Any, **kwargs: Any) -> Any:
@@ -93,7 +94,7 @@ def joining_first(fire: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def drop_guard(_session: Any, state: Any, *_: object, **__: object) -> None:
-    """Make a row that has got a session an ordinary one. If the application expunges it, it must not join again."""
+    """Remove the guard of a row that has got a session. If the application expunges the row, it must not rejoin."""
     vars(state).pop(GUARD, None)
 
 
@@ -115,7 +116,7 @@ def _before_edit(state: Any) -> None:
 
 
 def _follows_other_row() -> bool:
-    """Return whether a backref makes this change, as in `Order(user=row)`. It is saved with that other row."""
+    """Return whether a backref makes this change, as in `Order(user=row)`. The other row's save then covers it."""
     frame = sys._getframe()
     while frame.f_back and frame.f_globals.get("__name__", "").startswith(("sqlalchemy.", "peerage.")):
         if frame.f_code.co_name.startswith("emit_backref"):

@@ -18,12 +18,12 @@ KEPT_AT_EACH_END = 4
 
 Holders = tuple[Holder, ...]
 
-classes_without_holders: set[type] = set()  # the classes of whose rows this process has read a result of 0.13.0
+classes_without_holders: set[type] = set()  # the classes for which this process has read a row of 0.13.0
 outdated_classes: set[type] = set()  # stored rows of these classes are misses, unless they name their holders
 
 
 def with_packed(earlier: Holders) -> Holders:
-    """Return a row's holders, with the result that is being packed."""
+    """Return a row's holders, plus the result that is being packed."""
     return joined(earlier, getattr(collecting.get(), "packed", ()))
 
 

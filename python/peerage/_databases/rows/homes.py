@@ -31,15 +31,15 @@ from .notes import DATABASES
 Place = str | int | None
 Note = tuple[Place, int | None]
 
-NONE: Note = None, None  # the session of the miss was at no place
-UNNOTED: Note = "", None  # of a row from 0.14.0 or earlier. Its place is that of the call's only session
+NONE: Note = None, None  # the session of the miss was not found at any place
+UNNOTED: Note = "", None  # the note for a row from 0.14.0 or earlier, whose home is the call's only session
 UNKNOWN = object()  # stands for a home that can't be found
 
 _scoped: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 class Homes(dict[Place, tuple[Callable[[], Any], Callable[[], Any]] | None]):
-    """The homes of one hit, by place. Each is weak references to a session, and to the identity map that it had."""
+    """Maps places to the homes of one hit. A home is two weak references: to a session, and to its identity map."""
 
     __slots__ = ("function_name",)
 
@@ -47,7 +47,7 @@ class Homes(dict[Place, tuple[Callable[[], Any], Callable[[], Any]] | None]):
         self.function_name = function_name
 
     def find(self, place: Place, users: Users | None = None) -> None:
-        """Take the session that is at a place now. Without `users`, the caller's latest call counts, if it has one."""
+        """Record the session that is at a place now. Without `users`, use those of the caller's latest call, if any."""
         self[place] = None
         is_unpickling = users is None
         if users is None:
@@ -66,11 +66,11 @@ class Homes(dict[Place, tuple[Callable[[], Any], Callable[[], Any]] | None]):
             return
 
     def session_for(self, state: Any, note: Note) -> Any:
-        """Return a row's home, or UNKNOWN. Return None if that was closed, which detaches the row of a miss too."""
+        """Return a row's home, or UNKNOWN. Return None if the home was closed, which would detach a miss's row too."""
         if (home := self.get(note[0])) is None:
             return UNKNOWN
         session = home[0]()
-        if session is None or session.identity_map is not home[1]():  # each way to close it replaces that map
+        if session is None or session.identity_map is not home[1]():  # every way of closing a session replaces that map
             return None
         with ignoring(Exception):
             if _has_database(session, state, note):
@@ -122,7 +122,7 @@ def _is_in_callback() -> bool:
 
 @functools.cache
 def watch() -> None:
-    """Learn of each scoped session, also of those that exist already. SQLAlchemy keeps no list of them."""
+    """Track all scoped sessions, including those that exist already. SQLAlchemy keeps no list of them."""
     _watch_class(scoped_session)
     module = "sqlalchemy.ext.asyncio"
     after_import(module, lambda: _watch_class(sys.modules[module].async_scoped_session))

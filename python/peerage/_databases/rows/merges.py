@@ -1,8 +1,8 @@
 """Keeps SQLAlchemy's `merge` of a cached row from writing outdated values over newer ones.
 
-It takes only the edited columns, and checks those that a flush would check (flushes.py). A merge into another database
-is meant to copy the row, so there the unedited columns must be equal. A relation can only be replaced as a whole, so
-the database must have its cached members.
+The merge takes only the edited columns, and checks those that a flush would check (flushes.py). A merge into another
+database is meant to copy the row, so there the unedited columns must be equal. A relation can only be replaced as a
+whole, so the database must still have the cached members.
 """
 
 from __future__ import annotations
@@ -88,4 +88,4 @@ def _saved_members(state: Any, name: str) -> set[object]:
 
 
 def _loaded_history(state: Any, name: str) -> Any:
-    return attributes.get_history(state.obj(), name, PASSIVE_OFF | NO_RAISE)  # as `merge` loads it
+    return attributes.get_history(state.obj(), name, PASSIVE_OFF | NO_RAISE)  # this loads the attribute as `merge` does

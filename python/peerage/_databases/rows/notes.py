@@ -1,4 +1,4 @@
-"""Records what a row of SQLAlchemy has from the cache.
+"""Records which values of a SQLAlchemy row come from the cache.
 
 A stored row has its notes in the `info` of its state. A row whose tables are all tracked has only an empty list of
 holders there, and is saved as any row. An attribute stops counting as cached once it is written, expired or reloaded.
@@ -21,21 +21,21 @@ from ..sqlalchemy.events import add_listener
 from . import holders
 from .checksums import CONTAINERS, checksum, fingerprint, is_computed, matches
 
-# The keys in `info`. Release 0.13.0 writes and reads the first two.
+# These are our keys in `info`. Release 0.13.0 writes and reads the first two.
 FUNCTION = "peerage.function"  # names the function, if the row of the miss had a session but the row of a hit has none
-SESSION = "peerage.session"  # beside FUNCTION, since 0.15.0: where the miss had that session from (homes.py)
+SESSION = "peerage.session"  # set with FUNCTION, since 0.15.0: where the miss found that session (homes.py)
 CHECKSUMS = "peerage.cached"  # a checksum of each column that can be edited in place, which SQLAlchemy may not notice
-FINGERPRINTS = "peerage.fingerprints"  # the fingerprints of those columns that the database may spell otherwise
+FINGERPRINTS = "peerage.fingerprints"  # fingerprints of the columns that the database may normalize
 HOLDERS = "peerage.holders"
 DATABASES = "peerage.databases"  # the checksums of the addresses from which the row may have come
 OF_VALUES = CHECKSUMS, FINGERPRINTS, DATABASES
 
-# The keys in the `__dict__` of a state, of which pickle takes only SQLAlchemy's own entries.
+# These are our keys in a state's `__dict__`. A pickle keeps only SQLAlchemy's own entries of that dict.
 _ADDED_HOLDERS = "_peerage_holders"  # the holders that the row has got in this process
-_READ_FROM = "_peerage_read_from"  # the DATABASES of the row of a miss, which an outer function may return too
+_READ_FROM = "_peerage_read_from"  # DATABASES for the row of a miss, which an outer function may return too
 _RENEWED = "_peerage_renewed"  # the attributes that no longer have their cached values
 
-_IS_WATCHED = "_peerage_notes_reloads"  # an attribute of a class manager
+_IS_WATCHED = "_peerage_notes_reloads"  # marks a class manager that has our listeners
 _lock = threading.Lock()
 
 
@@ -46,7 +46,7 @@ _lock = threading.Lock()
 def noted(states: list[Any]) -> Iterator[None]:
     """Give these rows their notes while they are pickled.
 
-    Afterwards the rows keep only their new holder, and the row of an inner hit its own notes."""
+    Afterwards the rows keep only their new holder, and the row of an inner hit keeps its own notes."""
     earlier = [dict(state.info) for state in states]
     is_tracked = holders.tracks_tables()
     databases = tuple(map(checksum, list(getattr(collecting.get(), "sources_of_rows", ()))))
@@ -71,7 +71,7 @@ def note_values(state: Any, names: Collection[str] | None = None) -> None:
     info = state.info
     columns = state.mapper.column_attrs
     checksums = dict(info.get(CHECKSUMS, ()))
-    is_inserted = "insert_order" in vars(state)  # a query has not given it the database's spelling
+    is_inserted = "insert_order" in vars(state)  # no query has loaded the database's normalized values
     for name, value in state.dict.items():
         if type(value) in ATOMS or name not in columns or name in checksums or (names and name not in names):
             continue
@@ -100,13 +100,13 @@ def is_in_a_result(state: Any) -> bool:
 
 
 def add_holders(state: Any, twin: Any) -> None:
-    """Let a session's row name the holders of another object for the same row."""
+    """Add the holders of `twin`, another object for the same row, to a session's row."""
     if held_by := holders_of(twin):
         vars(state)[_ADDED_HOLDERS] = holders.joined(holders_of(state), held_by)
 
 
 def is_cached(state: Any, name: str) -> bool:
-    """Return whether an attribute still has its cached value, which SQLAlchemy takes for the database's."""
+    """Return whether an attribute still has its cached value, which SQLAlchemy assumes the database to have."""
     return CHECKSUMS in info_of(state) and name not in vars(state).get(_RENEWED, ())
 
 
@@ -145,7 +145,7 @@ def differs(state: Any, name: str, stored: object) -> bool:
     if (cached := state.info[CHECKSUMS].get(name)) is not None:
         return not matches(stored, cached, state.info.get(FINGERPRINTS, {}).get(name))
     earlier = state.committed_state.get(name, state.dict[name])
-    if type(earlier) is type(NO_VALUE):  # the row has never shown a value
+    if type(earlier) is type(NO_VALUE):  # the row has never had a value for this column
         return False
     return bool(earlier != stored) and fingerprint(earlier) != fingerprint(stored)
 
@@ -154,7 +154,7 @@ def differs(state: Any, name: str, stored: object) -> bool:
 
 
 def forget(state: Any, names: Iterable[str] | None) -> None:
-    """Note that these attributes no longer have their cached values, or that none has."""
+    """Note that these attributes no longer have their cached values. With None, that holds for all attributes."""
     info = info_of(state)
     if CHECKSUMS not in info:
         return
@@ -174,13 +174,13 @@ def copy_values(state: Any, source: Any) -> None:
 
 
 def watch_class(cls: Any) -> None:
-    """Hear from now on when a row of this class expires, reloads or flags its attributes."""
+    """Add listeners for when a row of this class expires, reloads or flags its attributes."""
     manager = cls._sa_class_manager
     with _lock:
         if _IS_WATCHED not in vars(manager):
             with install("sqlalchemy.renewal") as patch:
                 add_listener(patch, manager, "expire", forget)
-                # It runs after the listener of renewal.py, which corrects the names.
+                # This listener runs after that of renewal.py, which corrects the names.
                 add_listener(patch, manager, "refresh", _on_refresh)
                 for attribute in list(manager.values()):
                     add_listener(patch, attribute, "modified", _on_flag)

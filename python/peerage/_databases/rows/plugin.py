@@ -1,4 +1,4 @@
-"""Fills the seams for rows in results (_cache/seams.py). An ORM's code is loaded once the program imports that."""
+"""Implements the seams for rows in results (_cache/seams.py). Our code for an ORM loads only after the ORM."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ class Rows:
         return not sys.modules.keys().isdisjoint(DATABASE_LIBRARIES)
 
     def pickled(self, terms: Terms, encode: Callable[[], tuple[int, bytes]]) -> tuple[int, bytes]:
-        """Django's rows get a note, unless an integration loads the result for itself."""
+        """Call `encode`, and add a note to Django's rows, unless an integration loads the result for itself."""
         if "django.db.models" not in sys.modules or getattr(collecting.get(), "terms", None) is not terms:
             return encode()
         noted: tuple[int, bytes] = _django_saves().encoded(encode)

@@ -1,13 +1,13 @@
-"""Lets the first query that finds a joined row renew its columns. Otherwise even `with_for_update` would lock an
-outdated row, and the update of another writer would be lost.
+"""Lets the first query that finds a cached row in its session reload the row's columns. Otherwise even
+`with_for_update` would lock an outdated row, and the update of another writer would be lost.
 
-A query fills in only what a session's row lacks, and has no event before that. But it first compares its number with
-the `runid` of the row's state. So a joined row has a `_Renewal` there:
+A query fills in only what a session's row lacks, and fires no event before that. But it first compares its number with
+the `runid` of the row's state. So a cached row has a `_Renewal` there:
 
 1. The comparison takes the row's unedited columns away.
 2. The query fills in those that it has selected.
 3. The event `refresh` puts the others back. They wait for the next query.
-4. SQLAlchemy's own listener makes the row's composites anew. Our last listener puts back those that have not changed.
+4. SQLAlchemy's own listener rebuilds the row's composites. Our last listener puts back those that have not changed.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from ..._base.patches import install
 from ..._keys.key_values import ATOMS
 from ..sqlalchemy.events import add_listener
 
-KEY = "_peerage_renewal"  # in the state's `__dict__`, of which pickle takes only SQLAlchemy's own entries
+KEY = "_peerage_renewal"  # our key in the state's `__dict__`; a pickle keeps only SQLAlchemy's own entries
 
 _columns: weakref.WeakKeyDictionary[Any, list[str]] = weakref.WeakKeyDictionary()  # by class manager
 _lock = threading.Lock()
@@ -73,12 +73,12 @@ class _Renewal:
     def __init__(self, state: Any, names: list[str]) -> None:
         held = state.dict
         self._state = weakref.ref(state)
-        self._pending = {name for name in names if name in held}  # the columns that are still the cache's
+        self._pending = {name for name in names if name in held}  # the columns that still have cached values
         self._contents = {name: _content(held[name]) for name in self._pending if type(held[name]) not in ATOMS}
         self._taken: dict[str, Any] = {}
-        self._composites: dict[str, Any] = {}  # as they were before the query
-        self._queries: set[int] = set()  # a query with a join compares once for each line of its result
-        self._loader: int | None = None  # the last query that has loaded the row anew, as `refresh` does
+        self._composites: dict[str, Any] = {}  # the composites from before the query
+        self._queries: set[int] = set()  # a query with a join compares once for each row of its result
+        self._loader: int | None = None  # the last query that has reloaded the row, as `refresh` does
 
     def __ne__(self, query: object) -> bool:
         if query is self or query == self._loader:

@@ -32,7 +32,6 @@ def invalidate(holders: Iterable[Holder]) -> None:
 
 
 async def ainvalidate(holders: Iterable[Holder]) -> None:
-    """Do what `invalidate` does, from an event loop."""
     for deletion in _deletions(holders):
         try:
             await asking.ainvalidate(*deletion, is_wide=False)

@@ -38,6 +38,6 @@ def rows_in(value: Any) -> list[Any]:
 def first_row_in(value: Any, is_wanted: Callable[[Any], bool]) -> Any:
     """Return the first wanted row that the value holds, or None."""
     search = _Search(is_wanted)
-    with ignoring(Exception):  # the search has ended early, or the value has no pickle
+    with ignoring(Exception):  # the search has stopped early, or the value can't be pickled
         search.dump(value)
     return next(filter(is_wanted, search.rows[-1:]), None)

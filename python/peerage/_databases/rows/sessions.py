@@ -27,8 +27,6 @@ def _check_terms(terms: Terms, called: str) -> None:
 
 
 class SessionOption:
-    """Finds the session of each call of one function."""
-
     def __init__(self, named: Any, signature: Signature, terms: Terms, *, at_owner: bool) -> None:
         self._named = named
         self._called = terms.function_name
@@ -58,7 +56,6 @@ class SessionOption:
             self._at = signature.parameter_names.index(self._name)
 
     def visit(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> seams.Visit:
-        """Begin a call with these arguments."""
         if not isinstance(self._named, str):
             return self._visit_class(self._named, self._called)
         is_positional = self._at is not None and self._at < len(args)
@@ -75,7 +72,6 @@ class SessionOption:
 
 
 def visit_of_loader(node: Node, work: Work, given: object) -> seams.Visit:
-    """Begin a call of `get_or_load` with this session."""
     _check_terms(work.terms, "get_or_load()")
     visit_class = load().watch_sessions()
     seams.databases.current.expect_objects(node)

@@ -1,4 +1,4 @@
-"""Gives the core the forms of columns.py and first_format.py. It imports SQLAlchemy only after the program has."""
+"""Gives the core the stored forms of columns.py and first_format.py, once the program has imported SQLAlchemy."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 from ..._values.seams import Packed, Rows
 
 ROW_MODULE = "sqlalchemy.engine.row"
-COLUMN_MODULES = ROW_MODULE, "peerage._databases.rows.columns"  # they define rows of columns
+COLUMN_MODULES = ROW_MODULE, "peerage._databases.rows.columns"  # these modules define the rows of column queries
 
 
 class StoredRows(Rows):

@@ -25,7 +25,7 @@ class Origin:
 
     def __init__(self, session: Any) -> None:
         self.session = session
-        self.extras: dict[Any, str] = {}  # by a row's state: something that it had before the run
+        self.extras: dict[Any, str] = {}  # for each row's state, the name of something that it had before the run
 
     def begin_run(self) -> None:
         """Note what the caller has loaded or set on the session's rows. Other callers must not get that."""
@@ -40,7 +40,7 @@ class Origin:
 
 # This holds the `Origin` while a call with `session=` stores its result.
 origin: contextvars.ContextVar[Origin | None] = contextvars.ContextVar("peerage.origin", default=None)
-# Inside `together`: a function that completes the rows of all results, once.
+# Inside `together`, this holds a function that loads the missing columns of all results, once.
 _complete_list: contextvars.ContextVar[Callable[[], None] | None] = contextvars.ContextVar("peerage.list", default=None)
 
 
@@ -93,7 +93,7 @@ def _pickle_completed(states: list[Any], pickle_again: Callable[[], bytes]) -> b
 
 @contextlib.contextmanager
 def together(results: list[Any]) -> Iterator[None]:
-    """Load the lacking columns of all these results at once, when the block first stores a partly loaded row."""
+    """Load the missing columns of all these results at once, when the block first stores a partly loaded row."""
     waiting = list(results)
 
     def complete() -> None:
@@ -101,7 +101,7 @@ def together(results: list[Any]) -> Iterator[None]:
 
         states: set[Any] = set()
         while waiting:
-            with ignoring(Exception):  # a result that can't be pickled is reported in its turn
+            with ignoring(Exception):  # a pickling error is reported when that result is stored
                 states.update(row._sa_instance_state for row in rows_in(waiting.pop()))
         stack.enter_context(completed([state for state in states if _is_partial(state) and not _flaw_of(state, None)]))
 

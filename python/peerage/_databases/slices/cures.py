@@ -1,4 +1,4 @@
-"""Chooses the cure that `peerage explain` gives for a query whose rows are followed, or could be."""
+"""Chooses the fix that `peerage explain` suggests for a query that has row dependencies, or could have them."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from ..._monitoring.diagnosis.rows import WHOLE
 from . import reasons
 from .keys import NO_KEY
 
-# The reasons for reading a whole table, by the name of their advice in _monitoring/diagnosis/table_advice.py.
-# The first match counts. For any other reason, `peerage explain` says that there is no cure.
+# This lists the reasons for reading a whole table, by the name of their advice in
+# _monitoring/diagnosis/table_advice.py. The first match counts. For any other reason, `peerage explain` has no fix.
 _CURED_BY = {
     "restrict": [reasons.UNRESTRICTED],
     "fewer_values": [reasons.MANY_VALUES],
@@ -26,7 +26,7 @@ _CURED_BY = {
 
 
 def cure_of(reads: str) -> str | None:
-    """Return the name of the cure for what a query reads, "" if there is none, or None if another query is at fault."""
+    """Return the name of the fix for what a query reads, "" if there is none, or None if another query is at fault."""
     if reads == WHOLE + reasons.READ_WHOLE:
         return None
     if not reads.startswith(WHOLE):

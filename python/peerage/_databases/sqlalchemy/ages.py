@@ -1,4 +1,4 @@
-"""Reports when SQLAlchemy loads rows, and how old the data of its sessions is, plain and async.
+"""Reports when SQLAlchemy loads rows, and how old the data in a sync or async session is.
 
 A row's load time must be that of its query, and the event `load` may come much later, when the result is read. So the
 time of each statement is stored in its query's context, where `load` finds it. A query does not overwrite the rows that
@@ -24,7 +24,7 @@ from . import LIBRARY
 from .events import add_listener
 from .sessions import SessionRecord, record_of_session
 
-# Our keys in `QueryContext.attributes`.
+# These are our keys in `QueryContext.attributes`.
 STATEMENT = "peerage_statement"
 SINCE = "peerage_since"
 PATCHES = "sqlalchemy.rows", "sqlalchemy.sessions"
@@ -178,7 +178,7 @@ def note_use(session: Session, since: Moments) -> SessionRecord:
 
 
 def note_joined(session: Session, since: Moments) -> None:
-    """Note that a session has got the rows of a hit, which are older than a transaction that they have begun."""
+    """Note that a session has got the rows of a hit. They are older than the transaction that attaching them began."""
     if (own := record_of_session(session).transaction) is not None:
         own.loaded_since = earliest(own.loaded_since, since)
 

@@ -1,4 +1,4 @@
-"""Finds SQLAlchemy's databases, and tells a run which chosen ones it reads (_databases/keys/chosen_databases.py)."""
+"""Finds SQLAlchemy's databases, and tells a run which caller-dependent ones it reads (keys/chosen_databases.py)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ CHOOSER = "_peerage_chooser"  # in the `__dict__` of a connection that a session
 
 
 def watch_engines(patch: Changes) -> None:
-    """Learn the address of each engine, also of those that exist already. SQLAlchemy keeps no list of them."""
+    """Record the address of each engine, including those that exist already. SQLAlchemy keeps no list of them."""
     patch.wrap(Dialect, "engine_created", calling(after=_note_engine))
     for each in gc.get_referrers(Engine):
         if type(each) is Engine:
@@ -33,7 +33,7 @@ def _note_engine(engine: Engine) -> None:
 
 
 def note_session(session: Session, connection: Connection) -> None:
-    """Note whether a session's `get_bind` has chosen this connection by the caller.
+    """Note whether a session's `get_bind` may have chosen this connection depending on the caller.
 
     Routing by the model or at random is no such choice.
     """
@@ -70,5 +70,5 @@ def note_objects(session: Session) -> None:
     for connection, *_ in connections.values():
         note_read(run, connection)
     cls: type = type(session)
-    if not connections and may_choose_by_caller(cls):  # it has kept them from an earlier transaction
+    if not connections and may_choose_by_caller(cls):  # the objects are from an earlier transaction
         note_database(run, "", Chooser.ROUTER)

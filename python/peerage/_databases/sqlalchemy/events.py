@@ -1,4 +1,4 @@
-"""Adds a listener to an event of SQLAlchemy that may be running."""
+"""Adds a listener to a SQLAlchemy event safely, even while another thread dispatches that event."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Notices the writes of an engine that is not watched, to a database that is.
+"""Detects writes that an unwatched engine makes to a watched database.
 
 Such an engine stays unwatched, because the application may use it for temporary tables or counters, whose frequent
 writes would invalidate all results. peerage sends no statement through it either. Its first write gets a warning. Only

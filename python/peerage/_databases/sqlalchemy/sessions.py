@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 # because of the object's `__dict__`.
 SEARCH_DEPTH = 8
 SEARCH_OBJECTS = 200
-ROWS_MAX = 1000  # `unflushed_tables` looks at no more rows, or an import would take quadratic time
-PARENTS_MAX = 50  # its limit for changed rows, which take longer to examine
+ROWS_MAX = 1000  # `unflushed_tables` looks at no more rows, or a bulk import would take quadratic time
+PARENTS_MAX = 50  # the same limit for changed rows, which take longer to examine
 
 # `sessions_in` does not look into objects of these classes, because they lead to the sessions of all requests.
 _SHARED = type, types.ModuleType, Engine, ScopedRegistry
@@ -59,7 +59,7 @@ def forget(session: Session) -> None:
 
 
 def at_transaction_end(listener: Callable[..., object]) -> Callable[..., None]:
-    """Wrap a listener of `after_transaction_end`, so that it survives an interruption, and the caller gets that."""
+    """Wrap a listener of `after_transaction_end`, so that it finishes despite an interruption, which is re-raised."""
 
     def on_transaction_end(session: Session, transaction: Any, *more: object) -> None:
         try:
@@ -86,7 +86,7 @@ def count_unflushed(session: Session | None) -> tuple[int, int]:
 
 
 def last_added(session: Session | None) -> object:
-    """Return an object that stands for the last of the added rows that wait for a flush, or None."""
+    """Return an object that identifies the most recently added row that waits for a flush, or None."""
     return next(reversed(getattr(session, "_new", ())), None)
 
 

@@ -1,8 +1,8 @@
-"""Reports the tables of SQLAlchemy's statements and rows, plain and async.
+"""Reports the tables of SQLAlchemy's statements and rows, for sync and async engines.
 
 A session answers `get` and many-to-one relations from the objects that it already holds, and a query returns those
 objects as they are, with all their loaded relations. So if a run uses a table of which its session holds objects, its
-result depends on all tables that the session has read before, unless it can follow those objects' rows (held_rows.py).
+result depends on all tables that the session has read before, unless it can track those objects' rows (held_rows.py).
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
             vars(context).update(dict.fromkeys(("post_exec", STATEMENT), _Statement(self, context, sql, transaction)))
 
     def note_migration(self) -> None:
-        """Have everything invalidated when the transaction ends."""
+        """Arrange for all tables to be invalidated when the transaction ends."""
         self.writes = ANY_WRITES
 
     def note_error(self, failure: ExceptionContext) -> None:
@@ -128,7 +128,7 @@ def record_for(connection: sqlalchemy.Connection) -> WatchedConnection | None:
 
 
 def note_unwatched(connection: sqlalchemy.Connection, sql: SqlFacts) -> None:
-    """Let a migration through another engine of a watched database invalidate everything, and report other writes."""
+    """Handle an unwatched engine's statement: a migration invalidates everything, and other writes are reported."""
     if (other := other_engines.find(connection)) is None:
         return
     if other_engines.is_migration(sql):
@@ -173,7 +173,7 @@ class _Statement:
 
 
 def _recovering(execute: Callable[..., object]) -> Callable[..., object]:
-    """Wrap the method that runs a statement, because no event reports an exception from after the driver's call."""
+    """Wrap the method that runs a statement, because no event reports an exception raised after the driver's call."""
 
     @functools.wraps(execute)
     def execute_context(connection: sqlalchemy.Connection, /, *args: object, **kwargs: object) -> object:
@@ -206,7 +206,7 @@ class Objects:
     _attached: frozenset[str] = frozenset()  # the tables of the rows that were attached without a query
     _reader: weakref.ref[Reads] | None = None  # the run of a cached function that used the session last
     # These two describe the session at the time when `_reader` first used it. `_held` has the tables of the objects
-    # that it held and that the run does not follow yet, and `_earlier` has all tables that it had queried.
+    # that it held and that the run does not track yet, and `_earlier` has all tables that it had queried.
     _held: frozenset[str] = frozenset()
     _earlier: frozenset[str] = frozenset()
 
@@ -239,7 +239,7 @@ class Objects:
     def _add_held(self, session: Session, used: frozenset[str], reads: Reads) -> None:
         """Make the result depend on the data in the session's objects of these tables."""
         if reads.slices is not None:
-            from . import held_rows  # a process that follows no rows does not load slices/
+            from . import held_rows  # a process that tracks no rows does not load slices/
 
             with ignoring():
                 if held_rows.follow(session, used, reads, _databases):

@@ -1,4 +1,4 @@
-"""Reports SQLAlchemy's transactions, plain and async.
+"""Reports SQLAlchemy's transactions, for sync and async engines.
 
 A session gets a `Tracked` at its first use, before it has a connection. That object then also tracks the session's
 first connection. Each further connection, and a connection without a session, gets a `Tracked` of its own at `begin`.
@@ -65,14 +65,14 @@ class Tracked(Transaction):
     library = LIBRARY.name
     sessions_in = staticmethod(sessions.sessions_in)
     is_async = False
-    is_unused = False  # `Connection.begin` has made it, and no statement has followed
-    _unseen_tables: frozenset[str] = frozenset()  # those that were invalidated before its session had a connection
+    is_unused = False  # `Connection.begin` has begun the transaction, and no statement has followed
+    _unseen_tables: frozenset[str] = frozenset()  # the tables invalidated before the session had a connection
     _has_autocommit_on: bool | None = None
     _is_ending = False  # the commit or rollback of an async connection has begun
-    _probes: frozenset[asyncio.Event] = frozenset()  # one for each probe that is under way on an async connection
+    _probes: frozenset[asyncio.Event] = frozenset()  # one event for each running probe of an async connection
     # `keep` stores its last check of unflushed changes here, so that all results of one run can share it. The pair has
-    # that run's serial number, and the function that tells whether the changes still stand. That reference is weak,
-    # because the function holds rows, which may refer to their session.
+    # that run's serial number, and the function that tells whether the changes still stand. The reference to the
+    # function is weak, because the function holds rows, which may refer to their session.
     _unflushed: tuple[int, Callable[[], Callable[[], bool] | None]] = 0, lambda: None
 
     def __init__(self, session: Session | None = None) -> None:
@@ -85,7 +85,7 @@ class Tracked(Transaction):
         # `root` is a weak reference to SQLAlchemy's own transaction object, or None before there is a connection.
         self.root: Callable[[], Any] | None = None
         self.loaded_since = self.began
-        # This has our savepoint for each `begin_nested`, by the id of its SessionTransaction. It can't wait for the
+        # This has our savepoint for each `begin_nested`, by the id of its SessionTransaction. We can't wait for the
         # SAVEPOINT statement, which a session sends only with its next query.
         self.nested: dict[int, Savepoint] = {}
 
@@ -101,7 +101,7 @@ class Tracked(Transaction):
             self.note_unseen_writes(self._unseen_tables)
 
     def leave_session(self) -> None:
-        """End this record because the session's transaction has ended, unless it joined an outer one that goes on."""
+        """End this record with the session's transaction, unless the session had joined an outer one that continues."""
         self._session = lambda: None
         if not self.is_open():
             # If invalidations are left, the connection was lost without a `do_rollback`. They must still be repeated.
@@ -166,7 +166,7 @@ class Tracked(Transaction):
             answered.set()
 
     def end_probes(self) -> None:
-        """Wait for the probes of other tasks, and allow no more. asyncpg refuses a commit or rollback during one."""
+        """Wait for other tasks' probes, and allow no more. asyncpg refuses a commit or rollback during a probe."""
         self._is_ending = True
         for answered in self._probes:
             await_only(answered.wait())
@@ -240,7 +240,7 @@ class Tracked(Transaction):
             await greenlet_spawn(session.close)
         else:
             session.close()
-        sessions.forget(session)  # a registry may give it to the next thread with the same id
+        sessions.forget(session)  # a registry may give the session to the next thread with the same id
 
     def last_added(self) -> object:
         return sessions.last_added(self._session())
@@ -451,7 +451,7 @@ def _end_by(
 def _end_records(
     record: ConnectionRecord, ending: Tracked | None, is_commit: bool, has_succeeded: bool, is_known: bool
 ) -> None:
-    """End the records of a transaction. A second call does what an interruption has kept the first from doing."""
+    """End the records of a transaction. After an interruption, a second call finishes the work of the first."""
     # An async task may be cancelled while it waits for the invalidation of its tables. Its transaction still ends then.
     try:
         if record.tables is not None:
@@ -616,5 +616,5 @@ for _listener in LISTENERS:
     _listen(*_listener)
 with install("sqlalchemy.transactions", fall_back=LIBRARY.turn_cache_off) as _patch:
     choices.watch_engines(_patch)
-    for _name in "begin", "begin_twophase":  # a listener of their events would slow every statement down
+    for _name in "begin", "begin_twophase":  # a listener for these events would slow every statement down
         _patch.wrap(Connection, _name, calling(after=_on_begin))

@@ -23,12 +23,12 @@ from . import ages
 
 
 class Visit:
-    """One call with `session=`. Make it before the lookup, because the rows of a hit count as loaded then."""
+    """Represents one call with `session=`. Create it before the lookup, since a hit's rows count as loaded then."""
 
     is_session = staticmethod(ages.is_session)
 
     def __init__(self, given: Any, called: str) -> None:
-        """`given` is a session of any kind, a row, which stands for its session, or None."""
+        """Begin a call. `given` is a session of any kind, a row (which stands for its session), or None."""
         if hasattr(type(given), "_sa_class_manager"):
             given = given._sa_instance_state.session
         if given is not None and not ages.is_session(given):
@@ -41,7 +41,7 @@ class Visit:
         self._has_run = False  # the function has returned for this caller
 
     def join(self, value: Any) -> tuple[Any] | None:
-        """Put the rows of a cached value into the session, and return `(value,)`. None: the function must run."""
+        """Put the rows of a cached value into the session. Return `(value,)`, or None if the function must run."""
         if (prepared := joining.prepare(value, self.session)) is None:
             return None
         if prepared.rows:
@@ -61,7 +61,7 @@ class Visit:
     def preview(self, hit: Hit) -> Hit | None:
         """Return what `join_hit` would, but leave the session as it is.
 
-        `testing.verify` compares that with a new run, which would find joined rows and return those very objects."""
+        `testing.verify` compares the value with a new run, which would return the very rows that had joined."""
         if (prepared := joining.prepare(hit.value, self.session)) is None:
             return None
         return with_value(hit, prepared.value)

@@ -53,7 +53,7 @@ def _frames(task: asyncio.Task[Any] | None) -> Iterator[FrameType]:
 
 @functools.lru_cache(maxsize=4096)
 def _name_in_application(module: str, path: str, package: str) -> str:
-    """Return a file's path from its top-level package on, or "" if it is a library's."""
+    """Return a file's path, starting at its top-level package, or "" if the file belongs to a library."""
     top = module.partition(".")[0]
     parts = path.split(os.sep)
     is_installed = path.startswith((*_STANDARD_LIBRARY, "<")) or not _INSTALLED.isdisjoint(parts)

@@ -36,10 +36,10 @@ class _Evidence:
     """Holds the evidence, from all runs of one function, that its queries use the present time."""
 
     runs: int = 0
-    # The probability that stored timestamps, unrelated to the clock, would look like those of the last runs.
+    # This is the probability that stored timestamps, unrelated to the clock, would look like those of the last runs.
     chance: float = 1.0
-    # The timestamp that last lowered `chance`. It counts only once, because concurrent runs may all use the same stored
-    # value.
+    # This is the timestamp that last lowered `chance`. It counts only once, because concurrent runs may all use the
+    # same stored value.
     last: float = 0.0
 
 
@@ -80,7 +80,7 @@ class ClockUse:
                     self._likest = min(self._likest, (window / distance, stamp))
 
     def is_evident(self, usage: Usage) -> bool:
-        """Return whether this run, with the earlier ones of its function, shows that it uses the present time."""
+        """Return whether this run and the earlier ones together show that the function uses the present time."""
         if self._is_certain or not self._times:
             return self._is_certain
         evidence = _evidence.get(usage) or _evidence.setdefault(usage, _Evidence())

@@ -1,4 +1,4 @@
-"""Follows the statements of one connection: it tells a run what they read, and invalidates what they have written.
+"""Tracks the statements of one connection: tells a run what they read, and invalidates what they have written.
 
 Written tables are invalidated as soon as the connection is outside a transaction. The driver tells when that is, so it
 does not matter whether the library or the application has committed. A rollback invalidates too, because some tables,
@@ -90,20 +90,19 @@ class Connection(Generic[Handle]):
         # In a two-phase commit, this has the name and the writes of the transaction that the connection prepared last.
         self._prepared = "", NO_WRITES
         self._retry_at = 0.0  # after a failure, this connection does not read the catalog before then
-        # Whether the server is a replica, with the `Reading` that was current when it was asked.
+        # This says whether the server is a replica, with the `Reading` that was current when the server was asked.
         self._server: tuple[Reading, bool] | None = None
 
-    # -- what a library says of its connection -----------------------------------------------------
+    # -- what the library's subclass reports -------------------------------------------------------
 
     def driver(self, connection: Handle) -> Driver:
         raise NotImplementedError
 
     def autocommits(self, connection: Handle) -> bool:
-        """Return whether the connection is in autocommit mode."""
         raise NotImplementedError
 
     def is_in_test(self, connection: Handle) -> bool:
-        """Return whether a test's transaction surrounds all statements. It never commits, so writes count at once."""
+        """Return whether a test's transaction wraps all statements. It never commits, so writes invalidate at once."""
         return False
 
     def wait_for(self, function: Callable[[], object]) -> None:
@@ -191,7 +190,7 @@ class Connection(Generic[Handle]):
                 reads = None
             if reads is not None:
                 reads.note_effects(touched)
-                if touched.lock > sql.lock:  # a view or routine takes it
+                if touched.lock > sql.lock:  # a view or routine takes the lock
                     note_lock(touched.lock, transaction or self.driver(connection))
                 if touched.reads_catalog or sql.shows_catalog:
                     self._tell_of_catalog(reads, transaction)
@@ -208,7 +207,7 @@ class Connection(Generic[Handle]):
             return ANYTHING
 
     def _takes_blocking_lock(self, connection: Handle, sql: SqlFacts) -> bool:
-        """Return whether no other greenlet may run after this statement, as one would while the process joins."""
+        """Return whether this statement takes a lock under which no other greenlet may run, as one would in `join`."""
         if not (greenlets.are_used() and sql.lock):
             return False
         self._locks.note_driver(self.driver(connection).connection)
@@ -217,7 +216,7 @@ class Connection(Generic[Handle]):
     def _note_query(
         self, reads: run_reads.Reads, connection: Handle, sql: SqlFacts, touched: Touched
     ) -> frozenset[str]:
-        """Report a query's rows and its line to the run, and return the tables that count for the result."""
+        """Report a query's rows and its call site to the run, and return the tables that the result depends on."""
         tables = reads.resolve_skipped(self.database, sql, touched)
         query = None
         if self.slices is not None and reads.slices is not None:
@@ -334,7 +333,7 @@ class Connection(Generic[Handle]):
         """Return whether this connection leads to a replica, or None if the server can't be asked now.
 
         One address may lead to several servers, and a server may change its role. So each connection asks for itself,
-        and asks again whenever the catalog has been read anew."""
+        and asks again whenever the catalog has been read again."""
         if self._server is None or self._server[0] is not reading:
             driver = self.driver(connection)
             if sql.forbids_probe_in[driver.database]:
@@ -410,7 +409,7 @@ class Connection(Generic[Handle]):
 
     @guarded
     def _note_locks(self, connection: Handle, sql: SqlFacts, transaction: Transaction | None) -> bool:
-        """Note what a statement locks or sets. Return whether `after` must find out if a transaction keeps its lock."""
+        """Note what a statement locks or sets. Return whether `after` must check if a transaction holds the lock."""
         last = self._last
         locks = self._locks
         if last.lock and greenlets.are_used():
@@ -427,7 +426,7 @@ class Connection(Generic[Handle]):
 
     @guarded
     def check_level(self, connection: Handle, transaction: Transaction | None) -> None:
-        """Make the open transaction a holder if it is SERIALIZABLE."""
+        """Make the open transaction a lock holder (locks/holders.py) if it is SERIALIZABLE."""
         if self._state is State.MANUAL or (transaction and transaction.isolates and not self.autocommits(connection)):
             self._locks.note_level(transaction, is_configured_serializable=self.is_set_serializable(connection))
         self._checked = transaction
@@ -458,7 +457,7 @@ class Connection(Generic[Handle]):
 
     @guarded
     def before_commit(self) -> None:
-        """Announce and invalidate the written tables. Call it before a commit, and skip that if this raises.
+        """Announce and invalidate the written tables. Call this before a commit, and skip the commit if it raises.
 
         The invalidation is for a job that the transaction has queued, which may start before the commit returns."""
         if self.writes.tables:
@@ -472,7 +471,7 @@ class Connection(Generic[Handle]):
 
     @guarded
     def announce(self) -> None:
-        """Announce the written tables. Call it before anything that may commit them, and skip that if this raises."""
+        """Announce the written tables. Call this before anything that may commit, and skip that step if it raises."""
         if tables := self.writes.tables:
             announcements = self.database.site.announcements
             try:
@@ -518,7 +517,7 @@ class Connection(Generic[Handle]):
 
     @guarded
     def recover(self, connection: Handle, sql: SqlFacts, transaction: Transaction | None, error: BaseException) -> None:
-        """Complete `before` and `after` for a statement that an interruption has ended at an unknown point."""
+        """Finish the work of `before` and `after` for a statement that was interrupted at an unknown point."""
         if self._last.writes:
             self._note_writes(self._last, transaction)
         self.after(connection, sql, transaction, error)

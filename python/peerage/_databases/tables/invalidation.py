@@ -1,9 +1,9 @@
 """Invalidates tables in all workers.
 
 Each table has a cache key without a value, and a writer deletes the keys of its tables. All these keys share a channel,
-and so an owner, so that one message deletes them all. Tables are not invalidated by marks, as tags are, because a mark
-also affects the entries of other caches. Only a change of the schema is a mark, because nodes remember marks for good
-and pass them on to new nodes. That mark tells each process that its catalog is outdated.
+and so an owner, so that one message deletes them all. Tables don't use tag tombstones (*marks*), because a mark also
+affects the entries of other caches. Only a change of the schema is a mark, because nodes remember marks permanently and
+pass them on to new nodes. That mark tells each process that its catalog is outdated.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ _SCHEMA_PLACES = [(SCHEMA, MARKS)]
 
 
 class RowFollower(Protocol):
-    """Declares what a site needs of slices/fleet.py, which lies above this module."""
+    """Declares what a `Site` needs of slices/fleet.py, which is in a higher layer than this module."""
 
     def for_run(self, skipped: Matcher) -> RunSlices: ...
     def affordable(self, written: Mapping[str, Collection[str]]) -> Mapping[str, Collection[str]]: ...
@@ -56,8 +56,8 @@ class RowFollower(Protocol):
 class Writes(NamedTuple):
     tables: frozenset[str] = frozenset()
     redefines: bool = False  # the transaction may have changed the schema
-    # The node's logical time at which the catalog was read that gave these tables. If the schema has changed since, a
-    # new trigger may have written others.
+    # This is the node's logical time when the catalog that gave these tables was read. If the schema has changed since,
+    # a new trigger may have written other tables.
     known_at: int | None = None
     # If the written rows of a table are known, this has the names that are invalidated in place of the whole table.
     slices: Mapping[str, Collection[str]] | None = None
@@ -100,10 +100,10 @@ def send(node: Node, writes: Writes) -> Report:
     slices = writes.slices or {}
     names = [name_of(name) for table in tables for name in slices.get(table, [table])]
     if any(map(slices.get, tables)):
-        # A long list travels in parts. The name of a whole table must not arrive before those of its rows, because a
-        # result may take it in their place (rule 11 of slices/__init__.py).
+        # A long list is sent in parts. The name of a whole table must not arrive before the names of its rows, because
+        # a result may depend on it in their place (rule 11 of slices/__init__.py).
         names.sort(key=lambda name: name.endswith(b"#"))
-        # This write deletes the keys of some rows in place of their table's key. A process that follows only whole
+        # This write deletes the keys of some rows in place of their table's key. A process that tracks only whole
         # tables would miss that. All its results depend on the key SCHEMA, so they are all dropped, to be safe.
         names.append(SCHEMA)
     return asking.change(node, HastyChange(DELETE, [(name, CHANNEL) for name in names])).report

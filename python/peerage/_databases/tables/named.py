@@ -1,4 +1,4 @@
-"""Finds the tables that a user names for an invalidation. A command has no catalog, so it asks the workers."""
+"""Resolves the table names that a user gives for an invalidation. A command has no catalog, and asks the workers."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ QUESTION_BYTES_MAX = 1000
 
 
 class Named(NamedTuple):
-    """Holds what a list of typed names stands for."""
+    """Holds the tables that a list of user-typed names stands for."""
 
     tables: frozenset[str]  # it is ALL if a name is unknown, because any table may have been meant
-    unknown: list[str]  # each with the nearest right name
+    unknown: list[str]  # the unknown names, each with the closest known name
     is_checked: bool = True  # false if no process has read a catalog
 
     @property
@@ -57,7 +57,7 @@ def find(node: Node, tables: Iterable[str]) -> Named:
     ]
     for batch in _batches(given):
         answers = [_look_up(batch, own)] if own else []
-        # One catalog that knows all names is enough, so only an unknown name waits for a frozen worker.
+        # One catalog that knows all names is enough, so only an unknown name waits for a stalled worker.
         for one_is_enough in True, False:
             if any(all(each.tables for each in answer) for answer in answers):
                 break
@@ -107,7 +107,7 @@ def _ask_workers(node: Node, names: Sequence[str], *, one_is_enough: bool) -> li
 
 
 def answer(node: Node, names: str) -> bytes | None:
-    """Tell another process what some names stand for here. Return None if no catalog has been read."""
+    """Answer another process's request to resolve table names. Return None if no catalog has been read here."""
     catalogs = catalogs_of(sites[node]) if node in sites else []
     if not catalogs:
         return None

@@ -1,6 +1,6 @@
 """Makes the result of a cached function depend on the tables that its run reads (see _cache/dependent/runs.py).
 
-If those tables can't be followed, it gives the reason why the result is not stored.
+If those tables can't be tracked, this module gives the reason why the result is not stored.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ def adapt() -> bool:
 
 
 def _may_miss_queries() -> bool:
-    """Return whether some queries may go unseen, because a patch has failed or a watched library is too old."""
+    """Return whether some queries may go untracked, because a patch has failed or a watched library is too old."""
     return any(
         f"{name}.tables" in failures
         or f"{name}.transactions" in failures
@@ -110,7 +110,7 @@ class Reads:
         self._skipped = matcher_of(run.terms.skip_tables)
         self._tables: set[str] = set()
         self._written: frozenset[str] = frozenset()  # the tables that the run itself has written
-        # The INSERTs of a flush that ends with one of these rows are the caller's (locks/own_results.py).
+        # A flush that ends with one of these rows makes the caller's INSERTs, not the run's (locks/own_results.py).
         self.callers_rows: list[object] = []
         self.writers = Writers()
         self.unfollowed = unfollowed.Unfollowed(run.terms)
@@ -169,7 +169,7 @@ class Reads:
         self.add(frozenset(), since)
 
     def note_effects(self, touched: Touched) -> None:
-        """Record what a statement writes and skips, and whether a view of it reads the clock."""
+        """Record what a statement writes and skips, and whether a view that it uses reads the clock."""
         self.run.has_unfollowed_reads |= touched.skips
         self._written |= touched.writes
         if touched.hides_clock and self.unfollowed.clock is not None:
@@ -228,7 +228,7 @@ class Reads:
             unfollowed.note_tables(usage)
         for table in self._written & self._tables & usage.tables:
             usage.note(OWN_WRITE + shown(table))
-        if adapt():  # the function has just imported a database library, so its first queries went unseen
+        if adapt():  # the function has just imported a database library, so its first queries were untracked
             self.run.withhold()
         if _may_miss_queries():
             self.run.refuse(UNFOLLOWED)

@@ -17,10 +17,10 @@ from .call_sites import place_of_query
 if TYPE_CHECKING:
     from ..slices.queries import Query
 
-FIRST_RUNS = 64  # all of these are sampled
+FIRST_RUNS = 64  # each of a function's first runs is sampled
 SAMPLE_EVERY = 31  # a prime, so that the samples don't fall in step with a pattern of the application
-QUERIES_MAX = 256  # of one run
-SITES_MAX = 512  # of one function
+QUERIES_MAX = 256  # the most queries that are recorded for one run
+SITES_MAX = 512  # the most call sites that are recorded for one function
 
 ROWS_ARE_OFF = "row-level invalidation is off"
 NO_POSTGRESQL = "row-level invalidation needs PostgreSQL"
@@ -39,7 +39,7 @@ def sample_of(usage: Usage) -> Sample | None:
 
 
 class Sample:
-    """Holds the queries of one run, which stands for `runs` runs."""
+    """Holds the queries of one sampled run, which represents `runs` runs."""
 
     def __init__(self, usage: Usage, runs: int) -> None:
         self._runs = runs
@@ -52,13 +52,13 @@ class Sample:
         self._queries: list[tuple[str, frozenset[str], Query | str]] = []
 
     def note_query(self, tables: frozenset[str], query: Query | None, database: str) -> None:
-        """Note the current statement. `query` will say which rows it has read, if rows are followed."""
+        """Note the current statement. `query` will say which rows it has read, if rows are tracked."""
         if len(self._queries) < QUERIES_MAX:
             place = place_of_query(self._name.partition(".")[0], self._task) or self._name
             self._queries.append((place, tables, query or ROWS_ARE_OFF if database == "postgresql" else NO_POSTGRESQL))
 
     def finish(self, followed: Mapping[str, str]) -> None:
-        """Count the queries. `followed` has the result's tables, each with what the run has read of it, or ""."""
+        """Count the queries. `followed` maps the result's tables to what the run has read of each, or to ""."""
         by_table: dict[str, set[tuple[str, str]]] = {}
         for place, tables, query in self._queries:
             for table in tables & followed.keys():
@@ -89,6 +89,6 @@ class Sample:
 def _cure_of(reads: str) -> str | None:
     if reads in _CURES_WITHOUT_ROWS:
         return _CURES_WITHOUT_ROWS[reads]
-    from ..slices.cures import cure_of  # a process that follows no rows does not load that package
+    from ..slices.cures import cure_of  # a process that tracks no rows does not load that package
 
     return cure_of(reads)

@@ -48,7 +48,7 @@ def _slices_of(site: Site) -> SiteSlices:
 
 
 def leave_unwatched(node: Node) -> None:
-    """Let functions with `tables=True` run uncached, where they would raise because no database is watched."""
+    """Make functions with `tables=True` run uncached instead of raising when no database is watched."""
     site_of(node)
 
 
@@ -63,7 +63,7 @@ def invalidate(node: Node, tables: Iterable[str]) -> Report:
 def invalidate_found(node: Node, tables: frozenset[str]) -> Report:
     """Invalidate tables now, and again when the caller's transactions end.
 
-    That happens through each node that watches a database, or through `node` if none does."""
+    The invalidation goes through each node that watches a database, or through `node` if none does."""
     if sites:
         for each in callers.current(libraries.ALL):
             each.note_unseen_writes(tables)

@@ -1,9 +1,9 @@
 """Warns if a function with `tables=True` uses data that can change without a watched write: a value from another cache,
 the present time, or a table that an unwatched engine writes.
 
-These cases only get a warning, because each cure breaks ordinary programs. A value in Django's cache or Flask-Caching
-may be a token or a session, so it can't simply be computed again. It may also be cached to avoid a busy table, or
-expire far sooner than the result, so a result that depended on its key or its ttl would get no hits.
+These cases only get a warning, because each possible fix breaks ordinary programs. A value in Django's cache or
+Flask-Caching may be a token or a session, so it can't simply be computed again. It may also be cached to avoid a busy
+table, or expire far sooner than the result, so a result that depended on its key or its ttl would get no hits.
 tests/databases/tables/test_unfollowed_inputs.py has these cases.
 """
 
@@ -28,7 +28,7 @@ KEYS_MAX = 1000  # the most cache keys that are remembered for one run
 # are skipped.
 _PASSING_ON = "peerage.", "django.core.cache.", "flask_caching.", "cachelib."
 
-# The usage records of the cached functions that have read a table.
+# This holds the usage records of the cached functions that have read a table.
 _followers: weakref.WeakSet[Usage] = weakref.WeakSet()
 # This maps each set of tables that an unwatched engine has written to the warning about it.
 _unwatched: dict[frozenset[str], str] = {}

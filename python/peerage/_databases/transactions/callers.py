@@ -1,4 +1,4 @@
-"""Finds the transactions of a caller, and has them repeat its invalidations.
+"""Finds the transactions of a caller, and makes them repeat the caller's invalidations at their commit.
 
 A transaction belongs to each context (of `contextvars`) in which it has run a statement. The threads of an ASGI request
 get copies of its context, so a middleware gives them one `RequestScope` in common. Without that middleware, a session
@@ -36,8 +36,8 @@ from .transaction import (
     watchers,
 )
 
-# These are the libraries for which some cache has asked to follow transactions. Other libraries are watched only so
-# that the option `stale` hides no error that has undone a write.
+# These are the libraries for which some cache is transaction-aware. Other libraries are watched only so that the option
+# `stale` hides no error that has undone a write.
 followed: set[str] = set()
 
 _is_testing = False  # true once the program has called `peerage.testing.clean`
@@ -45,7 +45,7 @@ _has_middleware = False  # true once the program has made the ASGI middleware `T
 
 
 def follow(node: Node, terms: Terms, of_libraries: Set[str]) -> None:
-    """Make a cache follow the transactions of these libraries."""
+    """Make a cache transaction-aware for these libraries."""
     terms.transactions = of_libraries
     terms.is_aware = True
     add_node(node)
@@ -147,8 +147,8 @@ def tables_of_next_flush() -> frozenset[str]:
 def share_among_callers() -> None:
     """Let the written tables of each open SQLAlchemy transaction count for all callers from now on.
 
-    A test's fixture often runs all requests in one transaction. A request could otherwise get an old result before its
-    first statement, because only a statement ties that transaction to the request's context."""
+    A test's fixture often runs all requests in one transaction. A request could otherwise get an outdated result before
+    its first statement, because only a statement ties that transaction to the request's context."""
     global _is_testing
     _is_testing = True
 
@@ -197,7 +197,6 @@ def note_middleware() -> None:
 
 
 def has_middleware() -> bool:
-    """Return whether this process has made the middleware `Transactions`."""
     return _has_middleware
 
 

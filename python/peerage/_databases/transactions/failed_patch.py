@@ -1,7 +1,7 @@
-"""Keeps answers right when a patch that watches a library's transactions has failed.
+"""Keeps results correct when a patch that watches a library's transactions has failed.
 
 peerage then can't see which callers have written. So it gives every caller a `WorstCase`: a transaction that has
-written, has invalidated everything, can no longer commit, and never ends. Functions that follow the library's
+written, has invalidated everything, can no longer commit, and never ends. Functions that are aware of the library's
 transactions then run uncached, and the option `stale` hides no error.
 """
 

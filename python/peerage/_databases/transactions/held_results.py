@@ -33,20 +33,20 @@ class HeldResult:
     read: Reads
     has_queried: bool
     has_used_objects: bool  # the run has used a session's objects, which may have unflushed changes
-    # The sessions among the call's arguments; a call with other sessions can't use the result.
+    # These are the sessions among the call's arguments. A call with other sessions can't use the result.
     sessions: frozenset[object]
     number: int  # when the run began, as a value of the counter `transaction.numbers`
     moment: int  # the node's logical time up to which the result is known not to be invalidated
     is_refreshed: bool  # a `refresh` made the result, and has yet to invalidate the key's older result
-    is_dependent: bool = False  # it has used cached results, whose invalidation only a shared result would notice
-    is_reusable: bool = True  # false for a dependent one, unless it was refreshed: a new run would use older results
+    is_dependent: bool = False  # the run has used cached results, whose invalidation only a shared result notices
+    is_reusable: bool = True  # false for a dependent result, unless it was refreshed: a rerun would use older ones
     made: float = dataclasses.field(default_factory=time.monotonic)
     is_void: bool = False  # a rollback to a savepoint has undone writes that the run may have read
     # The result may be used only while each of these functions returns True.
     conditions: list[Callable[[], bool]] = dataclasses.field(default_factory=list)
 
     def _aged(self) -> list[Item]:
-        """Return the items with the TTL that they have left. One that is not to be stored keeps its 0."""
+        """Return the items with their remaining TTL. An item with a TTL of 0, which is not stored, keeps that."""
         age_ms = int((time.monotonic() - self.made) * 1000)
         return [
             item._replace(ttl_ms=item.ttl_ms - age_ms) if 0 < item.ttl_ms < FOREVER_MS else item
@@ -95,7 +95,7 @@ class HeldResult:
     def note_commit(self, transaction: Transaction) -> None:
         """Store the result for all callers if this was the last transaction that it waited for. This call blocks."""
         self.holders.discard(transaction)
-        is_unstored = self.items[self.place[0]].ttl_ms == 0  # it only removes an older result
+        is_unstored = self.items[self.place[0]].ttl_ms == 0  # such a result only removes an older one
         is_due = self._is_current if is_unstored else self._is_usable
         if self.share is not None and not self.holders and is_due(transaction, self.place):
             self.share(self.place, self._aged())

@@ -18,14 +18,14 @@ EVERYTHING = b""  # in a list of invalidated names, this one stands for all resu
 class PastInvalidation(NamedTuple):
     node: Node
     changes: list[Change]
-    # Whether the transaction must bypass the cache for all functions until it ends, or only for the deleted keys.
+    # True if the transaction bypasses the cache for all functions until it ends, False if only for the deleted keys.
     is_wide: bool
     number: int  # a serial number, which is greater for later invalidations
-    set_values: SetValues | None = None  # the values that its repeat must spare
+    set_values: SetValues | None = None  # the set values that the repeat must not delete
 
 
 def repeat(invalidations: Iterable[PastInvalidation]) -> None:
-    """Carry out invalidations again, and block until they are confirmed. A failure is logged, and stops no other.
+    """Carry out invalidations again, and block until they are confirmed. Log a failure, and continue.
 
     They are sent one by one in their original order, and one that was made twice takes its later position. Otherwise a
     function that calls another could be computed again from a result that is not yet invalidated."""

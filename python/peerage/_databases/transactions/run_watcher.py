@@ -1,4 +1,4 @@
-"""Watches the queries of one run, for a cache that follows transactions or has `stale`."""
+"""Watches the queries of one run, for a cache that is transaction-aware or has `stale`."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ from .transaction import Reads, Transaction, entered, invalidating, latest, numb
 
 
 class Watcher:
-    _mine: Sequence[Transaction] = ()  # the caller's transactions that the cache follows
+    _mine: Sequence[Transaction] = ()  # the caller's transactions that the cache is aware of
     _refreshing: Sequence[Transaction] = ()
-    _used: frozenset[Transaction] = frozenset()  # those that the run has queried, or whose objects it has used
+    _used: frozenset[Transaction] = frozenset()  # the transactions whose queries or objects the run has used
     _has_queried = False
     _has_used_objects = False
     is_dependent = False  # the run has used cached results
@@ -133,7 +133,7 @@ class Watcher:
             invalidating.add(each)
 
     def _count_unshared(self, causes: Iterable[Transaction]) -> None:
-        """Count a result that these transactions keep from others. Warn if one often does so without a write."""
+        """Count a result that these transactions withhold. Warn if one often does so without having written."""
         for each in causes:
             if each.isolates and not (each.has_written() or each.has_changes()):
                 each.unshared_runs += 1
@@ -206,7 +206,7 @@ class Watcher:
     def _note_given_sessions(self) -> None:
         """Count the sessions among the arguments as used, if the run seems to have used nothing at all.
 
-        It may have sent its statements on the driver's cursor."""
+        The run may have sent its statements on the driver's cursor."""
         adapter = libraries.BY_NAME[libraries.SQLALCHEMY].transactions
         if adapter is None or getattr(collecting.get(), "is_used", False):
             return
@@ -216,7 +216,7 @@ class Watcher:
                 self.note_reads({transaction: None}, has_queried=False, has_used_objects=False)
 
     def oldest_moment(self) -> int | None:
-        """Return when the oldest snapshot or session began that the run has read, or None if none predates the run."""
+        """Return the start of the oldest snapshot or session that the run has read, or None if none predates it."""
         self._note_unseen_queries()
         reference = weakref.ref(self._node)
         followed = self._terms.transactions

@@ -41,7 +41,7 @@ numbers = itertools.count(1)
 # These transactions have invalidated something, or have changed a watched table. While the set is not empty, even a
 # cache hit must check whether its caller is inside one of them.
 invalidating: set[Transaction] = databases.detours
-# These have had unflushed changes. Only their own callers' hits are checked.
+# These transactions have had unflushed changes. Only the hits of their own callers are checked.
 unflushed: set[Transaction] = set()
 
 unclaimed: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
@@ -98,19 +98,19 @@ class Transaction:
     autocommitted = 0  # the serial number of this transaction's last write in autocommit mode
     last_statement = 0  # the serial number of this transaction's last statement, once it has written
     tables: frozenset[str] = frozenset()  # the watched tables that this transaction has written
-    unflushed_writes: frozenset[Any] = frozenset()  # all that its session has held back, in the terms of its adapter
-    unshared_runs = 0  # counts the runs whose results it has kept from others before it has written
+    unflushed_writes: frozenset[Any] = frozenset()  # the session's unflushed writes so far, in its adapter's terms
+    unshared_runs = 0  # counts the results that the transaction has withheld before its first write
     setbacks = 0  # counts the failed statements, and the rollbacks to a savepoint
     has_locked_in_greenlet = False  # under gevent, one of its statements has locked or written
     has_unseen_effects = False  # the database has reported a write or lock that no seen statement explains
-    changes_before = 0  # with SQLite, the rows that its connection had changed when it began
+    changes_before = 0  # with SQLite, how many rows the connection had changed when the transaction began
     _has_locked = False  # a seen statement has locked or written, even if a rollback to a savepoint has undone that
     _has_changed_rows = False
-    _has_unreleased_changes = False  # it has changed rows since its last RELEASE
+    _has_unreleased_changes = False  # the transaction has changed rows since its last RELEASE
     _fate = Fate.INTACT  # what the last database error has done to the transaction's writes
 
     def __init__(self, *, isolates: bool = True) -> None:
-        """Begin a transaction. If it `isolates`, others see its writes only after a commit; not so in a TestCase."""
+        """Begin a transaction. `isolates` says that others see its writes only after a commit, unlike in a TestCase."""
         self.number = next(numbers)
         self.isolates = isolates
         self.began = moments()
@@ -159,7 +159,7 @@ class Transaction:
         return self.writes > 0
 
     def unflushed_tables(self) -> frozenset[str]:
-        """Return the tables whose unflushed rows a query would see. They are `*` if that is not known."""
+        """Return the tables whose unflushed rows a query would see, or `*` if they are unknown."""
         return frozenset()
 
     def tables_of_next_flush(self) -> frozenset[str]:
@@ -178,7 +178,7 @@ class Transaction:
         """Close this transaction's session. This coroutine suspends only if the driver is async."""
 
     def last_added(self) -> object:
-        """Return an object that stands for the last row that was added and is not flushed yet, or None."""
+        """Return an object that identifies the most recently added row that is not flushed yet, or None."""
         return None
 
     def has_changes(self) -> bool:
@@ -239,7 +239,7 @@ class Transaction:
                 self.has_locked_in_greenlet = True
 
     async def ask_for_effects(self, *, is_async: bool) -> None:
-        """Ask the connection for a write or lock that no seen statement explains. Either counts as a write."""
+        """Ask the connection whether it has an untracked write or lock. Either one counts as a write."""
         if (driver := self.driver()) is None:
             return
         if unseen_effects.needs_probe(driver):
@@ -276,13 +276,13 @@ class Transaction:
             if not writes <= self.unflushed_writes:
                 self.unflushed_writes |= writes
             if self not in unflushed:
-                # Nobody ends the transaction of a session that is dropped.
+                # Remove closed transactions here, because nobody ends that of a dropped session.
                 unflushed.difference_update([other for other in list(unflushed) if not other.is_open()])
                 unflushed.add(self)
             self.enter()
 
     def note_unseen_writes(self, tables: frozenset[str], /) -> None:
-        """Have these tables invalidated when the transaction ends, if the tables of its database are watched."""
+        """Invalidate these tables when the transaction ends, if the tables of its database are watched."""
 
     def _apply(self, effect: Effect, name: str) -> None:
         if effect is Effect.WRITE:
@@ -408,7 +408,7 @@ class Transaction:
     # -- the end -----------------------------------------------------------------------------------
 
     def adopt_unclaimed(self) -> None:
-        """Take over the invalidations whose callers had no writing transaction, if they came while this one was open.
+        """Take over the unclaimed invalidations (callers.py) that were made while this transaction was open.
 
         They may be meant for this transaction's writes, so its commit repeats them. In autocommit mode, only those that
         came before its last write need to be repeated."""
@@ -467,7 +467,7 @@ class Transaction:
         unflushed.discard(self)
 
 
-# For each transaction that a run has read: since when its rows may be outdated, or None if they are current.
+# This says for each transaction that a run has read since when its rows may be outdated. None means they are current.
 Reads = dict[Transaction, Moments | None]
 
 
