@@ -4,5 +4,5 @@ An exception crosses workers if it holds only plain values, other exceptions, an
 client. `trees.py` walks over what it holds. It leaves requests and responses to the seam in `_base/seams.py`.
 docs/dev/PROTOCOL.md has the format.
 
-`throttled.py` stands apart: it has the exception of a throttle, which the loading of results must know too.
+`throttled.py` is separate: it defines the exception of a throttle, which the code that loads results needs too.
 """

@@ -1,4 +1,4 @@
-"""Removes the credentials of the caller who ran a function from what other callers get of its exception."""
+"""Removes the credentials of the caller who ran a function from the exception that other callers get."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ SECRET_HEADERS = *COOKIE_HEADERS, "cookie", "authorization", "proxy-authorizatio
 def quotes_credentials(error: BaseException) -> bool:
     """Return whether the arguments of an exception may quote a request's credentials.
 
-    A refused header counts in any class, because http.client raises a plain ValueError for it. So does a message that
-    quotes a query. A URL by itself stays whole, since the application may redirect to it."""
+    The text of a refused header counts in any exception class, because http.client raises a plain ValueError for it. So
+    does a message that quotes a query. A URL by itself stays whole, since the application may redirect to it."""
     texts = [argument for argument in error.args if isinstance(argument, str)]
     if seams.errors.current.may_be_of_client(type(error)):
         return any(redact(text) != text for text in texts)
@@ -24,7 +24,7 @@ def quotes_credentials(error: BaseException) -> bool:
 
 
 def without_secret_headers(held: dict[Any, Any]) -> dict[Any, Any]:
-    """Return a dict without the cookies of a response. A dict that it names as headers loses all credentials."""
+    """Return a dict without response cookies. Nested dicts with "headers" in their key lose all credentials."""
     kept = _without(held, COOKIE_HEADERS)
     for name, value in kept.items():
         if type(value) is dict and isinstance(name, str) and "headers" in name.lower():

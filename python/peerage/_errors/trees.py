@@ -1,4 +1,4 @@
-"""Turns an exception and all that it holds into a tree of lists, and back.
+"""Serializes an exception and all that it holds as a tree of lists, and rebuilds it.
 
 A node is a list that begins with its kind. Exceptions and the objects of HTTP clients are numbered, so that one that
 is held twice travels once, and is one object again for the reader.
@@ -33,7 +33,7 @@ Parcel = dict[str, Any]
 
 
 class Obstacle(Exception):
-    """An exception can't cross workers. The message says why."""
+    """Raised if an exception can't be sent to other workers. The message says why."""
 
 
 def pack(error: BaseException, bytes_max: int, *, may_wait: bool) -> Parcel:
@@ -57,7 +57,7 @@ def pack(error: BaseException, bytes_max: int, *, may_wait: bool) -> Parcel:
 
 
 def refusal(reason: str) -> Parcel:
-    """Return the parcel of an exception that can't cross."""
+    """Return the parcel of an exception that can't be sent to other workers."""
     return {"version": VERSION, "obstacle": reason}
 
 
@@ -99,14 +99,12 @@ def _redacted(part: Any) -> Any:
 
 
 class _Writer:
-    """Makes the tree of one exception."""
-
     def __init__(self, packer: seams.Packer) -> None:
         self._packer = packer
         self._numbered: dict[int, tuple[int, object]] = {}  # by id, which stays unique while the object is held here
         self._nodes = 0
         self.has_http = False
-        self.has_credentials = False  # a client quotes some in an exception, which need not hold a request
+        self.has_credentials = False  # a client may quote credentials in an exception that holds no request
 
     def write(self, value: Any, holder: BaseException, depth: int) -> Node:
         """Return the node of a value. `holder` is the innermost exception that holds it."""
@@ -114,7 +112,7 @@ class _Writer:
         if depth > DEPTH_MAX or self._nodes > NODES_MAX:
             raise Obstacle(TOO_LARGE)
         cls = type(value)
-        if cls is str and SURROGATE.search(value):  # aiohttp has these for the bytes of a header that are no UTF-8
+        if cls is str and SURROGATE.search(value):  # aiohttp uses surrogates for header bytes that are not UTF-8
             return ["escaped", value.encode("unicode_escape").decode()]
         if cls in SCALARS:
             return ["plain", value]
@@ -171,8 +169,6 @@ class _Writer:
 
 
 class _Reader:
-    """Makes the objects of one tree."""
-
     def __init__(self) -> None:
         self._numbered: dict[int, object] = {}
 
@@ -201,7 +197,7 @@ class _Reader:
             case ["exception", number, module, name, args, attributes, members]:
                 arguments = self.read(args)
                 error = classes.make(classes.find(module, name), arguments, {})
-                self._numbered[number] = error  # its attributes may refer to it
+                self._numbered[number] = error  # the exception's attributes may refer to it
                 vars(error).update(self.read(attributes))
                 _set_members(error, self.read(members) | {"args": arguments})
                 return error
@@ -223,7 +219,7 @@ def _make_text(cls: type[str], content: str, attributes: dict[str, Any]) -> str:
 
 
 def _set_members(error: Exception, members: dict[str, Any]) -> None:
-    """Set the members that the arguments have not set. Some are read-only, and some tell None from unset."""
+    """Set the members that the arguments have not set. Skip equal ones: some are read-only, or tell None from unset."""
     for name in classes.members(type(error)) & members.keys():
         if getattr(error, name, ABSENT) != members[name]:
             object.__setattr__(error, name, members[name])
