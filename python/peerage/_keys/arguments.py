@@ -29,7 +29,7 @@ _UNSET = object()
 class Record(NamedTuple):
     """Holds the state of a record (a dataclass or the like) that has attributes besides its declared fields.
 
-    Those attributes may be anything, so the safety net reads them.
+    Those attributes may be anything, so the safety net (`SafetyNet` in seams.py) reads them.
     """
 
     fields: Any

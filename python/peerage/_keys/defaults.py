@@ -1,8 +1,8 @@
 """Writes the key text of a parameter's default that is or holds a proxy, as in `user=current_user`.
 
-Such a default stands for another object in each request, so it is read at each call, as if the caller had passed it.
-An object without a key, such as the one behind `current_app`, counts by its identity while its attributes stay the
-same. Only the first such object of a process does, because any further one may belong to a request.
+Such a default stands for another object in each request, so it is read at each call, as if the caller had passed it. An
+object without a key, such as the one behind `current_app`, is represented by its identity while its attributes stay the
+same. That holds only for the first such object of a process, because a further one may belong to a request.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from .variants import UncachedError
 
 
 class _Seen(NamedTuple):
-    """The objects behind a default's proxies, what they held in one process, and the text that stands for that."""
+    """Holds the objects behind a default's proxies, their members in one process, and the key text for that state."""
 
     objects: list[Any]
     members: list[Any]
@@ -31,7 +31,7 @@ class _Seen(NamedTuple):
 
 
 class ProxyDefault:
-    """The default of one parameter, with the proxies that it holds."""
+    """Holds the default of one parameter, and the proxies in that default."""
 
     def __init__(self, called: str, name: str, value: Any, *, runs_here: bool) -> None:
         self._called = called
@@ -42,7 +42,7 @@ class ProxyDefault:
         self._first: _Seen | None = None
 
     def may_differ(self) -> bool:
-        """Return whether each caller may have another object behind it. A wrapped function is the same for all."""
+        """Return whether the proxies may lead to a different object for each caller. A wrapped function never does."""
         with ignoring(Exception):
             return not all(map(inspect.isroutine, self.proxies))
         return True
@@ -55,7 +55,7 @@ class ProxyDefault:
         """
         with ignoring(Exception):  # the function may never read the proxy, so the call must not fail
             if all(proxy.__class__ is type(proxy) or inspect.isroutine(proxy) for proxy in self.proxies):
-                return fixed  # each is unbound, or wraps a function
+                return fixed  # each proxy is unbound, or wraps a function
             try:
                 found = write(self.value)
             except TypeError:
@@ -70,7 +70,7 @@ class ProxyDefault:
         )
 
     def _identity(self) -> bytes:
-        """Return a text for the objects behind the proxies as they are now, or b"" unless they are the first ones."""
+        """Return a key text for the current objects behind the proxies, or b"" if they differ from the first seen."""
         objects = list(map(unwrapped, self.proxies))
         seen = self._first
         if not self._runs_here or any(map(operator.is_, objects, self.proxies)):
@@ -94,7 +94,7 @@ def _are_same(these: list[Any], those: list[Any]) -> bool:
 
 
 def _proxies_in(default: Any) -> list[Any]:
-    """Return the proxies in a value, without evaluating them. A lazy object never changes, so it is none."""
+    """Return the proxies in a value, without evaluating them. Skip lazy objects, because those never change."""
     found = []
     waiting = [default]
     seen = set()

@@ -27,12 +27,12 @@ class Layout(NamedTuple):
     dict_size: int = -1  # the expected size of `__dict__`, or -1 if there is none
 
 
-SLOTS = MemberDescriptorType, type(vars(Layout)["form"])  # the second is the type of a named tuple's field
+SLOTS = MemberDescriptorType, type(vars(Layout)["form"])  # the second type is that of a named tuple's field
 
 
 def layout_of(cls: Any) -> Layout:
     if hasattr(cls, "__cache_key__"):
-        return Layout(OTHER if issubclass(cls, (str, bytes)) else DECLARED)  # a text may be too long for C
+        return Layout(OTHER if issubclass(cls, (str, bytes)) else DECLARED)  # a string may be too long for C
     if _declared(cls, "__getattribute__") is not _declared(base_of(cls) or object, "__getattribute__"):
         return Layout()
     if issubclass(cls, enum.Enum):

@@ -14,7 +14,7 @@ from .seams import frameworks
 
 
 def is_marker(default: object) -> bool:
-    """Return whether a default is a marker, and so no value that the function could use."""
+    """Return whether a default is a marker, and not a value that the function could use."""
     return frameworks.current.is_marker(default)
 
 

@@ -1,6 +1,6 @@
 """Finds the object behind a proxy, such as Flask-Login's `current_user`.
 
-A proxy is an object that gives another object's class as its `__class__`, and has no public attribute of its own. One
+A proxy is an object that reports another object's class as its `__class__`, and has no public attribute of its own. One
 that adds or overrides something could give other results than the object behind it, so it needs a `__cache_key__`.
 """
 
@@ -27,7 +27,7 @@ def argument_text(value: Any) -> bytes:
 
 
 class ArgumentWriter(Writer):
-    """Writes the key text of an argument that a caller has passed. Only there is a proxy or lazy object evaluated."""
+    """Writes the key text of an argument that a caller has passed, evaluating proxies and lazy objects only here."""
 
     __slots__ = ()
 
@@ -42,8 +42,8 @@ class ArgumentWriter(Writer):
     def _write_proxied(self, real: Any) -> bytes:
         """Return the key text of the object behind a proxy.
 
-        If it has no key and holds nothing, its class represents it. So a function that takes the current user works for
-        an anonymous visitor too.
+        If that object has no key and holds nothing, its class represents it. So a function that takes the current user
+        works for an anonymous visitor too.
         """
         try:
             return self.write(real)
@@ -67,7 +67,7 @@ def unwrapped(value: Any) -> Any:
     if not may_be_proxy(cls) or value.__class__ is cls:
         return value
     try:
-        # Every object has this method. The proxy hands out that of the object behind it, which is bound to that object.
+        # Every object has `__sizeof__`. The proxy returns the real object's bound method, which reveals that object.
         found = (value.__getattr__("__sizeof__") if hasattr(cls, "__getattr__") else value.__sizeof__).__self__
     except AttributeError:  # a mock only pretends to have another class
         return value
@@ -80,7 +80,7 @@ def unwrapped(value: Any) -> Any:
 
 
 def is_blank(value: Any) -> bool:
-    """Return whether the object's class says all about it, as with the user that stands for an anonymous visitor."""
+    """Return whether an object has no state besides its class, like the user object of an anonymous visitor."""
     cls: Any = type(value)
     bases = cls.__mro__[:-1]
     is_python = bool(bases) and all(base.__flags__ & (HEAP_TYPE | IMMUTABLE_TYPE) == HEAP_TYPE for base in bases)

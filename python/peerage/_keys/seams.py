@@ -1,4 +1,4 @@
-"""Declares what keys ask of the features: how the objects of a library stand in a key (_base/seam.py).
+"""Declares the interfaces through which features say how a key represents a library's objects (_base/seam.py).
 
 The body of each method is its default.
 """
@@ -14,14 +14,14 @@ from .variants import UncachedError
 
 
 class Objects(Protocol):
-    """The arguments of a call that hold more than its key shows, such as a row with deferred columns."""
+    """Holds the arguments of a call that have more state than its key shows, such as a row with deferred columns."""
 
     def why_uncached(self) -> str:
         """Return why the call must run uncached, or ""."""
 
 
 class RecordModel(Protocol):
-    """Describes a class of rows that are also records, as those of SQLModel are. Their fields stand in a key."""
+    """Describes a class of rows that are also records, as those of SQLModel are. A key holds their fields."""
 
     has_related_fields: bool
 
@@ -32,7 +32,7 @@ class RecordModel(Protocol):
 
 
 class Rows(Protocol):
-    """Says how the rows of an ORM stand in keys, tags and channels. By default, no object is a row."""
+    """Says how keys, tags and channels represent the rows of an ORM. By default, no object is a row."""
 
     def is_row(self, _cls: type, /) -> bool:
         return False
@@ -40,7 +40,8 @@ class Rows(Protocol):
     def writer(self, _opened: Container[str] | None, /) -> Callable[[Any], bytes] | None:
         """Return the function that gives the key text of an argument with rows, or None if there can be no rows.
 
-        `opened` names the prefetched collections that count. With None, only a row's table and primary key count.
+        `opened` names the prefetched collections to include. With None, the text has only a row's table and primary
+        key.
         """
         return None
 
@@ -81,7 +82,7 @@ class Databases(Protocol):
         return Sources()
 
     def of_session(self, _find_session: Callable[[Any], object], /) -> Sources:
-        """Return the sources for the session that `session=` names, which that function finds from an argument."""
+        """Return the sources for the session that `session=` names. `_find_session` gets it from an argument."""
         return Sources()
 
     def may_be_session(self, _cls: type, /) -> bool:
@@ -106,13 +107,13 @@ class SafetyNet(Protocol):
 
 
 class RequestThread(Protocol):
-    """The thread on which a framework runs the sync code of an async request, and which may have its tenant."""
+    """Represents the thread that runs the sync code of an async request, and that may know the request's tenant."""
 
     async def make(self, make: Callable[[], bytes], probe: Callable[[], Any], /) -> bytes:
         """Return what `make` gives on that thread, unless only the event loop knows a tenant or the thread is busy."""
 
     async def make_unless_busy(self, make: Callable[[], bytes], /) -> bytes | None:
-        """Do the same, but return None if the thread is busy."""
+        """Work like `make`, but return None if the thread is busy."""
 
     async def ask(self, make: Callable[[], bytes], /) -> bytes | None:
         """Return what `make` gives on that thread, b"" if it raises or there is no thread, or None if that is busy."""
@@ -133,7 +134,7 @@ class Frameworks(Protocol):
         return value
 
     def is_marker(self, _default: object, /) -> bool:
-        """Return whether a default only says what the framework will pass, and is no value for the function."""
+        """Return whether a default only says what the framework will pass, and is not a value for the function."""
         return False
 
     def response_classes(self) -> tuple[type, ...]:
@@ -154,7 +155,7 @@ class Frameworks(Protocol):
     def request_thread(self, _last: RequestThread | None, /) -> RequestThread | None:
         """Return the thread of the current task's request, or None if it can't have a tenant.
 
-        `last` is the asker's last such answer, which is reused. This call also makes the task's own tenant visible.
+        `last` is the caller's previous result, for reuse. This call also makes the task's own tenant visible.
         """
         return None
 

@@ -2,8 +2,8 @@
 keeps besides its fields, or in the source of an ignored argument (sources.py). The *plain* key has none of these.
 An invalidation of one variant deletes them all.
 
-A few spellings can be listed. All others form a *group*: a channel of their own, or a tag if the application has named
-a channel, since that may hold other values.
+A few variants can be listed one by one. All others form a *group*, which has a channel (keys that share an owner) of
+its own. If the application has named a channel, which may hold other values, the group has a tag instead.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ UNKNOWN = b"0" * 16  # begins the digest of an argument that can't be read
 SOURCE = VARIANT + b"c" * 8  # begins the digest of a source
 SPELT_MAX = 8  # the most defaults in a call whose variants are still listed one by one
 TAGS = 4096  # a cache's groups share this many tags, because nodes and Redis remember only so many invalidations
-ROW_TAGS = 1 << 15  # a cache's hidden tags for rows that are records: half of what a node remembers
+ROW_TAGS = 1 << 15  # the number of a cache's hidden tags for rows that are records: half of what a node remembers
 GROUP_TAG = "=~"  # begins the tag of each group
 
 _DIGEST = re.compile(rb"=~[0-9a-f]{32}")
@@ -59,7 +59,7 @@ class Variant(NamedTuple):
 
     differs: bool = False
     has_digest: bool = False  # the key has a digest of a record's extra attributes
-    has_record: bool = False  # the key has a source, or a record, of which an equal one may have extra attributes
+    has_record: bool = False  # the key has a source, or a record whose equals may have extra attributes
 
 
 PLAIN = Variant()
@@ -77,7 +77,7 @@ def tag_of(text: bytes) -> str:
 
 
 def tag_of_rows(text: bytes) -> str:
-    """Return the hidden tag of all versions of a call, given its text with each row by its primary key alone."""
+    """Return the hidden tag of all versions of a call, given its key text with only the primary key of each row."""
     return f"{GROUP_TAG}r{zlib.crc32(plain(text)) % ROW_TAGS}"
 
 

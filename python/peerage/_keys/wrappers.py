@@ -1,7 +1,7 @@
 """Works out which parameters the callers of a decorated function pass, and which its wrappers supply.
 
 `functools.wraps` shows the signature of the inner function, even if the wrapper calls `inner(db, *args)`. A caller's
-first argument would then pass for `db`. A wrapper may also have defaults of its own. Only its source tells.
+first argument would then pass for `db`. A wrapper may also have defaults of its own. Only the source shows this.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def outer_signature(function: Any, around: tuple[Any, ...] = ()) -> Outer:
         inner = outer_signature(function.__wrapped__, around)
         signature = signature_of(function)
         keywords, placed = inner.keywords, inner.placed
-        if type(function) is FunctionType:  # its own signature hides what it supplies
+        if type(function) is FunctionType:  # the wrapper's own signature hides what it supplies
             keywords |= {name for name in inner.signature.parameters if name not in signature.parameters}
         elif not is_known:
             for wrapper, added in _added_by_object(function):
@@ -80,8 +80,8 @@ def _marked_in(signature: inspect.Signature) -> set[str]:
 def _without_wraps(function: Any, around: tuple[Any, ...]) -> Outer:
     """Return the outer signature of a function that has no `__wrapped__`.
 
-    If it has variable parameters, it counts as a wrapper of each function in its closure to which it passes them.
-    One that it calls by that function's own name is a helper, as in an application's factory.
+    If it has variable parameters, it counts as a wrapper of each function in its closure to which it passes them. A
+    function that it calls by that function's own name is only a helper, as in an application's factory.
     """
     outer = Outer(signature_of(function))
     if type(function) is not FunctionType or not function.__code__.co_flags & VARIABLE:
@@ -206,7 +206,7 @@ def _tree_of(wrapper: CodeType, module: str) -> ast.FunctionDef | ast.AsyncFunct
 
 
 def _calls_of(tree: ast.AST, inner: str) -> list[ast.Call]:
-    """Return the calls of `inner`, each with only the arguments that reach it."""
+    """Return the calls of `inner`, each with only the arguments that reach `inner`."""
     return [
         ast.Call(node.func, node.args[len(node.args) - len(passed) :], node.keywords)
         for node in ast.walk(tree)

@@ -17,7 +17,7 @@ Around = Callable[..., Any]
 
 
 def around_of_run(variation: Variation, around: Around | None, end: bytes, is_async: bool) -> Callable[[], Any]:
-    """Return a function that makes the context manager for one run. `end` is the end of the run's key."""
+    """Return a function that makes the context manager for one run. `end` is the suffix of the run's key."""
 
     @contextlib.contextmanager
     def restored() -> Iterator[None]:

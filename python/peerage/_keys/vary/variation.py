@@ -1,4 +1,4 @@
-"""Makes the end of a key from the functions of `vary`, for sync calls, async verbs and async runs."""
+"""Makes the *end* (suffix) of a key from the functions of `vary`, for sync calls, async methods and async runs."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ THREAD_WAS_BUSY = (
 
 
 class Supplied(NamedTuple):
-    """A function of `vary` that an integration adds.
+    """Holds a function of `vary` that an integration adds.
 
     Its value is either a locale, which goes with the task's context and has `restore`, or a scope, which has
     `is_tenant`.
@@ -31,14 +31,14 @@ class Supplied(NamedTuple):
     read: Callable[[], Any]
     restore: Callable[[Any], AbstractContextManager[Any]] | None = None  # sets the value for a run at the owner
     is_tenant: Callable[[], bool] | None = None  # says whether the site's settings let the value differ
-    needs_thread: Callable[[], bool] = bool  # says whether they let it differ between the threads of one request
+    needs_thread: Callable[[], bool] = bool  # says whether the value may differ between the threads of one request
 
     def __call__(self) -> Any:
         return self.read()
 
 
 class Variation:
-    """The functions of one cache's `vary`. Any function of the application may name a tenant."""
+    """Holds the functions of one cache's `vary`. Any function from the application may return a tenant."""
 
     def __init__(self, cache: str, functions: tuple[Callable[[], Any], ...]) -> None:
         self.cache = cache
@@ -54,7 +54,7 @@ class Variation:
         self._source: RequestThread | None = None
 
     def end(self) -> bytes:
-        """Return the end of a key, as the functions give it here. The run that asks has then used this `vary`."""
+        """Return the key suffix from the current values of `vary`, and record this `vary` as an input of the run."""
         if (run := collecting.get()) is not None:
             run.note_input(self)
         found = tuple([read() for read in self._reads])
@@ -66,7 +66,7 @@ class Variation:
             raise
 
     def end_if_any(self) -> bytes:
-        """Return the end of a key, or b"" if a function raises, as it may where there is no tenant."""
+        """Return the key suffix, or b"" if a function raises, as it may where there is no tenant."""
         try:
             return self.end()
         except expected(Exception):
@@ -98,20 +98,20 @@ class Variation:
         return source
 
     async def end_of_verb(self) -> bytes:
-        """Return the end of a key for an async method such as `aget`. It is the end that the sync method would use."""
+        """Return the key suffix for an async method such as `aget`. It equals the suffix of the sync method."""
         source = self.source()
         if source is None:
             return self.end()
         return await source.make(self.end, self.end)
 
     async def _end_at_owner(self) -> bytes:
-        """Return the end for an async run at the owner. It has one tenant, since `around` can set only one."""
+        """Return the key suffix for an async run at the owner. It has one tenant, since `around` can set only one."""
         if (source := self.source()) is None:
             return self.end()
         return await source.make_unless_busy(self.end) or _unknown_end()
 
     def end_if_fixed(self) -> bytes:
-        """Return the end of a key if it is the same everywhere, and else VARIED."""
+        """Return the key suffix if it is the same for all callers, or else VARIED."""
         if self._has_locale or self.has_tenant():
             return VARIED
         self._fixed_end = self._fixed_end or self.end()
@@ -128,9 +128,9 @@ class Variation:
         return None
 
     async def end_of_run(self, when_called: bytes | None, at_owner: bool = False) -> bytes:
-        """Return the end for an async run: all that `vary` gives where it was called, is awaited and runs its queries.
+        """Return the key suffix for an async run, from `vary` where it was called, is awaited and runs its queries.
 
-        If those places agree, the end is that of a sync call. Otherwise it lists them in that order.
+        If those places agree, the suffix is that of a sync call. Otherwise it lists them in that order.
         """
         if when_called is None:
             return self.end()
@@ -149,5 +149,5 @@ class Variation:
 
 
 def _unknown_end() -> bytes:
-    """Return the end of a key with which a call runs uncached, because the request's thread has not answered."""
+    """Return a key suffix that makes the call run uncached, because the request's thread has not answered."""
     return VARIED + NO_KEY + VARIANT + variants.unknown(THREAD_WAS_BUSY)
