@@ -10,7 +10,7 @@ from typing import Any
 
 from .._base.moved import stored_module
 
-# Bits of `type.__flags__`.
+# These are bits of `type.__flags__`.
 HEAP_TYPE = 1 << 9
 IMMUTABLE_TYPE = 1 << 8
 
@@ -51,7 +51,7 @@ def is_made(cls: Any) -> bool:
 
 
 def package_of(cls: type) -> str:
-    return str(cls.__module__).partition(".")[0]  # the class of Cython's functions has a descriptor there
+    return str(cls.__module__).partition(".")[0]  # `__module__` is a descriptor on Cython's function type
 
 
 def is_of_library(cls: type) -> bool:

@@ -1,5 +1,5 @@
-"""Reads the pickles of earlier releases. native/binding/unpickling.c comes here after a failed import of a module that
-has moved, and for the first format of rows."""
+"""Reads the pickles of earlier releases. native/binding/unpickling.c calls this module when it fails to import a module
+that has moved, and for rows in the first stored format."""
 
 from __future__ import annotations
 

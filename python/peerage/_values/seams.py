@@ -1,4 +1,4 @@
-"""Declares what the core asks about the values of libraries."""
+"""Declares the interfaces through which the core handles the values of libraries."""
 
 from __future__ import annotations
 
@@ -42,11 +42,11 @@ class Rows(Protocol):
 
 
 class NoLibraries(Libraries):
-    """Knows only attrs and Pydantic."""
+    """The default, which knows only attrs and Pydantic."""
 
 
 class NoRows(Rows):
-    """A row of columns is refused in a result, and a stored one is a miss."""
+    """The default: a result with a row of columns is refused, and a stored one is a miss."""
 
 
 libraries: Seam[Libraries] = Seam(NoLibraries())

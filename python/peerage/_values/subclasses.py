@@ -72,7 +72,7 @@ def _filled(cls: type, contents: Any) -> Any:
     base: Any = base_of(cls)
     if type(contents) is not (dict if base is OrderedDict else base):
         raise LookupError(f"the class {cls.__qualname__} has another base here; give the function a new version=")
-    made = base.__new__(cls, contents)  # mutable types begin empty
+    made = base.__new__(cls, contents)  # a mutable type ignores `contents` here
     if base is OrderedDict:
         for key, value in contents.items():
             OrderedDict.__setitem__(made, key, value)
@@ -90,7 +90,7 @@ def _fields(cls: type) -> tuple[str, ...]:
 def _find(module: str, name: str) -> Any:
     module = present_module(module, name)
     found: Any = sys.modules.get(module)
-    if module == PACKAGE:  # it imports each name at its first use
+    if module == PACKAGE:  # the package imports each name lazily
         return getattr(found, name, None)
     for part in name.split("."):
         found = getattr(found, "__dict__", {}).get(part)

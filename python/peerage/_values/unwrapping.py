@@ -1,6 +1,6 @@
 """Extracts the plain value from an object of a subclass: the text of a `SafeString`, the number of an `IntEnum`.
 
-Messages, codes and values that are set travel as that value, as with JSON or MessagePack, so every release reads them.
+Messages, codes and set values are sent as that plain value, as with JSON or MessagePack, so every release reads them.
 native/binding/value.c calls `stand_in` for each object whose type it does not know.
 """
 
