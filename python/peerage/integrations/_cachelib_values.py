@@ -27,8 +27,8 @@ from ._flask_keys import MARKERS, SEPARATOR
 
 CLOCK_STEP_MS = 10  # the tolerance in comparing ages, because a local hit reads a coarse clock
 # Ages are inexact by the time that they took to reach this worker. These two margins allow for that.
-CLEAR_LAG_MS = 100  # no cleared value may seem younger than the clear
-STEM_LAG_MS = 2000  # the first value of a stem may not seem older than its marker
+CLEAR_LAG_MS = 100  # a cleared value must never seem younger than the clear
+STEM_LAG_MS = 2000  # the first value of a stem must never seem older than its marker
 OVERLAP_MS = 24 * 3600 * 1000
 STEM_BYTES = 8
 STEMS = 1024
@@ -105,7 +105,7 @@ class Unprefixed:
 
     def get_many(self, prefix: str, keys: Iterable[Any]) -> dict[Any, Any]:
         plain = [key for key in keys if _is_plain(key)]
-        if len(plain) > 1:  # mostly there is none, which one request to each owner shows
+        if len(plain) > 1:  # usually none exists, which one request to each owner shows
             plain = list(_integration_api.peek_many(self._values, plain))
         return {key: hit.value for key in plain if (hit := self.lookup(prefix, key))}
 

@@ -15,7 +15,7 @@ from .asgi import Lifespan
 
 
 def when_ready(server: Any) -> None:
-    if server.cfg.uid == os.geteuid():  # with --user, workers can't read its snapshot, so the master stays a guest
+    if server.cfg.uid == os.geteuid():  # with --user, workers can't read the master's snapshot, so it stays a guest
         suspend_all()
 
 

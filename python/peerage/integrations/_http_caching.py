@@ -1,7 +1,7 @@
 """Reads from ASGI headers what a shared cache may store, and for how long.
 
-The rules and the cited sections are those of RFC 9111. native/core/http/rules.h has those that `peerage.http` shares.
-Unlike that, this cache reads no `Expires`: an application opts in with `max-age` or `s-maxage`.
+The rules and the cited sections are those of RFC 9111. native/core/http/rules.h has the rules that `peerage.http` uses
+too. Unlike `peerage.http`, this cache ignores `Expires`: an application opts in with `max-age` or `s-maxage`.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from .._adapters.http.headers import Headers, names_in, value_of
 from .._native import content_length, directives, end_to_end, is_storable
 from .asgi import Message
 
-BODY_BYTES_MAX = 8_000_000  # a body is buffered, and stored on the event loop: in one frame, with its headers
-# The prefixes of the headers that browsers keep from their stored response, whatever a 304 says.
+BODY_BYTES_MAX = 8_000_000  # a body is buffered, and stored from the event loop in one frame with its headers
+# Browsers keep the stored value of the headers with these prefixes, whatever a 304 says.
 FIXED_HEADERS = b"content-", b"x-content-", b"x-frame-options", b"x-xss-protection"
 _NONCE = re.compile(rb"""<(?:script|style|link)\b[^<>]*\snonce=["']?[\w+/-]""", re.IGNORECASE)
 
@@ -63,7 +63,7 @@ def lifetime(start: Message) -> tuple[int, int] | None:
     """
     headers = headers_of(start)
     length = content_length(headers)
-    # Middleware that compresses a page in parts removes its length.
+    # Middleware that compresses a page in chunks removes its Content-Length.
     is_stream = length is None and not value_of(headers, b"content-encoding")
     if (
         not is_storable(start["status"])

@@ -1,9 +1,9 @@
 """Finds out which request headers an ASGI application looks up, since few applications name them in `Vary`.
 
 Starlette, and with it FastAPI's `Header()` and security schemes, copy the list of headers and compare each name with
-the wanted one. So the names do the recording, and they also notice a lookup of a header that is absent. `items()`
-compares nothing, so the values record that they are decoded. Whoever lists the names may also miss one, so such a
-page varies on which headers a request has. The client's address counts like a header.
+the wanted one. So the name objects record each comparison, which also reveals a lookup of an absent header. `items()`
+compares nothing, so the value objects record when they are decoded. An application that lists the names may depend on
+an absent one, so its page varies on which headers a request has. The client's address is treated like a header.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from .._adapters.http.headers import Headers, names_in
 from .._base.greenlets import restore
 from ._http_caching import selected
 
-# The headers that are read for logs and traces. They differ for each request, and change no page.
+# These headers are read for logs and traces. They differ for each request, and change no page.
 TRACING = (
     "x-request-id",
     "x-correlation-id",
@@ -29,20 +29,20 @@ TRACING = (
     "sentry-trace",
     "x-amzn-trace-id",
 )
-# Two pseudo-headers: the list of a request's header names, and the client's address.
+# These pseudo-headers stand for the list of a request's header names, and for the client's address.
 ALL_NAMES = b":names"
 CLIENT = b":client"
 
 NESTED_MAX = 8  # bounds the length of `_inside`, because a server may hand one request's context on to the next
 
-# The ids of the `_Reads` whose application is running.
+# This holds the ids of the `_Reads` whose application is running.
 _inside: ContextVar[tuple[int, ...]] = ContextVar("inside", default=())
 
 
 class _Reads(set[bytes]):
-    """The names that the application has read. Once the response has begun, the server and outer middleware read
-    headers too, and the context tells their reads apart. A read on another thread always counts, because that thread
-    may lack the context."""
+    """Collects the header names that the application has read. Once the response has begun, the server and outer
+    middleware read headers too, and the context tells their reads apart. A read on another thread always counts,
+    because that thread may lack the context."""
 
     has_begun = False
 
@@ -70,7 +70,7 @@ class _Name(bytes):
         return super().decode(encoding, errors)
 
     def lower(self) -> bytes:
-        """Return this very name if it is in lower case, so that it stays in the list when middleware lowers all."""
+        """Return `self` if it is lower case, so that it keeps recording when middleware lowercases all names."""
         return self if self.islower() else super().lower()
 
 

@@ -1,4 +1,4 @@
-"""A response as it is stored, its key, and the messages that are made of it."""
+"""Defines a stored response, its key, and the ASGI messages that replay it."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from .._http_caching import with_age
 from ..asgi import Message, Scope
 
 KEY_STARTS = b"http\n", b"https\n"
-ALL_PAGES = "all pages"  # a tag of each response. Its other tags are paths
+ALL_PAGES = "all pages"  # every response has this tag; its other tags are paths
 # A 304 repeats all headers but these, so that the client's copy gets those of the latest rendering (RFC 9111, 3.2).
 OF_BODY = {b"content-length", b"content-type", b"content-encoding", b"transfer-encoding"}
-# No request has this header, so each goes on to the key of its own headers, in all releases.
+# No request has this header, so in all releases a request goes on to the key that matches its own headers.
 SIGNPOST = b":signpost"
 
 
@@ -35,7 +35,7 @@ class Response(NamedTuple):
 
     @property
     def is_usable(self) -> bool:
-        """Whether its body is whole, and its status is one to share. Earlier releases have stored others."""
+        """Whether the body is complete and the status is storable. Earlier releases have stored other responses."""
         return is_storable(self.status) and self.is_whole
 
     def signpost(self) -> Response:
@@ -43,8 +43,8 @@ class Response(NamedTuple):
         return Response(200, [], b"", sorted([*self.varied, (SIGNPOST, b"yes")]))
 
     def messages(self, asked: Headers, stored_s: int = 0) -> tuple[Message, Message]:
-        """Return the ASGI messages of the response, or of a 304 if the client has it. `stored_s` is its time in
-        the cache."""
+        """Return the ASGI messages of the response, or of a 304 if the client has it. `stored_s` is how long the
+        response has been in the cache."""
         status, headers, body, _ = self
         age = stored_s + (stated_age(headers) if b"age" in dict(headers) else 0)
         if status == 200 and not CONDITIONS.isdisjoint(dict(asked)) and is_unmodified(asked, headers):
@@ -63,7 +63,7 @@ def key_of(cache: Cache, scope: Scope, varied: Headers) -> Key:
 
 def raw_key(scope: Scope, varied: Headers) -> bytes:
     path = scope.get("raw_path") or _quoted(scope["path"])
-    # None of these can have a line break, so no host passes for the beginning of a path.
+    # None of these parts can have a line break, so a host can't be mistaken for the beginning of a path.
     key = b"%s\n%s\n%s?%s" % (
         scope.get("scheme", "http").encode(),
         value_of(scope["headers"], b"host"),

@@ -1,8 +1,8 @@
-"""A short way for the routes that are not cached, which are most of an application.
+"""Provides a fast path for the routes that are not cached, which are most of an application.
 
-To ask the cache, and to watch which headers the application reads, takes longer than a small route does. So a worker
+Looking up the cache and watching which headers the application reads take longer than a small route does. So a worker
 does neither for a URL that has answered UNCACHED times in a row without asking to be stored. It only looks at the
-`Cache-Control` of each response. If one asks to be stored after all, the URL takes the long way again, for good.
+`Cache-Control` of each response. If one asks to be stored after all, the URL leaves the fast path permanently.
 
 Nobody knows which headers that one response depends on. So it is not stored, and gets `Vary: *`, which keeps proxies
 from serving it to others.
@@ -23,13 +23,13 @@ from .._http_caching import stated_lifetime
 from ..asgi import Message, Scope, Send
 from .stored import key_of
 
-UNCACHED = 8  # answers in a row, after which a URL takes the short way
+UNCACHED = 8  # after this many uncached responses in a row, a URL takes the fast path
 URLS_MAX = 16384
 FOR_GOOD = -1
 
 
 def url_of(scope: Scope) -> int:
-    """Return a hash of the request's URL. Two URLs with the same hash cost one rendering at most."""
+    """Return a hash of the request's URL. A collision costs one extra rendering at most."""
     return hash((scope["path"], scope["query_string"], dict(scope["headers"]).get(b"host")))
 
 
@@ -46,16 +46,16 @@ def _has_lifetime(cache_control: bytes) -> bool:
 
 
 class UncachedUrls:
-    """The URLs that one `ResponseCache` has found uncached in this worker. `is_personal` says whether a request
-    passes by the cache anyway."""
+    """Holds the URLs that one `ResponseCache` has found uncached in this worker. `is_personal` says whether a request
+    bypasses the cache anyway."""
 
     def __init__(self, cache: Cache, is_personal: Callable[[Scope], bool]) -> None:
         self.cache = cache
         self.is_personal = is_personal
-        self.streaks: dict[int, int] = BoundedDict(URLS_MAX)  # by `url_of`
+        self.streaks: dict[int, int] = BoundedDict(URLS_MAX)  # keyed by the result of `url_of`
 
     def note(self, url: int, is_uncached: bool) -> None:
-        """Note whether a URL's response on the long way was uncached."""
+        """Record whether a URL's response on the slow path was uncached."""
         if url not in self.streaks and not is_uncached:
             return
         if (streak := self.streaks.get(url, 0)) != FOR_GOOD:
@@ -66,8 +66,8 @@ class UncachedUrls:
 
 
 class ShortWay:
-    """One request on the short way. It is true if others could get its response, which is worked out only if
-    somebody asks."""
+    """Handles one request on the fast path. The object is truthy if others could get its response, which is computed
+    only on demand."""
 
     __slots__ = ("_asked", "_of", "_send")
 
@@ -90,7 +90,7 @@ class ShortWay:
         await self._send(message)
 
     async def _leave(self) -> None:
-        """Send the URL's next request the long way, so that its response is stored."""
+        """Send the URL's next request through the slow path, so that its response is stored."""
         cache = self._of.cache
         self._of.note(url_of(self._asked), is_uncached=False)
         with contextlib.suppress(Error):

@@ -43,7 +43,7 @@ OF_TRACERS = """
 
 
 class KnownHeaders:
-    """Knows the usual headers of browsers, proxies, CDNs and tracers, and these further patterns in lower case."""
+    """Recognizes the usual headers of browsers, proxies, CDNs and tracers, and `further` lower-case patterns."""
 
     def __init__(self, further: Iterable[str]) -> None:
         patterns = [*(OF_BROWSERS + OF_PROXIES + OF_CDNS + OF_AZURE + OF_TRACERS).split(), *further]

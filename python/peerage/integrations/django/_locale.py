@@ -27,7 +27,7 @@ def _parts_of(local: Any) -> tuple[Any, Any, Any]:
         probe.value = 1
         if variable.get(None) is not None and type(local) is type(probe) and type(local._storage) is type(storage):
             return local, local._storage._data, local._storage.__getattr__
-    return object(), None, None  # no module has this object, so Django is asked
+    return object(), None, None  # no module has this object, so the callers fall back to Django
 
 
 def _is_own(module: ModuleType, name: str) -> bool:
@@ -44,7 +44,7 @@ _get_default_zone_name = timezone.get_default_timezone_name
 _of_translation = vars(translation)
 _of_language = vars(trans_real)
 _of_zone = vars(timezone)
-# The functions to which Django's `get_language` and `get_current_timezone_name` delegate. Each is None if the
+# These are the functions to which Django's `get_language` and `get_current_timezone_name` delegate. Each is None if the
 # application has replaced a function on that path before this import.
 _REAL_LANGUAGE = (
     trans_real.get_language
@@ -73,7 +73,7 @@ def language() -> str | None:
         active: str | None = (
             settings.LANGUAGE_CODE if _language_variable.get(None) is None else _read_language("value").to_language()
         )
-    except AttributeError:  # it has been deactivated
+    except AttributeError:  # the language has been deactivated
         active = settings.LANGUAGE_CODE
     return active
 
@@ -85,6 +85,6 @@ def zone_name() -> str:
         return _get_default_zone_name()
     try:
         zone = _read_zone("value")
-    except AttributeError:  # it has been deactivated
+    except AttributeError:  # the time zone has been deactivated
         return _get_default_zone_name()
     return zone.tzname(None) or str(zone)

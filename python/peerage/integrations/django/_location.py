@@ -16,10 +16,10 @@ from ..._config import settings
 EMPTY: tuple[Any, ...] = None, "", (), [], {}  # an option with such a value has no effect
 OF_DJANGO = {"MAX_ENTRIES", "CULL_FREQUENCY"}  # accepted silently: PEER_CACHE_BYTES bounds the memory instead
 OF_DJANGO_LOWER = {"timeout", "max_entries", "cull_frequency"}  # Django also reads these keys, beside OPTIONS
-# The keys of an entry in CACHES.
+# These are the keys of an entry in CACHES.
 OF_ENTRY = "BACKEND", "LOCATION", "OPTIONS", "TIMEOUT", "KEY_PREFIX", "KEY_FUNCTION", "REVERSE_KEY_FUNCTION", "VERSION"
-OF_DJANGO_BACKEND = {"db", "pool_class"}  # Django's own Redis backend also has django-redis's, in lower case
-# The OPTIONS of django-redis, which an entry may keep.
+OF_DJANGO_BACKEND = {"db", "pool_class"}  # Django's Redis backend also takes those of django-redis, in lower case
+# These are the OPTIONS of django-redis, which an entry may keep.
 OF_DJANGO_REDIS = {
     "CLIENT_CLASS",
     "CLOSE_CONNECTION",

@@ -21,7 +21,7 @@ _handles = contextlib.ExitStack()
 
 
 def name_upstreams() -> None:
-    """Name the origins of the setting, in place of those that it has named before."""
+    """Register the origins of the setting as upstreams, and unregister those of an earlier call."""
     setting_changed.connect(_follow_override)
     _handles.close()
     entries = getattr(settings, UPSTREAMS, None) or {}

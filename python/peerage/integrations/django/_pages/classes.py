@@ -1,4 +1,4 @@
-"""Identifies the objects on a request by their class or their code, for those that hold no data to tell them apart.
+"""Identifies the objects on a request by their class or their code, if they hold no data that tells them apart.
 
 Middleware may give each visitor an object of another class, or another function. A page must then vary on that choice.
 """

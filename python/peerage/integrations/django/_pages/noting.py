@@ -15,7 +15,7 @@ from ...._adapters.application import is_of_application
 from .meta_keys import CSRF_SECRET
 from .templates import rendering_template
 
-ALL = "*"  # is recorded when a view lists all names, because its page may then depend on any, even an absent one
+ALL = "*"  # recorded when a view lists all names, because its page may then depend on any, even an absent one
 
 
 def unwatched(meta: Any) -> dict[str, Any]:
@@ -89,8 +89,8 @@ class Meta(WatchedDict):
     """Replaces `request.META` or the ASGI scope, and adds each key that is read to the set `read`."""
 
     csrf_template = ""  # the first template that has asked for a CSRF token
-    # Whether the view has listed META itself. `ALL in read` can't tell that, because a listing of `request.headers`
-    # records ALL too, although it reads only the headers.
+    # This says whether the view has listed META itself. `ALL in read` can't tell that, because a listing of
+    # `request.headers` records ALL too, although it reads only the headers.
     is_listed = False
 
     def __init__(self, meta: Mapping[str, Any], read: set[str]) -> None:
@@ -100,7 +100,7 @@ class Meta(WatchedDict):
     def _note(self, name: Any) -> None:
         self._read.add(str(name))
         self.is_listed |= name == ALL
-        if name == CSRF_SECRET and not self.csrf_template:  # Django's `get_token` looks for it first
+        if name == CSRF_SECRET and not self.csrf_template:  # Django's `get_token` looks this key up first
             self.csrf_template = rendering_template()
 
     def _note_all(self) -> None:
@@ -145,7 +145,7 @@ def noting_attributes(holder: Any, read: set[str], is_strict: bool = False) -> I
     """Add to `read` the name of each attribute of `holder` that the `with` block reads.
 
     If the holder's class can't be subclassed safely, all its attributes count as read. With `is_strict`, so do
-    attributes that only another visitor's holder has.
+    attributes that exist only for other visitors.
     """
     cls: type = type(holder)
     if type(cls) is not type or any("__init_subclass__" in vars(base) for base in cls.__mro__[:-1]):

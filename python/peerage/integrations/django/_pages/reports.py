@@ -1,4 +1,4 @@
-"""Logs why the pages of a view are not stored, or not hit."""
+"""Logs why the pages of a view are not stored, or get no hits."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ def name_of(view: Callable[..., Any]) -> str:
 
 
 def is_generic(view: Callable[..., Any]) -> bool:
-    """Return whether the view's name may be that of other pages too: it is Django's own, or `as_view` got arguments."""
+    """Return whether other pages may share the view's name, as it is Django's own or `as_view` got arguments."""
     return bool(getattr(view, "view_initkwargs", None)) or name_of(view).startswith("django.")
 
 
 def at_route(name: str, request: Any) -> str:
     """Return the name of a generic view, together with the route by which this request has come to it."""
-    route = getattr(getattr(request, "resolver_match", None), "route", None)  # an application's own match has none
+    route = getattr(getattr(request, "resolver_match", None), "route", None)  # a custom match has no route
     if isinstance(route, str):
         return f"{name}{AT_ROUTE}{route.removeprefix('^').removesuffix('$')}"
     return name
@@ -90,7 +90,7 @@ class Reports:
         self._detector.note_hit(self.name, self.url)
 
     def refused(self, status: int) -> None:
-        """Count a response that its status keeps from being stored, and log a streak of them.
+        """Count a response that is not stored because of its status, and log a streak of such responses.
 
         Error statuses such as 404 are normal, and are not counted.
         """

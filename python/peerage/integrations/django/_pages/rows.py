@@ -1,7 +1,8 @@
-"""Makes a page with `tables=True` depend on the rows among its inputs, whose queries its view has not made.
+"""Makes a page with `tables=True` depend on the rows among its inputs, which were loaded before its view ran.
 
 If an input's digest names a row, the page also varies on that row's version, as a function does with an argument. Any
-other row, as behind a `__cache_key__`, may differ among the visitors who share the page. It adds its tables instead.
+other row, as behind a `__cache_key__`, may differ among the visitors who share the page. The page depends on that row's
+tables instead.
 """
 
 from __future__ import annotations
@@ -108,7 +109,7 @@ def _all_rows(value: object) -> list[Any]:
 
 
 def _parts_of(holder: Any) -> list[object]:
-    """Return what an object holds. Reads through a request or a view are inputs of their own, so those hold nothing."""
+    """Return what an object holds. Skip requests and views, because reads through them are separate inputs."""
     cls: Any = type(holder)
     if issubclass(cls, dict):
         return list(dict.values(holder))
@@ -122,6 +123,6 @@ def _parts_of(holder: Any) -> list[object]:
     if not (is_lazy(cls) or callable(holder) or issubclass(cls, (HttpRequest, View, ModuleType))):
         with ignoring(Exception):
             held = attributes_of(holder)
-            if "parser_context" not in held:  # the request of REST framework
+            if "parser_context" not in held:  # only REST framework's request has this attribute
                 return list(held.values())
     return []
